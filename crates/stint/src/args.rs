@@ -23,19 +23,19 @@ pub(crate) mod context;
 pub(crate) mod cron;
 pub(crate) mod debug;
 pub(crate) mod declarations;
-pub(crate) mod disaster;
 mod global;
 pub(crate) mod import;
 pub(crate) mod job;
 pub(crate) mod job_options;
 pub(crate) mod notifier;
 pub(crate) mod queue;
+pub(crate) mod recovery;
 pub(crate) mod settings;
 pub(crate) mod setup;
 pub(crate) mod token;
 pub(crate) mod worker;
 
-pub(crate) use global::{ADDRESSES, Global, Output};
+pub(crate) use global::{DEFAULT_ADDRESSES, Global, Output};
 
 /// The version, with the commit and its date.
 pub(crate) static LONG_VERSION: LazyLock<String> =
@@ -54,11 +54,11 @@ pub(crate) struct Cli {
 
 impl Cli {
     /// Parses this process's arguments.
-    pub(crate) fn read() -> Result<Self, clap::Error> {
-        Self::of(std::env::args_os())
+    pub(crate) fn from_env() -> Result<Self, clap::Error> {
+        Self::from_args(std::env::args_os())
     }
 
-    fn of(
+    fn from_args(
         args: impl IntoIterator<Item = impl Into<OsString> + Clone>,
     ) -> Result<Self, clap::Error> {
         let mut command = Self::command();
@@ -66,7 +66,7 @@ impl Cli {
         let mut cli = Self::from_arg_matches(&matches)?;
         // Global options are accepted anywhere, so clap cannot reject them for subcommands that ignore them.
         let is_worker = matches!(cli.command, Command::Worker(worker::Command::Run(_)));
-        let is_call = !is_worker
+        let calls_cluster = !is_worker
             && !matches!(
                 cli.command,
                 Command::Serve(_)
@@ -88,25 +88,25 @@ impl Cli {
                     | Command::Cluster(cluster::Command::Create(_) | cluster::Command::Join(_))
                     | Command::Token(token::Command::ResetAdmin(_))
             );
-        let Some((verb, matches)) = matches.subcommand().filter(|_| !is_call) else {
-            cli.global.sources = Some(global::Sources::of(&matches));
+        let Some((name, matches)) = matches.subcommand().filter(|_| !calls_cluster) else {
+            cli.global.sources = Some(global::OptionSources::from_matches(&matches));
             return Ok(cli);
         };
-        let verb = if is_worker { "worker run" } else { verb };
+        let name = if is_worker { "worker run" } else { name };
         for option in ["address", "ca", "context", "output", "timeout", "token", "token_file"] {
-            let is_its_own = match verb {
+            let is_supported = match name {
                 "worker run" => option == "ca",
                 "login" => !matches!(option, "address" | "context" | "output"),
                 "context" => option == "output",
                 _ => false,
             };
-            if !is_its_own && matches.value_source(option) == Some(ValueSource::CommandLine) {
+            if !is_supported && matches.value_source(option) == Some(ValueSource::CommandLine) {
                 let message = format!(
-                    "--{} only applies to commands that call a cluster, and `stint {verb}` does \
+                    "--{} only applies to commands that call a cluster, and `stint {name}` does \
                      not",
                     option.replace('_', "-")
                 );
-                let message = if verb == "login" {
+                let message = if name == "login" {
                     format!(
                         "--{option} does not apply here; use: stint login HOST:PORT --name NAME"
                     )
@@ -149,10 +149,10 @@ pub(crate) enum Command {
     Health(Health),
     /// Run a local three-replica cluster for development.
     Dev(Dev),
-    /// Save the address, authority and token of a cluster as the current context.
+    /// Save the address, CA certificate and token of a cluster as the current context.
     ///
     /// Later commands and the client libraries then need no options. The token comes from --token-file or
-    /// `STINT_TOKEN`, or is asked for. It is checked before anything is saved.
+    /// `STINT_TOKEN`, or from a prompt. It is checked before anything is saved.
     Login(context::Login),
     /// List, switch and delete the contexts that `stint login` has saved.
     #[command(subcommand)]
@@ -229,17 +229,17 @@ pub(crate) enum Command {
     /// The backup is a consistent snapshot of jobs, history, the audit log and job output. Tokens are stored
     /// only as hashes. The file is verified before it gets its final name. Use `stint restore` to create a
     /// new cluster from it.
-    Backup(disaster::Backup),
+    Backup(recovery::Backup),
     /// Initialize a replica of a NEW cluster from a backup, instead of `stint init`.
     ///
     /// Run this on every initial member, with the same backup and the same cluster configuration, which must
     /// have a new cluster ID. Jobs that were running at the time of the backup run again.
-    Restore(disaster::Restore),
+    Restore(recovery::Restore),
     /// Recover from the permanent loss of a majority by making one surviving replica the only member.
     ///
     /// Shows what the replica has and what may be lost, then asks for confirmation. The replica must be
     /// stopped. A copy of its data directory is kept.
-    Repair(disaster::Repair),
+    Repair(recovery::Repair),
     /// Benchmark a running cluster. This creates many jobs.
     ///
     /// Reports latency and throughput, the CPU time of each replica and of the load generator, and the bytes
@@ -271,7 +271,7 @@ pub(crate) struct Layered {
     ///
     /// Environment variables override the file (`STINT_RAFT__HEARTBEAT=50ms` sets `heartbeat` in [raft]), and
     /// --set overrides both.
-    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = file())]
+    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = path_parser())]
     pub(crate) config: PathBuf,
     /// Override one configuration key, such as `--set raft.heartbeat=50ms` or `--set worker.capacity.scan=2`.
     /// A value that is not valid TOML is treated as a string.
@@ -394,7 +394,7 @@ pub(crate) struct Watch {
 }
 
 /// Parses a path, dropping a trailing line ending left by an environment file.
-pub(crate) fn file() -> impl TypedValueParser<Value = PathBuf> {
+pub(crate) fn path_parser() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(|path| match path.to_str() {
         Some(text) => PathBuf::from(stint_text::line(text)),
         None => path,

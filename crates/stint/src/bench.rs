@@ -14,9 +14,9 @@ use crate::args::Global;
 use crate::args::bench::{Bench, Command, JobOptions};
 use crate::args::job_options::parameters;
 use crate::command::client;
-use crate::daemon::stops::Signals;
+use crate::daemon::shutdown::Signals;
 use crate::exit::Exit;
-use crate::print::{self, Printer, Row, Unit};
+use crate::print::{self, Measurement, Printer, Row};
 
 mod batch;
 mod cost;
@@ -45,7 +45,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENCY_MAX: usize = 64;
 
 /// The built-in action that the benchmarks run by default. It does nothing.
-const ACTION: &str = "noop";
+const NOOP_ACTION: &str = "noop";
 
 /// Becomes true when a signal ends the benchmark early.
 type Stopped = watch::Receiver<bool>;
@@ -212,7 +212,7 @@ async fn create_finished_jobs(target: &Target, count: u32) -> anyhow::Result<Vec
 }
 
 /// Deletes the benchmark's jobs, ignoring those that are already gone.
-async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> {
+async fn delete_jobs(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> {
     print::note(&format!("deleting {} jobs; keep them with --keep", ids.len()));
     let clients = connections.iter().cycle();
     let deletions = stream::iter(ids.into_iter().zip(clients))
@@ -235,7 +235,7 @@ async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> 
 }
 
 /// Deletes all jobs that match a filter. That is a hundred times faster than deleting them one by one.
-async fn remove_matching(client: &Client, filter: v0::JobFilter) -> anyhow::Result<()> {
+async fn delete_matching(client: &Client, filter: v0::JobFilter) -> anyhow::Result<()> {
     let mut bulk = v0::BulkJobsRequest {
         operation: "delete".to_owned(),
         filter: Some(filter),
@@ -250,21 +250,25 @@ async fn remove_matching(client: &Client, filter: v0::JobFilter) -> anyhow::Resu
 }
 
 /// Returns the percentile and maximum rows of a latency histogram. Their JSON names start with `prefix`.
-fn distribution(prefix: &str, subject: &str, times: &times::Latencies) -> [Row; 4] {
+fn latency_rows(prefix: &str, subject: &str, times: &times::Latencies) -> [Row; 4] {
     let figures = [
-        ("P50", "p50", times.at(0.5)),
-        ("P90", "p90", times.at(0.9)),
-        ("P99", "p99", times.at(0.99)),
+        ("P50", "p50", times.quantile(0.5)),
+        ("P90", "p90", times.quantile(0.9)),
+        ("P99", "p99", times.quantile(0.99)),
         ("Longest", "longest", times.longest()),
     ];
     figures.map(|(suffix, label, time)| {
-        Row::new(format!("{prefix}{suffix}"), format!("{subject}, {label}"), Unit::Took(time))
+        Row::new(
+            format!("{prefix}{suffix}"),
+            format!("{subject}, {label}"),
+            Measurement::Elapsed(time),
+        )
     })
 }
 
 /// Returns a job that does nothing.
 fn noop() -> v0::SubmitJobRequest {
-    v0::SubmitJobRequest { action: ACTION.to_owned(), ..Default::default() }
+    v0::SubmitJobRequest { action: NOOP_ACTION.to_owned(), ..Default::default() }
 }
 
 /// Returns the job that the command line describes.

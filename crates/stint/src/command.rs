@@ -38,7 +38,7 @@ pub(crate) mod worker;
 
 /// Default time to keep trying replicas: long enough for an election, short enough for a user who forgot to
 /// start the cluster.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Default time that a script keeps retrying refused connections, enough to outlast a replica restart.
 /// Interactive calls fail immediately.
@@ -81,12 +81,13 @@ pub(crate) fn client(
     token: Option<&str>,
     timeout: Option<Duration>,
 ) -> Result<Client, stint_client::Error> {
-    let mut builder = Client::builder().endpoints(addresses).deadline(timeout.unwrap_or(DEADLINE));
+    let mut builder =
+        Client::builder().endpoints(addresses).deadline(timeout.unwrap_or(DEFAULT_TIMEOUT));
     // The default addresses may belong to two clusters: a local replica's and one from `stint dev`.
-    builder = builder.prefer_leader(addresses != crate::args::ADDRESSES);
+    builder = builder.prefer_leader(addresses != crate::args::DEFAULT_ADDRESSES);
     if timeout.is_none() {
-        let is_watched = io::stderr().is_terminal();
-        builder = builder.absence(if is_watched { Duration::ZERO } else { REFUSED_RETRY_MAX });
+        let has_terminal = io::stderr().is_terminal();
+        builder = builder.absence(if has_terminal { Duration::ZERO } else { REFUSED_RETRY_MAX });
     }
     if let Some(ca) = ca {
         builder = builder.ca_certificate(ca);

@@ -8,7 +8,6 @@ mod actions;
 mod actions_file;
 mod check;
 mod file;
-mod fixed;
 #[cfg(test)]
 mod fuzz;
 mod generated;
@@ -17,6 +16,7 @@ mod layers;
 mod levels;
 mod preflight;
 mod remote_worker;
+mod restart_only;
 mod show;
 mod source;
 mod text;
@@ -35,16 +35,16 @@ use stint_storage::Identity;
 use stint_worker::Action;
 
 pub(crate) use file::LogFormat;
-pub(crate) use fixed::fixed;
-pub(crate) use generated::Generated;
+pub(crate) use generated::GeneratedConfig;
 pub(crate) use layers::{Layers, misspelled_variables, variables};
-pub(crate) use preflight::{Findings, preflight};
+pub(crate) use preflight::{PreflightReport, preflight};
 pub(crate) use remote_worker::{PINNED_CA_FILE, RemoteWorker};
+pub(crate) use restart_only::restart_only_values;
 pub(crate) use source::Error;
 pub(crate) use text::AdminTokenHash;
 pub(crate) use tls::Tls;
 
-use show::Audience;
+use show::Redaction;
 use source::Source;
 
 /// The validated configuration of a replica.
@@ -112,18 +112,18 @@ pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error>
     } else {
         Config::load(layers)?;
     }
-    render_for(layers, if with_secrets { Audience::Program } else { Audience::Operator })
+    render_redacted(layers, if with_secrets { Redaction::Disabled } else { Redaction::Secrets })
 }
 
 /// Like [`show()`], but redacted further for debug bundles.
-pub(crate) fn for_bundle(layers: &Layers) -> Result<String, Error> {
-    render_for(layers, Audience::Bundle)
+pub(crate) fn render_for_bundle(layers: &Layers) -> Result<String, Error> {
+    render_redacted(layers, Redaction::SecretsAndCommands)
 }
 
-fn render_for(layers: &Layers, audience: Audience) -> Result<String, Error> {
+fn render_redacted(layers: &Layers, redaction: Redaction) -> Result<String, Error> {
     let mut text = layers.read()?;
     text.add_defaults()?;
-    show::text(text.source(), audience)
+    show::text(text.source(), redaction)
 }
 
 /// Returns the actions of a configuration, even if its worker is disabled, or of a file that only has

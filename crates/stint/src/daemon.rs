@@ -4,5 +4,5 @@ pub(crate) mod certificates;
 pub(crate) mod logging;
 pub(crate) mod memory;
 pub(crate) mod reload;
-pub(crate) mod stops;
+pub(crate) mod shutdown;
 pub(crate) mod supervisor;

@@ -17,10 +17,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::args::Dev;
 use crate::command::client;
-use crate::daemon::stops::Signals;
+use crate::daemon::shutdown::Signals;
 use crate::exit::Exit;
 use crate::print;
-use plan::{Layout, Plan};
+use plan::{Plan, ReplicaLayout};
 use replica::Replica;
 
 /// Timeout for electing a leader and starting all workers, which takes about two seconds on an idle machine.
@@ -34,19 +34,19 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     let began = Instant::now();
-    let mut stops = Signals::listen()?;
-    let terminal = Terminal::of_this_process();
+    let mut signals = Signals::listen()?;
+    let terminal = StartedAtTerminal::of_this_process();
     let plan = Plan::new(&args)?;
-    prepare::all(&plan)?;
+    prepare::directory(&plan)?;
     let fifo = plan.open_fifo()?;
     let mut replicas = plan.spawn_all()?;
     let mut began = Some(began);
-    let ran = loop {
+    let run_result = loop {
         let signal = tokio::select! {
-            ran = supervise(&plan, &mut replicas, &mut began) => break ran,
-            signal = stops.next() => signal,
+            run_result = supervise(&plan, &mut replicas, &mut began) => break run_result,
+            signal = signals.next() => signal,
         };
-        if signal != "SIGHUP" || terminal.has_closed() {
+        if signal != "SIGHUP" || terminal.has_terminal_closed() {
             print::note(&format!("{signal}: stopping all replicas; send it again to kill them"));
             break Ok(());
         }
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     };
     // Closing the FIFO stops the replicas that were restarted manually.
     drop(fifo);
-    let stopped = stop_all(&plan, &mut replicas, &mut stops).await;
+    let stopped = stop_all(&plan, &mut replicas, &mut signals).await;
     // Without a writer, opening the FIFO would block forever.
     drop(std::fs::remove_file(plan.fifo_path()));
     let (dir, is_kept) = (plan.dir().to_owned(), plan.is_kept());
@@ -62,20 +62,20 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     if is_kept {
         print::note(&format!("the cluster is kept in {}", dir.display()));
     }
-    ran.and(stopped)?;
+    run_result.and(stopped)?;
     Ok(Exit::Done)
 }
 
 /// Whether this process was started from a terminal. Used to tell a terminal hangup from a SIGHUP that
 /// requests a reload.
-struct Terminal(bool);
+struct StartedAtTerminal(bool);
 
-impl Terminal {
+impl StartedAtTerminal {
     fn of_this_process() -> Self {
         Self(is_at_terminal())
     }
 
-    fn has_closed(&self) -> bool {
+    fn has_terminal_closed(&self) -> bool {
         self.0 && !is_at_terminal()
     }
 }
@@ -126,7 +126,7 @@ async fn supervise(
         print::line(&guide::exit_notice(plan, &dead))?;
     }
     // Any remaining replicas were restarted manually.
-    while plan.layouts.iter().any(Layout::is_in_use) {
+    while plan.layouts.iter().any(ReplicaLayout::is_in_use) {
         sleep(POLL_INTERVAL).await;
     }
     bail!("all replicas have exited")
@@ -165,7 +165,8 @@ async fn check_ready(client: &Client, count: usize) -> anyhow::Result<String> {
 
 /// Waits for any running replica to exit.
 async fn next_exit(replicas: &mut [Replica]) -> replica::ReplicaExit {
-    let ends = replicas.iter_mut().filter(|it| it.is_alive()).map(|it| Box::pin(it.end()));
+    let ends =
+        replicas.iter_mut().filter(|it| it.is_alive()).map(|it| Box::pin(it.wait_for_exit()));
     let ends: Vec<_> = ends.collect();
     if ends.is_empty() {
         return std::future::pending().await;
@@ -178,7 +179,7 @@ async fn next_exit(replicas: &mut [Replica]) -> replica::ReplicaExit {
 async fn stop_all(
     plan: &Plan,
     replicas: &mut [Replica],
-    stops: &mut Signals,
+    signals: &mut Signals,
 ) -> anyhow::Result<()> {
     for replica in &mut *replicas {
         replica.stop();
@@ -192,14 +193,14 @@ async fn stop_all(
             }
         }
         // Manually restarted replicas are not child processes, so poll their data directories.
-        while plan.layouts.iter().any(Layout::is_in_use) {
+        while plan.layouts.iter().any(ReplicaLayout::is_in_use) {
             sleep(POLL_INTERVAL).await;
         }
         failed
     };
     let outcome = tokio::select! {
         failed = timeout(STOP_TIMEOUT, ends) => failed.ok(),
-        _ = stops.next() => None,
+        _ = signals.next() => None,
     };
     match outcome {
         Some(failed) if failed.is_empty() => Ok(()),

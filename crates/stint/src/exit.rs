@@ -29,7 +29,7 @@ pub(crate) enum Exit {
     /// There is no such job, worker, action, cron, action config, check, notifier, invitation or token.
     NotFound,
     /// The exit code of the command that `stint check` ran.
-    Passed(u8),
+    Passthrough(u8),
 }
 
 /// The exit codes as listed in `--help`.
@@ -70,12 +70,12 @@ impl Exit {
             return Self::Usage;
         }
         match error.downcast_ref::<Error>() {
-            Some(error) => Self::of_call(error),
+            Some(error) => Self::of_client_error(error),
             None => Self::Failed,
         }
     }
 
-    fn of_call(error: &Error) -> Self {
+    fn of_client_error(error: &Error) -> Self {
         match error {
             Error::Refused { code, .. } => match code {
                 Code::NoSuchJob
@@ -122,7 +122,7 @@ impl From<Exit> for ExitCode {
             Exit::TimedOut => 5,
             Exit::Unreachable => 6,
             Exit::NotFound => 7,
-            Exit::Passed(code) => code,
+            Exit::Passthrough(code) => code,
         })
     }
 }

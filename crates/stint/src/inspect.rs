@@ -33,7 +33,7 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
     check_actions(&layers)?;
     let file = layered.config.display();
     let dir = config.data_dir.display();
-    match init::owner(&config.data_dir)? {
+    match init::stored_identity(&config.data_dir)? {
         None if config.initial_members.is_empty() => print::note(&format!(
             "{dir}: not initialized; to add a NEW replica to a running cluster: stint cluster \
              join --config {file} --invitation-file FILE"
@@ -80,7 +80,7 @@ fn check_actions(layers: &Layers) -> anyhow::Result<()> {
     if std::env::var_os("MAINPID").is_none() {
         return preflight(layers);
     }
-    let config::Findings { missing, warnings } = config::preflight(layers)?;
+    let config::PreflightReport { missing, warnings } = config::preflight(layers)?;
     for problem in warnings.iter().chain(&missing) {
         print::note(&format!("warning: {problem}"));
     }
@@ -89,7 +89,7 @@ fn check_actions(layers: &Layers) -> anyhow::Result<()> {
 
 /// Fails if an action cannot run on this host, listing everything that is missing.
 pub(crate) fn preflight(layers: &Layers) -> anyhow::Result<()> {
-    let config::Findings { mut missing, warnings } = config::preflight(layers)?;
+    let config::PreflightReport { mut missing, warnings } = config::preflight(layers)?;
     for warning in warnings {
         print::note(&warning.to_string());
     }

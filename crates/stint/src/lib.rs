@@ -48,7 +48,7 @@ pub fn main() -> ExitCode {
     if let Some(code) = stint_guardian::role() {
         return code;
     }
-    let cli = match Cli::read() {
+    let cli = match Cli::from_env() {
         Ok(cli) => cli,
         Err(error) => {
             // `--help` and `--version` also end up here. A closed output is not a failure.
@@ -58,7 +58,7 @@ pub fn main() -> ExitCode {
     };
     match run(cli) {
         Ok(exit) => exit.into(),
-        Err(error) if is_closed(&error) => Exit::Done.into(),
+        Err(error) if is_stdout_closed(&error) => Exit::Done.into(),
         Err(error) => {
             print::error(&error);
             Exit::of_error(&error).into()
@@ -125,6 +125,6 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
 }
 
 /// Returns whether the error only means that the reader closed standard output.
-fn is_closed(error: &anyhow::Error) -> bool {
+fn is_stdout_closed(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(print::Error::Closed))
 }

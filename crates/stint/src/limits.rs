@@ -12,7 +12,7 @@ pub(crate) const HEARTBEATS_PER_ELECTION_MIN: u32 = 2;
 pub(crate) const HEARTBEAT_MIN: Duration = Duration::from_millis(10);
 
 /// Maximum election and request timeout. Beyond this, an outage looks like a hang.
-pub(crate) const RAFT_TIME_MAX: Duration = Duration::from_mins(1);
+pub(crate) const RAFT_TIMEOUT_MAX: Duration = Duration::from_mins(1);
 
 /// Minimum snapshot transfer rate in bytes per second. Below this, a busy cluster's log grows faster than a
 /// lagging replica catches up.
@@ -48,7 +48,7 @@ pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);
 
 /// Largest file that `apply` validates before sending. Above this, local validation takes a fifth of the
 /// total time.
-pub(crate) const APPLY_READ_FIRST_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const LOCAL_VALIDATION_BYTES_MAX: usize = 1024 * 1024;
 
 /// Runtime threads of a remote worker, regardless of the CPU count. The CPUs are for its jobs.
 pub(crate) const WORKER_THREADS: usize = 2;
@@ -63,7 +63,7 @@ pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(crate) const ADDRESSES_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum addresses that a remote worker saves: enough for a full cluster and its replacement.
-pub(crate) const ADDRESSES_KEPT: usize = 2 * MEMBERS_MAX;
+pub(crate) const SAVED_ADDRESSES_MAX: usize = 2 * MEMBERS_MAX;
 
 /// Maximum workers named in a shared warning, so that it fits on one line.
 pub(crate) const WARNED_WORKERS_SHOWN: usize = 3;
@@ -82,47 +82,47 @@ pub(crate) const BATCH_BYTES_MAX: usize = 4_000_000;
 pub(crate) const INVALID_JOBS_SHOWN: usize = 10;
 
 /// How long the new program of an upgrade has to check the configuration and, for a worker, the connection.
-pub(crate) const UPGRADE_CHECK_MAX: Duration = Duration::from_secs(30);
+pub(crate) const UPGRADE_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long the new program of a worker tries to reach a replica in that check: longer than an election.
-pub(crate) const UPGRADE_CONNECT_MAX: Duration = Duration::from_secs(15);
+pub(crate) const UPGRADE_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long an upgrade waits for jobs that cannot be handed over: twice the default timeout of a webhook.
-pub(crate) const UPGRADE_BUSY_MAX: Duration = Duration::from_mins(1);
+pub(crate) const UPGRADE_BUSY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The pause between two attempts at a handover, in which the worker claims jobs as usual.
 pub(crate) const UPGRADE_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 /// How long a connection to the upgrade socket may take to send its request. Other connections wait
 /// meanwhile.
-pub(crate) const UPGRADE_REQUEST_MAX: Duration = Duration::from_secs(5);
+pub(crate) const UPGRADE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long `stint upgrade` waits for the next response line. This covers the check and a slow start.
-pub(crate) const UPGRADE_ANSWER_MAX: Duration = Duration::from_mins(5);
+pub(crate) const UPGRADE_RESPONSE_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// How long in-flight requests have to finish during an upgrade. Even if this and the next two timeouts all
 /// expire, the new program has about half of the default lease left to start.
-pub(crate) const UPGRADE_GATEWAY_MAX: Duration = Duration::from_secs(1);
+pub(crate) const UPGRADE_GATEWAY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a replica has to transfer leadership and close its storage in an upgrade. After that, it recovers
 /// as from a crash.
-pub(crate) const UPGRADE_REPLICA_MAX: Duration = Duration::from_secs(2);
+pub(crate) const UPGRADE_REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout for flushing traces during an upgrade.
-pub(crate) const UPGRADE_TRACES_MAX: Duration = Duration::from_millis(200);
+pub(crate) const UPGRADE_TRACES_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long to wait for a pending signal before `exec`: one turn of the runtime.
+/// How long to wait for a pending signal before `exec`: long enough for the runtime to poll once.
 pub(crate) const UPGRADE_SIGNAL_WAIT: Duration = Duration::from_millis(1);
 
 /// How often a replica checks for cluster alert conditions.
-pub(crate) const ALERTS_POLL: Duration = Duration::from_secs(1);
+pub(crate) const ALERTS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often the leader repeats its report while a condition is open, to detect that a full disk blocks
 /// commits.
-pub(crate) const ALERTS_REPORT_AGAIN: Duration = Duration::from_mins(1);
+pub(crate) const ALERTS_REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Maximum backoff between attempts to deliver an outage alert.
-pub(crate) const ALERTS_RETRY_MAX: Duration = Duration::from_mins(1);
+pub(crate) const ALERTS_BACKOFF_MAX: Duration = Duration::from_mins(1);
 
 /// Maximum outage alerts queued per notifier. The oldest are dropped, since the newest has the current state.
 pub(crate) const ALERTS_PENDING_MAX: usize = 4;
@@ -148,11 +148,11 @@ pub(crate) const CERTIFICATE_LIFETIME_MIN: Duration = Duration::from_mins(1);
 /// The longest lifetime. Apple's systems reject server certificates that last more than 825 days.
 pub(crate) const CERTIFICATE_LIFETIME_MAX: Duration = Duration::from_hours(366 * 24);
 
-/// The pause before a worker asks for the cluster's authorities again when no replica has answered.
+/// The pause before a worker asks for the cluster's CA certificates again when no replica has answered.
 pub(crate) const AUTHORITY_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The time between two requests for the progress of a backfill.
-pub(crate) const BACKFILL_POLL_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const BACKFILL_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The shortest pause between two checks for new output of a workflow run.
 pub(crate) const RUN_POLL_PAUSE: Duration = Duration::from_millis(250);

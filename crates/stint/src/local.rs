@@ -28,7 +28,7 @@ pub(crate) fn day_and_time(at: &Timestamp, zone: &Zone) -> String {
 }
 
 /// Formats a local time with its zone name, to show how a time typed without a zone was interpreted.
-pub(crate) fn in_full(at: &Timestamp) -> String {
+pub(crate) fn with_zone_name(at: &Timestamp) -> String {
     format!("{} ({})", day_and_time(at, &Zone::system()), zone_name())
 }
 
@@ -38,12 +38,12 @@ pub(crate) fn zone_name() -> String {
 }
 
 /// Parses a future time. A duration counts from now, and a time of day means its next occurrence.
-pub(crate) fn ahead(text: &str) -> Result<Timestamp, String> {
+pub(crate) fn parse_future_time(text: &str) -> Result<Timestamp, String> {
     parse_time(text, Direction::Future, &Zone::system(), SystemTime::now().into())
 }
 
 /// Parses a past time. A duration counts back from now, and a time of day means its last occurrence.
-pub(crate) fn ago(text: &str) -> Result<Timestamp, String> {
+pub(crate) fn parse_past_time(text: &str) -> Result<Timestamp, String> {
     parse_time(text, Direction::Past, &Zone::system(), SystemTime::now().into())
 }
 

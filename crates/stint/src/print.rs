@@ -24,7 +24,7 @@ mod workflow;
 pub(crate) use attention::shell_word;
 pub(crate) use backfill::backfill_progress;
 pub(crate) use cluster::{ClusterView, describe_backup, hex, rfc3339};
-pub(crate) use load::{Better, Compared, Row, Unit};
+pub(crate) use load::{Better, Comparison, Measurement, Row};
 pub(crate) use stint_text::{counted, plain};
 pub(crate) use workflow::step_tree;
 
@@ -46,7 +46,7 @@ impl From<io::Error> for Error {
 }
 
 /// Maximum bytes sanitized at once when writing a long line to a terminal.
-const PIECE_BYTES_MAX: u64 = 1024 * 1024;
+const CHUNK_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Writes bytes unchanged to a pipe or file, and filtered to a terminal.
 fn write(mut out: impl Write + IsTerminal, bytes: &[u8]) -> io::Result<()> {
@@ -75,16 +75,16 @@ pub(crate) fn raw(mut source: impl io::Read) -> Result<(), Error> {
         io::copy(&mut source, &mut out)?;
         return Ok(out.flush()?);
     }
-    let (mut source, mut piece) = (io::BufReader::new(source), Vec::new());
-    while source.by_ref().take(PIECE_BYTES_MAX).read_until(b'\n', &mut piece)? > 0 {
-        write(io::stdout().lock(), &piece)?;
-        piece.clear();
+    let (mut source, mut chunk) = (io::BufReader::new(source), Vec::new());
+    while source.by_ref().take(CHUNK_BYTES_MAX).read_until(b'\n', &mut chunk)? > 0 {
+        write(io::stdout().lock(), &chunk)?;
+        chunk.clear();
     }
     Ok(())
 }
 
 /// Prints an output line exactly as the job wrote it.
-fn written(log: &v0::LogLine) -> Result<(), Error> {
+fn write_log_line(log: &v0::LogLine) -> Result<(), Error> {
     let Written { mut bytes, is_ended } = Written::of(log);
     if is_ended {
         bytes.push(b'\n');
@@ -118,13 +118,13 @@ pub(crate) fn table_of<const N: usize>(
 }
 
 /// Detects whether standard output is a terminal.
-fn medium() -> table::Medium {
+fn destination() -> table::Destination {
     let Ok(size) = rustix::termios::tcgetwinsize(io::stdout()) else {
-        return table::Medium::FileOrPipe;
+        return table::Destination::FileOrPipe;
     };
     // Per https://no-color.org, any non-empty value disables colours.
     let is_coloured = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    table::Medium::Terminal { columns: usize::from(size.ws_col), is_coloured }
+    table::Destination::Terminal { columns: usize::from(size.ws_col), is_coloured }
 }
 
 /// Prints a message to standard error.
@@ -251,12 +251,12 @@ impl Printer {
     }
 
     pub(crate) fn jobs(self, jobs: &[v0::Job]) -> Result<(), Error> {
-        self.list("jobs", jobs, "no jobs", || table::jobs(jobs, medium(), SystemTime::now()))
+        self.list("jobs", jobs, "no jobs", || table::jobs(jobs, destination(), SystemTime::now()))
     }
 
     pub(crate) fn log_line(self, log: &v0::LogLine) -> Result<(), Error> {
         match self.0 {
-            Output::Table => written(log),
+            Output::Table => write_log_line(log),
             Output::Json => json(log),
         }
     }
@@ -379,7 +379,7 @@ impl Printer {
     }
 
     /// Prints benchmark results.
-    pub(crate) fn load(self, rows: &[Row], compared: Option<&[Compared]>) -> Result<(), Error> {
+    pub(crate) fn load(self, rows: &[Row], compared: Option<&[Comparison]>) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&load::table(rows, compared)),
             Output::Json => json(&load::json(rows, compared)),

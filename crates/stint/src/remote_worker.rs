@@ -12,14 +12,16 @@ use stint_worker_api::Update;
 
 use crate::args::worker::Run;
 use crate::config::{self, Layers, LogFormat, RemoteWorker};
-use crate::daemon::reload::{Owner, Reload};
-use crate::daemon::stops::StopRequests;
+use crate::daemon::reload::{ProcessKind, Reload};
+use crate::daemon::shutdown::StopRequests;
 use crate::daemon::{certificates, logging, supervisor};
 use crate::exit::Exit;
-use crate::limits::{UPGRADE_CONNECT_MAX, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
+use crate::limits::{UPGRADE_CONNECT_TIMEOUT, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
 use crate::runtime;
 use crate::setup::invitation::parse_invitation;
-use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
+use crate::upgrade::{
+    self, ImmutableSettings, InheritedState, NextStep, Requester, UpgradeListener,
+};
 use crate::usage::Usage;
 
 mod authority;
@@ -28,7 +30,7 @@ mod enroll;
 mod join;
 mod routing;
 
-use data_dir::{DataDir, Saved, Stage};
+use data_dir::{DataDir, SavedState, Stage};
 use enroll::Enrollment;
 pub(crate) use join::run as join;
 
@@ -39,7 +41,7 @@ pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
         logging::filter(&config.log)?;
         check(&config)?;
         runtime::block_on(check_connection(&config))??;
-        return upgrade::accept(&Pinned::of_remote_worker(&config));
+        return upgrade::accept(&ImmutableSettings::of_remote_worker(&config));
     }
     logging::start(&config.log, &Arc::default())?;
     match start(args, &layers, &config) {
@@ -57,7 +59,7 @@ pub(crate) fn check(config: &RemoteWorker) -> anyhow::Result<Option<String>> {
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
     let enrollment = Enrollment { config, given: None };
     let dir = &config.worker.data_dir;
-    Ok(match Saved::read(dir)?.filter(|saved| saved.stage == Stage::Joined) {
+    Ok(match SavedState::read(dir)?.filter(|saved| saved.stage == Stage::Joined) {
         Some(saved) => enrollment.resume(saved).map(|_| None)?,
         None if enrollment.invitation()?.is_some() => None,
         None => Some(format!(
@@ -70,14 +72,14 @@ pub(crate) fn check(config: &RemoteWorker) -> anyhow::Result<Option<String>> {
 /// Checks that the cluster accepts a connection from this version with this configuration.
 async fn check_connection(config: &RemoteWorker) -> anyhow::Result<()> {
     let dir = &config.worker.data_dir;
-    let saved = Saved::read(dir)?;
+    let saved = SavedState::read(dir)?;
     let saved = saved.with_context(|| format!("{}: no worker has joined here", dir.display()))?;
     let mut link =
         stint_dispatch::connect(routing::route(config, &saved.addresses), saved.identity);
-    match tokio::time::timeout(UPGRADE_CONNECT_MAX, link.updates.recv()).await {
+    match tokio::time::timeout(UPGRADE_CONNECT_TIMEOUT, link.updates.recv()).await {
         Ok(Some(Update::Stopped(error))) => bail!("the cluster rejected this worker: {error}"),
         Ok(Some(_)) => Ok(()),
-        Ok(None) | Err(_) => bail!("no replica answered within {UPGRADE_CONNECT_MAX:?}"),
+        Ok(None) | Err(_) => bail!("no replica answered within {UPGRADE_CONNECT_TIMEOUT:?}"),
     }
 }
 
@@ -92,13 +94,17 @@ pub(crate) fn remove_containers(data_dir: &Path) -> anyhow::Result<Exit> {
 }
 
 fn start(args: &Run, layers: &Layers, config: &RemoteWorker) -> anyhow::Result<Exit> {
-    let resumed = Resumed::inherit()?;
+    let inherited = InheritedState::inherit()?;
     for note in config::misspelled_variables() {
         tracing::warn!("{note}");
     }
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
     // After an upgrade, the previous program has already consumed standard input.
-    let given = if resumed.is_some() && args.is_piped() { None } else { args.invitation()? };
+    let given = if inherited.is_some() && args.is_invitation_on_stdin() {
+        None
+    } else {
+        args.invitation()?
+    };
     let given = given.map(|text| parse_invitation("the invitation", &text)).transpose()?;
     let dir = DataDir::open(&config.worker.data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -110,7 +116,7 @@ fn start(args: &Run, layers: &Layers, config: &RemoteWorker) -> anyhow::Result<E
     let outcome = runtime.block_on(async {
         let stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
         tokio::select! {
-            outcome = Box::pin(work(layers, &enrollment, &dir, stop_requests, resumed)) => outcome,
+            outcome = Box::pin(join_and_run(layers, &enrollment, &dir, stop_requests, inherited)) => outcome,
             never = supervisor::keep_alive() => match never {},
         }
     });
@@ -119,23 +125,23 @@ fn start(args: &Run, layers: &Layers, config: &RemoteWorker) -> anyhow::Result<E
 }
 
 /// Joins and runs the worker, and joins again whenever the cluster has forgotten it.
-async fn work(
+async fn join_and_run(
     layers: &Layers,
     enrollment: &Enrollment<'_>,
     dir: &DataDir,
     mut stop_requests: StopRequests,
-    mut resumed: Option<Resumed>,
-) -> anyhow::Result<End> {
-    let (config, fixed) = (enrollment.config, config::fixed(layers)?);
+    mut inherited: Option<InheritedState>,
+) -> anyhow::Result<NextStep> {
+    let (config, restart_only) = (enrollment.config, config::restart_only_values(layers)?);
     let mut is_forgotten = false;
     loop {
-        let hang_ups = certificates::hang_ups()?;
+        let sighups = certificates::listen_for_sighup()?;
         stint_worker::unblock_signals()?;
         let mut saved = tokio::select! {
             saved = enrollment.enroll(dir, is_forgotten) => saved?,
             why = stop_requests.next() => {
                 tracing::info!(why, "stopped before joining");
-                return Ok(End::Exit(Exit::Done));
+                return Ok(NextStep::Exit(Exit::Done));
             }
         };
         let data_dir = config.worker.data_dir.clone();
@@ -149,27 +155,32 @@ async fn work(
         latest.page_url.get_or_insert_with(|| page_url.clone());
         let link = stint_dispatch::connect(route.clone(), saved.identity.clone());
         let cluster = Arc::clone(&link.cluster);
-        let (worker, requester) = Resumed::start_worker(resumed.take(), Some((link, latest)))?;
-        let worker = worker.expect("a configuration was given");
-        let upgrades = Upgrades::listen(Pinned::of_remote_worker(config));
+        let (worker, requester) =
+            InheritedState::start_worker(inherited.take(), Some((link, latest)))?;
+        let worker = worker.expect("start_worker returns a worker if configured");
+        let upgrades = UpgradeListener::listen(ImmutableSettings::of_remote_worker(config));
         supervisor::ready();
-        let (owner, reloader) = (Owner::RemoteWorker { page_url }, Some(worker.reloader()));
-        let reload =
-            Reload { layers: layers.clone(), fixed: fixed.clone(), worker: reloader, owner };
-        let asked = tokio::select! {
+        let (process, reloader) = (ProcessKind::RemoteWorker { page_url }, Some(worker.reloader()));
+        let reload = Reload {
+            layers: layers.clone(),
+            restart_only: restart_only.clone(),
+            worker: reloader,
+            process,
+        };
+        let stop_reason = tokio::select! {
             why = stop_requests.next() => Ok(why),
             error = worker.failed() => Err(error),
-            switch = upgrades.next(Some(&worker)) => return Ok(End::Upgrade(switch, stop_requests)),
+            switch = upgrades.next(Some(&worker)) => return Ok(NextStep::Upgrade(switch, stop_requests)),
             never = Requester::answer(requester) => match never {},
-            never = reload.on(hang_ups) => match never {},
+            never = reload.run(sighups) => match never {},
             never = Box::pin(authority::refresh(config, route, &cluster)) => match never {},
             never = routing::save_new_addresses(&cluster, dir, &mut saved) => match never {},
         };
-        match asked {
-            Ok(why) => return stop(worker, why, stop_requests).await.map(End::Exit),
+        match stop_reason {
+            Ok(why) => return stop(worker, why, stop_requests).await.map(NextStep::Exit),
             Err(Stopped(Forgotten)) => is_forgotten = true,
             Err(Stopped(Revoked)) => {
-                dir.save(&Saved { stage: Stage::Revoked, ..saved })?;
+                dir.save(&SavedState { stage: Stage::Revoked, ..saved })?;
                 bail!(Usage(Revoked.to_string()));
             }
             Err(Stopped(Refused(why))) => {
@@ -196,7 +207,10 @@ impl Run {
         let mut set = self.set.clone();
         for (key, path) in [
             ("machine.data_dir", self.data_dir.as_ref()),
-            ("machine.invitation_file", self.invitation_file.as_ref().filter(|_| !self.is_piped())),
+            (
+                "machine.invitation_file",
+                self.invitation_file.as_ref().filter(|_| !self.is_invitation_on_stdin()),
+            ),
             ("tls.ca", self.ca.as_ref()),
         ] {
             let Some(path) = path else { continue };
@@ -214,14 +228,14 @@ impl Run {
         })
     }
 
-    fn is_piped(&self) -> bool {
+    fn is_invitation_on_stdin(&self) -> bool {
         self.invitation_file.as_deref() == Some(Path::new("-"))
     }
 
     /// Returns the invitation from the command line, environment or standard input. `--invitation-file` takes
     /// precedence.
     fn invitation(&self) -> anyhow::Result<Option<String>> {
-        if self.is_piped() {
+        if self.is_invitation_on_stdin() {
             return Ok(Some(stint_text::read_from(std::io::stdin()).context("standard input")?));
         }
         let text = self.invitation.clone().filter(|text| !text.trim().is_empty());

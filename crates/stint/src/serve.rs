@@ -23,13 +23,15 @@ use crate::args::Serve;
 use crate::config;
 use crate::config::{Config, LogFormat};
 use crate::daemon::certificates::{self, Certificates};
-use crate::daemon::reload::{Owner, Reload};
-use crate::daemon::stops::StopRequests;
+use crate::daemon::reload::{ProcessKind, Reload};
+use crate::daemon::shutdown::StopRequests;
 use crate::daemon::{logging, supervisor};
 use crate::exit::Exit;
-use crate::limits::{UPGRADE_GATEWAY_MAX, UPGRADE_REPLICA_MAX, UPGRADE_TRACES_MAX};
+use crate::limits::{UPGRADE_GATEWAY_TIMEOUT, UPGRADE_REPLICA_TIMEOUT, UPGRADE_TRACES_TIMEOUT};
 use crate::setup::{first_token, init, ownership, reset_admin};
-use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
+use crate::upgrade::{
+    self, ImmutableSettings, InheritedState, NextStep, Requester, UpgradeListener,
+};
 
 /// How long background tasks get to finish at exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -47,7 +49,7 @@ pub(crate) fn run(args: &Serve) -> anyhow::Result<Exit> {
         check_initialized(&config, args)?;
         Certificates::load(&config)?;
         first_token::hash(&config)?;
-        return upgrade::accept(&Pinned::of_replica(&config));
+        return upgrade::accept(&ImmutableSettings::of_replica(&config));
     }
     let process_info = Arc::default();
     logging::start(&config.log, &process_info)?;
@@ -63,14 +65,14 @@ pub(crate) fn run(args: &Serve) -> anyhow::Result<Exit> {
 }
 
 fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> anyhow::Result<Exit> {
-    let resumed = Resumed::inherit()?;
+    let inherited = InheritedState::inherit()?;
     check_initialized(&config, args)?;
     let layers = args.layered.layers()?;
-    let fixed = config::fixed(&layers)?;
+    let restart_only = config::restart_only_values(&layers)?;
     for note in config::misspelled_variables() {
         tracing::warn!("{note}");
     }
-    process_info.configured(config::for_bundle(&layers)?);
+    process_info.configured(config::render_for_bundle(&layers)?);
     config.gateway.process_info = Arc::clone(&process_info);
     let certificates = Certificates::load(&config)?;
     stint_gateway::raise_open_files();
@@ -84,34 +86,34 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         .context("cannot start the async runtime")?;
     let outcome = runtime.block_on(async {
         let mut stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
-        let hang_ups = certificates::hang_ups()?;
-        let more_hang_ups = certificates::hang_ups()?;
-        let (pinned, is_resumed) = (Pinned::of_replica(&config), resumed.is_some());
+        let sighups = certificates::listen_for_sighup()?;
+        let reload_sighups = certificates::listen_for_sighup()?;
+        let (pinned, is_upgrade) = (ImmutableSettings::of_replica(&config), inherited.is_some());
         stint_worker::unblock_signals()?;
-        let (parts, requester) = tokio::select! {
-            parts = start(config, certificates.clone(), clients, peers, store, resumed) => parts?,
+        let (components, requester) = tokio::select! {
+            components = start(config, certificates.clone(), clients, peers, store, inherited) => components?,
             // After an upgrade, systemd's watchdog is already running and needs keepalives during startup.
-            never = supervisor::keep_alive(), if is_resumed => match never {},
+            never = supervisor::keep_alive(), if is_upgrade => match never {},
             why = stop_requests.next() => {
                 tracing::info!(why, "stopped during startup");
-                return Ok(End::Exit(Exit::Done));
+                return Ok(NextStep::Exit(Exit::Done));
             }
         };
-        let upgrades = Upgrades::listen(pinned);
+        let upgrades = UpgradeListener::listen(pinned);
         supervisor::ready();
-        let worker = parts.worker.as_ref().map(Worker::reloader);
-        let owner = Owner::Replica(parts.replica.clone(), process_info);
-        let reload = Reload { layers, fixed, worker, owner };
-        let sender = parts.worker.as_ref().map(Worker::direct_sender);
-        let alerts = cluster_alerts::run(parts.replica.clone(), sender, parts.data_dir.clone());
-        let (replica, watched) = (parts.replica.clone(), parts.replica.clone());
+        let worker = components.worker.as_ref().map(Worker::reloader);
+        let process = ProcessKind::Replica(components.replica.clone(), process_info);
+        let reload = Reload { layers, restart_only, worker, process };
+        let sender = components.worker.as_ref().map(Worker::direct_sender);
+        let alerts = cluster_alerts::run(components.replica.clone(), sender, components.data_dir.clone());
+        let (replica, watched) = (components.replica.clone(), components.replica.clone());
         tokio::select! {
-            outcome = until_stopped(parts, stop_requests, &upgrades) => outcome,
+            outcome = until_stopped(components, stop_requests, &upgrades) => outcome,
             never = Requester::answer(requester) => match never {},
             never = Box::pin(alerts) => match never {},
-            never = reload.on(more_hang_ups) => match never {},
+            never = reload.run(reload_sighups) => match never {},
             never = supervisor::keep_replica_alive(watched) => match never {},
-            never = certificates::reload_periodically(certificates, replica, hang_ups) => match never {},
+            never = certificates::reload_periodically(certificates, replica, sighups) => match never {},
         }
     });
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
@@ -119,7 +121,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
 }
 
 /// The components of a running replica.
-struct Parts {
+struct Components {
     replica: Replica,
     gateway: Gateway,
     worker: Option<Worker>,
@@ -131,7 +133,7 @@ struct Parts {
     data_dir: PathBuf,
 }
 
-impl Parts {
+impl Components {
     /// Waits for a component to fail and returns its error.
     async fn failed(&self) -> anyhow::Error {
         let worker = async {
@@ -161,8 +163,8 @@ async fn start(
     clients: TcpListener,
     peers: TcpListener,
     store: Store,
-    resumed: Option<Resumed>,
-) -> anyhow::Result<(Parts, Option<Requester>)> {
+    inherited: Option<InheritedState>,
+) -> anyhow::Result<(Components, Option<Requester>)> {
     let first_token = first_token::hash(&config)?;
     let reset_token = reset_admin::pending_hash(&config.data_dir)?;
     let is_open = config.gateway.is_open && first_token.is_none();
@@ -200,12 +202,15 @@ async fn start(
     let gateway_config =
         stint_gateway::Config { is_open, workers, traces: traces.clone(), ..config.gateway };
     let gateway = Gateway::start(clients, replica.clone(), gateway_config, certificates.clients)?;
-    if resumed.is_some() {
+    if inherited.is_some() {
         catch_up(&replica).await?;
     }
     let worker = config.worker.map(|worker| (dispatcher.link(), worker));
-    let (worker, requester) = Resumed::start_worker(resumed, worker)?;
-    Ok((Parts { replica, gateway, worker, traces, first_token, reset_token, data_dir }, requester))
+    let (worker, requester) = InheritedState::start_worker(inherited, worker)?;
+    Ok((
+        Components { replica, gateway, worker, traces, first_token, reset_token, data_dir },
+        requester,
+    ))
 }
 
 /// Waits until the replica's state is current. A worker kills the runs that an outdated state does not list.
@@ -223,22 +228,22 @@ async fn catch_up(replica: &Replica) -> anyhow::Result<()> {
 
 /// Runs until a stop is requested, then shuts down gracefully unless a second signal arrives.
 async fn until_stopped(
-    parts: Parts,
+    components: Components,
     mut stop_requests: StopRequests,
-    upgrades: &Upgrades,
-) -> anyhow::Result<End> {
+    upgrades: &UpgradeListener,
+) -> anyhow::Result<NextStep> {
     let requested = tokio::select! {
         why = stop_requests.next() => Ok(why),
-        error = parts.failed() => Err(error),
-        switch = upgrades.next(parts.worker.as_ref()) => {
-            stop_for_upgrade(parts).await;
-            return Ok(End::Upgrade(switch, stop_requests));
+        error = components.failed() => Err(error),
+        switch = upgrades.next(components.worker.as_ref()) => {
+            stop_for_upgrade(components).await;
+            return Ok(NextStep::Upgrade(switch, stop_requests));
         }
     };
     let why = match requested {
         Ok(why) => why,
         Err(error) => {
-            abort(parts).await;
+            abort(components).await;
             let is_described =
                 matches!(error.downcast_ref(), Some(stint_consensus::Error::Failed(_)));
             return Err(if is_described {
@@ -251,14 +256,14 @@ async fn until_stopped(
     supervisor::stopping();
     tracing::info!(why, "stopping; a second signal exits immediately");
     tokio::select! {
-        outcome = stop(parts) => outcome.map(End::Exit),
+        outcome = stop(components) => outcome.map(NextStep::Exit),
         signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),
     }
 }
 
 /// Kills a failed replica's jobs immediately, and answers pending requests with an unknown outcome.
-async fn abort(parts: Parts) {
-    let Parts { gateway, worker, .. } = parts;
+async fn abort(components: Components) {
+    let Components { gateway, worker, .. } = components;
     drop(worker);
     if timeout(ABORT_TIMEOUT, gateway.shutdown()).await.is_err() {
         tracing::warn!("exiting with unanswered requests");
@@ -266,8 +271,8 @@ async fn abort(parts: Parts) {
 }
 
 /// Stops the worker first, while it can still commit its shutdown, then the gateway, then consensus.
-async fn stop(parts: Parts) -> anyhow::Result<Exit> {
-    let Parts { replica, gateway, worker, traces, .. } = parts;
+async fn stop(components: Components) -> anyhow::Result<Exit> {
+    let Components { replica, gateway, worker, traces, .. } = components;
     gateway.leave();
     if let Some(worker) = worker {
         worker.shutdown().await;
@@ -280,26 +285,28 @@ async fn stop(parts: Parts) -> anyhow::Result<Exit> {
 }
 
 /// Stops like [`stop`], but with timeouts, because the worker's lease is not renewed during an upgrade.
-async fn stop_for_upgrade(parts: Parts) {
-    let Parts { replica, gateway, worker, traces, .. } = parts;
+async fn stop_for_upgrade(components: Components) {
+    let Components { replica, gateway, worker, traces, .. } = components;
     gateway.leave();
     drop(worker);
-    if timeout(UPGRADE_GATEWAY_MAX, gateway.shutdown()).await.is_err() {
+    if timeout(UPGRADE_GATEWAY_TIMEOUT, gateway.shutdown()).await.is_err() {
         tracing::warn!("upgrade: closing connections with unfinished requests");
     }
-    match timeout(UPGRADE_REPLICA_MAX, replica.shutdown()).await {
+    match timeout(UPGRADE_REPLICA_TIMEOUT, replica.shutdown()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::warn!(%error, "upgrade: the replica did not stop cleanly"),
         Err(_) => tracing::warn!("upgrade: the replica did not stop in time"),
     }
-    timeout(UPGRADE_TRACES_MAX, tokio::task::spawn_blocking(move || traces.shutdown())).await.ok();
+    timeout(UPGRADE_TRACES_TIMEOUT, tokio::task::spawn_blocking(move || traces.shutdown()))
+        .await
+        .ok();
 }
 
 /// Checks that the data directory is initialized. It is never created here, because a replica with a lost or
 /// unmounted disk would forget its votes and acknowledged entries.
 fn check_initialized(config: &Config, args: &Serve) -> anyhow::Result<()> {
-    ownership::may_write(&config.data_dir)?;
-    if init::owner(&config.data_dir)?.is_some() {
+    ownership::check_owner(&config.data_dir)?;
+    if init::stored_identity(&config.data_dir)?.is_some() {
         return Ok(());
     }
     let (id, dir) = (config.id, config.data_dir.display());
@@ -310,7 +317,7 @@ fn check_initialized(config: &Config, args: &Serve) -> anyhow::Result<()> {
     };
     bail!(
         "{dir}: there is no data of replica {id}. If replica {id} has run before, its disk is \
-         lost or not mounted: bring the disk back. Do not initialize it again under its old ID, \
+         lost or not mounted: reattach the disk. Do not initialize it again under its old ID, \
          because it would forget its votes and the entries it acknowledged. If this is a NEW \
          replica of {of}: stint {how} --config {}",
         args.layered.config.display()

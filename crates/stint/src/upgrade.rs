@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::args::Upgrade;
 use crate::exit::Exit;
-use crate::limits::UPGRADE_ANSWER_MAX;
+use crate::limits::UPGRADE_RESPONSE_TIMEOUT;
 use crate::print;
 use crate::usage::Usage;
 
@@ -27,9 +27,9 @@ mod check;
 mod listener;
 mod switch;
 
-pub(crate) use check::{Pinned, accept};
-pub(crate) use listener::Upgrades;
-pub(crate) use switch::{End, Requester, Resumed};
+pub(crate) use check::{ImmutableSettings, accept};
+pub(crate) use listener::UpgradeListener;
+pub(crate) use switch::{InheritedState, NextStep, Requester};
 
 /// The request that `stint upgrade` sends. The protocol has no other.
 const REQUEST: &[u8; 8] = b"upgrade\n";
@@ -50,8 +50,8 @@ pub(crate) async fn run(args: &Upgrade) -> anyhow::Result<Exit> {
     stream.write_all(REQUEST).await.ok();
     let mut lines = BufReader::new(stream).lines();
     loop {
-        let Ok(line) = timeout(UPGRADE_ANSWER_MAX, lines.next_line()).await else {
-            bail!("process {pid} has not answered for {UPGRADE_ANSWER_MAX:?}; see its log");
+        let Ok(line) = timeout(UPGRADE_RESPONSE_TIMEOUT, lines.next_line()).await else {
+            bail!("process {pid} has not answered for {UPGRADE_RESPONSE_TIMEOUT:?}; see its log");
         };
         let Ok(Some(line)) = line else {
             bail!("process {pid} closed the connection before the upgrade finished; see its log");

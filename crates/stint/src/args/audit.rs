@@ -3,7 +3,7 @@
 use clap::Args;
 use stint_client::Timestamp;
 
-use crate::local::ago;
+use crate::local::parse_past_time;
 
 /// `stint audit`.
 #[derive(Debug, Args)]
@@ -12,7 +12,7 @@ pub(crate) struct Audit {
     #[arg(long, value_name = "NAME", default_value = "")]
     pub(crate) user: String,
     /// Only changes since a local time, such as 2026-03-04 05:06, or within a duration, such as 24h.
-    #[arg(long, value_name = "TIME", value_parser = ago)]
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub(crate) since: Option<Timestamp>,
     /// Skip this many of the newest records.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]

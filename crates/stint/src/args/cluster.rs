@@ -6,7 +6,7 @@ use stint_client::Timestamp;
 
 use super::duration_text;
 use super::setup::{Create, Join};
-use crate::local::ago;
+use crate::local::parse_past_time;
 
 /// `stint cluster ...`.
 #[derive(Debug, Subcommand)]
@@ -24,7 +24,7 @@ pub(crate) enum Command {
     Statistics {
         /// Since a time, such as 2026-03-04T05:06:07Z, or within a duration, such as 2h. The last 8h are
         /// kept.
-        #[arg(long, value_name = "TIME", value_parser = ago, default_value = "10m")]
+        #[arg(long, value_name = "TIME", value_parser = parse_past_time, default_value = "10m")]
         since: Timestamp,
     },
     /// Create an invitation for one new replica. Requires an admin token.
@@ -39,14 +39,14 @@ pub(crate) enum Command {
     Invitations,
     /// Revoke an invitation for a replica or for workers. Requires an admin token.
     ///
-    /// Hosts that have already joined with it stay.
+    /// Hosts that have already joined with it are not affected.
     RevokeInvitation {
         /// Invitation ID, from `stint cluster invitations`.
         id: String,
     },
-    /// Print the certificates that clients pass with --ca, for a cluster that manages its own.
+    /// Print the CA certificates that clients pass with --ca, if the cluster manages its own certificates.
     Authority,
-    /// Replace the authority of a cluster that manages its own certificates. Requires an admin token.
+    /// Replace the CA of a cluster that manages its own certificates. Requires an admin token.
     ///
     /// Work continues meanwhile. The rotation takes a few seconds, and waits for replicas that are down.
     RotateAuthority {

@@ -10,7 +10,7 @@ pub(crate) struct Login {
     /// are saved too.
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
     pub(crate) replicas: Vec<String>,
-    /// Fetch the cluster's authority and verify it by this fingerprint, in place of --ca. `stint cluster
+    /// Fetch the cluster's CA and verify it against this fingerprint, instead of --ca. `stint cluster
     /// authority` prints it, and invitations end with it.
     #[arg(long, value_name = "sha256:HEX")]
     pub(crate) fingerprint: Option<Fingerprint>,
@@ -24,12 +24,12 @@ pub(crate) struct Login {
 pub(crate) enum Command {
     /// List the saved contexts. Tokens are not shown.
     List,
-    /// Make a context the current one.
+    /// Switch to a saved context, so that later commands call its cluster.
     Use {
         /// The name of the context.
         name: String,
     },
-    /// Use no context, so that commands go to the local default addresses again.
+    /// Clear the current context, so that commands go to the local default addresses again.
     Unset,
     /// Delete a context from this machine. Its token stays valid until `stint token revoke`.
     Delete {
@@ -41,8 +41,8 @@ pub(crate) enum Command {
 /// Validates a context name, which also names a file.
 pub(crate) fn name(text: &str) -> Result<String, String> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    let starts_well = text.starts_with(|c: char| c.is_ascii_alphanumeric());
-    if starts_well
+    let starts_alphanumeric = text.starts_with(|c: char| c.is_ascii_alphanumeric());
+    if starts_alphanumeric
         && text.chars().all(is_allowed)
         && text.len() <= stint_core::limits::NAME_BYTES_MAX
     {

@@ -7,11 +7,11 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, ValueEnum};
 use stint_client::{Context, Contexts};
 
-use super::file;
+use super::path_parser;
 use crate::usage::Usage;
 
 /// Default addresses: one local replica, and the three of `stint dev`.
-pub(crate) const ADDRESSES: [&str; 4] =
+pub(crate) const DEFAULT_ADDRESSES: [&str; 4] =
     ["127.0.0.1:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"];
 
 /// Options shared by all commands that call a cluster.
@@ -25,12 +25,12 @@ pub(crate) struct Global {
         env = "STINT_ADDRESS",
         value_name = "HOST:PORT",
         value_delimiter = ',',
-        default_values = ADDRESSES
+        default_values = DEFAULT_ADDRESSES
     )]
     pub(crate) address: Vec<String>,
     /// CA certificate (PEM) that signed the replicas' certificates. Enables TLS, except for addresses that
     /// start with http://.
-    #[arg(long, global = true, env = "STINT_CA", value_name = "FILE", value_parser = file())]
+    #[arg(long, global = true, env = "STINT_CA", value_name = "FILE", value_parser = path_parser())]
     pub(crate) ca: Option<PathBuf>,
     /// Use this saved context, even if `STINT_ADDRESS` is set [default: the one in `STINT_CONTEXT`, or the current one,
     /// unless an address is given].
@@ -52,21 +52,21 @@ pub(crate) struct Global {
     pub(crate) token_file: Option<PathBuf>,
     /// Where the options that a context can replace came from. `None` if the command uses no context.
     #[arg(skip)]
-    pub(super) sources: Option<Sources>,
+    pub(super) sources: Option<OptionSources>,
     /// The name of the context that provided `address`, if one did.
     #[arg(skip)]
     pub(crate) address_context: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sources {
+pub(super) struct OptionSources {
     address: Option<ValueSource>,
     ca: Option<ValueSource>,
     token: Option<ValueSource>,
 }
 
-impl Sources {
-    pub(super) fn of(matches: &ArgMatches) -> Self {
+impl OptionSources {
+    pub(super) fn from_matches(matches: &ArgMatches) -> Self {
         let [address, ca, token] = ["address", "ca", "token"].map(|id| matches.value_source(id));
         Self { address, ca, token }
     }

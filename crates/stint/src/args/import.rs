@@ -87,8 +87,8 @@ pub(crate) struct Systemd {
 
 impl Command {
     /// Splits the arguments into the source scheduler, the shared input options and the importer's options.
-    pub(crate) fn read(self) -> (Tool, Input, Options) {
-        let none = Options::default();
+    pub(crate) fn into_parts(self) -> (Tool, Input, Options) {
+        let defaults = Options::default();
         match self {
             Self::Crontab(Crontab {
                 input: WithMail { input, mail_server },
@@ -102,14 +102,14 @@ impl Command {
                     CronName::Debian => Cron::Debian,
                     CronName::Cronie => Cron::Cronie,
                 });
-                (Tool::Crontab, input, Options { form, mail_server, cron, ..none })
+                (Tool::Crontab, input, Options { form, mail_server, cron, ..defaults })
             }
             Self::Systemd(Systemd { input, user }) => {
-                (Tool::Systemd, input, Options { unit_user: user, ..none })
+                (Tool::Systemd, input, Options { unit_user: user, ..defaults })
             }
-            Self::Kubernetes(input) => (Tool::Kubernetes, input, none),
+            Self::Kubernetes(input) => (Tool::Kubernetes, input, defaults),
             Self::Dkron(WithMail { input, mail_server }) => {
-                (Tool::Dkron, input, Options { mail_server, ..none })
+                (Tool::Dkron, input, Options { mail_server, ..defaults })
             }
         }
     }

@@ -9,7 +9,7 @@ use stint_client::{Timestamp, v0};
 
 use super::job_options::JobFlags;
 use super::selector;
-use crate::local::{ago, ahead};
+use crate::local::{parse_future_time, parse_past_time};
 use crate::usage::Usage;
 
 /// `stint job ...`.
@@ -153,7 +153,7 @@ pub(crate) struct Submit {
     pub(crate) options: JobFlags,
     /// Earliest start: a local time (2030-01-31 12:00 or 17:30), an RFC 3339 time (2030-01-31T12:00:00Z), or
     /// a duration from now (10m).
-    #[arg(long, value_name = "TIME", value_parser = ahead)]
+    #[arg(long, value_name = "TIME", value_parser = parse_future_time)]
     pub(crate) at: Option<Timestamp>,
     /// Start only after this job has finished, including its retries. Can be repeated.
     #[arg(long, value_name = "ID", value_delimiter = ',')]
@@ -171,7 +171,7 @@ pub(crate) struct Submit {
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) unique: Option<String>,
     /// Cancel the job if it is still waiting at this time, or after a duration such as 24h.
-    #[arg(long, value_name = "TIME", value_parser = ahead)]
+    #[arg(long, value_name = "TIME", value_parser = parse_future_time)]
     pub(crate) expires: Option<Timestamp>,
     /// Wait for the job to finish, up to --timeout. The exit code reflects its outcome.
     #[arg(long)]
@@ -217,22 +217,22 @@ pub(crate) struct Filter {
     #[arg(long, value_delimiter = ',')]
     pub(crate) status: Vec<String>,
     /// Only jobs scheduled at or after this time, or within a duration such as 24h.
-    #[arg(long, value_name = "TIME", value_parser = ago)]
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub(crate) since: Option<Timestamp>,
     /// Only jobs scheduled at or before this time.
-    #[arg(long, value_name = "TIME", value_parser = ago)]
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub(crate) until: Option<Timestamp>,
     /// Only jobs whose latest attempt started at or after this time.
-    #[arg(long, value_name = "TIME", value_parser = ago)]
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub(crate) started_since: Option<Timestamp>,
     /// Only jobs whose latest attempt started at or before this time.
-    #[arg(long, value_name = "TIME", value_parser = ago)]
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub(crate) started_until: Option<Timestamp>,
     /// Only jobs that ended at or after this time.
-    #[arg(long, value_name = "TIME", value_parser = ago)]
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub(crate) ended_since: Option<Timestamp>,
     /// Only jobs that ended at or before this time.
-    #[arg(long, value_name = "TIME", value_parser = ago)]
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub(crate) ended_until: Option<Timestamp>,
     /// Only children of this job.
     #[arg(long, value_name = "ID", default_value = "")]

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use clap::{Args, value_parser};
 
-use super::{file, pair};
+use super::{pair, path_parser};
 
 /// The options that describe the new replica on this host.
 #[derive(Debug, Args)]
 pub(crate) struct Host {
     /// The configuration file to write.
-    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = file(), default_value = "/etc/stint/stint.toml")]
+    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = path_parser(), default_value = "/etc/stint/stint.toml")]
     pub(crate) config: PathBuf,
     /// The name or IP address at which the other hosts and clients reach this host [default: its IP address].
     #[arg(long, value_name = "HOST")]
@@ -45,7 +45,7 @@ pub(crate) struct Create {
     /// The planned number of replicas, including this one. Each of the others gets an invitation.
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = value_parser!(u8).range(1..=9))]
     pub(crate) replicas: u8,
-    /// The number of workers that can join with the worker invitation. 0 makes none.
+    /// The number of workers that can join with the worker invitation. With 0, no worker invitation is created.
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     pub(crate) workers: u32,
     /// How long the invitations are valid, at most 168h.
@@ -105,7 +105,7 @@ pub(crate) struct JoinWorker {
     #[command(flatten)]
     pub(crate) invitation: InvitationSource,
     /// The configuration file. It is written unless it exists.
-    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = file(), default_value = WORKER_CONFIG)]
+    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = path_parser(), default_value = WORKER_CONFIG)]
     pub(crate) config: PathBuf,
     /// Directory for the worker's identity [default: /var/lib/stint-worker for root, otherwise
     /// ~/.local/state/stint-worker].

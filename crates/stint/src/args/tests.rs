@@ -3,7 +3,7 @@
 use super::*;
 
 fn cli(args: &[&str]) -> Result<Cli, clap::Error> {
-    Cli::of([&["stint"], args].concat())
+    Cli::from_args([&["stint"], args].concat())
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn global_options_are_accepted_anywhere() {
 fn default_addresses_are_local() {
     // The defaults do not apply if the developer has set the variable.
     if std::env::var_os("STINT_ADDRESS").is_none() {
-        assert_eq!(cli(&["job", "list"]).unwrap().global.address, ADDRESSES);
+        assert_eq!(cli(&["job", "list"]).unwrap().global.address, DEFAULT_ADDRESSES);
     }
 }
 

@@ -124,7 +124,7 @@ pub(crate) struct Invite {
 pub(crate) struct Run {
     /// Configuration file, described in deploy/worker.example.toml. Without one, the worker runs all actions
     /// declared in the cluster.
-    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = super::file())]
+    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = super::path_parser())]
     pub(crate) config: Option<PathBuf>,
     /// Invitation from `stint worker invite`, needed for the first start. Arguments are visible to other
     /// users of this machine, so pass a multi-use invitation in the environment variable or a file.

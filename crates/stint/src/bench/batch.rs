@@ -7,9 +7,9 @@ use stint_client::{Client, Timestamp, v0};
 use tokio::time::Instant;
 
 use super::times::{Latencies, in_a_year, rate};
-use super::{ACTION, Target, distribution, noop, remove_matching};
+use super::{NOOP_ACTION, Target, delete_matching, latency_rows, noop};
 use crate::args::bench::Batch;
-use crate::print::{self, Row, Unit};
+use crate::print::{self, Measurement, Row};
 
 pub(super) async fn run(target: &Target, args: Batch) -> anyhow::Result<Vec<Row>> {
     let at = in_a_year();
@@ -17,7 +17,7 @@ pub(super) async fn run(target: &Target, args: Batch) -> anyhow::Result<Vec<Row>
     let at = Timestamp { nanos: at.nanos / 1_000_000 % 999 * 1_000_000, ..at };
     let rows = measure(target, args, at).await;
     if !args.keep {
-        remove(target.client()?, at).await?;
+        delete_jobs(target.client()?, at).await?;
     }
     rows
 }
@@ -28,40 +28,40 @@ async fn measure(target: &Target, args: Batch, at: Timestamp) -> anyhow::Result<
     let sizes = (0..jobs).step_by(size).map(|from| size.min(jobs - from));
     let batches = stream::iter(sizes.zip(target.connections.iter().cycle()));
     let batches = batches.take_while(|_| ready(!target.is_stopped()));
-    let answers = batches.map(async |(size, client): (usize, &Client)| {
+    let responses = batches.map(async |(size, client): (usize, &Client)| {
         let began = Instant::now();
         client.submit_all(vec![job.clone(); size]).await.map(|jobs| (jobs.len(), began.elapsed()))
     });
     let before = target.meter.read().await?;
     let began = Instant::now();
-    let answers: Vec<_> = answers.buffer_unordered(args.clients.into()).collect().await;
+    let responses: Vec<_> = responses.buffer_unordered(args.clients.into()).collect().await;
     let window = began.elapsed();
     let after = target.meter.read().await?;
     let (mut accepted, mut times) = (0, Latencies::default());
-    for answer in answers {
-        let (count, took) = answer?;
+    for response in responses {
+        let (count, took) = response?;
         accepted += u64::try_from(count)?;
         times.add(took);
     }
     let mut rows = vec![
-        Row::new("clients", "clients", Unit::Count(args.clients.into())),
-        Row::new("batches", "batches", Unit::Count(times.count())),
-        Row::new("accepted", "jobs in these batches", Unit::Count(accepted)),
-        Row::new("submit", "jobs accepted", Unit::PerSecond(rate(accepted, window))),
+        Row::new("clients", "clients", Measurement::Count(args.clients.into())),
+        Row::new("batches", "batches", Measurement::Count(times.count())),
+        Row::new("accepted", "jobs in these batches", Measurement::Count(accepted)),
+        Row::new("submit", "jobs accepted", Measurement::PerSecond(rate(accepted, window))),
     ];
-    rows.extend(distribution("batch", "batch submit to accepted", &times));
-    rows.extend(before.rows_until(&after, times.count(), "batch"));
+    rows.extend(latency_rows("batch", "batch submit to accepted", &times));
+    rows.extend(before.cost_rows(&after, times.count(), "batch"));
     Ok(rows)
 }
 
 /// Deletes the jobs that are scheduled for `at`.
-async fn remove(client: &Client, at: Timestamp) -> anyhow::Result<()> {
+async fn delete_jobs(client: &Client, at: Timestamp) -> anyhow::Result<()> {
     print::note("deleting the jobs; keep them with --keep");
     let filter = v0::JobFilter {
-        action: ACTION.to_owned(),
+        action: NOOP_ACTION.to_owned(),
         since: Some(at),
         until: Some(Timestamp { nanos: at.nanos + 1_000_000, ..at }),
         ..Default::default()
     };
-    remove_matching(client, filter).await
+    delete_matching(client, filter).await
 }

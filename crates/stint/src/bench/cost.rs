@@ -7,7 +7,7 @@ use std::time::Duration;
 use stint_client::{Client, Code, v0};
 use tokio::time::Instant;
 
-use crate::print::{self, Row, Unit};
+use crate::print::{self, Measurement, Row};
 
 /// Reads resource usage from the replicas.
 pub(super) struct Meter {
@@ -98,39 +98,39 @@ impl Reading {
     }
 
     /// Returns the time between this reading and a later one.
-    pub(super) fn took_until(&self, after: &Self) -> Duration {
+    pub(super) fn elapsed_until(&self, after: &Self) -> Duration {
         after.at.saturating_duration_since(self.at)
     }
 
     /// Returns the cost per operation, given `count` operations between this reading and a later one.
-    pub(super) fn rows_until(&self, after: &Self, count: u64, operation: &str) -> Vec<Row> {
+    pub(super) fn cost_rows(&self, after: &Self, count: u64, operation: &str) -> Vec<Row> {
         let count = count.max(1);
         let cpu = |time: Duration| {
             let ns = time.as_nanos() / u128::from(count);
-            Unit::Processor(Duration::from_nanos(u64::try_from(ns).unwrap_or(u64::MAX)))
+            Measurement::CpuTime(Duration::from_nanos(u64::try_from(ns).unwrap_or(u64::MAX)))
         };
         let mut rows = Vec::new();
-        let (mut all, mut written, mut known) = (Duration::ZERO, Some(0_u64), 0);
+        let (mut all, mut written, mut measured_replicas) = (Duration::ZERO, Some(0_u64), 0);
         for (id, before) in &self.replicas {
             let Some(usage) = after.replicas.get(id).and_then(|after| before.until(after)) else {
                 continue;
             };
-            known += 1;
+            measured_replicas += 1;
             all += usage.cpu;
             written = written.zip(usage.written).map(|(sum, one)| sum + one);
             let label = format!("CPU time of replica {id} per {operation}");
             rows.push(Row::new(format!("cpuOf{id}"), label, cpu(usage.cpu)));
         }
-        if known > 0 {
-            let label = format!("total CPU time of {known} replicas per {operation}");
+        if measured_replicas > 0 {
+            let label = format!("total CPU time of {measured_replicas} replicas per {operation}");
             rows.push(Row::new("cpuOfReplicas", label, cpu(all)));
         }
         let label = format!("CPU time of the load generator per {operation}");
         let own_cpu = after.own_cpu.saturating_sub(self.own_cpu);
         rows.push(Row::new("cpuOfLoad", label, cpu(own_cpu)));
-        if let Some(written) = written.filter(|_| known > 0) {
-            let label = format!("bytes written by {known} replicas per {operation}");
-            rows.push(Row::new("written", label, Unit::Bytes(written / count)));
+        if let Some(written) = written.filter(|_| measured_replicas > 0) {
+            let label = format!("bytes written by {measured_replicas} replicas per {operation}");
+            rows.push(Row::new("written", label, Measurement::Bytes(written / count)));
         }
         rows
     }
@@ -159,18 +159,18 @@ mod tests {
     #[test]
     fn cost_is_divided_by_the_operation_count() {
         let (before, after) = (reading("1.5", "1000", 10), reading("2.5", "5000", 30));
-        let rows = before.rows_until(&after, 1_000, "job");
+        let rows = before.cost_rows(&after, 1_000, "job");
         let value = |name: &str| rows.iter().find(|row| row.name == name).expect("a row").value;
-        assert_eq!(value("cpuOf1"), Unit::Processor(Duration::from_millis(1)));
-        assert_eq!(value("cpuOfReplicas"), Unit::Processor(Duration::from_millis(2)));
-        assert_eq!(value("cpuOfLoad"), Unit::Processor(Duration::from_micros(20)));
-        assert_eq!(value("written"), Unit::Bytes(8));
+        assert_eq!(value("cpuOf1"), Measurement::CpuTime(Duration::from_millis(1)));
+        assert_eq!(value("cpuOfReplicas"), Measurement::CpuTime(Duration::from_millis(2)));
+        assert_eq!(value("cpuOfLoad"), Measurement::CpuTime(Duration::from_micros(20)));
+        assert_eq!(value("written"), Measurement::Bytes(8));
     }
 
     #[test]
     fn restarted_replica_is_left_out() {
         let (before, after) = (reading("2.5", "5000", 0), reading("1.5", "1000", 0));
-        let rows = before.rows_until(&after, 1, "job");
+        let rows = before.cost_rows(&after, 1, "job");
         assert_eq!(rows.len(), 1, "{rows:?}");
         assert_eq!(ResourceUse::of(&v0::DiagnosticsResponse::default()), None);
     }

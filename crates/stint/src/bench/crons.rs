@@ -6,8 +6,8 @@ use anyhow::{Context as _, bail};
 use stint_client::v0;
 
 use super::times::{Latencies, between};
-use super::{ACTION, Target, distribution};
-use crate::print::{self, Row, Unit};
+use super::{NOOP_ACTION, Target, latency_rows};
+use crate::print::{self, Measurement, Row};
 use crate::usage::Usage;
 
 /// Fires every second.
@@ -35,7 +35,7 @@ pub(super) async fn run(
         }
     }
     let before = target.meter.read().await?;
-    let mut put = Vec::new();
+    let mut created = Vec::new();
     let measured = async {
         for action in actions {
             let cron = v0::PutCronRequest {
@@ -47,7 +47,7 @@ pub(super) async fn run(
                 .put_cron(cron)
                 .await
                 .with_context(|| format!("cannot create a cron for {action}"))?;
-            put.push(action.as_str());
+            created.push(action.as_str());
         }
         target.pause(Duration::from_secs(seconds)).await;
         let mut ticks = Ticks::default();
@@ -59,7 +59,7 @@ pub(super) async fn run(
         anyhow::Ok(ticks)
     };
     let ticks = measured.await;
-    for action in put {
+    for action in created {
         if let Err(error) = client.delete_cron(action).await {
             print::note(&format!("failed to delete the cron of {action}: {error}"));
         }
@@ -69,15 +69,15 @@ pub(super) async fn run(
     let count = ticks.lateness.count();
     let crons = u64::try_from(actions.len()).unwrap_or(u64::MAX);
     let mut rows = vec![
-        Row::new("crons", "crons firing every second", Unit::Count(crons)),
-        Row::new("ticks", "ticks that created a job", Unit::Count(count)),
-        Row::new("skipped", "ticks skipped", Unit::Count(ticks.skipped)),
+        Row::new("crons", "crons firing every second", Measurement::Count(crons)),
+        Row::new("ticks", "ticks that created a job", Measurement::Count(count)),
+        Row::new("skipped", "ticks skipped", Measurement::Count(ticks.skipped)),
     ];
-    rows.extend(distribution("lateness", "tick to job, in log time", &ticks.lateness));
-    rows.extend(before.rows_until(&after, count, "tick"));
+    rows.extend(latency_rows("lateness", "tick to job, in log time", &ticks.lateness));
+    rows.extend(before.cost_rows(&after, count, "tick"));
     if count == 0 {
         bail!("no tick created a job; `stint cron get {}` may show why", {
-            actions.first().map_or(ACTION, String::as_str)
+            actions.first().map_or(NOOP_ACTION, String::as_str)
         });
     }
     Ok(rows)

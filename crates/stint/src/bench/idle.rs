@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Target;
-use crate::print::{Row, Unit};
+use crate::print::{Measurement, Row};
 
 pub(super) async fn run(target: &Target, seconds: u64) -> anyhow::Result<Vec<Row>> {
     // Warm up, so that connection setup is not measured.
@@ -11,8 +11,8 @@ pub(super) async fn run(target: &Target, seconds: u64) -> anyhow::Result<Vec<Row
     let before = target.meter.read().await?;
     target.pause(Duration::from_secs(seconds)).await;
     let after = target.meter.read().await?;
-    let passed = before.took_until(&after);
-    let mut rows = vec![Row::new("seconds", "seconds", Unit::Count(passed.as_secs()))];
-    rows.extend(before.rows_until(&after, passed.as_secs(), "second"));
+    let passed = before.elapsed_until(&after);
+    let mut rows = vec![Row::new("seconds", "seconds", Measurement::Count(passed.as_secs()))];
+    rows.extend(before.cost_rows(&after, passed.as_secs(), "second"));
     Ok(rows)
 }

@@ -4,8 +4,8 @@ use stint_client::{Watch, WatchRange, is_over, v0};
 use tokio::time::Instant;
 
 use super::times::Latencies;
-use super::{Target, distribution, noop, remove};
-use crate::print::{Row, Unit};
+use super::{Target, delete_jobs, latency_rows, noop};
+use crate::print::{Measurement, Row};
 
 pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Result<Vec<Row>> {
     let client = target.client()?;
@@ -32,12 +32,13 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
         }
         finished.add(began.elapsed());
     }
-    let mut rows = vec![Row::new("jobs", "jobs, one at a time", Unit::Count(finished.count()))];
-    rows.extend(distribution("submit", "submit to accepted", &accepted));
-    rows.extend(distribution("running", "submit to running", &claimed));
-    rows.extend(distribution("done", "submit to done", &finished));
+    let mut rows =
+        vec![Row::new("jobs", "jobs, one at a time", Measurement::Count(finished.count()))];
+    rows.extend(latency_rows("submit", "submit to accepted", &accepted));
+    rows.extend(latency_rows("running", "submit to running", &claimed));
+    rows.extend(latency_rows("done", "submit to done", &finished));
     if !keep {
-        remove(&target.connections, ids).await?;
+        delete_jobs(&target.connections, ids).await?;
     }
     Ok(rows)
 }

@@ -7,12 +7,12 @@ use anyhow::bail;
 use stint_client::{Client, Timestamp, is_over, v0};
 
 use super::times::{Latencies, between, rate};
-use super::{Target, distribution, job_from, load, remove};
+use super::{Target, delete_jobs, job_from, latency_rows, load};
 use crate::args::bench::{JobOptions, Load};
-use crate::print::{self, Row, Unit};
+use crate::print::{self, Measurement, Row};
 
 /// The largest page of jobs that a replica returns.
-const PAGE: u32 = 1_000;
+const PAGE_SIZE: u32 = 1_000;
 
 /// Timings of finished jobs, in log time.
 struct JobTimings {
@@ -28,11 +28,11 @@ pub(super) async fn run(
     job_options: JobOptions,
 ) -> anyhow::Result<Vec<Row>> {
     let job = job_from(job_options)?;
-    of(target, args, &job).await
+    run_with_job(target, args, &job).await
 }
 
 /// Runs the benchmark with copies of `job`.
-pub(super) async fn of(
+pub(super) async fn run_with_job(
     target: &Target,
     args: Load,
     job: &v0::SubmitJobRequest,
@@ -50,39 +50,39 @@ pub(super) async fn of(
     let timings = read(client, &job.action, &ids).await?;
     let mut rows = load.rows(args, &load::SUBMISSIONS);
     rows.extend(timings.rows(load.window));
-    rows.extend(before.rows_until(&after, load.count(), "job"));
+    rows.extend(before.cost_rows(&after, load.count(), "job"));
     if !args.keep {
-        remove(&target.connections, ids).await?;
+        delete_jobs(&target.connections, ids).await?;
     }
     Ok(rows)
 }
 
 /// Fetches all job records, first by page and then individually for any that were missed.
 async fn read(client: &Client, action: &str, ids: &[String]) -> anyhow::Result<JobTimings> {
-    let mut left: BTreeSet<&str> = ids.iter().map(String::as_str).collect();
+    let mut missing: BTreeSet<&str> = ids.iter().map(String::as_str).collect();
     let mut timings: Option<JobTimings> = None;
     let mut start = 0;
     loop {
         let request = v0::ListJobsRequest {
             action: action.to_owned(),
             start,
-            limit: Some(PAGE),
+            limit: Some(PAGE_SIZE),
             ..Default::default()
         };
         let page = client.list_jobs(request).await?;
-        let has_ours = page.iter().any(|job| left.contains(job.id.as_str()));
+        let has_ours = page.iter().any(|job| missing.contains(job.id.as_str()));
         for job in page.iter().filter(|job| is_over(job)) {
-            if left.remove(job.id.as_str()) {
+            if missing.remove(job.id.as_str()) {
                 add(&mut timings, job);
             }
         }
         // The benchmark's jobs are the newest, so a page without any is past the end.
-        if !has_ours || left.is_empty() {
+        if !has_ours || missing.is_empty() {
             break;
         }
-        start += PAGE;
+        start += PAGE_SIZE;
     }
-    for id in left {
+    for id in missing {
         add(&mut timings, &client.wait_job(id, None).await?);
     }
     match timings {
@@ -115,22 +115,22 @@ impl JobTimings {
         let ends = self.ends.iter().map(|end| between(&self.first, end));
         let in_window = ends.clone().filter(|end| *end <= window).count();
         let in_window = u64::try_from(in_window).unwrap_or(u64::MAX);
-        let whole = ends.max().unwrap_or_default();
+        let total_time = ends.max().unwrap_or_default();
         let mut rows = vec![
-            Row::new("done", "jobs done", Unit::Count(self.times.count())),
-            Row::new("otherwise", "jobs with another outcome", Unit::Count(self.not_done)),
+            Row::new("done", "jobs done", Measurement::Count(self.times.count())),
+            Row::new("otherwise", "jobs with another outcome", Measurement::Count(self.not_done)),
             Row::new(
                 "doneUnderLoad",
                 "jobs done during submission",
-                Unit::PerSecond(rate(in_window, window)),
+                Measurement::PerSecond(rate(in_window, window)),
             ),
             Row::new(
                 "doneInAll",
                 "jobs done overall",
-                Unit::PerSecond(rate(self.times.count(), whole)),
+                Measurement::PerSecond(rate(self.times.count(), total_time)),
             ),
         ];
-        rows.extend(distribution("life", "submitted to done, in log time", &self.times));
+        rows.extend(latency_rows("life", "submitted to done, in log time", &self.times));
         rows
     }
 }
@@ -161,9 +161,9 @@ mod tests {
         }
         let rows = timings.unwrap().rows(Duration::from_secs(2));
         let value = |name| rows.iter().find(|row| row.name == name).unwrap().value;
-        assert_eq!(value("done"), Unit::Count(3));
-        assert_eq!(value("otherwise"), Unit::Count(1));
-        assert_eq!(value("doneUnderLoad"), Unit::PerSecond(1.0));
-        assert_eq!(value("doneInAll"), Unit::PerSecond(0.5));
+        assert_eq!(value("done"), Measurement::Count(3));
+        assert_eq!(value("otherwise"), Measurement::Count(1));
+        assert_eq!(value("doneUnderLoad"), Measurement::PerSecond(1.0));
+        assert_eq!(value("doneInAll"), Measurement::PerSecond(0.5));
     }
 }

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use super::load::{self, Labels};
 use super::times::rate;
-use super::{Target, job_from, remove};
+use super::{Target, delete_jobs, job_from};
 use crate::args::bench::{JobOptions, Load};
-use crate::print::{Row, Unit};
+use crate::print::{Measurement, Row};
 
 const LABELS: Labels = Labels {
     rate: "outputs",
@@ -50,18 +50,22 @@ pub(super) async fn run(
     let lines = totals.lines.load(Ordering::Relaxed);
     let mut rows = load.rows(args, &LABELS);
     rows.extend([
-        Row::new("lines", "lines received", Unit::Count(lines)),
-        Row::new("gaps", "lines out of sequence", Unit::Count(totals.gaps.load(Ordering::Relaxed))),
-        Row::new("lines", "lines received overall", Unit::PerSecond(rate(lines, took))),
+        Row::new("lines", "lines received", Measurement::Count(lines)),
+        Row::new(
+            "gaps",
+            "lines out of sequence",
+            Measurement::Count(totals.gaps.load(Ordering::Relaxed)),
+        ),
+        Row::new("lines", "lines received overall", Measurement::PerSecond(rate(lines, took))),
         Row::new(
             "lineBytes",
             "bytes received overall",
-            Unit::PerSecond(rate(totals.bytes.load(Ordering::Relaxed), took)),
+            Measurement::PerSecond(rate(totals.bytes.load(Ordering::Relaxed), took)),
         ),
     ]);
-    rows.extend(before.rows_until(&after, lines, "line"));
+    rows.extend(before.cost_rows(&after, lines, "line"));
     if !args.keep {
-        remove(&target.connections, load.all()).await?;
+        delete_jobs(&target.connections, load.all()).await?;
     }
     Ok(rows)
 }

@@ -3,7 +3,7 @@
 use stint_client::v0;
 
 use super::load::{self, Labels};
-use super::{Target, create_finished_jobs, remove};
+use super::{Target, create_finished_jobs, delete_jobs};
 use crate::args::bench::Load;
 use crate::print::Row;
 
@@ -27,9 +27,9 @@ pub(super) async fn run(target: &Target, args: Load, limit: u32) -> anyhow::Resu
     let load = load.await?;
     let after = target.meter.read().await?;
     let mut rows = load.rows(args, &LABELS);
-    rows.extend(before.rows_until(&after, load.count(), "page"));
+    rows.extend(before.cost_rows(&after, load.count(), "page"));
     if !args.keep {
-        remove(&target.connections, ids).await?;
+        delete_jobs(&target.connections, ids).await?;
     }
     Ok(rows)
 }

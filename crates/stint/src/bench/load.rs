@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::times::{Latencies, rate};
-use super::{Stopped, Target, distribution};
+use super::{Stopped, Target, latency_rows};
 use crate::args::bench::Load;
-use crate::print::{Row, Unit};
+use crate::print::{Measurement, Row};
 
 /// The names of a benchmark's results.
 pub(super) struct Labels {
@@ -136,14 +136,14 @@ where
                 }
                 results.responses.push(response);
             }
-            Err(error) => *results.failures.entry(kind(&error)).or_insert(0) += 1,
+            Err(error) => *results.failures.entry(error_summary(&error)).or_insert(0) += 1,
         }
     }
     results
 }
 
 /// Describes an error without per-request details, so that equal failures are grouped.
-fn kind(error: &Error) -> String {
+fn error_summary(error: &Error) -> String {
     match error {
         Error::Refused { code, message, .. } => format!("{code}: {message}"),
         Error::OutcomeUnknown { reason, .. } => format!("outcome unknown: {reason}"),
@@ -175,15 +175,15 @@ impl<T: Clone> LoadResults<T> {
     /// Returns the request counts, rate and latencies.
     pub(super) fn rows(&self, args: Load, labels: &Labels) -> Vec<Row> {
         let accepted = self.times.count();
-        let per_second = Unit::PerSecond(rate(accepted, self.window));
+        let per_second = Measurement::PerSecond(rate(accepted, self.window));
         let mut rows = vec![
-            Row::new("clients", "clients", Unit::Count(args.clients.into())),
-            Row::new("seconds", "seconds", Unit::Count(self.window.as_secs())),
-            Row::new("accepted", labels.accepted, Unit::Count(accepted)),
-            Row::new("failed", labels.failed, Unit::Count(self.failed)),
+            Row::new("clients", "clients", Measurement::Count(args.clients.into())),
+            Row::new("seconds", "seconds", Measurement::Count(self.window.as_secs())),
+            Row::new("accepted", labels.accepted, Measurement::Count(accepted)),
+            Row::new("failed", labels.failed, Measurement::Count(self.failed)),
             Row::new(labels.rate, labels.per_second, per_second),
         ];
-        rows.extend(distribution(labels.times, labels.took, &self.times));
+        rows.extend(latency_rows(labels.times, labels.took, &self.times));
         rows
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::load::{self, Labels};
-use super::{Target, create_finished_jobs, remove};
+use super::{Target, create_finished_jobs, delete_jobs};
 use crate::args::bench::Load;
 use crate::print::Row;
 
@@ -25,8 +25,8 @@ pub(super) async fn run(target: &Target, args: Load, jobs: u32) -> anyhow::Resul
     let load = load::run(target, args, move |client| {
         let (ids, next) = (Arc::clone(&all), Arc::clone(&next));
         async move {
-            let turn = next.fetch_add(1, Ordering::Relaxed) % ids.len();
-            match ids.get(turn) {
+            let index = next.fetch_add(1, Ordering::Relaxed) % ids.len();
+            match ids.get(index) {
                 Some(id) => client.get_job(id).await.map(drop),
                 None => Ok(()),
             }
@@ -35,9 +35,9 @@ pub(super) async fn run(target: &Target, args: Load, jobs: u32) -> anyhow::Resul
     let load = load.await?;
     let after = target.meter.read().await?;
     let mut rows = load.rows(args, &LABELS);
-    rows.extend(before.rows_until(&after, load.count(), "read"));
+    rows.extend(before.cost_rows(&after, load.count(), "read"));
     if !args.keep {
-        remove(&target.connections, ids.to_vec()).await?;
+        delete_jobs(&target.connections, ids.to_vec()).await?;
     }
     Ok(rows)
 }

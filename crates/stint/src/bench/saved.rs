@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
 
-use crate::print::{Better, Compared, Row};
+use crate::print::{Better, Comparison, Row};
 use crate::usage::Usage;
 
 /// The file format of a saved run.
@@ -52,7 +52,7 @@ impl SavedRun {
     }
 
     /// Compares each of `rows` with the same result in this run, if it has one.
-    pub(super) fn compare(&self, load: &str, rows: &[Row]) -> anyhow::Result<Vec<Compared>> {
+    pub(super) fn compare(&self, load: &str, rows: &[Row]) -> anyhow::Result<Vec<Comparison>> {
         if self.load != load {
             bail!(Usage(format!("cannot compare a saved `{}` run with a `{load}` run", self.load)));
         }
@@ -65,15 +65,15 @@ impl SavedRun {
     }
 }
 
-fn compared(name: String, better: Option<Better>, before: f64, now: f64) -> Compared {
+fn compared(name: String, better: Option<Better>, before: f64, now: f64) -> Comparison {
     let ratio = |dividend: f64, divisor: f64| if divisor > 0.0 { dividend / divisor } else { 1.0 };
     // A maximum is a single sample, too noisy to compare between runs.
     let worse = match better.filter(|_| !name.contains("Longest")) {
-        Some(Better::More) => ratio(before, now),
-        Some(Better::Less) => ratio(now, before),
+        Some(Better::Higher) => ratio(before, now),
+        Some(Better::Lower) => ratio(now, before),
         None => 1.0,
     };
-    Compared { name, before, ratio: ratio(now, before), worse }
+    Comparison { name, before, ratio: ratio(now, before), worse }
 }
 
 #[cfg(test)]
@@ -81,15 +81,15 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::print::Unit;
+    use crate::print::Measurement;
 
     fn rows(per_second: f64, ms: u64) -> Vec<Row> {
-        let took = Unit::Took(Duration::from_millis(ms));
+        let took = Measurement::Elapsed(Duration::from_millis(ms));
         vec![
-            Row::new("submit", "", Unit::PerSecond(per_second)),
+            Row::new("submit", "", Measurement::PerSecond(per_second)),
             Row::new("submitP50", "", took),
             Row::new("submitLongest", "", took),
-            Row::new("clients", "", Unit::Count(ms)),
+            Row::new("clients", "", Measurement::Count(ms)),
         ]
     }
 

@@ -3,7 +3,7 @@
 use stint_client::v0;
 
 use super::times::in_a_year;
-use super::{Target, load, noop, remove};
+use super::{Target, delete_jobs, load, noop};
 use crate::args::bench::Load;
 use crate::print::Row;
 
@@ -14,9 +14,9 @@ pub(super) async fn run(target: &Target, args: Load) -> anyhow::Result<Vec<Row>>
     let after = target.meter.read().await?;
     let ids = load.all();
     let mut rows = load.rows(args, &load::SUBMISSIONS);
-    rows.extend(before.rows_until(&after, load.count(), "job"));
+    rows.extend(before.cost_rows(&after, load.count(), "job"));
     if !args.keep {
-        remove(&target.connections, ids).await?;
+        delete_jobs(&target.connections, ids).await?;
     }
     Ok(rows)
 }

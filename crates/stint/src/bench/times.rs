@@ -40,7 +40,7 @@ impl Latencies {
     }
 
     /// Returns the given quantile, or zero if there are no samples.
-    pub(super) fn at(&self, quantile: f64) -> Duration {
+    pub(super) fn quantile(&self, quantile: f64) -> Duration {
         Duration::from_micros(self.0.value_at_quantile(quantile))
     }
 
@@ -84,15 +84,15 @@ mod tests {
             let difference = time.as_micros().abs_diff(u128::from(ms) * 1_000);
             assert!(difference < u128::from(ms), "{time:?} is not about {ms} ms");
         };
-        near(times.at(0.5), 50);
-        near(times.at(0.99), 99);
+        near(times.quantile(0.5), 50);
+        near(times.quantile(0.99), 99);
         near(times.longest(), 100);
         assert_eq!(times.count(), 100);
     }
 
     #[test]
     fn empty_histogram_yields_zero() {
-        assert_eq!(Latencies::default().at(0.99), Duration::ZERO);
+        assert_eq!(Latencies::default().quantile(0.99), Duration::ZERO);
         assert_eq!(rate(7, Duration::ZERO).to_string(), "0");
     }
 

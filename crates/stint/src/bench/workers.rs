@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::cost::Reading;
 use super::times::Latencies;
-use super::{ACTION, Target, distribution, life, remove};
+use super::{NOOP_ACTION, Target, delete_jobs, latency_rows, life};
 use crate::args::bench::Workers;
-use crate::print::{self, Row, Unit};
+use crate::print::{self, Measurement, Row};
 use fleet::Fleet;
 
 /// Maximum number of jobs in the latency phase, which also ends after `--seconds`.
@@ -31,7 +31,8 @@ pub(super) async fn run(target: &Target, args: Workers) -> anyhow::Result<Vec<Ro
     let baseline = target.meter.read().await?;
     let (mut fleet, mut jobs) = (Fleet::new(args.lease_ttl)?, Vec::new());
     let rows = Box::pin(measure(target, args, &baseline, &mut fleet, &mut jobs)).await;
-    let removed = if args.load.keep { Ok(()) } else { remove(&target.connections, jobs).await };
+    let removed =
+        if args.load.keep { Ok(()) } else { delete_jobs(&target.connections, jobs).await };
     let left = fleet.leave(target.client()?).await;
     let rows = rows?;
     removed.and(left).map(|()| rows)
@@ -45,18 +46,20 @@ async fn measure(
     jobs: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Row>> {
     fleet.join(target, args.count).await?;
-    let mut rows = vec![Row::new("workers", "workers", Unit::Count(args.count.into()))];
+    let mut rows = vec![Row::new("workers", "workers", Measurement::Count(args.count.into()))];
     // Wait one lease for the renewals to reach their steady state.
     target.pause(args.lease_ttl.min(Duration::from_secs(args.load.seconds))).await;
     rows.extend(idle(target, args.load.seconds, baseline).await?);
     rows.extend(latency(target, args.load.seconds, fleet, jobs).await?);
     if !target.is_stopped() {
-        rows.extend(life::of(target, args.load, &fleet.job(ACTION)).await?);
+        rows.extend(life::run_with_job(target, args.load, &fleet.job(NOOP_ACTION)).await?);
     }
     match args.kill.filter(|_| !target.is_stopped()) {
         Some(pid) => {
-            let held = vec![fleet.job(fleet::ENDLESS); args.count.into()];
-            jobs.extend(target.client()?.submit_all(held).await?.into_iter().map(|job| job.id));
+            let endless_jobs = vec![fleet.job(fleet::ENDLESS_ACTION); args.count.into()];
+            jobs.extend(
+                target.client()?.submit_all(endless_jobs).await?.into_iter().map(|job| job.id),
+            );
             rows.extend(failover(target, args, fleet, pid).await?);
         }
         None => print::note("skipping failover; use --kill PID to measure it"),
@@ -69,13 +72,13 @@ async fn idle(target: &Target, seconds: u64, baseline: &Reading) -> anyhow::Resu
     let before = target.meter.read().await?;
     target.pause(Duration::from_secs(seconds)).await;
     let after = target.meter.read().await?;
-    let mut rows = before.rows_until(&after, before.took_until(&after).as_secs(), "idle second");
+    let mut rows = before.cost_rows(&after, before.elapsed_until(&after).as_secs(), "idle second");
     for row in &mut rows {
         row.name = format!("{}Idle", row.name).into();
     }
     if let Some((without, with)) = baseline.memory_bytes().zip(after.memory_bytes()) {
-        rows.push(Row::new("memory", "total memory of the replicas", Unit::Bytes(with)));
-        let more = Unit::Bytes(with.saturating_sub(without));
+        rows.push(Row::new("memory", "total memory of the replicas", Measurement::Bytes(with)));
+        let more = Measurement::Bytes(with.saturating_sub(without));
         rows.push(Row::new("memoryForWorkers", "memory added by the workers", more));
     }
     Ok(rows)
@@ -92,13 +95,13 @@ async fn latency(
     let end = Instant::now() + Duration::from_secs(seconds);
     for _ in (0..TIMED_JOBS).take_while(|_| !target.is_stopped() && Instant::now() < end) {
         let began = Instant::now();
-        let v0::Job { id, .. } = client.submit_job(fleet.job(fleet::BRIEF)).await?;
+        let v0::Job { id, .. } = client.submit_job(fleet.job(fleet::INSTANT_ACTION)).await?;
         jobs.push(id.clone());
         times.add(fleet.next_start().await?.saturating_duration_since(began));
         client.wait_job(&id, Some(STEP_TIMEOUT)).await?;
         fleet.discard_starts();
     }
-    Ok(distribution("running", "submit to running on a worker", &times).into())
+    Ok(latency_rows("running", "submit to running on a worker", &times).into())
 }
 
 /// Kills a replica while each worker runs a job.
@@ -117,8 +120,11 @@ async fn failover(
     kill_process(pid, Signal::KILL).with_context(|| format!("cannot kill process {kill}"))?;
     let mut dead = BTreeSet::new();
     while dead.is_empty() || fleet.replicas().iter().any(|address| dead.contains(address)) {
-        let may_wait = killed.elapsed() < STEP_TIMEOUT && !target.is_stopped();
-        ensure!(may_wait, "process {kill} was not a replica, or its workers did not reconnect");
+        let keeps_waiting = killed.elapsed() < STEP_TIMEOUT && !target.is_stopped();
+        ensure!(
+            keeps_waiting,
+            "process {kill} was not a replica, or its workers did not reconnect"
+        );
         sleep(POLL_INTERVAL).await;
         if dead.is_empty() {
             dead = closed(before.iter().chain(&target.route.addresses).collect()).await;
@@ -129,9 +135,13 @@ async fn failover(
     target.pause(args.lease_ttl).await;
     let moved = u64::try_from(before.iter().filter(|address| dead.contains(address)).count())?;
     Ok(vec![
-        Row::new("moved", "workers of the killed replica", Unit::Count(moved)),
-        Row::new("move", "kill -9 to last reconnect", Unit::Took(took)),
-        Row::new("runsEnded", "running jobs interrupted", Unit::Count(fleet.interrupted_runs())),
+        Row::new("moved", "workers of the killed replica", Measurement::Count(moved)),
+        Row::new("move", "kill -9 to last reconnect", Measurement::Elapsed(took)),
+        Row::new(
+            "runsEnded",
+            "running jobs interrupted",
+            Measurement::Count(fleet.interrupted_runs()),
+        ),
     ])
 }
 

@@ -7,9 +7,9 @@ use stint_client::{Client, v0};
 use tokio::time::Instant;
 
 use super::times::{Latencies, rate};
-use super::{ACTION, Target, noop, remove_matching};
+use super::{NOOP_ACTION, Target, delete_matching, noop};
 use crate::args::bench::Workflows;
-use crate::print::{self, Row, Unit};
+use crate::print::{self, Measurement, Row};
 
 /// The declaration set of the workflows. It is also the parameter value that marks the benchmark's plain jobs
 /// and items for cleanup.
@@ -59,12 +59,12 @@ async fn measure(
 fn declarations(steps: u16) -> String {
     let chain = (0..steps).map(|step| {
         let after = step.checked_sub(1).map(|before| format!("'s{before}'")).unwrap_or_default();
-        format!("[actions.{CHAIN}.steps.s{step}]\naction = '{ACTION}'\nafter = [{after}]\n")
+        format!("[actions.{CHAIN}.steps.s{step}]\naction = '{NOOP_ACTION}'\nafter = [{after}]\n")
     });
     let others = format!(
         "[actions.{FAN_OUT}.parameters.items]\n\
          [actions.{FAN_OUT}.steps.each]\n\
-         action = '{ACTION}'\nfor_each = '{{items}}'\nparameters.bench = '{SET}'\n\
+         action = '{NOOP_ACTION}'\nfor_each = '{{items}}'\nparameters.bench = '{SET}'\n\
          [actions.{BLOCKED}.steps.first]\napproval = {{}}\n\
          [actions.{BLOCKED}.steps.second]\napproval = {{}}\nafter = ['first']\n"
     );
@@ -115,7 +115,7 @@ async fn measure_chain(client: &Client, steps: u16, runs: &mut Vec<String>) -> a
     Ok(Row::new(
         "chainStep",
         format!("time per step in a chain of {steps}"),
-        Unit::Took(per_step.at(0.5)),
+        Measurement::Elapsed(per_step.quantile(0.5)),
     ))
 }
 
@@ -135,9 +135,13 @@ async fn measure_fan_out(
     let fan_out = time_job(client, with_parameter(job_of(FAN_OUT), "items", list), runs).await?;
     let percent = u64::try_from(plain.as_micros() * 100 / fan_out.as_micros().max(1))?;
     Ok([
-        Row::new("plain", "plain jobs done", Unit::PerSecond(rate(items.into(), plain))),
-        Row::new("fanOut", "items of a fan-out done", Unit::PerSecond(rate(items.into(), fan_out))),
-        Row::new("fanOutPercent", "fan-out rate, % of plain jobs", Unit::Count(percent)),
+        Row::new("plain", "plain jobs done", Measurement::PerSecond(rate(items.into(), plain))),
+        Row::new(
+            "fanOut",
+            "items of a fan-out done",
+            Measurement::PerSecond(rate(items.into(), fan_out)),
+        ),
+        Row::new("fanOutPercent", "fan-out rate, % of plain jobs", Measurement::Count(percent)),
     ])
 }
 
@@ -168,7 +172,7 @@ async fn measure_idle(
     let before = target.meter.read().await?;
     target.pause(length).await;
     let after = target.meter.read().await?;
-    let costs = before.rows_until(&after, before.took_until(&after).as_secs(), "second");
+    let costs = before.cost_rows(&after, before.elapsed_until(&after).as_secs(), "second");
     let cpu = costs.into_iter().filter(|row| row.name == "cpuOfReplicas");
     let mut rows: Vec<_> = cpu
         .map(|row| {
@@ -183,7 +187,7 @@ async fn measure_idle(
     for _ in 0..LATENCY_SAMPLES {
         latencies.add(time_job(target.client()?, plain_job(), &mut Vec::new()).await?);
     }
-    let median = Unit::Took(latencies.at(0.5));
+    let median = Measurement::Elapsed(latencies.quantile(0.5));
     rows.push(Row::new(format!("job{suffix}"), format!("submitted to done, p50, {label}"), median));
     Ok(rows)
 }
@@ -195,10 +199,10 @@ async fn clean_up(client: &Client, runs: Vec<String>) -> anyhow::Result<()> {
     // Delete the blocked runs first, which cancels their steps.
     let mut filters = Vec::from([BLOCKED, CHAIN, FAN_OUT].map(by_action));
     filters.extend(["first", "second"].map(|step| by_action(&format!("{BLOCKED}.{step}"))));
-    filters.push(v0::JobFilter { text: SET.to_owned(), ..by_action(ACTION) });
+    filters.push(v0::JobFilter { text: SET.to_owned(), ..by_action(NOOP_ACTION) });
     filters.extend(runs.into_iter().map(|parent| v0::JobFilter { parent, ..Default::default() }));
     for filter in filters {
-        remove_matching(client, filter).await?;
+        delete_matching(client, filter).await?;
     }
     apply(client, "").await
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use stint_consensus::BackupInfo;
 
 use crate::args::Output;
-use crate::args::disaster::Backup;
+use crate::args::recovery::Backup;
 use crate::command::Caller;
 use crate::exit::Exit;
 use crate::print;
@@ -21,17 +21,17 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
     if file.exists() {
         bail!("{}: file already exists; choose another name", file.display());
     }
-    let partial = partial(file);
-    let downloaded = download(caller, &partial).await;
-    let info = match downloaded.and_then(|()| Ok(stint_consensus::verify_backup(&partial)?)) {
+    let partial_path = partial_path(file);
+    let downloaded = download(caller, &partial_path).await;
+    let info = match downloaded.and_then(|()| Ok(stint_consensus::verify_backup(&partial_path)?)) {
         Ok(info) => info,
         Err(error) => {
             // The partial file is useless, and failing to remove it must not hide the real error.
-            drop(fs::remove_file(&partial));
+            drop(fs::remove_file(&partial_path));
             return Err(error);
         }
     };
-    fs::rename(&partial, file)
+    fs::rename(&partial_path, file)
         .and_then(|()| File::open(directory(file))?.sync_all())
         .with_context(|| format!("{}: cannot rename the backup into place", file.display()))?;
     if info.level > stint_core::Level::NEWEST {
@@ -55,20 +55,20 @@ pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
 
 async fn download(caller: &Caller, file: &Path) -> anyhow::Result<()> {
     let mut backup = caller.client.backup().await?;
-    let written = || format!("{}: cannot write the backup", file.display());
+    let write_error = || format!("{}: cannot write the backup", file.display());
     // A backup contains the parameters and output of all jobs. Remove any leftover file instead of reusing
     // it, because it would keep its permissions and may still be open in another process.
     drop(fs::remove_file(file));
     let opened = File::options().write(true).create_new(true).mode(0o600).open(file);
-    let mut to = BufWriter::new(opened.with_context(written)?);
+    let mut writer = BufWriter::new(opened.with_context(write_error)?);
     while let Some(chunk) = backup.next().await? {
-        to.write_all(&chunk).with_context(written)?;
+        writer.write_all(&chunk).with_context(write_error)?;
     }
-    let to = to.into_inner().map_err(std::io::IntoInnerError::into_error);
-    to.and_then(|file| file.sync_all()).with_context(written)
+    let writer = writer.into_inner().map_err(std::io::IntoInnerError::into_error);
+    writer.and_then(|file| file.sync_all()).with_context(write_error)
 }
 
-fn partial(file: &Path) -> PathBuf {
+fn partial_path(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".partial");
     PathBuf::from(name)

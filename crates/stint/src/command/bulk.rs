@@ -55,8 +55,8 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
     }
     let mut total = v0::BulkJobsResponse::default();
     loop {
-        let done = match caller.client.bulk_jobs(request.clone()).await {
-            Ok(done) => done,
+        let page = match caller.client.bulk_jobs(request.clone()).await {
+            Ok(page) => page,
             Err(error) => {
                 if total.matched > 0 {
                     print::note(&format!("{} before this error:", print::bulk_summary(&total)));
@@ -64,18 +64,18 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
                 return Err(error.into());
             }
         };
-        total.matched += done.matched;
-        total.changed += done.changed;
-        total.refused += done.refused;
+        total.matched += page.matched;
+        total.changed += page.changed;
+        total.refused += page.refused;
         if total.ids.is_empty() {
-            total.ids = done.ids;
+            total.ids = page.ids;
         }
-        (total.operation, total.dry_run) = (done.operation, done.dry_run);
-        if done.next.is_empty() {
+        (total.operation, total.dry_run) = (page.operation, page.dry_run);
+        if page.next.is_empty() {
             caller.printer.bulk(&total)?;
             return Ok(());
         }
-        request.next = done.next;
+        request.next = page.next;
     }
 }
 
@@ -129,13 +129,13 @@ fn filter(filter: Filter) -> v0::JobFilter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Cli, Command as Verb, job};
+    use crate::args::{Cli, Command as TopLevel, job};
     use clap::Parser as _;
 
     fn parse_request(args: &[&str]) -> Result<Option<v0::BulkJobsRequest>, String> {
         let all = [&["stint", "job"], args].concat();
-        let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
-        let Verb::Job(command) = verb else { panic!("{verb:?}") };
+        let top_level = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
+        let TopLevel::Job(command) = top_level else { panic!("{top_level:?}") };
         let (operation, many) = match command {
             job::Command::Cancel(args) => (Operation::Cancel, args.many),
             job::Command::Delete(many) => (Operation::Delete, many),

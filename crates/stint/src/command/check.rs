@@ -1,6 +1,6 @@
 //! `stint check`.
 
-mod around;
+mod wrapper;
 
 use stint_client::v0;
 
@@ -12,7 +12,7 @@ use crate::exit::Exit;
 pub(crate) async fn run(global: &Global, args: Check) -> anyhow::Result<Exit> {
     let Check { name, start, fail, exit_code, url, command } = args;
     if let (Some(name), Some((program, arguments))) = (&name, command.split_first()) {
-        return around::run(global, name, program, arguments).await;
+        return wrapper::run(global, name, program, arguments).await;
     }
     let Caller { client, printer, .. } = Caller::new(global)?;
     match name {

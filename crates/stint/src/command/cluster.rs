@@ -119,9 +119,9 @@ pub(super) async fn gather_status(caller: &Caller) -> Result<ClusterView, stint_
         .collect();
     own.insert(status.replica.clone(), status.clone());
     // Only the leader knows which replicas are reachable and how far they lag.
-    let by_leader = own.get(&status.leader).cloned();
+    let leader_status = own.get(&status.leader).cloned();
     let workers = workers.ok().and_then(Result::ok).unwrap_or_default();
-    Ok(ClusterView { status: by_leader.unwrap_or(status), own, workers })
+    Ok(ClusterView { status: leader_status.unwrap_or(status), own, workers })
 }
 
 /// Returns the status of the replica at `address`, if it is reachable.

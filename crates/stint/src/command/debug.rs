@@ -31,7 +31,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
 
 async fn bundle(caller: &Caller, file: Option<PathBuf>) -> anyhow::Result<Exit> {
     let now = Timestamp::from(std::time::SystemTime::now());
-    let name = format!("stint-debug-{}", stamp(&now));
+    let name = format!("stint-debug-{}", compact_timestamp(&now));
     let file = file.unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
     // Create the file first, to fail early if it is not writable.
     let mut archive = Archive::create(&file, &name, caller.token.as_deref())?;
@@ -79,7 +79,8 @@ async fn cluster_parts(caller: &Caller, view: &ClusterView) -> Vec<Part> {
         Part::collected("cluster.txt", documents::cluster_table(view)),
         Part::collected("cluster.json", documents::cluster(&view.status)),
     ];
-    let request = member.map_or_else(|| Ok(caller.client.clone()), |member| direct(caller, member));
+    let request =
+        member.map_or_else(|| Ok(caller.client.clone()), |member| client_for(caller, member));
     let client = match request {
         Ok(client) => client,
         Err(error) => {
@@ -112,12 +113,12 @@ async fn replica(caller: &Caller, view: &ClusterView, member: &Member) -> Vec<Pa
             .map(documents::cluster)
             .ok_or_else(|| "it did not report its status".to_owned()),
     );
-    let diagnosed = match direct(caller, member) {
+    let diagnostics_result = match client_for(caller, member) {
         Ok(client) => with_timeout(client.diagnostics()).await,
         Err(error) => Err(error.to_string()),
     };
     let mut parts = vec![status];
-    match diagnosed {
+    match diagnostics_result {
         Ok(found) if found.replica != member.id => {
             let other = format!("{} responded as replica {}", member.client_address, found.replica);
             parts.push(Part::missing(dir, other));
@@ -150,7 +151,10 @@ fn diagnostics_parts(dir: &str, found: DiagnosticsResponse) -> Vec<Part> {
 }
 
 /// Builds a client that only talks to this replica.
-fn direct(caller: &Caller, member: &Member) -> Result<stint_client::Client, stint_client::Error> {
+fn client_for(
+    caller: &Caller,
+    member: &Member,
+) -> Result<stint_client::Client, stint_client::Error> {
     let (ca, token) = (caller.ca.as_deref(), caller.token.as_deref());
     client(std::slice::from_ref(&member.client_address), ca, token, Some(REQUEST_TIMEOUT))
 }
@@ -192,7 +196,7 @@ fn missing(parts: &[Part]) -> Vec<(&str, &str)> {
 }
 
 /// Formats a timestamp for use in a file name.
-fn stamp(at: &Timestamp) -> String {
+fn compact_timestamp(at: &Timestamp) -> String {
     at.to_string()
         .chars()
         .filter(char::is_ascii_alphanumeric)

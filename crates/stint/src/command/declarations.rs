@@ -11,12 +11,12 @@ use super::{Caller, confirm, is_interactive};
 use crate::args::Output;
 use crate::args::declarations::{Apply, Export};
 use crate::exit::Exit;
-use crate::limits::APPLY_READ_FIRST_BYTES_MAX;
+use crate::limits::LOCAL_VALIDATION_BYTES_MAX;
 use crate::print::{self, counted};
 
 mod calendars;
+mod compat;
 mod duplicates;
-mod older;
 
 pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit> {
     let text = caller.client.declarations(&args.set.unwrap_or_default()).await?;
@@ -40,19 +40,19 @@ pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> 
 
 async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     let Apply { file, dry_run, yes, prune, take_over, set } = args;
-    let texts = Texts::load(&file).map_err(|problems| report_problems(&problems))?;
+    let input = Input::load(&file).map_err(|problems| report_problems(&problems))?;
     let set = set.unwrap_or_default();
-    duplicates::warn(caller, &texts.sent, prune.then_some(set.as_str())).await;
+    duplicates::warn(caller, &input.sent, prune.then_some(set.as_str())).await;
     // A file typed on standard input needs no confirmation, and standard input is already at its end.
     let needs_confirmation = !dry_run && !yes && file != Path::new("-") && is_interactive();
-    let text = texts.sent.text.clone();
+    let text = input.sent.text.clone();
     let request = v0::DeclareRequest { text, set, dry_run, prune, take_over, ..Default::default() };
     let is_table = caller.printer.0 == Output::Table;
     let declared = if needs_confirmation {
-        apply_confirmed(caller, &request, &texts).await?
+        apply_confirmed(caller, &request, &input).await?
     } else {
         let declared =
-            texts.declare(caller, request).await.map_err(|error| texts.explain(error))?;
+            input.declare(caller, request).await.map_err(|error| input.explain(error))?;
         if is_table {
             show(caller, &declared)?;
         } else {
@@ -72,12 +72,12 @@ async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
 async fn apply_confirmed(
     caller: &Caller,
     request: &v0::DeclareRequest,
-    texts: &Texts,
+    input: &Input,
 ) -> anyhow::Result<v0::DeclareResponse> {
     loop {
         let planned =
-            texts.declare(caller, v0::DeclareRequest { dry_run: true, ..request.clone() });
-        let planned = planned.await.map_err(|error| texts.explain(error))?;
+            input.declare(caller, v0::DeclareRequest { dry_run: true, ..request.clone() });
+        let planned = planned.await.map_err(|error| input.explain(error))?;
         show(caller, &planned)?;
         if !planned.changed {
             return Ok(planned);
@@ -85,7 +85,7 @@ async fn apply_confirmed(
         if !confirm("Apply these changes? Type yes to confirm:")? {
             bail!("nothing was changed");
         }
-        match texts
+        match input
             .declare(caller, v0::DeclareRequest { plan: planned.plan, ..request.clone() })
             .await
         {
@@ -101,20 +101,20 @@ async fn apply_confirmed(
                 warn(&unseen);
                 return Ok(declared);
             }
-            Err(error) => return Err(texts.explain(error)),
+            Err(error) => return Err(input.explain(error)),
         }
     }
 }
 
 /// The input files, and the single text that is sent to the cluster.
-struct Texts {
+struct Input {
     sent: Source,
     sources: Vec<Source>,
     /// The calendars as parsed locally, with their event names.
     calendars: BTreeMap<String, Calendar>,
 }
 
-impl Texts {
+impl Input {
     /// Loads the input. A single file is sent unchanged, unless it refers to local calendar files.
     fn load(path: &Path) -> Result<Self, Vec<Problem>> {
         let sources = Source::load(path)?;
@@ -136,9 +136,9 @@ impl Texts {
         request: v0::DeclareRequest,
     ) -> Result<v0::DeclareResponse, Error> {
         let mut declared = match caller.client.declare(request.clone()).await {
-            Err(error) if older::rejects_exclusive(&error) => {
+            Err(error) if compat::rejects_exclusive(&error) => {
                 let Ok(file) = stint_declare::read(&self.sources) else { return Err(error) };
-                older::declare(caller, request, file, error).await?
+                compat::declare(caller, request, file, error).await?
             }
             answer => answer?,
         };
@@ -178,7 +178,7 @@ impl Texts {
 /// is only parsed locally if the cluster rejects it.
 fn sent_unparsed(sources: &[Source]) -> Option<&Source> {
     let [only] = sources else { return None };
-    (only.text.len() > APPLY_READ_FIRST_BYTES_MAX && !only.text.contains("calendars"))
+    (only.text.len() > LOCAL_VALIDATION_BYTES_MAX && !only.text.contains("calendars"))
         .then_some(only)
 }
 

@@ -18,18 +18,18 @@ const WARNINGS_MAX: usize = 50;
 const ACTIONS_MAX: usize = 3;
 
 pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
-    let (tool, input, mut options) = command.read();
+    let (tool, input, mut options) = command.into_parts();
     options.time_zone = input.time_zone;
     options.host = input.host;
     if matches!(tool, Tool::Crontab | Tool::Systemd) {
-        let here = host::name();
-        if options.host.is_none() || options.host == here {
+        let this_host = host::name();
+        if options.host.is_none() || options.host == this_host {
             host::add_settings(tool, &mut options);
         }
         if options.host.is_none() && !input.anywhere {
             let unknown =
                 || Usage("this host has no name: use --host NAME or --anywhere".to_owned());
-            options.host = Some(here.ok_or_else(unknown)?);
+            options.host = Some(this_host.ok_or_else(unknown)?);
         }
         options.time_zone = options.time_zone.or_else(|| Zone::system().name().map(str::to_owned));
     }

@@ -87,7 +87,7 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
         print::note(&format!("job {} has this unique key and is still unfinished", job.id));
     }
     if let Some(at) = at {
-        print::note(&format!("scheduled for {}", local::in_full(&at)));
+        print::note(&format!("scheduled for {}", local::with_zone_name(&at)));
     }
     report_new_job(caller, &job, is_followed, is_waited_for).await
 }
@@ -245,13 +245,13 @@ fn progress(job: &v0::Job) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Cli, Command as Verb};
+    use crate::args::{Cli, Command as TopLevel};
     use clap::Parser as _;
 
     fn submission_of(args: &[&str]) -> Result<v0::SubmitJobRequest, String> {
         let all = [&["stint", "job", "submit"], args].concat();
-        let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
-        let Verb::Job(Command::Submit(args)) = verb else { panic!("{verb:?}") };
+        let top_level = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
+        let TopLevel::Job(Command::Submit(args)) = top_level else { panic!("{top_level:?}") };
         args.into_request().map_err(|error| error.to_string())
     }
 

@@ -19,7 +19,7 @@ use crate::usage::Usage;
 pub(crate) async fn run(global: &Global, args: Login) -> anyhow::Result<Exit> {
     let name = args.name.clone().map_or_else(|| default_name(&args.replicas), Ok)?;
     let authority = authority(global, &args).await?;
-    let ca = authority.as_deref().map(temporary).transpose()?;
+    let ca = authority.as_deref().map(write_temp_file).transpose()?;
     let connect = |token: Option<&str>| {
         super::client(&args.replicas, ca.as_ref().map(NamedTempFile::path), token, global.timeout)
     };
@@ -109,7 +109,7 @@ async fn authority(global: &Global, args: &Login) -> anyhow::Result<Option<Strin
     }
 }
 
-fn temporary(pem: &str) -> anyhow::Result<NamedTempFile> {
+fn write_temp_file(pem: &str) -> anyhow::Result<NamedTempFile> {
     let mut file = NamedTempFile::new().context("cannot create a temporary file")?;
     file.write_all(pem.as_bytes())?;
     Ok(file)
@@ -162,7 +162,7 @@ fn default_name(addresses: &[String]) -> Result<String, Usage> {
     let first = addresses.first().map_or("", |address| without_scheme(address));
     let host = first.rsplit_once(':').map_or(first, |(host, _)| host);
     crate::args::context::name(host)
-        .map_err(|_| Usage(format!("\"{host}\" cannot be the name of a context; pass --name")))
+        .map_err(|_| Usage(format!("\"{host}\" is not a valid context name; pass --name")))
 }
 
 fn without_scheme(address: &str) -> &str {

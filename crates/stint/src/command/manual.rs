@@ -27,8 +27,8 @@ pub(crate) fn man(args: &Man) -> anyhow::Result<Exit> {
         print::text(&String::from_utf8(page)?)?;
         return Ok(Exit::Done);
     };
-    let cannot = || format!("{}: cannot write the man pages", dir.display());
-    fs::create_dir_all(dir).with_context(cannot)?;
-    clap_mangen::generate_to(command, dir).with_context(cannot)?;
+    let write_error = || format!("{}: cannot write the man pages", dir.display());
+    fs::create_dir_all(dir).with_context(write_error)?;
+    clap_mangen::generate_to(command, dir).with_context(write_error)?;
     Ok(Exit::Done)
 }

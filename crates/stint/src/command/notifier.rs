@@ -22,7 +22,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
 }
 
 async fn test(caller: &Caller, name: &str) -> anyhow::Result<Exit> {
-    can_send(caller, name).await?;
+    check_can_send(caller, name).await?;
     let id = caller.client.test_notifier(name).await?.id;
     let job = job::wait(caller, &id).await?;
     let exit = Exit::of_job(&job);
@@ -38,7 +38,7 @@ async fn test(caller: &Caller, name: &str) -> anyhow::Result<Exit> {
 }
 
 /// Fails if no worker can send the message. A queued test message could surprise its recipients days later.
-async fn can_send(caller: &Caller, name: &str) -> anyhow::Result<()> {
+async fn check_can_send(caller: &Caller, name: &str) -> anyhow::Result<()> {
     let began = Instant::now();
     loop {
         let mut all = caller.client.list_notifiers().await?.into_iter();

@@ -27,13 +27,13 @@ fn change(args: Set) -> v0::ChangeSettingsRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Cli, Command as Verb};
+    use crate::args::{Cli, Command as TopLevel};
     use clap::Parser as _;
 
     fn change_of(args: &[&str]) -> Result<v0::ChangeSettingsRequest, String> {
         let all = [&["stint", "settings", "set"], args].concat();
-        let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
-        let Verb::Settings(Command::Set(args)) = verb else { panic!("{verb:?}") };
+        let top_level = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
+        let TopLevel::Settings(Command::Set(args)) = top_level else { panic!("{top_level:?}") };
         Ok(change(args))
     }
 

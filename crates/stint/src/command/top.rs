@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use stint_top::Options;
 
-use super::{DEADLINE, client};
+use super::{DEFAULT_TIMEOUT, client};
 use crate::args::{Global, Output, Top};
 use crate::exit::Exit;
 use crate::print;
 use crate::usage::Usage;
 
 /// Width of `--once` output, unless `COLUMNS` is set.
-const COLUMNS: u16 = 120;
+const DEFAULT_COLUMNS: u16 = 120;
 
 pub(crate) async fn run(global: &Global, args: &Top) -> anyhow::Result<Exit> {
     if matches!(global.output, Output::Json) {
@@ -24,10 +24,12 @@ pub(crate) async fn run(global: &Global, args: &Top) -> anyhow::Result<Exit> {
     if args.once {
         let columns = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
         print::line(
-            &stint_top::once(&options, columns.unwrap_or(COLUMNS)).await.map_err(unwrap_error)?,
+            &stint_top::once(&options, columns.unwrap_or(DEFAULT_COLUMNS))
+                .await
+                .map_err(into_inner_error)?,
         )?;
     } else {
-        stint_top::run(&options).await.map_err(unwrap_error)?;
+        stint_top::run(&options).await.map_err(into_inner_error)?;
     }
     Ok(Exit::Done)
 }
@@ -36,20 +38,21 @@ fn options(global: &Global) -> Result<Options, Usage> {
     let (ca, token) = (global.ca.clone(), global.token()?);
     let has_timeout_flag = global.timeout.is_some();
     let connect = move |addresses: &[String], timeout: Duration| {
-        let timeout = Some(timeout).filter(|timeout| has_timeout_flag || *timeout != DEADLINE);
+        let timeout =
+            Some(timeout).filter(|timeout| has_timeout_flag || *timeout != DEFAULT_TIMEOUT);
         client(addresses, ca.as_deref(), token.as_deref(), timeout)
     };
     Ok(Options {
         addresses: global.address.clone(),
         connect: Arc::new(connect),
-        timeout: global.timeout.unwrap_or(DEADLINE),
+        timeout: global.timeout.unwrap_or(DEFAULT_TIMEOUT),
         // Per https://no-color.org, any non-empty value disables colours.
         has_colours: std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
     })
 }
 
 /// Unwraps the error, so that the exit code and hint can be chosen by its concrete type.
-fn unwrap_error(error: stint_top::Error) -> anyhow::Error {
+fn into_inner_error(error: stint_top::Error) -> anyhow::Error {
     match error {
         stint_top::Error::Cluster(error) => error.into(),
         stint_top::Error::NoTerminal => Usage(error.to_string()).into(),

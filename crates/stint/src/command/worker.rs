@@ -54,7 +54,7 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
             let id = ids::worker(&id);
             caller.client.drain_worker(&id, &limit.unwrap_or_default()).await?;
             if wait {
-                until_idle(caller, &id).await?;
+                wait_until_idle(caller, &id).await?;
             }
         }
         Call::Resume { id } => caller.client.resume_worker(&ids::worker(&id)).await?,
@@ -112,7 +112,7 @@ async fn find(caller: &Caller, id: &str) -> Result<v0::Worker, Error> {
 }
 
 /// Waits until a worker is idle or gone.
-async fn until_idle(caller: &Caller, id: &str) -> anyhow::Result<()> {
+async fn wait_until_idle(caller: &Caller, id: &str) -> anyhow::Result<()> {
     let started = Instant::now();
     let mut last_reported = None;
     loop {

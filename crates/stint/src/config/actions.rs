@@ -30,11 +30,11 @@ pub(super) fn worker(
     let mut config = Config::new(data_dir.to_owned());
     if let Some(ttl) = &worker.lease_ttl {
         config.ttl = ttl.get_ref().0;
-        check_so_far(source, "worker.lease_ttl", &ttl.span(), &config)?;
+        check_partial_config(source, "worker.lease_ttl", &ttl.span(), &config)?;
     }
     if let Some(runs_max) = &worker.runs_max {
         config.runs_max = usize::try_from(*runs_max.get_ref()).unwrap_or(usize::MAX);
-        check_so_far(source, "worker.runs_max", &runs_max.span(), &config)?;
+        check_partial_config(source, "worker.runs_max", &runs_max.span(), &config)?;
     }
     if let Some(limit) = &worker.drain_limit {
         config.drain_limit = limit.get_ref().0;
@@ -53,7 +53,7 @@ pub(super) fn worker(
         config.labels.insert(name.into_inner(), value);
         check_labels(&config.labels)
             .map_err(|why| source.error_at(&place, &format!("worker.labels: {why}")))?;
-        check_so_far(source, "worker.labels", &place, &config)?;
+        check_partial_config(source, "worker.labels", &place, &config)?;
     }
     if let Some(raw) = worker.containers {
         config.containers = containers(source, raw)?;
@@ -66,7 +66,7 @@ pub(super) fn worker(
     if let Some(user) = default_user(source, worker.default_user)? {
         config.set_default_user(user);
     }
-    check_so_far(source, "actions", &(0..0), &config)?;
+    check_partial_config(source, "actions", &(0..0), &config)?;
     Ok(worker.enabled.is_none_or(Spanned::into_inner).then_some(config))
 }
 
@@ -106,7 +106,7 @@ fn accepts(source: Source<'_>, raw: file::DeclaredActions) -> Accepts {
 }
 
 /// Validates the configuration built so far, and attributes any error to `key`.
-fn check_so_far(
+fn check_partial_config(
     source: Source<'_>,
     key: &str,
     place: &Range<usize>,
@@ -127,18 +127,19 @@ pub(super) fn all(
     let Some(separate) = separate.map(ActionsFile::source) else {
         return Ok((all, webhooks(source, webhook)?));
     };
-    let theirs: file::Actions = separate.parse()?;
+    let separate_tables: file::Actions = separate.parse()?;
     let here = source.file.display();
-    if let Some(name) = theirs.actions.keys().find(|name| all.contains_key(name.get_ref())) {
+    if let Some(name) = separate_tables.actions.keys().find(|name| all.contains_key(name.get_ref()))
+    {
         let message = format!("the action \"{}\" is also defined in {here}", name.get_ref());
         return Err(separate.error_at(&name.span(), &message));
     }
-    all.extend(read(separate, theirs.actions)?);
+    all.extend(read(separate, separate_tables.actions)?);
     let none = file::Webhook::default();
-    let webhooks = if theirs.webhook == none {
+    let webhooks = if separate_tables.webhook == none {
         webhooks(source, webhook)?
     } else if webhook == none {
-        webhooks(separate, theirs.webhook)?
+        webhooks(separate, separate_tables.webhook)?
     } else {
         let message = format!("webhook: this table is also defined in {here}; remove one of them");
         return Err(separate.error_at(&(0..0), &message));
@@ -158,9 +159,11 @@ fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>
             return Err(source.error_at(&place, &message));
         }
         let action = action(source, &name, raw)?;
-        let mut alone = Config::new(source.file.to_owned());
-        alone.actions.insert(name.clone(), action.clone());
-        alone.check().map_err(|error| source.error_at(&place, &error.to_string()))?;
+        let mut with_only_this_action = Config::new(source.file.to_owned());
+        with_only_this_action.actions.insert(name.clone(), action.clone());
+        with_only_this_action
+            .check()
+            .map_err(|error| source.error_at(&place, &error.to_string()))?;
         read.insert(name, action);
     }
     Ok(read)

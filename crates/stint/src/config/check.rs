@@ -19,7 +19,7 @@ use super::{Config, Log, actions, levels, tls, traces};
 use crate::limits;
 
 /// The default log filter. Openraft repeats what stint logs itself, many times a second while a peer is down.
-pub(super) const LEVEL: &str = "info,openraft=error";
+pub(super) const DEFAULT_LOG_FILTER: &str = "info,openraft=error";
 
 /// Parses and validates a replica's configuration.
 pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
@@ -110,7 +110,7 @@ fn member(
 ) -> Result<Member, Error> {
     let id = replica.id.get_ref().0;
     if initial_members.is_empty() {
-        return joining(source, replica);
+        return joining_member(source, replica);
     }
     let Some(member) = initial_members.get(&id) else {
         let message = format!(
@@ -120,23 +120,24 @@ fn member(
         );
         return Err(source.error_at(&replica.id.span(), &message));
     };
-    let same = |key: &str, advertised: Option<&Spanned<Address>>, listed: &str| match advertised {
-        Some(address) if address.get_ref().0 != listed => {
-            let message = format!(
-                "{key} differs from this replica's entry in cluster.members, which is \
+    let check_matches =
+        |key: &str, advertised: Option<&Spanned<Address>>, listed: &str| match advertised {
+            Some(address) if address.get_ref().0 != listed => {
+                let message = format!(
+                    "{key} differs from this replica's entry in cluster.members, which is \
                  \"{listed}\"; change one of them"
-            );
-            Err(source.error_at(&address.span(), &message))
-        }
-        _ => Ok(()),
-    };
-    same("advertise_client", replica.advertise_client.as_ref(), &member.client_address)?;
-    same("advertise_peer", replica.advertise_peer.as_ref(), &member.peer_address)?;
+                );
+                Err(source.error_at(&address.span(), &message))
+            }
+            _ => Ok(()),
+        };
+    check_matches("advertise_client", replica.advertise_client.as_ref(), &member.client_address)?;
+    check_matches("advertise_peer", replica.advertise_peer.as_ref(), &member.peer_address)?;
     Ok(member.clone())
 }
 
 /// Returns the advertised addresses of a joining replica.
-fn joining(source: Source<'_>, replica: &file::Replica) -> Result<Member, Error> {
+fn joining_member(source: Source<'_>, replica: &file::Replica) -> Result<Member, Error> {
     let advertised = |key: &str, address: Option<&Spanned<Address>>| {
         let message = format!(
             "{key} is missing, and so is cluster.members. An initial member needs the list of \
@@ -157,9 +158,9 @@ fn memory(source: Source<'_>, replica: &file::Replica) -> Result<Option<u64>, Er
     let Some(given) = &replica.memory else { return Ok(None) };
     let bytes = given.get_ref().0;
     if bytes < limits::MEMORY_MIN {
-        let least = limits::MEMORY_MIN >> 20;
+        let minimum = limits::MEMORY_MIN >> 20;
         let message =
-            format!("replica.memory: must be at least {least}MiB to leave space for jobs");
+            format!("replica.memory: must be at least {minimum}MiB to leave space for jobs");
         return Err(source.error_at(&given.span(), &message));
     }
     Ok(Some(bytes))
@@ -273,8 +274,8 @@ fn timing(source: Source<'_>, raft: &file::Raft) -> Result<Timing, Error> {
         );
         return invalid(&[&raft.request_timeout, &raft.election_max], message);
     }
-    if election_max.max(request) > limits::RAFT_TIME_MAX {
-        let message = format!("raft: timeouts must not exceed {:?}", limits::RAFT_TIME_MAX);
+    if election_max.max(request) > limits::RAFT_TIMEOUT_MAX {
+        let message = format!("raft: timeouts must not exceed {:?}", limits::RAFT_TIMEOUT_MAX);
         return invalid(&[&raft.request_timeout, &raft.election_max], message);
     }
     Ok(timing)
@@ -293,7 +294,9 @@ fn snapshot_rate(source: Source<'_>, raft: &file::Raft, default: u64) -> Result<
 
 pub(super) fn log(source: Source<'_>, log: file::Log) -> Result<Log, Error> {
     let file::Log { format, level } = log;
-    let Some(level) = level else { return Ok(Log { format, level: LEVEL.to_owned() }) };
+    let Some(level) = level else {
+        return Ok(Log { format, level: DEFAULT_LOG_FILTER.to_owned() });
+    };
     let invalid = |why| source.error_at(&level.span(), &format!("log.level: {why}"));
     Ok(Log { format, level: levels::filter(level.get_ref()).map_err(invalid)? })
 }

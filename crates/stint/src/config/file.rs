@@ -7,7 +7,7 @@ use serde::Deserialize;
 use stint_declare::{Length, RawAction, Size};
 use toml::Spanned;
 
-use super::text::{Address, AdminTokenHash, AllowedOrigin, ClusterId, Listen, ReplicaId};
+use super::text::{Address, AdminTokenHash, AllowedOrigin, ClusterId, ListenAddress, ReplicaId};
 
 /// A replica's configuration file.
 #[derive(Debug, Deserialize)]
@@ -78,8 +78,8 @@ pub(super) struct Actions {
 pub(super) struct Replica {
     pub(super) id: Spanned<ReplicaId>,
     pub(super) data_dir: Spanned<PathBuf>,
-    pub(super) client_address: Spanned<Listen>,
-    pub(super) peer_address: Spanned<Listen>,
+    pub(super) client_address: Spanned<ListenAddress>,
+    pub(super) peer_address: Spanned<ListenAddress>,
     pub(super) advertise_client: Option<Spanned<Address>>,
     pub(super) advertise_peer: Option<Spanned<Address>>,
     #[serde(default)]

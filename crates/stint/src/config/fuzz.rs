@@ -12,8 +12,8 @@ fn any_file_is_accepted_or_rejected_with_its_location() {
         let source = Source { file, text: &text, parts: &[] };
         match check::config(source) {
             Ok(_config) => drop(
-                show::text(source, show::Audience::Operator)
-                    .expect("a valid configuration can be shown"),
+                show::text(source, show::Redaction::Secrets)
+                    .expect("rendering a valid configuration must succeed"),
             ),
             Err(error) => assert!(error.to_string().contains("stint.toml"), "{error}"),
         }

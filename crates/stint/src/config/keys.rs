@@ -5,30 +5,31 @@ use std::time::Duration;
 use stint_consensus::Timing;
 use toml::Value;
 
-use super::check::LEVEL;
+use super::check::DEFAULT_LOG_FILTER;
 use super::remote_worker::default_data_dir;
 
-/// One key, as `table.key`.
+/// A configuration key. Its path has the form `table.key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Key {
     pub(super) path: &'static str,
     /// Whether a variable or `--set` gives an unquoted string instead of a TOML value, so that an ID of only
     /// digits is not parsed as a number.
-    is_text: bool,
+    takes_string: bool,
 }
 
 /// Returns whether an environment variable or `--set` gives this key as a plain string instead of a TOML
 /// value.
-pub(super) fn is_text(path: &str) -> bool {
-    path.starts_with("worker.labels.") || KEYS.iter().any(|key| key.path == path && key.is_text)
+pub(super) fn takes_string(path: &str) -> bool {
+    path.starts_with("worker.labels.")
+        || KEYS.iter().any(|key| key.path == path && key.takes_string)
 }
 
 const fn text(path: &'static str) -> Key {
-    Key { path, is_text: true }
+    Key { path, takes_string: true }
 }
 
 const fn toml(path: &'static str) -> Key {
-    Key { path, is_text: false }
+    Key { path, takes_string: false }
 }
 
 /// All keys, in display order.
@@ -120,7 +121,7 @@ pub(super) fn defaults() -> Vec<(&'static str, Value)> {
         ("worker.drain_limit", length(worker.drain_limit)),
         ("worker.declared_actions", false.into()),
         ("log.format", "text".into()),
-        ("log.level", LEVEL.into()),
+        ("log.level", DEFAULT_LOG_FILTER.into()),
     ]
 }
 

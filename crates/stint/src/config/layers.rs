@@ -15,10 +15,10 @@ use super::source::{Error, Source};
 const PREFIX: &str = "STINT_";
 
 /// Replaces the dot in a variable name.
-const DOT: &str = "__";
+const SEPARATOR: &str = "__";
 
 /// The prefix of job parameters, which a job may pass on to a child process. They never set a key.
-const PARAMETERS: &str = "STINT_PARAM_";
+const PARAMETER_PREFIX: &str = "STINT_PARAM_";
 
 /// A shorter variable for the log filter, kept for compatibility.
 const LOG_FILTER: (&str, &str) = ("STINT_LOG", "log.level");
@@ -60,9 +60,9 @@ impl fmt::Display for Origin {
     }
 }
 
-/// An override, prepared for the TOML parser.
+/// An override from the environment, `--set` or the defaults, in the form that the TOML parser reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Part {
+pub(crate) struct ParsedOverride {
     pub(super) origin: Origin,
     pub(super) path: Vec<String>,
     /// The value's span if all overrides were appended to the file in order.
@@ -73,14 +73,14 @@ pub(crate) struct Part {
 
 /// The file's contents together with its overrides.
 #[derive(Debug, Default)]
-pub(crate) struct Text {
+pub(crate) struct LoadedLayers {
     file: PathBuf,
     /// The file's contents.
     contents: String,
-    parts: Vec<Part>,
+    parts: Vec<ParsedOverride>,
 }
 
-impl Part {
+impl ParsedOverride {
     /// The placeholder key in `text`.
     pub(super) const KEY: &str = "v";
 
@@ -99,8 +99,8 @@ impl Part {
     }
 
     /// Returns whether the key takes an unquoted string.
-    pub(super) fn is_text(&self) -> bool {
-        keys::is_text(&self.path.join("."))
+    pub(super) fn takes_string(&self) -> bool {
+        keys::takes_string(&self.path.join("."))
     }
 }
 
@@ -169,8 +169,9 @@ impl Layers {
     }
 
     /// Reads the file and attaches the overrides.
-    pub(crate) fn read(&self) -> Result<Text, Error> {
-        let mut text = self.file.as_deref().map(Text::of_file).transpose()?.unwrap_or_default();
+    pub(crate) fn read(&self) -> Result<LoadedLayers, Error> {
+        let mut text =
+            self.file.as_deref().map(LoadedLayers::of_file).transpose()?.unwrap_or_default();
         for Override { origin, path, value } in &self.overrides {
             text.add(origin.clone(), path.clone(), value);
         }
@@ -178,7 +179,7 @@ impl Layers {
     }
 }
 
-impl Text {
+impl LoadedLayers {
     pub(super) fn of_file(file: &Path) -> Result<Self, Error> {
         Ok(Self { file: file.to_owned(), contents: super::read(file)?, parts: Vec::new() })
     }
@@ -197,7 +198,7 @@ impl Text {
 
     fn add(&mut self, origin: Origin, path: Vec<String>, value: &str) {
         let after = self.parts.last().map_or(self.contents.len(), |part| part.place.end);
-        self.parts.push(Part::new(origin, path, value, after));
+        self.parts.push(ParsedOverride::new(origin, path, value, after));
     }
 
     pub(crate) fn source(&self) -> Source<'_> {
@@ -212,17 +213,17 @@ fn key_of(variable: &str) -> Option<Result<Vec<String>, String>> {
         return Some(Ok(LOG_FILTER.1.split('.').map(str::to_owned).collect()));
     }
     let name = variable.strip_prefix(PREFIX)?;
-    if variable.starts_with(PARAMETERS) || !name.contains(DOT) {
+    if variable.starts_with(PARAMETER_PREFIX) || !name.contains(SEPARATOR) {
         return None;
     }
-    let path: Vec<_> = name.split(DOT).map(str::to_ascii_lowercase).collect();
+    let path: Vec<_> = name.split(SEPARATOR).map(str::to_ascii_lowercase).collect();
     if path.len() == 2 && path.iter().all(|part| !part.is_empty()) {
         return Some(Ok(path));
     }
     Some(Err(format!(
         "a variable can only set one key of a top-level table, as in \
-         {PREFIX}RAFT{DOT}HEARTBEAT; for nested keys, use --set or set the whole table as TOML, \
-         as in {PREFIX}WORKER{DOT}CAPACITY='{{ scan = 1 }}'"
+         {PREFIX}RAFT{SEPARATOR}HEARTBEAT; for nested keys, use --set or set the whole table as TOML, \
+         as in {PREFIX}WORKER{SEPARATOR}CAPACITY='{{ scan = 1 }}'"
     )))
 }
 
@@ -238,7 +239,9 @@ fn misspelling(variable: &str) -> Option<String> {
     let (table, key) = variable.strip_prefix(PREFIX)?.split_once('_')?;
     let path = format!("{table}.{key}").to_ascii_lowercase();
     let is_key = keys::KEYS.iter().any(|key| key.path == path);
-    is_key.then(|| format!("{variable} is ignored; to set {path}, use {PREFIX}{table}{DOT}{key}"))
+    is_key.then(|| {
+        format!("{variable} is ignored; to set {path}, use {PREFIX}{table}{SEPARATOR}{key}")
+    })
 }
 
 /// Returns the variables that set a key. Child processes with their own configuration must not inherit them.

@@ -12,7 +12,7 @@ use super::source::{Error, Source};
 
 /// The problems found, each with its location in the configuration.
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
+pub(crate) struct PreflightReport {
     /// Problems that prevent jobs from starting.
     pub(crate) missing: Vec<Error>,
     /// Things that are valid but probably mistakes.
@@ -21,10 +21,10 @@ pub(crate) struct Findings {
 
 /// Checks the actions of a configuration or an actions file against this host. Finds nothing if the worker is
 /// disabled.
-pub(crate) fn preflight(layers: &Layers) -> Result<Findings, Error> {
+pub(crate) fn preflight(layers: &Layers) -> Result<PreflightReport, Error> {
     let text = layers.read()?;
     let source = text.source();
-    let mut found = Findings::default();
+    let mut found = PreflightReport::default();
     let (worker, actions) = if source.is_replica()? {
         source.parse().map(|File { worker, actions, .. }| (worker, actions))?
     } else {
@@ -41,7 +41,7 @@ pub(crate) fn preflight(layers: &Layers) -> Result<Findings, Error> {
     Ok(found)
 }
 
-impl Findings {
+impl PreflightReport {
     fn check_actions(&mut self, source: Source<'_>, actions: Actions) -> Result<(), Error> {
         for (name, raw) in actions {
             let whole = raw.span();

@@ -13,7 +13,7 @@ use super::check::{self, relative_to};
 use super::source::{Error, Source};
 use super::{Layers, Log, actions, file};
 
-/// The file in the data directory with the authorities of a cluster that manages its own certificates.
+/// The file in the data directory with the CA certificates of a cluster that manages its own certificates.
 pub(crate) const PINNED_CA_FILE: &str = "cluster-ca.pem";
 
 /// The validated configuration of a remote worker.
@@ -89,9 +89,11 @@ impl RemoteWorker {
 
 /// Returns the default data directory: systemd's state directory, or else the user's.
 pub(super) fn default_data_dir() -> PathBuf {
-    let named = |name: &str| env::split_paths(&env::var_os(name)?).find(|dir| dir.is_absolute());
-    named("STATE_DIRECTORY").unwrap_or_else(|| {
-        let own = named("XDG_STATE_HOME").or_else(|| Some(named("HOME")?.join(".local/state")));
+    let dir_from_env =
+        |name: &str| env::split_paths(&env::var_os(name)?).find(|dir| dir.is_absolute());
+    dir_from_env("STATE_DIRECTORY").unwrap_or_else(|| {
+        let own = dir_from_env("XDG_STATE_HOME")
+            .or_else(|| Some(dir_from_env("HOME")?.join(".local/state")));
         let own = own.filter(|_| !rustix::process::geteuid().is_root());
         own.unwrap_or_else(|| PathBuf::from("/var/lib")).join("stint-worker")
     })

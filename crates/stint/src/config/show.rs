@@ -15,28 +15,28 @@ const ORIGIN_COLUMN: usize = 56;
 /// The replacement for a hidden value.
 const HIDDEN: &str = "(hidden)";
 
-/// The audience of a rendered configuration, which determines the values that are hidden.
+/// Which values are hidden when a configuration is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Audience {
-    /// A program that loads the output again (`config show --secrets`). All values are shown.
-    Program,
-    /// An operator who runs `config show`. Secrets are hidden.
-    Operator,
-    /// Recipients of a debug bundle. Commands and credentials are hidden as well as secrets.
-    Bundle,
+pub(crate) enum Redaction {
+    /// Hide nothing, so that the output can be loaded again. Used by `stint config show --secrets`.
+    Disabled,
+    /// Hide secrets. Used by `stint config show`.
+    Secrets,
+    /// Hide secrets, action commands and credentials. Used for debug bundles, which are shared with others.
+    SecretsAndCommands,
 }
 
 /// Renders the configuration as TOML. With hidden values, the result cannot be loaded again.
-pub(super) fn text(source: Source<'_>, audience: Audience) -> Result<String, Error> {
+pub(super) fn text(source: Source<'_>, redaction: Redaction) -> Result<String, Error> {
     let tree = source.tree()?;
-    let mut renderer = Renderer { source, audience, out: String::new() };
+    let mut renderer = Renderer { source, redaction, out: String::new() };
     renderer.table(&mut Vec::new(), tree.get_ref());
     Ok(renderer.out)
 }
 
 struct Renderer<'a> {
     source: Source<'a>,
-    audience: Audience,
+    redaction: Redaction,
     out: String,
 }
 
@@ -47,7 +47,7 @@ impl<'a> Renderer<'a> {
     fn table<'t>(&mut self, path: &mut Vec<&'t str>, table: &'t DeTable<'a>) {
         let mut entries: Vec<Entry<'t, 'a>> =
             table.iter().map(|(key, value)| (key.get_ref().as_ref(), value)).collect();
-        entries.sort_by_key(|(key, _)| rank(path, key));
+        entries.sort_by_key(|(key, _)| sort_key(path, key));
         let (inner, own): (Vec<_>, Vec<_>) =
             entries.into_iter().partition(|(_, value)| is_table(value.get_ref()));
         if !path.is_empty() && (!own.is_empty() || inner.is_empty()) {
@@ -85,10 +85,12 @@ impl<'a> Renderer<'a> {
     fn line(&mut self, path: &[&str], key: &str, value: &Spanned<DeValue<'_>>) {
         let origin = self.source.origin(&value.span());
         let value = format_value(value);
-        let is_hidden = match self.audience {
-            Audience::Program => false,
-            Audience::Operator => is_secret(path, key),
-            Audience::Bundle => is_secret(path, key) || is_private(path, key, &value),
+        let is_hidden = match self.redaction {
+            Redaction::Disabled => false,
+            Redaction::Secrets => is_secret(path, key),
+            Redaction::SecretsAndCommands => {
+                is_secret(path, key) || is_hidden_in_bundles(path, key, &value)
+            }
         };
         let value = if is_hidden { format!("{HIDDEN:?}") } else { value };
         let line = format!("{} = {value}", dotted_key(&[key]));
@@ -118,13 +120,13 @@ fn is_flat(value: &DeValue<'_>) -> bool {
 }
 
 /// Returns a key's sort order: its position in the key table, then its name.
-fn rank<'k>(path: &[&str], key: &'k str) -> (usize, &'k str) {
+fn sort_key<'k>(path: &[&str], key: &'k str) -> (usize, &'k str) {
     let name = path.iter().copied().chain([key]).collect::<Vec<_>>().join(".");
-    let begins = |known: &keys::Key| {
+    let has_prefix = |known: &keys::Key| {
         known.path == name
             || known.path.strip_prefix(&name).is_some_and(|rest| rest.starts_with('.'))
     };
-    (keys::KEYS.iter().position(begins).unwrap_or(keys::KEYS.len()), key)
+    (keys::KEYS.iter().position(has_prefix).unwrap_or(keys::KEYS.len()), key)
 }
 
 /// Returns whether a key is likely to hold a secret.
@@ -136,7 +138,7 @@ fn is_secret(path: &[&str], key: &str) -> bool {
 
 /// Returns whether a value is private to the operator: a command, the admin token hash, or a URL with
 /// credentials.
-fn is_private(path: &[&str], key: &str, value: &str) -> bool {
+fn is_hidden_in_bundles(path: &[&str], key: &str, value: &str) -> bool {
     let is_command = matches!(path, ["actions", _]) && key == "command";
     let has_user = value.contains("://") && value.contains('@');
     is_command || key == "admin_token_hash" || has_user

@@ -9,7 +9,7 @@ use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::layers::{Origin, Part};
+use super::layers::{Origin, ParsedOverride};
 
 /// A configuration error with its location.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -47,7 +47,7 @@ pub(crate) enum Error {
 pub(crate) struct Source<'a> {
     pub(crate) file: &'a Path,
     pub(crate) text: &'a str,
-    pub(crate) parts: &'a [Part],
+    pub(crate) parts: &'a [ParsedOverride],
 }
 
 impl<'a> Source<'a> {
@@ -82,28 +82,30 @@ impl<'a> Source<'a> {
     }
 
     /// Parses an override's value as TOML, falling back to a plain string.
-    fn value(self, part: &'a Part) -> Result<Spanned<DeValue<'a>>, Error> {
+    fn value(self, part: &'a ParsedOverride) -> Result<Spanned<DeValue<'a>>, Error> {
         let written = part.value();
-        let as_text = || Spanned::new(part.place.clone(), DeValue::String(Cow::Borrowed(written)));
+        let as_string =
+            || Spanned::new(part.place.clone(), DeValue::String(Cow::Borrowed(written)));
         let mut table = match DeTable::parse(&part.text) {
             Ok(table) => table.into_inner(),
             Err(error) if written.starts_with(['{', '[', '"', '\'']) => {
                 return Err(self.parse_error(error));
             }
-            Err(_) => return Ok(as_text()),
+            Err(_) => return Ok(as_string()),
         };
         // A value with a newline could define a second key.
-        let is_one = table.len() == 1;
-        let value = table.remove(Part::KEY).filter(|_| is_one);
-        let is_other = |value: &Spanned<DeValue<'_>>| part.is_text() && !value.get_ref().is_str();
-        Ok(value.filter(|value| !is_other(value)).unwrap_or_else(as_text))
+        let has_one_key = table.len() == 1;
+        let value = table.remove(ParsedOverride::KEY).filter(|_| has_one_key);
+        let has_wrong_type =
+            |value: &Spanned<DeValue<'_>>| part.takes_string() && !value.get_ref().is_str();
+        Ok(value.filter(|value| !has_wrong_type(value)).unwrap_or_else(as_string))
     }
 
     /// Inserts a value at its path. Defaults never replace an existing value.
     fn put(
         self,
         root: &mut DeTable<'a>,
-        part: &'a Part,
+        part: &'a ParsedOverride,
         value: Spanned<DeValue<'a>>,
     ) -> Result<(), Error> {
         let Some((last, tables)) = part.path.split_last() else { return Ok(()) };
@@ -157,9 +159,11 @@ impl<'a> Source<'a> {
         }
     }
 
-    fn part_at(self, place: &Range<usize>) -> Option<&'a Part> {
+    fn part_at(self, place: &Range<usize>) -> Option<&'a ParsedOverride> {
         // The end is inclusive, because errors about missing input point just past the value.
-        let is_in = |part: &&Part| part.place.start <= place.start && place.start <= part.place.end;
+        let is_in = |part: &&ParsedOverride| {
+            part.place.start <= place.start && place.start <= part.place.end
+        };
         self.parts.iter().find(is_in)
     }
 

@@ -10,7 +10,7 @@ use toml::Spanned;
 use super::check::relative_to;
 use super::file;
 use super::source::{Error, Source};
-use super::text::Listen;
+use super::text::ListenAddress;
 use crate::limits::{CERTIFICATE_LIFETIME, CERTIFICATE_LIFETIME_MAX, CERTIFICATE_LIFETIME_MIN};
 
 /// The names in every managed client-facing certificate: the name that all replicas share, and the local
@@ -115,8 +115,8 @@ fn files(
         ..
     } = tls.into_inner();
     let relative_to = |path: PathBuf| relative_to(source.file, &path);
-    let incomplete = |side: &str| {
-        let message = format!("tls: {side} must be set together");
+    let incomplete = |key_names: &str| {
+        let message = format!("tls: {key_names} must be set together");
         Err(source.error_at(&place, &message))
     };
     let clients = match (client_certificate, client_key) {
@@ -145,22 +145,23 @@ fn files(
         return Err(source.error_at(&place, message));
     }
     let is_plain_allowed = replica.insecure_plain_text;
-    let may_listen = |key: &str, address: &Spanned<Listen>, is_encrypted: bool, keys: &str| {
-        let ip = address.get_ref().0.ip();
-        if is_encrypted || ip.is_loopback() || is_plain_allowed {
-            return Ok(());
-        }
-        let message = format!(
-            "{key}: {ip} is reachable from other machines, and traffic would be in plain text; \
+    let check_listener =
+        |key: &str, address: &Spanned<ListenAddress>, is_encrypted: bool, keys: &str| {
+            let ip = address.get_ref().0.ip();
+            if is_encrypted || ip.is_loopback() || is_plain_allowed {
+                return Ok(());
+            }
+            let message = format!(
+                "{key}: {ip} is reachable from other machines, and traffic would be in plain text; \
              set {keys} under [tls] (see docs/operations/security.md), listen on 127.0.0.1, \
              or, on a private network, set insecure_plain_text = true under [replica]"
-        );
-        Err(source.error_at(&address.span(), &message))
-    };
+            );
+            Err(source.error_at(&address.span(), &message))
+        };
     let client_keys = "client_certificate and client_key";
-    may_listen("client_address", &replica.client_address, clients.is_some(), client_keys)?;
+    check_listener("client_address", &replica.client_address, clients.is_some(), client_keys)?;
     let peer_keys = "peer_certificate, peer_key and peer_ca";
-    may_listen("peer_address", &replica.peer_address, peers.is_some(), peer_keys)?;
+    check_listener("peer_address", &replica.peer_address, peers.is_some(), peer_keys)?;
     Ok(Tls {
         managed: None,
         clients,

@@ -7,7 +7,7 @@ use super::file;
 use super::source::{Error, Source};
 
 /// The default sampling ratio.
-pub(super) const SHARE: f64 = 1.0;
+pub(super) const DEFAULT_SAMPLING_RATIO: f64 = 1.0;
 
 /// Validates the table and loads its CA file. Returns `None` if there is no endpoint.
 pub(super) fn traces(
@@ -49,6 +49,6 @@ pub(super) fn traces(
         }
         None => None,
     };
-    let share = share.map_or(SHARE, toml::Spanned::into_inner);
+    let share = share.map_or(DEFAULT_SAMPLING_RATIO, toml::Spanned::into_inner);
     Ok(Some(stint_trace::Config { endpoint, authorities, share, replica }))
 }

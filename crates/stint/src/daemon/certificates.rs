@@ -61,7 +61,7 @@ impl Certificates {
 }
 
 /// Installs a SIGHUP handler, so that the signal triggers a reload instead of ending the process.
-pub(crate) fn hang_ups() -> anyhow::Result<Signal> {
+pub(crate) fn listen_for_sighup() -> anyhow::Result<Signal> {
     signal(SignalKind::hangup()).context("cannot install the SIGHUP handler")
 }
 
@@ -95,7 +95,7 @@ impl LoggedNotices {
 pub(crate) async fn reload_periodically(
     certificates: Certificates,
     replica: Replica,
-    mut hang_ups: Signal,
+    mut sighups: Signal,
 ) -> Infallible {
     let mut logged = LoggedNotices::default();
     let mut checks = tokio::time::interval(CERTIFICATES_POLL_INTERVAL);
@@ -103,7 +103,7 @@ pub(crate) async fn reload_periodically(
     loop {
         let is_forced = tokio::select! {
             _ = checks.tick() => false,
-            _ = hang_ups.recv() => {
+            _ = sighups.recv() => {
                 tracing::info!("SIGHUP: reloading certificates");
                 true
             }

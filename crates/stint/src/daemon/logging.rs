@@ -13,11 +13,11 @@ use crate::config::{Log, LogFormat};
 
 /// The directive that quiets Openraft, which logs every election step and failed call. stint logs the
 /// important ones itself. A filter that names `openraft` overrides this.
-const QUIET: &str = "openraft=error";
+const OPENRAFT_FILTER: &str = "openraft=error";
 
 /// Builds the log filter.
 pub(crate) fn filter(log: &Log) -> anyhow::Result<EnvFilter> {
-    let level = format!("{QUIET},{}", log.level);
+    let level = format!("{OPENRAFT_FILTER},{}", log.level);
     EnvFilter::builder().parse(level).context("log.level is not a valid filter")
 }
 

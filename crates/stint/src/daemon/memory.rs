@@ -6,9 +6,9 @@ use stint_consensus::Memory;
 
 /// Uses the smallest of the host's memory, the cgroup limit and the configured limit.
 pub(crate) fn of_this_process(configured_bytes: Option<u64>) -> Memory {
-    let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let machine = kib_of(&machine, "MemTotal:").filter(|kib| *kib > 0);
-    let all = [machine.map(|kib| kib * 1024), stint_worker::memory_limit(), configured_bytes];
+    let host = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let host = kib_of(&host, "MemTotal:").filter(|kib| *kib > 0);
+    let all = [host.map(|kib| kib * 1024), stint_worker::memory_limit(), configured_bytes];
     let Some(limit_bytes) = all.into_iter().flatten().min() else { return Memory::default() };
     tracing::info!(limit_mib = limit_bytes >> 20, "memory limit");
     Memory::new(limit_bytes, used_bytes)

@@ -22,14 +22,14 @@ const TOPIC: &str = "configuration";
 pub(crate) struct Reload {
     pub(crate) layers: Layers,
     /// The startup values of the keys that need a restart to change.
-    pub(crate) fixed: BTreeMap<&'static str, String>,
+    pub(crate) restart_only: BTreeMap<&'static str, String>,
     /// `None` if the process runs no jobs.
     pub(crate) worker: Option<Reloader>,
-    pub(crate) owner: Owner,
+    pub(crate) process: ProcessKind,
 }
 
 /// The kind of process being reloaded.
-pub(crate) enum Owner {
+pub(crate) enum ProcessKind {
     /// A replica, with the diagnostics that hold a copy of its configuration.
     Replica(Replica, Arc<ProcessInfo>),
     /// A remote worker, with the default base URL for links.
@@ -38,10 +38,10 @@ pub(crate) enum Owner {
 
 impl Reload {
     /// Reloads the configuration on every SIGHUP.
-    pub(crate) async fn on(mut self, mut hang_ups: Signal) -> Infallible {
-        (self, ()) = self.run_blocking(Self::warn_of_missing).await;
+    pub(crate) async fn run(mut self, mut sighups: Signal) -> Infallible {
+        (self, ()) = self.run_blocking(Self::warn_of_unrunnable_actions).await;
         loop {
-            if hang_ups.recv().await.is_none() {
+            if sighups.recv().await.is_none() {
                 // The signal stream has closed.
                 std::future::pending::<()>().await;
             }
@@ -52,7 +52,7 @@ impl Reload {
                 tracing::error!(%why, "SIGHUP: invalid configuration; keeping the current one");
                 warnings.push(format!("the configuration is invalid and was not reloaded: {why}"));
             }
-            if let Owner::Replica(replica, _) = &self.owner {
+            if let ProcessKind::Replica(replica, _) = &self.process {
                 replica.notice(TOPIC, warnings);
             }
         }
@@ -75,10 +75,12 @@ impl Reload {
     fn read(&self) -> Result<(), String> {
         failpoint!("stint::reload::read").map_err(|why| why.to_string())?;
         let config = self.worker_config().map_err(|error| error.to_string())?;
-        let fixed = config::fixed(&self.layers).map_err(|error| error.to_string())?;
-        let redacted = config::for_bundle(&self.layers).map_err(|error| error.to_string())?;
-        for (key, is) in &self.fixed {
-            let would_be = fixed.get(key).map_or("", String::as_str);
+        let restart_only =
+            config::restart_only_values(&self.layers).map_err(|error| error.to_string())?;
+        let redacted =
+            config::render_for_bundle(&self.layers).map_err(|error| error.to_string())?;
+        for (key, is) in &self.restart_only {
+            let would_be = restart_only.get(key).map_or("", String::as_str);
             if is != would_be {
                 tracing::warn!(key, is, would_be, "SIGHUP: this key needs a restart to change");
             }
@@ -88,17 +90,17 @@ impl Reload {
             worker.reload(config).map_err(|error| error.to_string())?;
             tracing::info!(actions, "SIGHUP: reloaded the worker configuration");
         }
-        if let Owner::Replica(_, process_info) = &self.owner {
+        if let ProcessKind::Replica(_, process_info) = &self.process {
             process_info.configured(redacted);
         }
-        self.warn_of_missing();
+        self.warn_of_unrunnable_actions();
         Ok(())
     }
 
     fn worker_config(&self) -> Result<Option<stint_worker::Config>, config::Error> {
-        match &self.owner {
-            Owner::Replica(..) => Ok(Config::load(&self.layers)?.worker),
-            Owner::RemoteWorker { page_url } => {
+        match &self.process {
+            ProcessKind::Replica(..) => Ok(Config::load(&self.layers)?.worker),
+            ProcessKind::RemoteWorker { page_url } => {
                 let mut worker = RemoteWorker::load(&self.layers)?.worker;
                 worker.page_url.get_or_insert_with(|| page_url.clone());
                 Ok(Some(worker))
@@ -107,7 +109,7 @@ impl Reload {
     }
 
     /// Warns about actions that cannot run on this host. May block on the system's user database.
-    fn warn_of_missing(&self) {
+    fn warn_of_unrunnable_actions(&self) {
         // Errors in reading the configuration have already been reported.
         for error in config::preflight(&self.layers).unwrap_or_default().missing {
             tracing::warn!(%error, "this action cannot run on this host");

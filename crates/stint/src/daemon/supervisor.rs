@@ -15,7 +15,7 @@ pub(crate) fn ready() {
 }
 
 /// Restarts the watchdog's timer.
-pub(crate) fn alive() {
+pub(crate) fn send_keepalive() {
     notify(&[NotifyState::Watchdog]);
 }
 
@@ -57,7 +57,7 @@ pub(crate) async fn keep_alive() -> Infallible {
     let mut keepalives = keepalives().await;
     loop {
         keepalives.tick().await;
-        alive();
+        send_keepalive();
     }
 }
 

@@ -31,8 +31,8 @@ pub(super) fn text(
         if plan.is_kept() { "" } else { " (removed on exit; use --data-dir DIR to keep it)" };
     let stint = program(plan);
     let url = plan.addresses().into_iter().next().unwrap_or_default();
-    let leading = replicas.iter().find(|replica| replica.id() == leader);
-    let pid = leading.map_or_else(|| "PID".to_owned(), Replica::pid);
+    let leader_replica = replicas.iter().find(|replica| replica.id() == leader);
+    let pid = leader_replica.map_or_else(|| "PID".to_owned(), Replica::pid);
     let Examples { body, arguments } = examples(plan)?;
     Ok(format!(
         "Started a cluster of {count} replicas in {seconds:.1} s.\n\n{table}\n\n\
@@ -84,8 +84,8 @@ struct Examples {
 fn examples(plan: &Plan) -> Result<Examples, config::Error> {
     let has = |name: &str, amount| plan.capacity.get(name).is_some_and(|has| *has >= amount);
     let Some(actions) = plan.actions()? else {
-        let takes = if has("scan", 1) { r#","capacityMap":{"scan":1}"# } else { "" };
-        let body = format!(r#"{{"action":"scan"{takes}}}"#);
+        let capacity_field = if has("scan", 1) { r#","capacityMap":{"scan":1}"# } else { "" };
+        let body = format!(r#"{{"action":"scan"{capacity_field}}}"#);
         return Ok(Examples { body, arguments: "count -p N=20".to_owned() });
     };
     let can_run = |action: &Action| {

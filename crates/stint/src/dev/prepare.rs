@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::setup::init;
 
 /// Checks the ports, writes the configurations, and initializes the data directories of a new cluster.
-pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {
+pub(super) fn directory(plan: &Plan) -> anyhow::Result<()> {
     check_ports_free(plan)?;
     let dir = plan.dir();
     fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -38,7 +38,7 @@ pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {
 fn existing_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
     let mut owners = Vec::new();
     for layout in &plan.layouts {
-        owners.push((layout, init::owner(&layout.data_dir)?));
+        owners.push((layout, init::stored_identity(&layout.data_dir)?));
     }
     if owners.iter().all(|(_, owner)| owner.is_none()) {
         return Ok(None);

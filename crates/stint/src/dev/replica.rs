@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, ChildStdin, Command};
 
-use super::plan::Layout;
+use super::plan::ReplicaLayout;
 
 /// Log lines to show when a replica exits.
 const TAIL_LINES: usize = 10;
@@ -33,7 +33,7 @@ pub(super) struct ReplicaExit {
 
 impl Replica {
     /// Starts the replica, appending its log to its log file.
-    pub(super) fn spawn(layout: &Layout) -> anyhow::Result<Self> {
+    pub(super) fn spawn(layout: &ReplicaLayout) -> anyhow::Result<Self> {
         let program =
             std::env::current_exe().context("cannot determine the path of this program")?;
         let log = File::options()
@@ -80,7 +80,7 @@ impl Replica {
     }
 
     /// Waits for the replica to exit. This is cancellation safe.
-    pub(super) async fn end(&mut self) -> ReplicaExit {
+    pub(super) async fn wait_for_exit(&mut self) -> ReplicaExit {
         let Some(child) = &mut self.child else { return std::future::pending().await };
         // Waiting only fails for a child that was already reaped.
         let status = child.wait().await.unwrap_or_default();

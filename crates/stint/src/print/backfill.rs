@@ -24,10 +24,11 @@ impl Printer {
         let zone = Zone::named(time_zone).unwrap_or(Zone::UTC);
         plan.ticks.iter().try_for_each(|tick| line(&local::day_and_time(tick, &zone)))?;
         let (to_run, listed) = (plan.total.saturating_sub(plan.skipped), plan.ticks.len());
-        let is_cut = u64::try_from(listed).is_ok_and(|listed| listed < to_run);
-        let cut = if is_cut { format!(" (the first {listed} are listed)") } else { String::new() };
+        let is_truncated = u64::try_from(listed).is_ok_and(|listed| listed < to_run);
+        let truncation_note =
+            if is_truncated { format!(" (the first {listed} are listed)") } else { String::new() };
         note(&format!(
-            "would run {}{cut} and skip {}; nothing was changed (--dry-run)",
+            "would run {}{truncation_note} and skip {}; nothing was changed (--dry-run)",
             counted(to_run, "tick"),
             plan.skipped
         ));

@@ -15,12 +15,12 @@ impl Printer {
                 plain(&one.id),
                 plain(&one.kind),
                 format!("{}/{}", one.used, one.uses),
-                one.expires_at.as_ref().map(local::in_full).unwrap_or_default(),
+                one.expires_at.as_ref().map(local::with_zone_name).unwrap_or_default(),
                 plain(&labels.join(",")),
             ]
         };
         let table = || table_of(&["id", "for", "used", "expires", "labels"], all.iter().map(row));
-        self.list("invitations", all, "no invitation can be used", table)
+        self.list("invitations", all, "no open invitations", table)
     }
 
     /// Prints the certificates, so that they can be redirected to a file, and the fingerprint as a note.

@@ -14,31 +14,31 @@ pub(crate) struct Row {
     pub(crate) name: Cow<'static, str>,
     /// The label in the table.
     pub(crate) label: String,
-    pub(crate) value: Unit,
+    pub(crate) value: Measurement,
 }
 
 /// A value with its unit.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Unit {
+pub(crate) enum Measurement {
     Count(u64),
     PerSecond(f64),
     /// Elapsed time.
-    Took(Duration),
+    Elapsed(Duration),
     /// CPU time.
-    Processor(Duration),
+    CpuTime(Duration),
     Bytes(u64),
 }
 
 /// The direction in which a result improves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Better {
-    More,
-    Less,
+    Higher,
+    Lower,
 }
 
 /// A result compared with the same result of another run.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Compared {
+pub(crate) struct Comparison {
     /// The name in JSON, including its unit.
     pub(crate) name: String,
     pub(crate) before: f64,
@@ -48,7 +48,7 @@ pub(crate) struct Compared {
     pub(crate) worse: f64,
 }
 
-impl Compared {
+impl Comparison {
     pub(crate) fn is_worse_than(&self, ratio: f64) -> bool {
         self.worse > ratio
     }
@@ -58,7 +58,7 @@ impl Row {
     pub(crate) fn new(
         name: impl Into<Cow<'static, str>>,
         label: impl Into<String>,
-        value: Unit,
+        value: Measurement,
     ) -> Self {
         Self { name: name.into(), label: label.into(), value }
     }
@@ -68,24 +68,28 @@ impl Row {
     pub(crate) fn figure(&self) -> (String, f64) {
         let name = &self.name;
         match self.value {
-            Unit::Count(count) => (name.to_string(), number(count)),
-            Unit::PerSecond(rate) => (format!("{name}PerSecond"), rate),
-            Unit::Took(time) | Unit::Processor(time) => (format!("{name}Ms"), ms(time)),
-            Unit::Bytes(bytes) => (format!("{name}Bytes"), number(bytes)),
+            Measurement::Count(count) => (name.to_string(), number(count)),
+            Measurement::PerSecond(rate) => (format!("{name}PerSecond"), rate),
+            Measurement::Elapsed(time) | Measurement::CpuTime(time) => {
+                (format!("{name}Ms"), ms(time))
+            }
+            Measurement::Bytes(bytes) => (format!("{name}Bytes"), number(bytes)),
         }
     }
 
     /// Returns the direction in which the result improves, or `None` for a plain count.
     pub(crate) fn better(&self) -> Option<Better> {
         match self.value {
-            Unit::Count(_) => None,
-            Unit::PerSecond(_) => Some(Better::More),
-            Unit::Took(_) | Unit::Processor(_) | Unit::Bytes(_) => Some(Better::Less),
+            Measurement::Count(_) => None,
+            Measurement::PerSecond(_) => Some(Better::Higher),
+            Measurement::Elapsed(_) | Measurement::CpuTime(_) | Measurement::Bytes(_) => {
+                Some(Better::Lower)
+            }
         }
     }
 }
 
-pub(super) fn table(rows: &[Row], compared: Option<&[Compared]>) -> String {
+pub(super) fn table(rows: &[Row], compared: Option<&[Comparison]>) -> String {
     let Some(compared) = compared else {
         let mut table = table::new(&["figure", "value"]);
         table.add_rows(rows.iter().map(|row| [row.label.clone(), text(row.value)]));
@@ -104,12 +108,14 @@ pub(super) fn table(rows: &[Row], compared: Option<&[Compared]>) -> String {
     table::text(&table)
 }
 
-pub(super) fn json(rows: &[Row], compared: Option<&[Compared]>) -> Value {
+pub(super) fn json(rows: &[Row], compared: Option<&[Comparison]>) -> Value {
     let field = |row: &Row| {
         let (name, number) = row.figure();
         match row.value {
-            Unit::Count(count) | Unit::Bytes(count) => (name, json!(count)),
-            Unit::PerSecond(_) | Unit::Took(_) | Unit::Processor(_) => (name, json!(number)),
+            Measurement::Count(count) | Measurement::Bytes(count) => (name, json!(count)),
+            Measurement::PerSecond(_) | Measurement::Elapsed(_) | Measurement::CpuTime(_) => {
+                (name, json!(number))
+            }
         }
     };
     let mut all = rows.iter().map(field).collect::<Map<_, _>>();
@@ -120,24 +126,24 @@ pub(super) fn json(rows: &[Row], compared: Option<&[Compared]>) -> Value {
     Value::Object(all)
 }
 
-fn text(value: Unit) -> String {
+fn text(value: Measurement) -> String {
     match value {
-        Unit::Count(count) => count.to_string(),
-        Unit::PerSecond(rate) => format!("{rate:.0}/s"),
-        Unit::Took(time) => format!("{:.2} ms", ms(time)),
-        Unit::Processor(time) => format!("{:.4} ms", ms(time)),
-        Unit::Bytes(bytes) => format!("{bytes} B"),
+        Measurement::Count(count) => count.to_string(),
+        Measurement::PerSecond(rate) => format!("{rate:.0}/s"),
+        Measurement::Elapsed(time) => format!("{:.2} ms", ms(time)),
+        Measurement::CpuTime(time) => format!("{:.4} ms", ms(time)),
+        Measurement::Bytes(bytes) => format!("{bytes} B"),
     }
 }
 
 /// Formats a number in the same unit as `unit`.
-fn format_in_unit(unit: Unit, number: f64) -> String {
+fn format_in_unit(unit: Measurement, number: f64) -> String {
     match unit {
-        Unit::Count(_) => format!("{number:.0}"),
-        Unit::PerSecond(_) => format!("{number:.0}/s"),
-        Unit::Took(_) => format!("{number:.2} ms"),
-        Unit::Processor(_) => format!("{number:.4} ms"),
-        Unit::Bytes(_) => format!("{number:.0} B"),
+        Measurement::Count(_) => format!("{number:.0}"),
+        Measurement::PerSecond(_) => format!("{number:.0}/s"),
+        Measurement::Elapsed(_) => format!("{number:.2} ms"),
+        Measurement::CpuTime(_) => format!("{number:.4} ms"),
+        Measurement::Bytes(_) => format!("{number:.0} B"),
     }
 }
 
@@ -162,11 +168,11 @@ mod tests {
     #[test]
     fn results_have_units_in_both_formats() {
         let rows = [
-            Row::new("accepted", "accepted", Unit::Count(7)),
-            Row::new("submit", "submissions", Unit::PerSecond(1_234.4)),
-            Row::new("submitP50", "median", Unit::Took(Duration::from_micros(29_871))),
-            Row::new("cpu", "processor time", Unit::Processor(Duration::from_micros(182))),
-            Row::new("written", "bytes", Unit::Bytes(812)),
+            Row::new("accepted", "accepted", Measurement::Count(7)),
+            Row::new("submit", "submissions", Measurement::PerSecond(1_234.4)),
+            Row::new("submitP50", "median", Measurement::Elapsed(Duration::from_micros(29_871))),
+            Row::new("cpu", "processor time", Measurement::CpuTime(Duration::from_micros(182))),
+            Row::new("written", "bytes", Measurement::Bytes(812)),
         ];
         let shown = table(&rows, None);
         for text in ["7", "1234/s", "29.87 ms", "0.1820 ms", "812 B"] {
@@ -183,9 +189,9 @@ mod tests {
 
     #[test]
     fn comparison_shows_previous_value_and_ratio() {
-        let rows = [Row::new("submit", "submissions", Unit::PerSecond(500.0))];
+        let rows = [Row::new("submit", "submissions", Measurement::PerSecond(500.0))];
         let name = "submitPerSecond".to_owned();
-        let compared = [Compared { name, before: 1_000.0, ratio: 0.5, worse: 2.0 }];
+        let compared = [Comparison { name, before: 1_000.0, ratio: 0.5, worse: 2.0 }];
         let shown = table(&rows, Some(&compared));
         for text in ["500/s", "1000/s", "0.50", "BEFORE"] {
             assert!(shown.contains(text), "{shown}");

@@ -20,7 +20,7 @@ pub(super) use action::{action, actions};
 pub(super) use cluster::{cluster, statistics};
 pub(super) use configuration::{action_config, action_configs, settings};
 pub(super) use cron::{cron, crons, preview, ticks};
-pub(super) use jobs::{Medium, jobs, length};
+pub(super) use jobs::{Destination, format_duration, jobs};
 
 /// Creates a table without borders, so that its columns are easy to select and cut.
 pub(super) fn new(head: &[&str]) -> Table {
@@ -219,7 +219,7 @@ pub(super) fn capacity(worker: &v0::Worker) -> String {
             plain(&worker.id)
         );
     }
-    let mut table = new(&["name", "has", "in use"]);
+    let mut table = new(&["name", "capacity", "in use"]);
     for (name, amount) in &has {
         let in_use = in_use.get(name).copied().unwrap_or_default();
         table.add_row([plain(name), amount.to_string(), in_use.to_string()]);
@@ -264,8 +264,8 @@ fn amounts(map: &BTreeMap<String, i64>) -> String {
     or_dash(&shown.join(","))
 }
 
-fn at(time_of: Option<&Timestamp>) -> String {
-    time_of.map_or("-".to_owned(), local::full)
+fn at(time: Option<&Timestamp>) -> String {
+    time.map_or("-".to_owned(), local::full)
 }
 
 fn or_dash(text: &str) -> String {

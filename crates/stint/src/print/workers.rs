@@ -46,7 +46,7 @@ impl Printer {
         if self.0 == Output::Json {
             return json(invited);
         }
-        let until = invited.expires_at.as_ref().map(local::in_full).unwrap_or_default();
+        let until = invited.expires_at.as_ref().map(local::with_zone_name).unwrap_or_default();
         let machines = counted(invited.uses, "machine");
         note(&format!(
             "{machines} can join with this command until {until}; it is shown only once:"

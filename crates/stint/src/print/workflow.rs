@@ -14,7 +14,7 @@ use crate::args::Output;
 pub(crate) fn step_tree(rows: &[StepRow]) -> Result<(), Error> {
     let now = SystemTime::now();
     let cells = |row: &StepRow| {
-        let took = row.took(now).map_or_else(|| "-".to_owned(), table::length);
+        let took = row.took(now).map_or_else(|| "-".to_owned(), table::format_duration);
         [
             row.label.clone(),
             plain(&row.step.state),

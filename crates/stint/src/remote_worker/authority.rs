@@ -17,7 +17,7 @@ use crate::config::RemoteWorker;
 use crate::limits::{AUTHORITY_RETRY_DELAY, JOIN_RETRY_DELAY};
 use crate::usage::Usage;
 
-/// Stores the authority that the invitation names, or removes the stored one if it names none. Waits
+/// Stores the CA certificate that the invitation names, or removes the stored one if it names none. Waits
 /// indefinitely for the cluster.
 pub(super) async fn pin(config: &RemoteWorker, invitation: &Invitation) -> anyhow::Result<()> {
     let file = config.pinned_ca_file();
@@ -39,7 +39,7 @@ pub(super) async fn pin(config: &RemoteWorker, invitation: &Invitation) -> anyho
     }
 }
 
-/// Keeps the stored authority current. It does nothing if the worker has none.
+/// Keeps the stored CA certificate up to date. It does nothing if the worker has none.
 pub(super) async fn refresh(
     config: &RemoteWorker,
     mut route: Route,

@@ -14,7 +14,7 @@ use stint_dispatch::Identity;
 use stint_gateway::Secret;
 
 use crate::config::PINNED_CA_FILE;
-use crate::limits::ADDRESSES_KEPT;
+use crate::limits::SAVED_ADDRESSES_MAX;
 use crate::print;
 use crate::setup::{init, ownership};
 use crate::usage::Usage;
@@ -40,7 +40,7 @@ pub(super) struct DataDir {
 }
 
 /// The state that a remote worker keeps across restarts.
-pub(super) struct Saved {
+pub(super) struct SavedState {
     pub(super) identity: Identity,
     pub(super) stage: Stage,
     /// The non-secret ID of the invitation that it used.
@@ -72,14 +72,15 @@ struct IdentityFile {
 impl DataDir {
     /// Locks the directory, creating it if needed.
     pub(super) fn open(dir: &Path) -> anyhow::Result<Self> {
-        ownership::may_write(dir)?;
+        ownership::check_owner(dir)?;
         let invalid =
             |why: &str| Usage(format!("{}: {why}; choose another with --data-dir", dir.display()));
         // A worker kills the runs recorded in its directory, so it must not use a replica's.
-        if dir.is_dir() && init::owner(dir)?.is_some() {
+        if dir.is_dir() && init::stored_identity(dir)?.is_some() {
             bail!(invalid("this is the data directory of a replica"));
         }
-        let lock = create_private(dir).and_then(|()| private(&dir.join("worker.lock")));
+        let lock =
+            create_private_dir(dir).and_then(|()| create_private_file(&dir.join("worker.lock")));
         let lock =
             lock.map_err(|error| invalid(&format!("cannot use the data directory: {error}")))?;
         // `fcntl` locks are not inherited, so leftover child processes cannot keep the directory locked.
@@ -108,7 +109,7 @@ impl DataDir {
         }
     }
 
-    pub(super) fn save(&self, saved: &Saved) -> anyhow::Result<()> {
+    pub(super) fn save(&self, saved: &SavedState) -> anyhow::Result<()> {
         let text = serde_json::to_string_pretty(&IdentityFile {
             id: saved.identity.worker.to_string(),
             cluster: print::hex(saved.identity.cluster),
@@ -119,7 +120,7 @@ impl DataDir {
         })?;
         let path = self.dir.join(FILE);
         let new = path.with_extension("new");
-        let written = private(&new).and_then(|mut file| {
+        let written = create_private_file(&new).and_then(|mut file| {
             writeln!(file, "{text}")?;
             file.sync_all()?;
             fs::rename(&new, &path)?;
@@ -129,7 +130,7 @@ impl DataDir {
     }
 }
 
-impl Saved {
+impl SavedState {
     /// Reads the saved state, if there is any.
     pub(super) fn read(dir: &Path) -> anyhow::Result<Option<Self>> {
         let path = dir.join(FILE);
@@ -158,16 +159,16 @@ impl Saved {
     }
 
     /// Moves these addresses to the front, dropping the oldest if there are too many.
-    pub(super) fn learn(&mut self, addresses: &[String]) {
+    pub(super) fn add_addresses(&mut self, addresses: &[String]) {
         self.addresses.retain(|known| !addresses.contains(known));
         self.addresses.splice(..0, addresses.iter().cloned());
-        self.addresses.truncate(ADDRESSES_KEPT);
+        self.addresses.truncate(SAVED_ADDRESSES_MAX);
     }
 }
 
 /// Creates the directory and restricts it to its owner. A directory that also has other files keeps its mode, since
 /// others may need them; the worker's identity and `runs` are private in any case.
-fn create_private(dir: &Path) -> io::Result<()> {
+fn create_private_dir(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     let is_own = |entry: fs::DirEntry| OWN_NAMES.iter().any(|name| entry.file_name() == *name);
     if fs::read_dir(dir)?.all(|entry| entry.is_ok_and(is_own)) {
@@ -177,6 +178,6 @@ fn create_private(dir: &Path) -> io::Result<()> {
 }
 
 /// Creates an empty file that only its owner can read.
-fn private(path: &Path) -> io::Result<File> {
+fn create_private_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }

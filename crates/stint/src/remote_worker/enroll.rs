@@ -10,7 +10,7 @@ use stint_dispatch::{Identity, Route};
 use stint_gateway::Invitation;
 use stint_worker_api::{Error, Update};
 
-use super::data_dir::{DataDir, Saved, Stage};
+use super::data_dir::{DataDir, SavedState, Stage};
 use super::{authority, routing};
 use crate::config::RemoteWorker;
 use crate::limits::JOIN_RETRY_DELAY;
@@ -28,8 +28,12 @@ pub(super) struct Enrollment<'a> {
 impl Enrollment<'_> {
     /// Returns the identity to run with. If the worker must join first, this waits indefinitely for the
     /// cluster.
-    pub(super) async fn enroll(&self, dir: &DataDir, is_forgotten: bool) -> anyhow::Result<Saved> {
-        let previous = match Saved::read(&self.config.worker.data_dir)? {
+    pub(super) async fn enroll(
+        &self,
+        dir: &DataDir,
+        is_forgotten: bool,
+    ) -> anyhow::Result<SavedState> {
+        let previous = match SavedState::read(&self.config.worker.data_dir)? {
             Some(saved) if saved.stage == Stage::Joined && !is_forgotten => {
                 let mut saved = self.resume(saved)?;
                 self.check_revoked(dir, &mut saved).await?;
@@ -59,7 +63,7 @@ impl Enrollment<'_> {
         if saved.stage == Stage::Revoked {
             bail!(Usage(problem));
         }
-        // A forgotten worker that uses its invitation again already has an authority, perhaps a newer one.
+        // A forgotten worker that uses its invitation again already has a CA certificate, perhaps a newer one.
         if saved.stage == Stage::Joining {
             authority::pin(self.config, &invitation).await?;
         }
@@ -82,9 +86,9 @@ impl Enrollment<'_> {
     }
 
     /// Continues with the saved identity, unless the configuration or the invitation contradicts it.
-    pub(super) fn resume(&self, mut saved: Saved) -> Result<Saved, Usage> {
+    pub(super) fn resume(&self, mut saved: SavedState) -> Result<SavedState, Usage> {
         let Identity { worker, cluster, .. } = saved.identity;
-        let other = |what: String| {
+        let mismatch = |what: String| {
             Usage(format!(
                 "{}: the directory belongs to worker {worker} of cluster {}, but {what}; for a \
                  new worker, remove it or use another --data-dir",
@@ -93,31 +97,31 @@ impl Enrollment<'_> {
             ))
         };
         if let Some(id) = self.config.id.filter(|id| *id != worker) {
-            return Err(other(format!("machine.id is {id}")));
+            return Err(mismatch(format!("machine.id is {id}")));
         }
         // The invitation file may have been deleted since.
         if let Ok(Some(invitation)) = self.invitation() {
             if invitation.cluster != cluster {
-                return Err(other(format!(
+                return Err(mismatch(format!(
                     "the invitation is for cluster {} (`stint worker join --keep-id` moves it there)",
                     hex(invitation.cluster)
                 )));
             }
-            saved.learn(&addresses(&invitation));
+            saved.add_addresses(&addresses(&invitation));
         }
         Ok(saved)
     }
 
     /// If the worker has a new invitation, checks whether it was revoked while offline. If it was not
     /// revoked, the invitation is recorded as used, so that it cannot undo a later revocation.
-    async fn check_revoked(&self, dir: &DataDir, saved: &mut Saved) -> anyhow::Result<()> {
+    async fn check_revoked(&self, dir: &DataDir, saved: &mut SavedState) -> anyhow::Result<()> {
         let available = self.invitation().ok().flatten();
         let Some(invitation) = available.filter(|one| invitation_id(one) != saved.invited_by)
         else {
             return Ok(());
         };
         let new = invitation_id(&invitation);
-        // The stored authority may be too old to verify the replicas.
+        // The stored CA certificate may be too old to verify the replicas.
         if invitation.authority.is_some() {
             authority::pin(self.config, &invitation).await?;
         }
@@ -144,26 +148,26 @@ impl Enrollment<'_> {
     /// Returns the identity to join with, reusing the saved one where it belongs to this invitation.
     fn identity_for(
         &self,
-        previous: Option<Saved>,
+        previous: Option<SavedState>,
         invitation: &Invitation,
-    ) -> anyhow::Result<Saved> {
+    ) -> anyhow::Result<SavedState> {
         let invited_by = invitation_id(invitation);
-        let same = previous.filter(|saved| {
+        let reusable = previous.filter(|saved| {
             saved.identity.cluster == invitation.cluster
                 && self.config.id.is_none_or(|id| id == saved.identity.worker)
                 && (saved.stage == Stage::Joining || saved.invited_by == invited_by)
         });
         let addresses = addresses(invitation);
-        let Some(mut saved) = same else {
+        let Some(mut saved) = reusable else {
             let generated = generate_identity(invitation.cluster)?;
             let identity =
                 Identity { worker: self.config.id.unwrap_or(generated.worker), ..generated };
-            return Ok(Saved { identity, stage: Stage::Joining, invited_by, addresses });
+            return Ok(SavedState { identity, stage: Stage::Joining, invited_by, addresses });
         };
         if saved.stage == Stage::Joining {
             saved.addresses = addresses;
         }
-        Ok(Saved { invited_by, ..saved })
+        Ok(SavedState { invited_by, ..saved })
     }
 }
 

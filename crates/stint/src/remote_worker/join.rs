@@ -7,10 +7,10 @@ use anyhow::{Context as _, bail};
 use stint_dispatch::Identity;
 use stint_gateway::Invitation;
 
-use super::data_dir::{DataDir, Saved, Stage};
+use super::data_dir::{DataDir, SavedState, Stage};
 use super::enroll::{Enrollment, invitation_id};
 use crate::args::setup::{JoinWorker, WORKER_CONFIG};
-use crate::config::{Generated, Layers, RemoteWorker};
+use crate::config::{GeneratedConfig, Layers, RemoteWorker};
 use crate::exit::Exit;
 use crate::limits::SETUP_TIMEOUT;
 use crate::print;
@@ -42,8 +42,8 @@ pub(crate) fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
 }
 
 /// Returns the configuration to write, or `None` if the file already exists.
-fn generate(args: &JoinWorker) -> anyhow::Result<Option<Generated>> {
-    let mut generated = Generated::new(&args.config);
+fn generate(args: &JoinWorker) -> anyhow::Result<Option<GeneratedConfig>> {
+    let mut generated = GeneratedConfig::new(&args.config);
     if let Some(dir) = &args.data_dir {
         let dir = std::path::absolute(dir)?;
         generated.put("machine", "data_dir", dir.to_str().context("--data-dir is not UTF-8")?);
@@ -63,9 +63,13 @@ fn generate(args: &JoinWorker) -> anyhow::Result<Option<Generated>> {
     Ok(None)
 }
 
-fn join(config: &RemoteWorker, invitation: Invitation, keeps_id: bool) -> anyhow::Result<Saved> {
+fn join(
+    config: &RemoteWorker,
+    invitation: Invitation,
+    keeps_id: bool,
+) -> anyhow::Result<SavedState> {
     let path = &config.worker.data_dir;
-    let previous = Saved::read(path)?;
+    let previous = SavedState::read(path)?;
     let is_new = previous.is_none();
     if let Some(saved) = previous.filter(|saved| saved.stage == Stage::Joined) {
         if saved.invited_by == invitation_id(&invitation) {
@@ -95,12 +99,16 @@ fn join(config: &RemoteWorker, invitation: Invitation, keeps_id: bool) -> anyhow
 }
 
 /// Joins another cluster with the saved ID and token. The worker is unchanged if that fails.
-fn move_to(config: &RemoteWorker, invitation: Invitation, saved: &Saved) -> anyhow::Result<Saved> {
+fn move_to(
+    config: &RemoteWorker,
+    invitation: Invitation,
+    saved: &SavedState,
+) -> anyhow::Result<SavedState> {
     let dir = DataDir::open(&config.worker.data_dir)?;
     let pinned = fs::read(config.pinned_ca_file()).ok();
     let identity = Identity { cluster: invitation.cluster, ..saved.identity.clone() };
     let invited_by = invitation_id(&invitation);
-    dir.save(&Saved { identity, stage: Stage::Joining, invited_by, addresses: Vec::new() })?;
+    dir.save(&SavedState { identity, stage: Stage::Joining, invited_by, addresses: Vec::new() })?;
     let joined = enroll(config, invitation, &dir).flatten();
     if joined.is_err() {
         dir.save(saved)?;
@@ -117,7 +125,7 @@ fn enroll(
     config: &RemoteWorker,
     invitation: Invitation,
     dir: &DataDir,
-) -> anyhow::Result<anyhow::Result<Saved>> {
+) -> anyhow::Result<anyhow::Result<SavedState>> {
     let enrollment = Enrollment { config, given: Some(invitation) };
     let joining =
         async { tokio::time::timeout(SETUP_TIMEOUT, enrollment.enroll(dir, false)).await };

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use stint_dispatch::{Route, Tls};
 use stint_worker_api::Cluster;
 
-use super::data_dir::{DataDir, Saved};
+use super::data_dir::{DataDir, SavedState};
 use crate::config::RemoteWorker;
 use crate::limits::ADDRESSES_POLL_INTERVAL;
 
@@ -41,7 +41,7 @@ pub(super) fn page_url(route: &Route) -> String {
 pub(super) async fn save_new_addresses(
     cluster: &Cluster,
     dir: &DataDir,
-    saved: &mut Saved,
+    saved: &mut SavedState,
 ) -> Infallible {
     let mut seen: BTreeSet<_> = saved.addresses.iter().cloned().collect();
     loop {
@@ -51,7 +51,7 @@ pub(super) async fn save_new_addresses(
         if new.is_empty() {
             continue;
         }
-        saved.learn(&new);
+        saved.add_addresses(&new);
         // Blocking on the disk is acceptable here, because the worker runs on other threads.
         if let Err(error) = dir.save(saved) {
             tracing::warn!(error = format!("{error:#}"), "failed to save replica addresses");
@@ -85,8 +85,8 @@ mod tests {
             let route = route(&config, &known.into_iter().map(str::to_owned).collect::<Vec<_>>());
             assert_eq!(route.addresses, tried, "{set:?}");
             assert_eq!(route.tls.is_some(), is_encrypted, "{set:?}");
-            let may_leave = route.may_learn.is_none_or(|may| may(remote));
-            assert_eq!(may_leave, is_encrypted || config.is_plain_allowed, "{set:?}");
+            let may_use_remote_address = route.may_learn.is_none_or(|may| may(remote));
+            assert_eq!(may_use_remote_address, is_encrypted || config.is_plain_allowed, "{set:?}");
         }
     }
 }

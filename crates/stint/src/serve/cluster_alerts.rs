@@ -15,7 +15,7 @@ use stint_core::{ClusterAlerts, Command};
 use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
-use crate::limits::{ALERTS_POLL, ALERTS_REPORT_AGAIN};
+use crate::limits::{ALERTS_POLL_INTERVAL, ALERTS_REPORT_INTERVAL};
 
 mod conditions;
 mod heartbeat;
@@ -46,7 +46,7 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
     let mut changing = BTreeMap::<String, Instant>::new();
     let mut reported_at = Instant::now();
     loop {
-        sleep(ALERTS_POLL).await;
+        sleep(ALERTS_POLL_INTERVAL).await;
         let Some(alerts) =
             declared(replica).filter(|it| !it.notify.is_empty() && replica.is_leader())
         else {
@@ -73,7 +73,7 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
             changing.iter().filter(|(_, since)| now - **since >= Duration::from(alerts.grace));
         let due: BTreeSet<_> = due.map(|(title, _)| title.clone()).collect();
         let is_probe_due = commit_error.borrow().is_some()
-            || !open.is_empty() && now - reported_at >= ALERTS_REPORT_AGAIN;
+            || !open.is_empty() && now - reported_at >= ALERTS_REPORT_INTERVAL;
         if due.is_empty() && !is_probe_due {
             continue;
         }

@@ -1,6 +1,6 @@
 //! The only code that writes the contexts file.
 //!
-//! The file and its directory are private to the user. Each authority is in `NAME.pem` beside it, so that tools
+//! The file and its directory are private to the user. Each CA certificate is in `NAME.pem` beside it, so that tools
 //! such as curl can use it too.
 
 use std::fs::{DirBuilder, File};
@@ -23,7 +23,7 @@ pub(crate) struct NewContext<'a> {
 
 /// Saves a context, and returns whether it is now the current one. It becomes current if `switches` is set or
 /// no context is current.
-pub(crate) fn save(name: &str, new: NewContext<'_>, switches: bool) -> anyhow::Result<bool> {
+pub(crate) fn save(name: &str, new: NewContext<'_>, make_current: bool) -> anyhow::Result<bool> {
     edit(|all, file| {
         let mut context = Context::default();
         (context.addresses, context.token) = (new.addresses, new.token);
@@ -32,7 +32,7 @@ pub(crate) fn save(name: &str, new: NewContext<'_>, switches: bool) -> anyhow::R
             context.ca = Some(authority_file(name));
         }
         all.contexts.insert(name.to_owned(), context);
-        if switches || all.current.is_none() {
+        if make_current || all.current.is_none() {
             all.current = Some(name.to_owned());
         }
         Ok(all.current.as_deref() == Some(name))

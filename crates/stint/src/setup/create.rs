@@ -15,10 +15,10 @@ use stint_gateway::{Invitation, Secret};
 use stint_storage::Store;
 use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, Keyring, Managed, replace_file};
 
-use super::host::{self, Progress};
+use super::host::{self, SetupProgress};
 use super::{init, ownership};
 use crate::args::setup::Create;
-use crate::config::{Config, Generated};
+use crate::config::{Config, GeneratedConfig};
 use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
 use crate::limits::{POLL_INTERVAL, SETUP_TIMEOUT};
@@ -27,8 +27,8 @@ use crate::runtime::block_on;
 use crate::setup::contexts::{self, NewContext};
 use crate::usage::Usage;
 
-/// The CA certificates and invitations of a new cluster, which other hosts need to connect and join.
-struct Created {
+/// The CA certificates and invitations that other hosts need in order to join a newly created cluster.
+struct JoinCredentials {
     /// The CA certificates that clients trust, in PEM.
     authorities: String,
     replicas: Vec<Invitation>,
@@ -41,7 +41,7 @@ pub(crate) fn run(args: &Create) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     let cluster = *generate_secret()?.hash().0.first_chunk().expect("a hash has 32 bytes");
-    let mut progress = Progress::resume_or_start(host, cluster)?;
+    let mut progress = SetupProgress::resume_or_start(host, cluster)?;
     check_options(args, &progress)?;
     let (generated, config) = configure(args, &progress)?;
     let [_clients, peers] = host.check(&config, &progress)?;
@@ -56,7 +56,9 @@ pub(crate) fn run(args: &Create) -> anyhow::Result<Exit> {
     if let Some(file) = &args.from_backup {
         let read =
             ownership::as_owner(&config.data_dir, || Ok(stint_consensus::read_backup(file)?));
-        read.with_context(|| format!("{}: the replica's user cannot restore it", file.display()))?;
+        read.with_context(|| {
+            format!("{}: cannot read the backup as the replica's user", file.display())
+        })?;
     }
     let token =
         progress.token.as_deref().and_then(Secret::parse).map_or_else(generate_secret, Ok)?;
@@ -64,16 +66,16 @@ pub(crate) fn run(args: &Create) -> anyhow::Result<Exit> {
 
     host.create_dirs(&config)?;
     progress.save(host, &config)?;
-    let created = ownership::as_owner(&config.data_dir, || {
+    let credentials = ownership::as_owner(&config.data_dir, || {
         let store = prepare(args, &config, &keyring)?;
         block_on(Box::pin(bootstrap(args, &config, store, peers, token)))?
     })?;
-    report(args, &config, &created, token)?;
+    report(args, &config, &credentials, token)?;
     host.finish(&generated)?;
     Ok(Exit::Done)
 }
 
-fn check_options(args: &Create, progress: &Progress) -> anyhow::Result<()> {
+fn check_options(args: &Create, progress: &SetupProgress) -> anyhow::Result<()> {
     if args.expires_in < Duration::from_secs(1) || lifetime(args) > limits::INVITATION_MAX {
         bail!(Usage("--expires-in must be between 1s and 168h".to_owned()));
     }
@@ -89,7 +91,7 @@ fn check_options(args: &Create, progress: &Progress) -> anyhow::Result<()> {
         if file.exists() && progress.token.is_none() {
             bail!(Usage(format!(
                 "{} exists, probably from another cluster; nothing was changed. Remove it, or choose \
-                 another place with {flag}",
+                 another path with {flag}",
                 file.display()
             )));
         }
@@ -98,8 +100,8 @@ fn check_options(args: &Create, progress: &Progress) -> anyhow::Result<()> {
 }
 
 /// Generates the configuration of a cluster whose only initial member is this replica.
-fn configure(args: &Create, progress: &Progress) -> anyhow::Result<(Generated, Config)> {
-    let advertised = args.host.advertise.clone().map_or_else(host::only_address, Ok)?;
+fn configure(args: &Create, progress: &SetupProgress) -> anyhow::Result<(GeneratedConfig, Config)> {
+    let advertised = args.host.advertise.clone().map_or_else(host::detect_address, Ok)?;
     let mut generated = args.host.generate(progress, &advertised)?;
     generated.apply(&args.host.set);
     let Config { id, member, .. } = generated.replica()?;
@@ -119,7 +121,7 @@ fn configure(args: &Create, progress: &Progress) -> anyhow::Result<(Generated, C
 fn prepare(args: &Create, config: &Config, keyring: &Keyring) -> anyhow::Result<Store> {
     let dir = &config.data_dir;
     if let Some(file) = &args.from_backup
-        && init::owner(dir)?.is_none()
+        && init::stored_identity(dir)?.is_none()
     {
         stint_consensus::restore(file, dir, config.identity(), &config.initial_members)
             .with_context(|| format!("{}: restore failed", file.display()))?;
@@ -140,7 +142,7 @@ async fn bootstrap(
     store: Store,
     peers: TcpListener,
     token: Secret,
-) -> anyhow::Result<Created> {
+) -> anyhow::Result<JoinCredentials> {
     let consensus = stint_consensus::Config {
         id: config.id,
         cluster: config.cluster,
@@ -153,9 +155,10 @@ async fn bootstrap(
         retention: stint_consensus::LogRetention::default(),
     };
     let replica = Replica::start(consensus, store).await?;
-    let created = tokio::time::timeout(SETUP_TIMEOUT, commit(args, config, &replica, token)).await;
+    let credentials =
+        tokio::time::timeout(SETUP_TIMEOUT, commit(args, config, &replica, token)).await;
     replica.shutdown().await?;
-    created
+    credentials
         .with_context(|| format!("the replica was not ready within {SETUP_TIMEOUT:?}; try again"))?
 }
 
@@ -164,7 +167,7 @@ async fn commit(
     config: &Config,
     replica: &Replica,
     token: Secret,
-) -> anyhow::Result<Created> {
+) -> anyhow::Result<JoinCredentials> {
     while replica.barrier().await.is_err()
         || replica.with_state(stint_core::State::level) < Level::NEWEST
     {
@@ -195,11 +198,16 @@ async fn commit(
         let change = RemoteWorkersChange::Invite { hash, labels, uses, expires_at };
         propose(Command::RemoteWorkers(Box::new(change))).await?;
     }
-    Ok(Created { authorities, replicas, workers })
+    Ok(JoinCredentials { authorities, replicas, workers })
 }
 
 /// Saves the token, and prints the next steps.
-fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> anyhow::Result<()> {
+fn report(
+    args: &Create,
+    config: &Config,
+    credentials: &JoinCredentials,
+    token: Secret,
+) -> anyhow::Result<()> {
     let token_file = token_file(args);
     host::create_parent(&token_file)?;
     replace_file(&token_file, (token.reveal() + "\n").as_bytes(), 0o600)?;
@@ -207,18 +215,18 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
     let mut text = format!("Created cluster {cluster} with replica {} at {address}.\n", config.id);
     write!(text, "\nStart this replica:\n  {}\n", args.host.start_command())?;
     if let Some(dir) = &args.invitations_dir {
-        write_invitations(dir, created)?;
+        write_invitations(dir, credentials)?;
         write!(text, "\nThe invitations for the other hosts are in {}.\n", dir.display())?;
     } else {
         let valid = format!("within {} minutes", args.expires_in.as_secs().div_ceil(60));
-        for (number, one) in (2..).zip(&created.replicas) {
+        for (number, one) in (2..).zip(&credentials.replicas) {
             let invitation = print::shell_word(&one.reveal());
             write!(
                 text,
                 "\nThen, on replica {number}, {valid}:\n  stint cluster join {invitation}\n"
             )?;
         }
-        if let Some(one) = &created.workers {
+        if let Some(one) = &credentials.workers {
             let (hosts, invitation) =
                 (print::counted(args.workers, "worker"), print::shell_word(&one.reveal()));
             write!(text, "\nOn up to {hosts}, {valid}:\n  stint worker join {invitation}\n")?;
@@ -226,7 +234,7 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
     }
     let path = |file: &Path| print::shell_word(&file.to_string_lossy());
     let address = print::shell_word(address);
-    let options = save_context(args, config, created, token).unwrap_or_else(|| {
+    let options = save_context(args, config, credentials, token).unwrap_or_else(|| {
         let ca = path(&config.data_dir.join(CA_FILE));
         format!(" --address {address} --ca {ca} --token-file {}", path(&token_file))
     });
@@ -234,7 +242,7 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
         text,
         "\nWhen all replicas have joined, check the cluster:\n  stint{options} cluster status\n"
     )?;
-    if let Some(fingerprint) = Fingerprint::of_first(&created.authorities) {
+    if let Some(fingerprint) = Fingerprint::of_first(&credentials.authorities) {
         write!(
             text,
             "\nUse it from another machine, with the token in {}:\n  stint login {address} --fingerprint {fingerprint}\n",
@@ -243,7 +251,7 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
     }
     write!(
         text,
-        "\n{} has the keys of the cluster's authority, which backups do not include.\n",
+        "\n{} holds the keys of the cluster's certificate authority, which backups do not include.\n",
         config.data_dir.join(KEYRING_FILE).display()
     )?;
     Ok(print::text(&text)?)
@@ -254,7 +262,7 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
 fn save_context(
     args: &Create,
     config: &Config,
-    created: &Created,
+    credentials: &JoinCredentials,
     token: Secret,
 ) -> Option<String> {
     if args.invitations_dir.is_some() {
@@ -264,22 +272,23 @@ fn save_context(
     let addresses = vec![config.member.client_address.clone()];
     let new = NewContext {
         addresses,
-        authority: Some(&created.authorities),
+        authority: Some(&credentials.authorities),
         token: Some(token.reveal()),
     };
     let is_current = contexts::save(&name, new, false).ok()?;
     Some(if is_current { String::new() } else { format!(" --context {name}") })
 }
 
-fn write_invitations(dir: &Path, created: &Created) -> anyhow::Result<()> {
+fn write_invitations(dir: &Path, credentials: &JoinCredentials) -> anyhow::Result<()> {
     host::create_parent(&dir.join(CA_FILE))?;
     let replicas =
-        (2..).zip(&created.replicas).map(|(number, one)| (format!("replica-{number}"), one));
-    for (name, one) in replicas.chain(created.workers.iter().map(|one| ("worker".to_owned(), one)))
+        (2..).zip(&credentials.replicas).map(|(number, one)| (format!("replica-{number}"), one));
+    for (name, one) in
+        replicas.chain(credentials.workers.iter().map(|one| ("worker".to_owned(), one)))
     {
         replace_file(&dir.join(name), (one.reveal() + "\n").as_bytes(), 0o644)?;
     }
-    Ok(replace_file(&dir.join(CA_FILE), created.authorities.as_bytes(), 0o644)?)
+    Ok(replace_file(&dir.join(CA_FILE), credentials.authorities.as_bytes(), 0o644)?)
 }
 
 fn token_file(args: &Create) -> PathBuf {

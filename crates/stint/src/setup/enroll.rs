@@ -16,7 +16,7 @@ use stint_tls::{Applicant, Fingerprint, Managed, PeerName};
 use stint_worker_api::Error;
 use tokio::time::Instant;
 
-use super::host::Progress;
+use super::host::SetupProgress;
 use super::ownership;
 use crate::args::setup::Host;
 use crate::config::Config;
@@ -31,7 +31,7 @@ pub(super) fn run(
     invitation: &Invitation,
     authority: Fingerprint,
 ) -> anyhow::Result<Exit> {
-    let mut progress = Progress::resume_or_start(host, invitation.cluster)?;
+    let mut progress = SetupProgress::resume_or_start(host, invitation.cluster)?;
     if progress.cluster != print::hex(invitation.cluster) {
         bail!(Usage(format!(
             "an interrupted setup for cluster {} left {}; finish that setup, or remove the file",
@@ -48,7 +48,7 @@ pub(super) fn run(
     let applicant = progress.applicant.clone().map_or_else(Applicant::generate, Ok)?;
     let enrolled = block_on(enroll(invitation, authority, &config, &applicant))??;
     if enrolled.certificates.is_some() {
-        check_probed(&config, &listeners)?;
+        check_probes_arrived(&config, &listeners)?;
     }
     if enrolled.lifetime != CERTIFICATE_LIFETIME {
         generated.put("tls", "certificate_lifetime", format!("{}s", enrolled.lifetime.as_secs()));
@@ -142,7 +142,7 @@ async fn enroll(
 }
 
 /// Checks that the cluster's test connections arrived here, and not at another host.
-fn check_probed(config: &Config, listeners: &[TcpListener; 2]) -> anyhow::Result<()> {
+fn check_probes_arrived(config: &Config, listeners: &[TcpListener; 2]) -> anyhow::Result<()> {
     let addresses = [&config.member.client_address, &config.member.peer_address];
     for (listener, address) in listeners.iter().zip(addresses) {
         // A proxy in front of this host may not have forwarded the connection yet, so wait briefly.
@@ -168,7 +168,7 @@ fn join(config: &Config, joining: JoinConfig) -> anyhow::Result<u32> {
         .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
     let joined = block_on(stint_consensus::join_managed(joining, &store))?;
     let (members, keyring) =
-        joined.context("joining failed; the same command continues from here")?;
+        joined.context("joining failed; run the same command again to resume")?;
     Managed::save(dir, &keyring)?;
     Ok(members)
 }

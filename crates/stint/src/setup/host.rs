@@ -17,7 +17,7 @@ use stint_tls::Applicant;
 
 use super::{init, ownership};
 use crate::args::setup::Host;
-use crate::config::{Config, Generated};
+use crate::config::{Config, GeneratedConfig};
 use crate::print;
 use crate::usage::Usage;
 
@@ -27,7 +27,7 @@ const PEER_PORT: u16 = 7500;
 
 /// The contents of the progress file.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(super) struct SetupProgress {
     pub(super) replica: String,
     pub(super) cluster: String,
     /// The advertised client and peer address, once the data directory or the cluster may have recorded them.
@@ -36,11 +36,11 @@ pub(super) struct Progress {
     pub(super) token: Option<String>,
     /// The joining replica's private key, for `join`.
     pub(super) applicant: Option<Applicant>,
-    /// The certificate for that key, and the peer authorities.
+    /// The certificate for that key, and the CA certificates that verify other replicas.
     pub(super) certificates: Option<(String, String)>,
 }
 
-impl Progress {
+impl SetupProgress {
     /// Continues an interrupted setup, or generates a replica ID for a new one.
     pub(super) fn resume_or_start(host: &Host, cluster: [u8; 16]) -> anyhow::Result<Self> {
         let file = host.progress_file();
@@ -60,7 +60,7 @@ impl Progress {
         }
     }
 
-    /// Saves the progress, which fixes the IDs and addresses in `config` for later attempts.
+    /// Saves the progress, so that later attempts must use the same IDs and addresses.
     pub(super) fn save(&mut self, host: &Host, config: &Config) -> anyhow::Result<()> {
         self.addresses = Some(addresses(config));
         let bytes = serde_json::to_vec(self)?;
@@ -78,7 +78,7 @@ impl Host {
         }
         let config = Config::load(&crate::config::Layers::new(&self.config, &[])?)?;
         let (id, cluster, dir) = (config.id, print::hex(config.cluster), config.data_dir.display());
-        if init::owner(&config.data_dir)?.is_none() {
+        if init::stored_identity(&config.data_dir)?.is_none() {
             bail!(Usage(format!(
                 "{file} already configures replica {id} of cluster {cluster}, but {dir} has no data; \
                  nothing was changed. Mount its disk, or remove the file to set up a NEW replica"
@@ -98,9 +98,9 @@ impl Host {
     /// Generates the configuration of a replica that others reach at `advertised`. The caller applies `--set`.
     pub(super) fn generate(
         &self,
-        progress: &Progress,
+        progress: &SetupProgress,
         advertised: &str,
-    ) -> anyhow::Result<Generated> {
+    ) -> anyhow::Result<GeneratedConfig> {
         let name = advertised.trim_matches(['[', ']']);
         let ip = self.resolve(name)?;
         let listen = match ip {
@@ -111,7 +111,7 @@ impl Host {
         let name = if name.contains(':') { format!("[{name}]") } else { name.to_owned() };
         let data_dir =
             std::path::absolute(self.data_dir.as_deref().unwrap_or(Path::new(DATA_DIR)))?;
-        let mut new = Generated::new(&self.config);
+        let mut new = GeneratedConfig::new(&self.config);
         new.put("cluster", "id", &*progress.cluster);
         new.put("replica", "id", &*progress.replica);
         new.put("replica", "data_dir", data_dir.to_str().context("--data-dir is not UTF-8")?);
@@ -155,22 +155,22 @@ impl Host {
     pub(super) fn check(
         &self,
         config: &Config,
-        progress: &Progress,
+        progress: &SetupProgress,
     ) -> anyhow::Result<[TcpListener; 2]> {
         let (dir, progress_file) = (config.data_dir.display(), self.progress_file());
         if config.tls.managed.is_none() {
             bail!(Usage("tls.managed cannot be turned off with --set".to_owned()));
         }
         check_writable("--data-dir", &config.data_dir.join("LOCK"))?;
-        match (init::owner(&config.data_dir)?, &progress.addresses) {
+        match (init::stored_identity(&config.data_dir)?, &progress.addresses) {
             (None, _) => {}
-            (Some(owner), Some(fixed)) if owner == config.identity() => {
-                if *fixed != addresses(config) {
+            (Some(owner), Some(saved_addresses)) if owner == config.identity() => {
+                if *saved_addresses != addresses(config) {
                     bail!(Usage(format!(
                         "an interrupted setup used the addresses {} and {}; use them again, or start \
                          over by removing {} and the contents of {dir}",
-                        fixed.0,
-                        fixed.1,
+                        saved_addresses.0,
+                        saved_addresses.1,
                         progress_file.display()
                     )));
                 }
@@ -203,7 +203,7 @@ impl Host {
     }
 
     /// Writes the configuration, which completes the setup.
-    pub(super) fn finish(&self, generated: &Generated) -> anyhow::Result<()> {
+    pub(super) fn finish(&self, generated: &GeneratedConfig) -> anyhow::Result<()> {
         generated.write()?;
         let file = self.progress_file();
         fs::remove_file(&file).with_context(|| format!("cannot remove {}", file.display()))
@@ -220,7 +220,7 @@ impl Host {
     }
 
     /// Returns whether an option is set that only applies to a generated configuration.
-    pub(super) fn describes_new_file(&self) -> bool {
+    pub(super) fn has_generation_options(&self) -> bool {
         self.advertise.is_some()
             || self.data_dir.is_some()
             || self.client_port.or(self.peer_port).is_some()
@@ -234,7 +234,7 @@ impl Host {
 }
 
 /// Returns this host's IPv4 address, if it has exactly one apart from loopback.
-pub(super) fn only_address() -> Result<String, Usage> {
+pub(super) fn detect_address() -> Result<String, Usage> {
     let found = local_addresses(&fs::read_to_string("/proc/net/fib_trie").unwrap_or_default());
     let found: Vec<_> = found.iter().map(ToString::to_string).collect();
     let problem = match found.as_slice() {
@@ -271,7 +271,7 @@ pub(crate) fn check_writable(flag: &str, file: &Path) -> anyhow::Result<()> {
     };
     bail!(Usage(format!(
         "cannot write to {}: {problem}; nothing was changed. Run the command as root, or choose another \
-         place with {flag}",
+         path with {flag}",
         dir.display()
     )))
 }

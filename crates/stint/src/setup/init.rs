@@ -29,7 +29,7 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
             args.layered.config.display()
         );
     }
-    if owner(&config.data_dir)?.is_none() {
+    if stored_identity(&config.data_dir)?.is_none() {
         check_with_peers(&config)?;
     }
     prepare(&config)?;
@@ -62,8 +62,8 @@ fn check_with_peers(config: &Config) -> anyhow::Result<()> {
 /// Initializes a new data directory. Fails without changes if it is already initialized.
 pub(crate) fn prepare(config: &Config) -> anyhow::Result<()> {
     let dir = config.data_dir.as_path();
-    ownership::may_write(dir)?;
-    if let Some(owner) = owner(dir)? {
+    ownership::check_owner(dir)?;
+    if let Some(owner) = stored_identity(dir)? {
         bail!(
             "{}: already initialized for replica {:012x} of cluster {}; nothing was changed",
             dir.display(),
@@ -81,7 +81,7 @@ pub(crate) fn prepare(config: &Config) -> anyhow::Result<()> {
 
 /// Returns the identity stored in the directory, or `None` if it is uninitialized. Fails if this version
 /// cannot read it.
-pub(crate) fn owner(dir: &Path) -> anyhow::Result<Option<Identity>> {
+pub(crate) fn stored_identity(dir: &Path) -> anyhow::Result<Option<Identity>> {
     let owner = Store::identity_of(dir)?;
     stint_consensus::check_level(dir)?;
     Ok(owner)

@@ -28,7 +28,7 @@ pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
         host.is_set_up()?;
         return super::enroll::run(host, &invitation, authority);
     }
-    if host.describes_new_file() || !host.config.exists() {
+    if host.has_generation_options() || !host.config.exists() {
         bail!(Usage(format!(
             "the invitation has no fingerprint: it is incomplete, or its cluster does not manage its \
              own certificates. For such a cluster, write {} first, and pass only --config and --set",
@@ -92,8 +92,8 @@ impl InvitationSource {
 /// Opens the data directory, which is either new or left by an earlier attempt to join.
 fn prepare(config: &Config) -> anyhow::Result<Store> {
     let dir = config.data_dir.as_path();
-    ownership::may_write(dir)?;
-    if let Some(owner) = init::owner(dir)?
+    ownership::check_owner(dir)?;
+    if let Some(owner) = init::stored_identity(dir)?
         && (owner.replica != config.id.get() || owner.cluster != config.cluster)
     {
         bail!(

@@ -1,5 +1,5 @@
 //! Keeps root from writing to another user's data directory, where it would create files that the replica
-//! cannot open. Commands either refuse to, or act as that user.
+//! cannot open. Commands either fail or switch to that user.
 
 use std::fs;
 use std::io;
@@ -13,7 +13,7 @@ use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 const ROOT: u32 = 0;
 
 /// Fails if this process is root and `dir` belongs to another user. A missing directory is accepted.
-pub(crate) fn may_write(dir: &Path) -> anyhow::Result<()> {
+pub(crate) fn check_owner(dir: &Path) -> anyhow::Result<()> {
     let owner = match fs::metadata(dir) {
         Ok(metadata) => metadata.uid(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn own_and_missing_directories_are_accepted() {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        may_write(dir.path()).expect("own directory");
-        may_write(&dir.path().join("not-there")).expect("missing directory");
+        check_owner(dir.path()).expect("own directory");
+        check_owner(&dir.path().join("not-there")).expect("missing directory");
     }
 }

@@ -13,7 +13,7 @@ use stint_consensus::{Member, RecoverConfig, Recovered, SurvivorInfo};
 use stint_core::{Level, Timestamp};
 use stint_storage::Store;
 
-use crate::args::disaster::Repair;
+use crate::args::recovery::Repair;
 use crate::config::Config;
 use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
@@ -24,7 +24,7 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
     let dir = config.data_dir.as_path();
     if !args.look {
-        ownership::may_write(dir)?;
+        ownership::check_owner(dir)?;
     }
     if args.from_peers {
         return from_peers(args, &config);
@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
         return downgrade(&config);
     }
     let own = stint_consensus::examine(dir)
-        .with_context(|| format!("{}: cannot be repaired", dir.display()))?;
+        .with_context(|| format!("{}: cannot read the data to repair", dir.display()))?;
     if own.identity != config.identity() {
         bail!(
             "{}: this is the data of replica {:012x} of cluster {}, but the configuration is \
@@ -111,14 +111,14 @@ fn downgrade(config: &Config) -> anyhow::Result<Exit> {
     if level >= Level::FIFTH {
         bail!(
             "{dir}: the feature level has risen to {level}, which no version with format 1 \
-             supports; nothing was changed. To go back, restore a backup from before the upgrade"
+             supports; nothing was changed. To downgrade, restore a backup from before the upgrade"
         );
     }
     let is_changed = Store::downgrade(&config.data_dir, config.identity())
         .with_context(|| format!("{dir}: downgrade failed"))?;
     let when = if is_changed { "now" } else { "already" };
     print::note(&format!(
-        "{dir} has format 1 {when}. Start the previous version on it; this version would \
+        "{dir} is {when} in storage format 1. Start the previous version on it; this version would \
          convert it again"
     ));
     Ok(Exit::Done)
@@ -141,7 +141,7 @@ fn describe_survivor(dir: &Path, survivor: &SurvivorInfo) -> String {
     );
     for (id, member, is_voter) in &survivor.members {
         let kind = if *is_voter { "" } else { " (learner)" };
-        let _never = write!(text, " {id:012x} at {}{kind}", member.peer_address);
+        let _infallible = write!(text, " {id:012x} at {}{kind}", member.peer_address);
     }
     text.push('\n');
     text
@@ -153,7 +153,7 @@ fn compare(own: &SurvivorInfo, also: &[PathBuf]) -> anyhow::Result<Option<String
     let mut newest = (own.last, None);
     for dir in also {
         let other = stint_consensus::examine(dir)
-            .with_context(|| format!("{}: cannot be compared", dir.display()))?;
+            .with_context(|| format!("{}: cannot read the data to compare", dir.display()))?;
         if other.identity.cluster != own.identity.cluster {
             bail!("{}: belongs to another cluster", dir.display());
         }

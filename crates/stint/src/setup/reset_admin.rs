@@ -31,8 +31,8 @@ const AUDIT_PAGE: usize = 10_000;
 pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
     let (id, dir) = (config.id, &config.data_dir);
-    ownership::may_write(dir)?;
-    match init::owner(dir)? {
+    ownership::check_owner(dir)?;
+    match init::stored_identity(dir)? {
         Some(owner) if owner == config.identity() => {}
         Some(owner) => bail!(
             "{}: this is the data of replica {:012x} of cluster {}, but {} is for replica {id} \

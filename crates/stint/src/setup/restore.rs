@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 
-use crate::args::disaster::Restore;
+use crate::args::recovery::Restore;
 use crate::config::Config;
 use crate::exit::Exit;
 use crate::print;
@@ -11,7 +11,7 @@ use crate::setup::ownership;
 pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
     let dir = config.data_dir.as_path();
-    ownership::may_write(dir)?;
+    ownership::check_owner(dir)?;
     let info =
         stint_consensus::restore(&args.file, dir, config.identity(), &config.initial_members)
             .with_context(|| format!("{}: restore failed", args.file.display()))?;

@@ -16,7 +16,7 @@ use tokio::process::Command;
 
 use crate::config::{Config, RemoteWorker};
 use crate::exit::Exit;
-use crate::limits::UPGRADE_CHECK_MAX;
+use crate::limits::UPGRADE_CHECK_TIMEOUT;
 use crate::print;
 
 const ACCEPTED: &str = "stint accepts the handover";
@@ -24,15 +24,15 @@ const ACCEPTED: &str = "stint accepts the handover";
 /// The configuration keys that an upgrade cannot change, with their values. A changed identity would lose the
 /// runs, and binding a changed address could fail after the old program is gone.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Pinned(BTreeMap<String, String>);
+pub(crate) struct ImmutableSettings(BTreeMap<String, String>);
 
 #[derive(Serialize, Deserialize)]
 struct CheckRequest {
     format: u32,
-    pinned: Pinned,
+    pinned: ImmutableSettings,
 }
 
-impl Pinned {
+impl ImmutableSettings {
     pub(crate) fn of_replica(config: &Config) -> Self {
         Self::new([
             ("replica.id", config.id.to_string()),
@@ -54,7 +54,10 @@ impl Pinned {
 }
 
 /// Asks `program` whether it can take over from this process.
-pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
+pub(super) async fn check_new_program(
+    program: &Path,
+    pinned: &ImmutableSettings,
+) -> anyhow::Result<()> {
     let name = program.display();
     let mut child = Command::new(program)
         .args(std::env::args_os().skip(1))
@@ -67,7 +70,7 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
         .with_context(|| format!("cannot run {name}"))?;
     let request = CheckRequest { format: Handover::FORMAT, pinned: pinned.clone() };
     let request = serde_json::to_vec(&request)?;
-    let asking = async {
+    let exchange = async {
         if let Some(mut stdin) = child.stdin.take() {
             // Ignore write errors: a failing program may exit without reading, and its exit status is
             // reported below.
@@ -75,8 +78,8 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
         }
         child.wait_with_output().await
     };
-    let Ok(output) = tokio::time::timeout(UPGRADE_CHECK_MAX, asking).await else {
-        bail!("{name} did not finish checking the configuration within {UPGRADE_CHECK_MAX:?}");
+    let Ok(output) = tokio::time::timeout(UPGRADE_CHECK_TIMEOUT, exchange).await else {
+        bail!("{name} did not finish checking the configuration within {UPGRADE_CHECK_TIMEOUT:?}");
     };
     let output = output.with_context(|| format!("cannot wait for {name}"))?;
     if output.status.success() && String::from_utf8_lossy(&output.stdout).trim() == ACCEPTED {
@@ -86,7 +89,7 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
     let reason = match stderr.trim() {
         "" => "it gave no answer",
         text if text.contains("--check-upgrade") => {
-            "it is from a release without `stint upgrade`, so going back to it needs a restart"
+            "it is from a release without `stint upgrade`, so downgrading to it needs a restart"
         }
         text => text.strip_prefix("stint: ").unwrap_or(text),
     };
@@ -95,13 +98,13 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
 
 /// Handles `--check-upgrade` in the new program. The caller has validated the configuration that `pinned` is
 /// from.
-pub(crate) fn accept(pinned: &Pinned) -> anyhow::Result<Exit> {
+pub(crate) fn accept(pinned: &ImmutableSettings) -> anyhow::Result<Exit> {
     let request: CheckRequest = serde_json::from_reader(std::io::stdin().lock())
         .context("cannot read the request of the running program")?;
     if !Handover::is_readable(request.format) {
         bail!(
             "the running program writes handover format {}, and this one reads up to format {}; \
-             going back needs a restart",
+             a downgrade needs a restart",
             request.format,
             Handover::FORMAT
         );

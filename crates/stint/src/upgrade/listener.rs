@@ -9,21 +9,21 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::check::{self, Pinned};
-use super::switch::{self, Switch};
+use super::check::{self, ImmutableSettings};
+use super::switch::{self, PreparedUpgrade};
 use super::{REQUEST, Response, address};
-use crate::limits::{UPGRADE_BUSY_MAX, UPGRADE_REQUEST_MAX, UPGRADE_RETRY_PAUSE};
+use crate::limits::{UPGRADE_BUSY_TIMEOUT, UPGRADE_REQUEST_TIMEOUT, UPGRADE_RETRY_PAUSE};
 
 /// The socket on which this process accepts `stint upgrade`.
-pub(crate) struct Upgrades {
+pub(crate) struct UpgradeListener {
     listener: Option<UnixListener>,
     program: PathBuf,
-    pinned: Pinned,
+    pinned: ImmutableSettings,
 }
 
-impl Upgrades {
+impl UpgradeListener {
     /// Starts listening. If that fails, it logs a warning and the process runs without upgrades.
-    pub(crate) fn listen(pinned: Pinned) -> Self {
+    pub(crate) fn listen(pinned: ImmutableSettings) -> Self {
         let listener = bind().inspect_err(|error| {
             tracing::warn!(%error, "cannot listen for `stint upgrade`; upgrades need a restart");
         });
@@ -32,7 +32,7 @@ impl Upgrades {
 
     /// Serves upgrade requests until one succeeds in saving the worker's runs. On return, the worker has
     /// stopped.
-    pub(crate) async fn next(&self, worker: Option<&Worker>) -> Switch {
+    pub(crate) async fn next(&self, worker: Option<&Worker>) -> PreparedUpgrade {
         let Some(listener) = &self.listener else { return std::future::pending().await };
         loop {
             let Ok((mut stream, _)) = listener.accept().await else {
@@ -61,10 +61,10 @@ impl Upgrades {
         &self,
         stream: &mut UnixStream,
         worker: Option<&Worker>,
-    ) -> anyhow::Result<Switch> {
-        let give_up_at = Instant::now() + UPGRADE_BUSY_MAX;
+    ) -> anyhow::Result<PreparedUpgrade> {
+        let give_up_at = Instant::now() + UPGRADE_BUSY_TIMEOUT;
         loop {
-            check::ask(&self.program, &self.pinned).await?;
+            check::check_new_program(&self.program, &self.pinned).await?;
             let queue = switch::queue(stream, worker.is_some())
                 .context("cannot save the state of the process")?;
             let handed_over = match worker {
@@ -72,13 +72,16 @@ impl Upgrades {
                 None => Ok(queue),
             };
             match handed_over {
-                Ok(queue) => return Ok(Switch { program: self.program.clone(), queue }),
+                Ok(queue) => return Ok(PreparedUpgrade { program: self.program.clone(), queue }),
                 Err(stint_worker::Error::Busy(reason)) if Instant::now() < give_up_at => {
                     tracing::info!(reason, "upgrade postponed");
-                    Response::Waiting(reason).send(stream).await.context("it was canceled")?;
+                    Response::Waiting(reason)
+                        .send(stream)
+                        .await
+                        .context("the upgrade was canceled")?;
                     tokio::select! {
                         () = sleep(UPGRADE_RETRY_PAUSE) => {}
-                        _ = stream.read_u8() => bail!("it was canceled"),
+                        _ = stream.read_u8() => bail!("the upgrade was canceled"),
                     }
                 }
                 Err(stint_worker::Error::Busy(reason)) => {
@@ -103,7 +106,7 @@ async fn read_request(stream: &mut UnixStream) -> anyhow::Result<()> {
         bail!("permission denied: run `stint upgrade` as root or as the user of the process");
     }
     let mut request = [0; REQUEST.len()];
-    timeout(UPGRADE_REQUEST_MAX, stream.read_exact(&mut request)).await??;
+    timeout(UPGRADE_REQUEST_TIMEOUT, stream.read_exact(&mut request)).await??;
     if request != *REQUEST {
         bail!("unknown request");
     }

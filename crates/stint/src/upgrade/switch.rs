@@ -20,7 +20,7 @@ use stint_worker_api::Link;
 use tokio::net::UnixStream;
 
 use super::Response;
-use crate::daemon::stops::StopRequests;
+use crate::daemon::shutdown::StopRequests;
 use crate::daemon::supervisor;
 use crate::exit::Exit;
 use crate::limits::UPGRADE_SIGNAL_WAIT;
@@ -41,19 +41,19 @@ struct Header {
 }
 
 /// An upgrade that can no longer be abandoned. Dropping it kills the runs.
-pub(crate) struct Switch {
+pub(crate) struct PreparedUpgrade {
     pub(super) program: PathBuf,
     pub(super) queue: HandoverQueue,
 }
 
 /// The next step after a replica or worker has stopped: exit, or execute the new program.
-pub(crate) enum End {
+pub(crate) enum NextStep {
     Exit(Exit),
-    Upgrade(Switch, StopRequests),
+    Upgrade(PreparedUpgrade, StopRequests),
 }
 
 /// The state inherited by a program that was started by an upgrade.
-pub(crate) struct Resumed {
+pub(crate) struct InheritedState {
     handover: Option<Handover>,
     stream: OwnedFd,
 }
@@ -84,7 +84,7 @@ pub(super) fn queue(requester: &UnixStream, has_worker: bool) -> io::Result<Hand
     Ok(queue)
 }
 
-impl End {
+impl NextStep {
     /// Returns the exit code, or executes the new program. Call it after the runtime has shut down.
     pub(crate) fn finish(self) -> anyhow::Result<Exit> {
         let (switch, stop_requests) = match self {
@@ -95,7 +95,7 @@ impl End {
         if is_stop_requested(stop_requests)? {
             stint_worker::forward_sigterm()?;
         }
-        supervisor::alive();
+        supervisor::send_keepalive();
         let program = switch.program.display();
         tracing::info!(%program, "executing the new program");
         let error = switch.command(&switch.program)?.env_remove(FAILURE_VARIABLE).exec();
@@ -109,11 +109,12 @@ impl End {
 /// Returns whether a stop was requested after the upgrade passed its point of no return.
 fn is_stop_requested(mut stop_requests: StopRequests) -> io::Result<bool> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let asked = async { tokio::time::timeout(UPGRADE_SIGNAL_WAIT, stop_requests.next()).await };
-    Ok(runtime.block_on(asked).is_ok())
+    let next_request =
+        async { tokio::time::timeout(UPGRADE_SIGNAL_WAIT, stop_requests.next()).await };
+    Ok(runtime.block_on(next_request).is_ok())
 }
 
-impl Switch {
+impl PreparedUpgrade {
     fn command(&self, file: impl AsRef<OsStr>) -> io::Result<Command> {
         let (mut command, mut args) = (Command::new(file), std::env::args_os());
         command.arg0(args.next().unwrap_or_default()).args(args);
@@ -123,7 +124,7 @@ impl Switch {
     }
 }
 
-impl Resumed {
+impl InheritedState {
     /// Opens the inherited queue, if an upgrade has started this program.
     pub(crate) fn inherit() -> anyhow::Result<Option<Self>> {
         let open = || {
@@ -133,17 +134,18 @@ impl Resumed {
             let handover = header.has_worker.then(|| Handover::take(&queue)).transpose()?;
             anyhow::Ok(Self { handover, stream: files.take(header.requester)? })
         };
-        let resumed = std::env::var_os(PROGRAM_VARIABLE).map(|_| open()).transpose();
-        resumed
+        let inherited = std::env::var_os(PROGRAM_VARIABLE).map(|_| open()).transpose();
+        inherited
             .with_context(|| format!("{PROGRAM_VARIABLE} is set, but there is no valid handover"))
     }
 
     /// Starts the worker, if there is one, with the inherited runs, if there are any.
     pub(crate) fn start_worker(
-        resumed: Option<Self>,
+        inherited: Option<Self>,
         worker: Option<(Link, stint_worker::Config)>,
     ) -> anyhow::Result<(Option<Worker>, Option<Requester>)> {
-        let (handover, stream) = resumed.map(|resumed| (resumed.handover, resumed.stream)).unzip();
+        let (handover, stream) =
+            inherited.map(|inherited| (inherited.handover, inherited.stream)).unzip();
         let (worker, adoption) = match (worker, handover.flatten()) {
             (Some((link, config)), Some(handover)) => {
                 let (worker, adoption) = Worker::resume(link, config, handover)?;

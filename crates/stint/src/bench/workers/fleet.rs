@@ -26,10 +26,10 @@ use crate::usage::Usage;
 use crate::{config, print};
 
 /// An action whose runs finish immediately.
-pub(super) const BRIEF: &str = "bench-brief";
+pub(super) const INSTANT_ACTION: &str = "bench-brief";
 
 /// An action whose runs never finish. Each worker has capacity for one.
-pub(super) const ENDLESS: &str = "bench-endless";
+pub(super) const ENDLESS_ACTION: &str = "bench-endless";
 
 pub(super) struct Fleet {
     workers: Vec<(Worker, Cluster)>,
@@ -46,8 +46,8 @@ impl Fleet {
         let dir = tempfile::tempdir().context("cannot create a temporary directory")?;
         let file = dir.path().join("actions.toml");
         let actions = format!(
-            "[actions.{BRIEF}]\ncommand = [\"true\"]\n\
-             [actions.{ENDLESS}]\ncommand = [\"true\"]\ncapacity = {{ bench = 1 }}\n"
+            "[actions.{INSTANT_ACTION}]\ncommand = [\"true\"]\n\
+             [actions.{ENDLESS_ACTION}]\ncommand = [\"true\"]\ncapacity = {{ bench = 1 }}\n"
         );
         std::fs::write(&file, actions).with_context(|| file.display().to_string())?;
         let (started, starts) = mpsc::unbounded_channel();
@@ -57,7 +57,7 @@ impl Fleet {
             actions: config::read_actions(&file)?,
             capacity: [("bench".to_owned(), 1)].into_iter().collect(),
             labels: [(label.clone(), String::new())].into(),
-            runner: Some(Arc::new(Runs { started, interrupted: Arc::clone(&interrupted) })),
+            runner: Some(Arc::new(FakeRunner { started, interrupted: Arc::clone(&interrupted) })),
             ttl,
             ..Config::new(dir.path().to_owned())
         };
@@ -114,7 +114,7 @@ impl Fleet {
         v0::SubmitJobRequest { action, r#where, ..Default::default() }
     }
 
-    /// Waits for the next run of [`BRIEF`] or [`ENDLESS`] and returns its start time.
+    /// Waits for the next run of [`INSTANT_ACTION`] or [`ENDLESS_ACTION`] and returns its start time.
     pub(super) async fn next_start(&mut self) -> anyhow::Result<Instant> {
         let start = timeout(STEP_TIMEOUT, self.starts.recv()).await;
         start.ok().flatten().context("timed out waiting for a job to start on a worker")
@@ -125,7 +125,7 @@ impl Fleet {
         while self.starts.try_recv().is_ok() {}
     }
 
-    /// Returns how many runs of [`ENDLESS`] were interrupted.
+    /// Returns how many runs of [`ENDLESS_ACTION`] were interrupted.
     pub(super) fn interrupted_runs(&self) -> u64 {
         self.interrupted.load(Ordering::Relaxed)
     }
@@ -153,12 +153,12 @@ impl Fleet {
 }
 
 #[derive(Debug)]
-struct Runs {
+struct FakeRunner {
     started: mpsc::UnboundedSender<Instant>,
     interrupted: Arc<AtomicU64>,
 }
 
-impl Runner for Runs {
+impl Runner for FakeRunner {
     fn run(
         &self,
         job: &Job,
@@ -166,7 +166,7 @@ impl Runner for Runs {
         _: RunOutput,
     ) -> Pin<Box<dyn Future<Output = i32> + Send>> {
         self.started.send(Instant::now()).ok();
-        if job.spec.action != ENDLESS {
+        if job.spec.action != ENDLESS_ACTION {
             return Box::pin(ready(0));
         }
         let counted = DropCounter(Arc::clone(&self.interrupted));

@@ -38,16 +38,16 @@ pub(crate) fn run(args: Check, output: Output) -> anyhow::Result<Exit> {
         .map_err(|why| Usage(format!("{file}: action \"{name}\": invalid job: {why}")))?;
     print::text(&match output {
         Output::Table => table(&preview),
-        Output::Json => format!("{}\n", object(&preview)),
+        Output::Json => format!("{}\n", to_json(&preview)),
     })?;
     Ok(Exit::Done)
 }
 
 fn table(preview: &Preview) -> String {
     let mut text = String::new();
-    let mut line = |what: &str, value: String| {
+    let mut line = |label: &str, value: String| {
         // Writing to a `String` cannot fail.
-        writeln!(text, "{what:<13} {value}").ok();
+        writeln!(text, "{label:<13} {value}").ok();
     };
     if let Some(container) = &preview.container {
         line("container", container.definition());
@@ -57,8 +57,8 @@ fn table(preview: &Preview) -> String {
         line(&format!("argument {number}"), format!("{argument:?}"));
     }
     line("directory", preview.working_dir.display().to_string());
-    for (what, value) in confined(&preview.confinement) {
-        line(what, value);
+    for (label, value) in confinement_fields(&preview.confinement) {
+        line(label, value);
     }
     for (name, value) in &preview.environment {
         line("environment", format!("{name}={value:?}"));
@@ -66,22 +66,22 @@ fn table(preview: &Preview) -> String {
     text
 }
 
-fn object(preview: &Preview) -> serde_json::Value {
-    let confined: serde_json::Map<_, _> = confined(&preview.confinement)
+fn to_json(preview: &Preview) -> serde_json::Value {
+    let confinement_fields: serde_json::Map<_, _> = confinement_fields(&preview.confinement)
         .into_iter()
-        .map(|(what, value)| (what.replace(' ', "_"), value.into()))
+        .map(|(label, value)| (label.replace(' ', "_"), value.into()))
         .collect();
     json!({
         "program": preview.program,
         "arguments": preview.arguments,
         "directory": preview.working_dir,
         "environment": preview.environment,
-        "confinement": confined,
+        "confinement": confinement_fields,
     })
 }
 
 /// Returns the configured user and resource limits as labelled values.
-fn confined(confinement: &Confinement) -> Vec<(&'static str, String)> {
+fn confinement_fields(confinement: &Confinement) -> Vec<(&'static str, String)> {
     let Confinement {
         user,
         group,
@@ -105,6 +105,6 @@ fn confined(confinement: &Confinement) -> Vec<(&'static str, String)> {
         ("private pids", private_pids.map(|is_wanted| is_wanted.to_string())),
     ]
     .into_iter()
-    .filter_map(|(what, value)| Some((what, value?)))
+    .filter_map(|(label, value)| Some((label, value?)))
     .collect()
 }

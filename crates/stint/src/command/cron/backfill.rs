@@ -6,7 +6,7 @@ use stint_client::{OneCron, v0};
 use crate::args::cron::Backfill;
 use crate::command::Caller;
 use crate::exit::Exit;
-use crate::limits::BACKFILL_POLL_PAUSE;
+use crate::limits::BACKFILL_POLL_INTERVAL;
 use crate::print;
 
 /// Starts, cancels or shows a backfill, and waits for it if asked to.
@@ -62,9 +62,9 @@ pub(super) async fn run(caller: &Caller, args: Backfill) -> anyhow::Result<Exit>
         ));
     }
     if backfill.failed > 0 || backfill.skipped > 0 && backfill.rerun == "none" {
-        caller
-            .printer
-            .done("a tick that has a job runs again only with --rerun failed or --rerun all");
+        caller.printer.done(
+            "ticks that already have a job run again only with --rerun failed or --rerun all",
+        );
     }
     Ok(exit)
 }
@@ -82,7 +82,7 @@ async fn poll(
             caller.printer.done(&progress);
             reported = progress;
         }
-        tokio::time::sleep(BACKFILL_POLL_PAUSE).await;
+        tokio::time::sleep(BACKFILL_POLL_INTERVAL).await;
         match cron.get().await?.backfill {
             Some(current) if current.id == backfill.id => *backfill = current,
             Some(_) | None => {

@@ -22,7 +22,7 @@ pub(super) async fn confirm_changes(
     };
     let changes = changes(&existing, wanted);
     if changes.is_empty() {
-        print::note(&format!("{} has this cron already", existing.action));
+        print::note(&format!("{} already has an identical cron", existing.action));
         return Ok(true);
     }
     let name =
@@ -44,17 +44,21 @@ fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
         Some(read) => read.time_zone().unwrap_or_default(),
         None => &wanted.time_zone,
     };
-    let or =
+    let or_default =
         |text: &str, default: &str| if text.is_empty() { default.into() } else { text.to_owned() };
-    let amounts = |map: &Option<v0::CapacityMap>| map.as_ref().map(|map| listed(&map.entries));
-    let parameters = |map: &Option<v0::StringMap>| map.as_ref().map(|map| listed(&map.entries));
+    let amounts = |map: &Option<v0::CapacityMap>| map.as_ref().map(|map| join_pairs(&map.entries));
+    let parameters = |map: &Option<v0::StringMap>| map.as_ref().map(|map| join_pairs(&map.entries));
     let fields = [
         ("schedule", existing.schedule.clone(), schedule.to_owned()),
-        ("time zone", or(&existing.time_zone, "UTC"), or(time_zone, "UTC")),
-        ("missed", or(&existing.missed, "one"), or(&wanted.missed, "one")),
-        ("missed window", or(&existing.missed_window, "10s"), or(&wanted.missed_window, "10s")),
-        ("overlap", or(&existing.overlap, "allow"), or(&wanted.overlap, "allow")),
-        ("jitter", or(&existing.jitter, "none"), or(&wanted.jitter, "none")),
+        ("time zone", or_default(&existing.time_zone, "UTC"), or_default(time_zone, "UTC")),
+        ("missed", or_default(&existing.missed, "one"), or_default(&wanted.missed, "one")),
+        (
+            "missed window",
+            or_default(&existing.missed_window, "10s"),
+            or_default(&wanted.missed_window, "10s"),
+        ),
+        ("overlap", or_default(&existing.overlap, "allow"), or_default(&wanted.overlap, "allow")),
+        ("jitter", or_default(&existing.jitter, "none"), or_default(&wanted.jitter, "none")),
         ("everywhere", existing.everywhere.to_string(), wanted.everywhere.to_string()),
         ("except", names(&existing.except), names(&wanted.except)),
         ("only", names(&existing.only), names(&wanted.only)),
@@ -73,26 +77,30 @@ fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
             parameters(&existing.parameters).unwrap_or_default(),
             parameters(&wanted.parameters).unwrap_or_default(),
         ),
-        ("deadline", or(&existing.deadline, "none"), or(&wanted.deadline, "none")),
-        ("stop timeout", or(&existing.stop_timeout, "none"), or(&wanted.stop_timeout, "none")),
+        ("deadline", or_default(&existing.deadline, "none"), or_default(&wanted.deadline, "none")),
+        (
+            "stop timeout",
+            or_default(&existing.stop_timeout, "none"),
+            or_default(&wanted.stop_timeout, "none"),
+        ),
         (
             "paused",
             existing.is_paused.to_string(),
             wanted.paused.unwrap_or(existing.is_paused).to_string(),
         ),
     ];
-    let shown = |text: &str| or(&print::plain(text), "none");
+    let shown = |text: &str| or_default(&print::plain(text), "none");
     let line = |(name, old, new): (&str, String, String)| {
         format!("  {name}: {} becomes {}", shown(&old), shown(&new))
     };
     fields.into_iter().filter(|(_, old, new)| old != new).map(line).collect()
 }
 
-fn retries(count: u32, is_none: bool) -> String {
-    if count == 0 && !is_none { "the action's default".to_owned() } else { count.to_string() }
+fn retries(count: u32, is_disabled: bool) -> String {
+    if count == 0 && !is_disabled { "the action's default".to_owned() } else { count.to_string() }
 }
 
-fn listed(map: &BTreeMap<String, impl std::fmt::Display>) -> String {
+fn join_pairs(map: &BTreeMap<String, impl std::fmt::Display>) -> String {
     map.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
 }
 

@@ -6,7 +6,7 @@ use prost::Message as _;
 use stint_client::{Error, v0};
 use stint_core::limits::BATCH_MAX;
 
-use super::file::{self, OnLine};
+use super::file::{self, WithLine};
 use crate::args::Output;
 use crate::command::Caller;
 use crate::exit::Exit;
@@ -18,12 +18,12 @@ pub(super) async fn submit(
     from: &Path,
     defaults: &v0::SubmitJobRequest,
 ) -> anyhow::Result<Exit> {
-    let mut left = file::read(from, defaults)?.into_iter();
-    let total = left.len();
+    let mut remaining = file::read(from, defaults)?.into_iter();
+    let total = remaining.len();
     let mut jobs = Vec::with_capacity(total);
-    while left.len() > 0 {
-        let count = within_one_batch(left.as_slice());
-        let (lines, batch): (Vec<_>, _) = left.by_ref().take(count).unzip();
+    while remaining.len() > 0 {
+        let count = batch_len(remaining.as_slice());
+        let (lines, batch): (Vec<_>, _) = remaining.by_ref().take(count).unzip();
         let answer = caller.client.submit_all(batch).await.map_err(|error| {
             let (done, jobs) = (jobs.len(), counted(total, "job"));
             print::note(&format!(
@@ -32,7 +32,7 @@ pub(super) async fn submit(
             with_line(error, from, &lines)
         });
         jobs.extend(answer?);
-        if left.len() > 0 {
+        if remaining.len() > 0 {
             print::note(&format!("{} of {total} jobs", jobs.len()));
         }
     }
@@ -50,7 +50,7 @@ pub(super) async fn submit(
 }
 
 /// Returns how many of the leading jobs fit in one request, and at least one.
-fn within_one_batch(jobs: &[OnLine<v0::SubmitJobRequest>]) -> usize {
+fn batch_len(jobs: &[WithLine<v0::SubmitJobRequest>]) -> usize {
     let mut bytes = 0;
     let fitting = jobs.iter().take(BATCH_MAX).take_while(|(_, job)| {
         bytes += job.encoded_len();

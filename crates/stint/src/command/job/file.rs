@@ -18,7 +18,7 @@ use crate::print::{counted, plain};
 use crate::usage::Usage;
 
 /// A value with the line on which it starts.
-pub(super) type OnLine<T> = (usize, T);
+pub(super) type WithLine<T> = (usize, T);
 
 /// Returns the file's name for messages.
 pub(super) fn name(file: &Path) -> String {
@@ -29,7 +29,7 @@ pub(super) fn name(file: &Path) -> String {
 pub(super) fn read(
     file: &Path,
     defaults: &SubmitJobRequest,
-) -> Result<Vec<OnLine<SubmitJobRequest>>, Usage> {
+) -> Result<Vec<WithLine<SubmitJobRequest>>, Usage> {
     let name = name(file);
     let text = if file.as_os_str() == "-" {
         stint_text::read_from(io::stdin())
@@ -61,7 +61,7 @@ fn jobs(
     text: &str,
     defaults: &SubmitJobRequest,
     scope: &[u8],
-) -> Result<Vec<OnLine<SubmitJobRequest>>, Vec<OnLine<String>>> {
+) -> Result<Vec<WithLine<SubmitJobRequest>>, Vec<WithLine<String>>> {
     let (mut jobs, mut errors) = (Vec::new(), Vec::new());
     let mut duplicates: HashMap<u128, u32> = HashMap::new();
     let scope = Sha256::new_with_prefix(Sha256::digest(scope));
@@ -83,7 +83,7 @@ fn jobs(
 }
 
 /// Splits a text into JSON objects, skipping whitespace, commas, comments and array brackets.
-fn objects(mut rest: &str) -> Result<Vec<OnLine<&str>>, OnLine<String>> {
+fn objects(mut rest: &str) -> Result<Vec<WithLine<&str>>, WithLine<String>> {
     let (mut all, mut line, mut array) = (Vec::new(), 1, None);
     while let Some(first) = rest.chars().next() {
         let length = match first {
@@ -118,7 +118,7 @@ fn objects(mut rest: &str) -> Result<Vec<OnLine<&str>>, OnLine<String>> {
 }
 
 /// Returns the length of the object at the start of `text`. `line` is used in errors.
-fn object_bytes(text: &str, line: usize) -> Result<usize, OnLine<String>> {
+fn object_bytes(text: &str, line: usize) -> Result<usize, WithLine<String>> {
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     let Some(Err(error)) = values.next() else { return Ok(values.byte_offset()) };
     if error.is_eof() {

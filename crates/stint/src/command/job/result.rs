@@ -45,8 +45,9 @@ fn print_success(job: &v0::Job) -> anyhow::Result<()> {
         }
         (Some(text), _) => print::text(text)?,
         (None, Some(file)) => {
-            let elsewhere = || format!("{}, and cannot be read here", describe_location(job, file));
-            print::raw(open_verified(file).with_context(elsewhere)?)?;
+            let not_readable =
+                || format!("{}, and cannot be read here", describe_location(job, file));
+            print::raw(open_verified(file).with_context(not_readable)?)?;
         }
         (None, None) => print::note(&format!("job {} has no result", job.id)),
     }
@@ -62,7 +63,10 @@ fn print_failure(job: &v0::Job) {
         print::note(&describe_location(job, file));
     }
     if !job.retried_by_id.is_empty() {
-        print::note(&format!("for its retry: stint job result {}", job.retried_by_id));
+        print::note(&format!(
+            "the job was retried; get that result with: stint job result {}",
+            job.retried_by_id
+        ));
     }
 }
 

@@ -77,7 +77,7 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
     let began = Instant::now();
     loop {
         // Read the status first, so that the last pass sees all output.
-        let (pass, job) = (Instant::now(), caller.client.get_job(id).await?);
+        let (pass_started, job) = (Instant::now(), caller.client.get_job(id).await?);
         reader.read_children(&job, "").await?;
         if !range.follow || is_over(&job) {
             return Ok(());
@@ -86,7 +86,7 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
         if caller.wait_timeout.is_some_and(|timeout| waited >= timeout) {
             return Err(Error::StillWaiting { id: job.id, status: job.status, waited }.into());
         }
-        sleep(RUN_POLL_PAUSE.max(pass.elapsed() * RUN_POLL_PAUSE_FACTOR)).await;
+        sleep(RUN_POLL_PAUSE.max(pass_started.elapsed() * RUN_POLL_PAUSE_FACTOR)).await;
     }
 }
 
@@ -141,9 +141,9 @@ impl OutputReader<'_> {
         loop {
             let page = self.caller.client.page_jobs(request.clone()).await?;
             for job in page.jobs {
-                // An item's retries are reached through its first try.
+                // An item's retries are reached through its first job.
                 if !has_items || job.retry_from_id == job.id {
-                    self.add_tries(job, &mut jobs).await?;
+                    self.add_with_retries(job, &mut jobs).await?;
                 }
             }
             if page.next.is_empty() {
@@ -160,7 +160,11 @@ impl OutputReader<'_> {
     }
 
     /// Adds a job and its retries, except for those that are complete.
-    async fn add_tries(&self, mut job: v0::Job, jobs: &mut Vec<v0::Job>) -> Result<(), Error> {
+    async fn add_with_retries(
+        &self,
+        mut job: v0::Job,
+        jobs: &mut Vec<v0::Job>,
+    ) -> Result<(), Error> {
         loop {
             let mut retry = job.retried_by_id.clone();
             jobs.extend((!self.complete.contains_key(&job.id)).then_some(job));

@@ -52,7 +52,7 @@ fn load_text(
     let mut text = Layers::of(&file, variables, &set)?.read()?;
     let config = check::config(text.source())?;
     text.add_defaults().expect("the text was already parsed");
-    Ok((config, show::text(text.source(), show::Audience::Program)?))
+    Ok((config, show::text(text.source(), show::Redaction::Disabled)?))
 }
 
 /// Returns the line that shows `key`.

@@ -27,7 +27,7 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
         ("description", Field::text(&action.description)),
         ("set", Field::text(&action.set)),
         ("workers", Field::Text(or_dash(&action.workers.join(",")))),
-        ("workers in all", Field::text_if(has_more_workers, &action.worker_count.to_string())),
+        ("total workers", Field::text_if(has_more_workers, &action.worker_count.to_string())),
         ("where", Field::text(&action.r#where)),
         ("prefer", Field::text(&action.prefer)),
         ("on worker loss", Field::text(&action.on_worker_loss)),
@@ -67,10 +67,10 @@ fn steps(steps: &[v0::StepDefinition]) -> String {
     let mut table = new(&["step", "runs", "after", "when", "for each"]);
     for step in steps {
         let runs = if step.kind == "action" { &step.action } else { &step.kind };
-        let tolerated = if step.may_fail { " (may fail)" } else { "" };
+        let may_fail_note = if step.may_fail { " (may fail)" } else { "" };
         table.add_row([
             plain(&step.name),
-            plain(&format!("{runs}{tolerated}")),
+            plain(&format!("{runs}{may_fail_note}")),
             or_dash(&step.after.join(",")),
             or_dash(&step.when),
             or_dash(&step.for_each),
@@ -86,11 +86,11 @@ fn worker_count(action: &v0::Action) -> usize {
 
 fn backoff(backoff: &v0::Backoff) -> String {
     let v0::Backoff { first, factor_percent, max, jitter_percent } = backoff;
-    let grown = format!(", then {factor_percent}% of the previous delay, up to {max}");
-    let grown = if *factor_percent == 100 { "" } else { &grown };
-    let shortened = format!(", randomly reduced by up to {jitter_percent}%");
-    let shortened = if *jitter_percent == 0 { "" } else { &shortened };
-    format!("{first}{grown}{shortened}")
+    let growth = format!(", then {factor_percent}% of the previous delay, up to {max}");
+    let growth = if *factor_percent == 100 { "" } else { &growth };
+    let jitter = format!(", randomly reduced by up to {jitter_percent}%");
+    let jitter = if *jitter_percent == 0 { "" } else { &jitter };
+    format!("{first}{growth}{jitter}")
 }
 
 fn rules(parameter: &v0::Parameter) -> String {

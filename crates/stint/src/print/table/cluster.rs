@@ -15,7 +15,7 @@ pub(in crate::print) fn cluster(view: &ClusterView) -> String {
         "health",
         "lag",
         "version",
-        "knows level",
+        "max level",
         "time zones",
         "disk free",
         "worker",

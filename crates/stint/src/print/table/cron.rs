@@ -127,7 +127,7 @@ fn in_both_zones(
 
 /// Formats the tick history, newest first.
 pub(in crate::print) fn ticks(ticks: &[v0::CronTick]) -> String {
-    let mut table = new(&["tick", "decided", "ended", "became"]);
+    let mut table = new(&["tick", "decided", "ended", "outcome"]);
     for one in ticks {
         let first = at(one.first.as_ref());
         let when = if one.count > 1 {

@@ -15,14 +15,14 @@ use crate::local;
 const ID_CHARS_MIN: usize = 13;
 
 /// Width of the action column, since action names can be long.
-const ACTION_COLUMNS: usize = 20;
+const ACTION_WIDTH: usize = 20;
 
 /// Total width of all columns but the last, including padding.
-const COLUMNS: usize = 100;
+const FIXED_COLUMNS_WIDTH: usize = 100;
 
 /// The kind of output that the table is written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::print) enum Medium {
+pub(in crate::print) enum Destination {
     /// A terminal of the given width.
     Terminal {
         columns: usize,
@@ -33,10 +33,16 @@ pub(in crate::print) enum Medium {
     FileOrPipe,
 }
 
-pub(in crate::print) fn jobs(jobs: &[v0::Job], medium: Medium, now: SystemTime) -> String {
-    match medium {
-        Medium::Terminal { columns, is_coloured } => brief(jobs, columns, is_coloured, now),
-        Medium::FileOrPipe => full_table(jobs, now),
+pub(in crate::print) fn jobs(
+    jobs: &[v0::Job],
+    destination: Destination,
+    now: SystemTime,
+) -> String {
+    match destination {
+        Destination::Terminal { columns, is_coloured } => {
+            compact_table(jobs, columns, is_coloured, now)
+        }
+        Destination::FileOrPipe => full_table(jobs, now),
     }
 }
 
@@ -62,16 +68,17 @@ fn full_table(jobs: &[v0::Job], now: SystemTime) -> String {
             job.attempt.to_string(),
             at(job.scheduled_at.as_ref()),
             at(job.last_updated.as_ref()),
-            took(job, now),
-            exit(job),
+            format_run_time(job, now),
+            format_exit_status(job),
             plain(&job.wait_reason),
         ]);
     }
     text(&table)
 }
 
-fn brief(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: SystemTime) -> String {
-    let shows_reason = columns > COLUMNS && jobs.iter().any(|job| !job.wait_reason.is_empty());
+fn compact_table(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: SystemTime) -> String {
+    let shows_reason =
+        columns > FIXED_COLUMNS_WIDTH && jobs.iter().any(|job| !job.wait_reason.is_empty());
     let mut head = vec!["id", "action", "status", "worker", "scheduled", "took", "exit"];
     head.extend(shows_reason.then_some("waits because"));
     let mut table = new(&head);
@@ -83,15 +90,17 @@ fn brief(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: SystemTime) -
         let status = Cell::new(plain(&job.status));
         let mut row = vec![
             Cell::new(plain(&job.id).chars().take(id_chars).collect::<String>()),
-            Cell::new(truncate(&plain(&job.action), ACTION_COLUMNS)),
+            Cell::new(truncate(&plain(&job.action), ACTION_WIDTH)),
             if is_coloured { status.fg(colour(&job.status)) } else { status },
             Cell::new(or_dash(&job.worker_id)),
             Cell::new(job.scheduled_at.as_ref().map_or("-".to_owned(), local::brief)),
-            Cell::new(took(job, now)),
-            Cell::new(exit(job)),
+            Cell::new(format_run_time(job, now)),
+            Cell::new(format_exit_status(job)),
         ];
         row.extend(
-            shows_reason.then(|| Cell::new(truncate(&plain(&job.wait_reason), columns - COLUMNS))),
+            shows_reason.then(|| {
+                Cell::new(truncate(&plain(&job.wait_reason), columns - FIXED_COLUMNS_WIDTH))
+            }),
         );
         table.add_row(row);
     }
@@ -110,7 +119,7 @@ fn colour(status: &str) -> Color {
 
 /// Returns the shortest prefix length that keeps these IDs distinct.
 fn id_chars(jobs: &[v0::Job]) -> usize {
-    let differ = |chars: &usize| {
+    let are_distinct = |chars: &usize| {
         let shown: BTreeSet<_> = jobs.iter().map(|job| job.id.get(..*chars)).collect();
         // Do not end an abbreviation with a hyphen.
         let is_hyphen =
@@ -118,7 +127,7 @@ fn id_chars(jobs: &[v0::Job]) -> usize {
         shown.len() == jobs.len() && !is_hyphen
     };
     let longest = jobs.iter().map(|job| job.id.len()).max().unwrap_or_default();
-    (ID_CHARS_MIN..longest).find(differ).unwrap_or(longest)
+    (ID_CHARS_MIN..longest).find(are_distinct).unwrap_or(longest)
 }
 
 /// Truncates the text to a display width, adding an ellipsis.
@@ -138,16 +147,16 @@ fn truncate(text: &str, columns: usize) -> String {
 }
 
 /// Formats how long the latest attempt ran or has been running.
-fn took(job: &v0::Job, now: SystemTime) -> String {
+fn format_run_time(job: &v0::Job, now: SystemTime) -> String {
     let Some(last) = job.attempts.last() else { return "-".to_owned() };
     let instant = |at: &Timestamp| SystemTime::try_from(*at).ok();
     let Some(began) = last.started_at.as_ref().and_then(instant) else { return "-".to_owned() };
     let until = last.ended_at.as_ref().and_then(instant).unwrap_or(now);
-    length(until.duration_since(began).unwrap_or_default())
+    format_duration(until.duration_since(began).unwrap_or_default())
 }
 
 /// Formats a duration in its two largest units, or in tenths of a second if it is short.
-pub(in crate::print) fn length(length: Duration) -> String {
+pub(in crate::print) fn format_duration(length: Duration) -> String {
     let s = length.as_secs();
     if s < 10 {
         format!("{s}.{}s", length.subsec_millis() / 100)
@@ -157,7 +166,7 @@ pub(in crate::print) fn length(length: Duration) -> String {
 }
 
 /// Formats the exit code or signal of the latest attempt.
-fn exit(job: &v0::Job) -> String {
+fn format_exit_status(job: &v0::Job) -> String {
     let last = job.attempts.last();
     let code = last.and_then(|last| last.exit_code).map(|code| code.to_string());
     let signal = || last.and_then(|last| last.signal).map(|signal| format!("sig{signal}"));
@@ -168,7 +177,7 @@ fn exit(job: &v0::Job) -> String {
 mod tests {
     use super::*;
 
-    const AT_TERMINAL: Medium = Medium::Terminal { columns: 100, is_coloured: false };
+    const AT_TERMINAL: Destination = Destination::Terminal { columns: 100, is_coloured: false };
 
     fn job(id: &str, status: &str) -> v0::Job {
         let attempt = v0::Attempt {
@@ -198,8 +207,10 @@ mod tests {
             wait_reason: "the capacity scan: 1 is in use".into(),
             ..job(IDS[0], "waiting")
         };
-        for medium in [Medium::FileOrPipe, Medium::Terminal { columns: 150, is_coloured: false }] {
-            let shown = jobs(std::slice::from_ref(&job), medium, SystemTime::now());
+        for destination in
+            [Destination::FileOrPipe, Destination::Terminal { columns: 150, is_coloured: false }]
+        {
+            let shown = jobs(std::slice::from_ref(&job), destination, SystemTime::now());
             assert_eq!(shown.lines().count(), 2, "{shown}");
             assert!(!shown.contains('\u{1b}'), "{shown}");
             assert!(shown.ends_with("in use"), "{shown}");
@@ -232,7 +243,7 @@ mod tests {
 
     #[test]
     fn piped_columns_keep_their_positions() {
-        let shown = jobs(&[job(IDS[0], "done")], Medium::FileOrPipe, SystemTime::now());
+        let shown = jobs(&[job(IDS[0], "done")], Destination::FileOrPipe, SystemTime::now());
         let columns: Vec<_> = shown.lines().last().unwrap().split_whitespace().collect();
         assert_eq!(columns[..5], [IDS[0], "scan", "done", "00000000002a", "0"], "{shown}");
         assert_eq!(columns[7..], ["1m01s", "3"], "{shown}");
@@ -240,12 +251,12 @@ mod tests {
 
     #[test]
     fn only_colour_terminals_get_colours() {
-        let coloured = Medium::Terminal { columns: 100, is_coloured: true };
-        for (medium, expected) in
-            [(coloured, true), (AT_TERMINAL, false), (Medium::FileOrPipe, false)]
+        let coloured = Destination::Terminal { columns: 100, is_coloured: true };
+        for (destination, expected) in
+            [(coloured, true), (AT_TERMINAL, false), (Destination::FileOrPipe, false)]
         {
-            let shown = jobs(&[job(IDS[0], "error")], medium, SystemTime::now());
-            assert_eq!(shown.contains('\u{1b}'), expected, "{medium:?}: {shown}");
+            let shown = jobs(&[job(IDS[0], "error")], destination, SystemTime::now());
+            assert_eq!(shown.contains('\u{1b}'), expected, "{destination:?}: {shown}");
         }
     }
 
@@ -259,7 +270,7 @@ mod tests {
             (7_500_000, "2h05m"),
             (273_600_000, "3d04h"),
         ] {
-            assert_eq!(length(Duration::from_millis(ms)), expected);
+            assert_eq!(format_duration(Duration::from_millis(ms)), expected);
         }
     }
 }

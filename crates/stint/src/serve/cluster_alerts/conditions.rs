@@ -23,11 +23,11 @@ pub(super) fn observe(
 ) -> BTreeMap<String, String> {
     let mut all: Vec<_> = status.members.iter().flat_map(|one| of_replica(one, open)).collect();
     let remote = state.workers().filter(|worker| worker.remote.is_some() && !worker.is_revoked());
-    let (mut single, new): (Vec<_>, Vec<_>) =
+    let (mut individual, new): (Vec<_>, Vec<_>) =
         remote.filter_map(|worker| of_worker(worker)).partition(|(title, _)| open.contains(title));
-    single.extend(new);
-    let rest = single.split_off(single.len().min(ALERTS_WORKERS_MAX));
-    all.extend(single);
+    individual.extend(new);
+    let rest = individual.split_off(individual.len().min(ALERTS_WORKERS_MAX));
+    all.extend(individual);
     if let Some((example, _)) = rest.first() {
         let detail =
             format!("{} more, for example: {example}. See `stint worker list`", rest.len());
@@ -57,9 +57,8 @@ fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> 
     }
     if is_down {
         let address = &member.member.peer_address;
-        let detail = format!(
-            "the leader gets no answer from {address}; start it, or remove it from the cluster"
-        );
+        let detail =
+            format!("the leader cannot reach {address}; start it, or remove it from the cluster");
         all.push((unreachable, detail));
     }
     all

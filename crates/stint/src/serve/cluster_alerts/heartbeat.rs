@@ -1,6 +1,6 @@
 //! Calls the heartbeat URL while the cluster can commit, so that an external monitor can detect an outage.
 //!
-//! Every replica that may send notifications makes the call, because the leader may lack the secret or
+//! Every replica that is allowed to send notifications makes the call, because the leader may lack the secret or
 //! network access.
 
 use std::convert::Infallible;
@@ -14,7 +14,7 @@ use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
 use super::declared;
-use crate::limits::ALERTS_POLL;
+use crate::limits::ALERTS_POLL_INTERVAL;
 
 /// The topic of the replica's warning about a failed call.
 const TOPIC: &str = "heartbeat";
@@ -22,7 +22,7 @@ const TOPIC: &str = "heartbeat";
 pub(super) async fn run(replica: &Replica, direct: &DirectSender) -> Infallible {
     let mut called_at: Option<Instant> = None;
     loop {
-        sleep(ALERTS_POLL).await;
+        sleep(ALERTS_POLL_INTERVAL).await;
         let alerts = declared(replica).filter(|_| direct.is_enabled());
         let Some((url, every)) = alerts.and_then(|it| Some((it.heartbeat?, it.heartbeat_every)))
         else {

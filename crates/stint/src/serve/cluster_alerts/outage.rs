@@ -20,7 +20,7 @@ use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
 use super::{CommitError, declared};
-use crate::limits::{ALERTS_PENDING_MAX, ALERTS_POLL, ALERTS_RETRY_MAX};
+use crate::limits::{ALERTS_BACKOFF_MAX, ALERTS_PENDING_MAX, ALERTS_POLL_INTERVAL};
 
 const TITLE: &str = "the cluster has no working majority";
 
@@ -52,14 +52,14 @@ pub(super) async fn run(
     let mut reported = if has_marker { None } else { Some(false) };
     let (mut is_down, mut since, mut queues) = (false, Instant::now(), Queues::new());
     loop {
-        sleep(ALERTS_POLL).await;
+        sleep(ALERTS_POLL_INTERVAL).await;
         let Some(alerts) = declared(replica).filter(|_| direct.is_enabled()) else {
             queues.clear();
             since = Instant::now();
             continue;
         };
-        let silence = replica.status().outage.map(|silence| silence.to_string());
-        let why = silence.or_else(|| commit_error.borrow().clone());
+        let outage = replica.status().outage.map(|outage| outage.to_string());
+        let why = outage.or_else(|| commit_error.borrow().clone());
         if is_down != why.is_some() {
             (is_down, since) = (why.is_some(), Instant::now());
         }
@@ -141,7 +141,7 @@ async fn send_due(replica: &Replica, direct: &DirectSender, queue: &mut VecDeque
             tracing::warn!(notifier, event, why = failure.why, "a cluster alert could not be sent");
             if !failure.is_permanent {
                 let pause = Duration::from_secs(2_u64.saturating_pow(first.attempts));
-                first.due = Instant::now() + pause.min(ALERTS_RETRY_MAX);
+                first.due = Instant::now() + pause.min(ALERTS_BACKOFF_MAX);
                 return;
             }
         }

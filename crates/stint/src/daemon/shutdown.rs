@@ -11,34 +11,34 @@ pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     /// `None` if SIGHUP does not mean termination.
-    hang_up: Option<Signal>,
+    sighup: Option<Signal>,
 }
 
 impl Signals {
     /// Installs handlers for SIGTERM, SIGINT and SIGHUP, replacing their default action.
     pub(crate) fn listen() -> anyhow::Result<Self> {
-        Ok(Self { hang_up: Some(listen(SignalKind::hangup())?), ..Self::without_hang_up()? })
+        Ok(Self { sighup: Some(listen(SignalKind::hangup())?), ..Self::without_sighup()? })
     }
 
     /// Installs handlers for SIGTERM and SIGINT only.
-    pub(crate) fn without_hang_up() -> anyhow::Result<Self> {
+    pub(crate) fn without_sighup() -> anyhow::Result<Self> {
         let terminate = listen(SignalKind::terminate())?;
         let interrupt = listen(SignalKind::interrupt())?;
-        Ok(Self { terminate, interrupt, hang_up: None })
+        Ok(Self { terminate, interrupt, sighup: None })
     }
 
     /// Waits for the next signal and returns its name.
     pub(crate) async fn next(&mut self) -> &'static str {
-        let hung_up = async {
-            match &mut self.hang_up {
-                Some(hang_up) => drop(hang_up.recv().await),
+        let next_sighup = async {
+            match &mut self.sighup {
+                Some(sighup) => drop(sighup.recv().await),
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",
             _ = self.interrupt.recv() => "SIGINT",
-            () = hung_up => "SIGHUP",
+            () = next_sighup => "SIGHUP",
         }
     }
 }
@@ -60,7 +60,7 @@ impl StopRequests {
     /// Starts listening for signals, and for the end of standard input if `with_stdin` is set.
     pub(crate) fn listen(with_stdin: bool) -> anyhow::Result<Self> {
         let stdin = if with_stdin { Some(end_of_stdin()?) } else { None };
-        Ok(Self { signals: Signals::without_hang_up()?, stdin, is_signaled: false })
+        Ok(Self { signals: Signals::without_sighup()?, stdin, is_signaled: false })
     }
 
     /// Waits for the next request to stop and describes it.

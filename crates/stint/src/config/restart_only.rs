@@ -28,7 +28,9 @@ const RELOADABLE: &[&str] = &[
 ];
 
 /// Returns the effective values of all keys that need a restart to change.
-pub(crate) fn fixed(layers: &Layers) -> Result<BTreeMap<&'static str, String>, Error> {
+pub(crate) fn restart_only_values(
+    layers: &Layers,
+) -> Result<BTreeMap<&'static str, String>, Error> {
     let mut text = layers.read()?;
     text.add_defaults()?;
     let table: Table = text.source().parse()?;

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use crate::args::Global;
 use crate::command::Caller;
-use crate::daemon::stops::Signals;
+use crate::daemon::shutdown::Signals;
 use crate::exit::Exit;
 use crate::limits::LAST_OUTPUT_WAIT;
 use crate::print;
@@ -39,7 +39,7 @@ pub(super) async fn run(
     arguments: &[OsString],
 ) -> anyhow::Result<Exit> {
     // Handling SIGHUP would undo `nohup` for the command.
-    let mut signals = Signals::without_hang_up()?;
+    let mut signals = Signals::without_sighup()?;
     let run = RandomState::new().hash_one(std::process::id());
     let reporter = Reporter { caller: Caller::new(global), name, run };
     let mut command = Command::new(program);
@@ -51,7 +51,7 @@ pub(super) async fn run(
             let why = format!("stint: {}: {error}", program.display());
             print::note(&why);
             reporter.end(code, why).await;
-            return Ok(Exit::Passed(code));
+            return Ok(Exit::Passthrough(code));
         }
     };
     let end = RefCell::new(Vec::new());
@@ -67,7 +67,7 @@ pub(super) async fn run(
             _ = output.clone() => {}
             _ = signals.next() => {}
         }
-        Ok(Exit::Passed(code))
+        Ok(Exit::Passthrough(code))
     });
     tokio::select! {
         exit = &mut ended => exit,
