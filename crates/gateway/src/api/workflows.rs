@@ -162,9 +162,18 @@ fn find_approval(jobs: &Jobs, id: JobId, step: &str) -> Result<JobId, ApiError> 
         (Some((_, job)), None) => Ok(*job),
         _ if waiting.is_empty() => Err(Refusal::NotAwaitingApproval(id).into()),
         _ => {
-            let paths: Vec<_> =
-                waiting.iter().map(|(path, _)| path.as_str()).take(STEPS_NAMED_MAX).collect();
-            let expected = format!("a step that is waiting for approval ({})", paths.join(", "));
+            let mut paths: Vec<_> = waiting.iter().map(|(path, _)| path.as_str()).collect();
+            paths.sort_unstable();
+            paths.truncate(STEPS_NAMED_MAX);
+            let paths = paths.join(", ");
+            if step.is_empty() {
+                let problem = format!(
+                    "several steps are waiting for approval ({paths}); name one of them, with --step on the \
+                     command line"
+                );
+                return Err(ApiError::invalid_value("step", problem));
+            }
+            let expected = format!("a step that is waiting for approval ({paths})");
             Err(ApiError::field("step", expected, quoted(step)))
         }
     }

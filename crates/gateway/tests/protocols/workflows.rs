@@ -17,6 +17,10 @@ after = ["first"]
 approval = {}
 after = ["second"]
 when = "always"
+[actions.pair.steps.legal]
+approval = {}
+[actions.pair.steps.sales]
+approval = {}
 "#;
 
 async fn start() -> TestCluster {
@@ -81,6 +85,18 @@ async fn resumed_run_adopts_its_approved_step() {
     assert_eq!(text(&runs, "/runs/0/resumedFromID"), run);
     assert_eq!(text(&runs, "/runs/0/steps/0/jobID"), text(&first, "/id"));
     assert_eq!(text(&runs, "/runs/1/failedStep"), "second/check");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_two_waiting_approvals_must_be_named() {
+    let cluster = start().await;
+    let run = submit(&cluster, json!({"action": "pair"})).await;
+    let path = format!("/jobs/{run}/approve");
+    let refused = post(&cluster, &path, json!({}), 400).await.to_string();
+    assert!(refused.contains("(legal, sales); name one of them, with --step"), "{refused}");
+    post(&cluster, &path, json!({"step": "sales"}), 200).await;
+    assert_eq!(text(&post(&cluster, &path, json!({}), 200).await, "/step"), "legal");
     cluster.stop().await;
 }
 
