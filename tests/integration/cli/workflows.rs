@@ -79,6 +79,8 @@ fn failed_run_is_followed_and_resumed() {
     assert_step(&cluster, run, "clean", &["succeeded", "2 of 2 items"]);
     assert_step(&cluster, run, "index", &["│  └─", "succeeded"]);
     assert_step(&cluster, run, "load", &["failed"]);
+    let status = cluster.stint(&["status"]).assert_code(1).out;
+    assert!(status.contains(&format!("stint job resume {run}")), "{status}");
 
     fs::write(cluster.dir().join("fixed"), "").expect("I/O error");
     assert_eq!(cluster.stint_ok(&["job", "resume", run, "--follow"]).out, "load | loading\n");

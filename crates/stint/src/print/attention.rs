@@ -1,6 +1,6 @@
 //! Output of `stint status`, and of checks, notifiers and notifications.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stint_client::{Timestamp, v0};
 
@@ -9,14 +9,19 @@ use crate::args::Output;
 use crate::local;
 
 impl Printer {
-    /// Prints the items that need attention.
-    pub(crate) fn attention(self, found: &v0::GetAttentionResponse) -> Result<(), Error> {
+    /// Prints the items that need attention. `runs` has the IDs of their jobs that can be resumed.
+    pub(crate) fn attention(
+        self,
+        found: &v0::GetAttentionResponse,
+        runs: &BTreeSet<String>,
+    ) -> Result<(), Error> {
         match self.0 {
             Output::Table if found.items.is_empty() => line("nothing needs attention"),
             Output::Table => {
                 let more = found.left_out.iter();
                 let more = more.map(|(kind, count)| format!("{:10}and {count} more", plain(kind)));
-                line(&found.items.iter().map(item).chain(more).collect::<Vec<_>>().join("\n"))
+                let items = found.items.iter().map(|one| item(one, runs.contains(&one.job_id)));
+                line(&items.chain(more).collect::<Vec<_>>().join("\n"))
             }
             Output::Json => json(found),
         }
@@ -98,7 +103,7 @@ impl Printer {
 }
 
 /// Formats an item with its kind at the start of the line, for `grep`, and everything else indented.
-fn item(item: &v0::AttentionItem) -> String {
+fn item(item: &v0::AttentionItem, is_run: bool) -> String {
     let since = item.since.map(|since| format!("since {}", local::brief(&since)));
     let success = item.health.as_ref().map(|health| match health.last_success {
         Some(at) => format!("last success {}", local::brief(&at)),
@@ -107,12 +112,12 @@ fn item(item: &v0::AttentionItem) -> String {
     let times = since.into_iter().chain(success).collect::<Vec<_>>().join("; ");
     let mut lines = vec![format!("{:10}{}", plain(&item.kind), plain(&item.description))];
     lines.extend((!times.is_empty()).then(|| format!("{:10}{times}", "")));
-    lines.extend(commands(item).iter().map(|command| format!("{:12}stint {command}", "")));
+    lines.extend(commands(item, is_run).iter().map(|command| format!("{:12}stint {command}", "")));
     lines.join("\n")
 }
 
 /// Returns the commands to suggest for an item.
-fn commands(item: &v0::AttentionItem) -> Vec<String> {
+fn commands(item: &v0::AttentionItem, is_run: bool) -> Vec<String> {
     let [action, name, job, worker] =
         [&item.action, &item.name, &item.job_id, &item.worker_id].map(|text| shell_word(text));
     let cron =
@@ -121,7 +126,8 @@ fn commands(item: &v0::AttentionItem) -> Vec<String> {
     let mut all = match (item.kind.as_str(), item.subject.as_str()) {
         (_, "check") => vec!["check".to_owned()],
         ("failing" | "failed", _) if has_job => {
-            vec![format!("job logs {job}"), format!("job retry {job}")]
+            let again = if is_run { "resume" } else { "retry" };
+            vec![format!("job logs {job}"), format!("job {again} {job}")]
         }
         ("failing" | "missing", _) if has_cron => {
             vec![format!("cron history {cron}"), format!("cron run {cron}")]
