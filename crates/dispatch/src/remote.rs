@@ -140,8 +140,8 @@ impl ClusterClient for Remote {
             let answer =
                 self.call(from_worker::Kind::Background(job.to_bytes().into()), false).await?;
             let to_worker::Kind::Background(answer) = answer else { return Err(unexpected()) };
-            let pb::Background { last_note, is_failing, output, cluster } = answer;
-            Ok(NotificationContext { last_note, is_failing, output, cluster })
+            let pb::Background { last_note, is_failing, output, cluster, is_run } = answer;
+            Ok(NotificationContext { last_note, is_failing, output, cluster, is_run })
         })
     }
 

@@ -97,6 +97,8 @@ pub struct NotificationContext {
     pub output: Option<String>,
     /// The cluster ID in hexadecimal. `None` below feature level 6, where older workers may still send notifications.
     pub cluster: Option<String>,
+    /// Whether the job that the notification is about is a run of a workflow.
+    pub is_run: bool,
 }
 
 /// One page of the gathered results of a `for_each` step. All pages together are one JSON array.

@@ -88,6 +88,24 @@ fn failure_notifies_once_with_details_and_no_secrets() {
 }
 
 #[test]
+fn failed_run_is_reported_with_its_step_and_how_to_resume_it() {
+    let cluster = cluster(&["declared_actions = true"]);
+    let receiver = Receiver::start(0);
+    let file = format!(
+        "notifiers.chat.webhook.url = '{}'\n\
+         [actions.etl]\nnotify.failure = 'chat'\nsteps.load.shell = 'echo disk full; exit 3'",
+        receiver.url
+    );
+    apply(&cluster, &file);
+    let run = submit(&cluster, "etl");
+    let requests = receiver.requests(1);
+    let message = &requests[0].body;
+    assert!(text(&message["detail"]).contains("step \"load\" failed"), "{message}");
+    assert_eq!(message["output"], "disk full");
+    assert_eq!(message["retry"], format!("stint job resume {run}"));
+}
+
+#[test]
 fn restricted_worker_sends_only_to_allowed_hosts() {
     let (allowed, other) = (Receiver::start(0), Receiver::start(0));
     let allowed_address = allowed.url.trim_start_matches("http://");

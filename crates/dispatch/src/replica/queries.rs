@@ -100,9 +100,14 @@ pub(super) async fn notification_context(
             "job {id} is not a notification job held by worker {worker}"
         )));
     };
+    let about = match about {
+        Some(about) => replica.job(about).await.map_err(failed),
+        None => Ok(None),
+    };
+    let is_run = matches!(&about, Ok(Some(about)) if about.workflow_run().is_some());
     let output = match about {
-        Some(about) => last_lines(replica, about).await.ok().map(|lines| lines.join("\n")),
-        None => Some(String::new()),
+        Ok(about) => last_lines(replica, about).await.ok().map(|lines| lines.join("\n")),
+        Err(_) => None,
     };
     let cluster = (replica.with_state(State::level) >= Level::SIXTH)
         .then(|| format!("{:032x}", u128::from_be_bytes(replica.cluster())));
@@ -111,6 +116,7 @@ pub(super) async fn notification_context(
         is_failing,
         output,
         cluster,
+        is_run,
     })
 }
 
@@ -119,9 +125,8 @@ async fn last_note(replica: &Replica, job: &Job) -> Option<String> {
     (line.stream == Stream::Note).then_some(line.text)
 }
 
-async fn last_lines(replica: &Replica, id: JobId) -> Result<Vec<String>, Error> {
+async fn last_lines(replica: &Replica, mut job: Option<Arc<Job>>) -> Result<Vec<String>, Error> {
     let mut texts = Vec::new();
-    let mut job = replica.job(id).await.map_err(failed)?;
     // A run has no output of its own.
     if let Some(step) = job.as_ref().and_then(|job| Some(job.workflow_run()?.failure.as_ref()?.job))
     {

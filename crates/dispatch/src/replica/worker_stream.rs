@@ -160,8 +160,14 @@ impl WorkerStream {
             }),
             Some(from_worker::Kind::Background(id)) => self.begin(call, CALLS_MAX, async move {
                 let found = queries::notification_context(&hub.replica, me, job_id(&id)?).await;
-                let NotificationContext { last_note, is_failing, output, cluster } = found?;
-                Ok(Kind::Background(pb::Background { last_note, is_failing, output, cluster }))
+                let NotificationContext { last_note, is_failing, output, cluster, is_run } = found?;
+                Ok(Kind::Background(pb::Background {
+                    last_note,
+                    is_failing,
+                    output,
+                    cluster,
+                    is_run,
+                }))
             }),
             Some(from_worker::Kind::Input(request)) => self.begin(call, CALLS_MAX, async move {
                 let pb::InputRequest { job, parameter, from } = request;

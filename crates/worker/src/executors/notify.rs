@@ -204,7 +204,11 @@ async fn build_message(
             .unwrap_or(notification.is_failing);
     }
     let cluster = details.as_ref().and_then(|details| details.cluster.clone());
-    (details, Message { cluster, ..Message::new(job.first(), notification, &output, page_url) })
+    let is_run = details.as_ref().is_some_and(|details| details.is_run);
+    (
+        details,
+        Message { cluster, is_run, ..Message::new(job.first(), notification, &output, page_url) },
+    )
 }
 
 /// Returns the lines of a failed attempt as one line.

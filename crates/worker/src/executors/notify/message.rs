@@ -18,6 +18,8 @@ pub(super) struct Message {
     pub(super) link: Option<String>,
     /// The cluster's ID, available from feature level 6.
     pub(super) cluster: Option<String>,
+    /// Whether the job is a run of a workflow, which is resumed instead of retried.
+    pub(super) is_run: bool,
 }
 
 impl Message {
@@ -42,6 +44,7 @@ impl Message {
             notification: Notification { detail, output, ..notification },
             link,
             cluster: None,
+            is_run: false,
         }
     }
 
@@ -158,7 +161,10 @@ impl Message {
             Field::Detail => notification.detail.clone(),
             Field::Output => notification.output.clone(),
             Field::Link => self.link.clone().unwrap_or_default(),
-            Field::Retry => failed.map(|job| format!("stint job retry {job}")).unwrap_or_default(),
+            Field::Retry => {
+                let again = if self.is_run { "resume" } else { "retry" };
+                failed.map(|job| format!("stint job {again} {job}")).unwrap_or_default()
+            }
             Field::Folded => notification.folded.to_string(),
             Field::Failing => notification.is_failing.to_string(),
             Field::Host => notification.host.clone(),
