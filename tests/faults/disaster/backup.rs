@@ -23,7 +23,13 @@ struct Expected {
     /// Jobs accepted before the backup, in any status.
     accepted: Vec<String>,
     settings: Value,
+    /// A run of a workflow that waits for approval.
+    run: String,
 }
+
+const GATED: &str = "[actions.gated.steps]\nfirst.action = 'noop'\n\
+    review = { approval = {}, after = 'first' }\n\
+    each = { action = 'noop', for_each = '[1, 2]', after = 'review' }";
 
 const LATER: &str = "2199-01-02T03:04:05Z";
 
@@ -53,7 +59,24 @@ fn populate(cluster: &Cluster) -> Expected {
         cluster.assert_post(0, path, body, 202);
     }
     let settings = cluster.get_json(0, "/api/v0/meta/settings");
-    Expected { finished, running: (running, lease), waiting, accepted: Vec::new(), settings }
+    let run = start_gated_run(cluster);
+    Expected { finished, running: (running, lease), waiting, accepted: Vec::new(), settings, run }
+}
+
+/// Submits a run, and returns its ID once it waits for approval.
+fn start_gated_run(cluster: &Cluster) -> String {
+    cluster.wait_for_newest_level();
+    cluster.apply(GATED);
+    let run = cluster.submit(0, r#"{"action":"gated"}"#);
+    wait_for("the approval", || {
+        let steps = steps(cluster, &run);
+        if steps[1]["state"] == "waiting" { Ok(()) } else { Err(steps) }
+    });
+    run
+}
+
+fn steps(cluster: &Cluster, run: &str) -> Value {
+    cluster.get_json(0, &format!("/api/v0/jobs/{run}/steps"))["steps"].take()
 }
 
 fn logs(cluster: &Cluster, id: &str) -> Value {
@@ -113,6 +136,7 @@ fn backup_under_load_restores_completely() {
     assert_one_catch_up_job(&new, &taken_at, &started_at);
     assert_restore_audited(&new);
     assert_old_watch_rejected(&new);
+    assert_workflow_continues(&new, &expected.run);
     assert_survives_restart(&mut new, &expected);
     assert_replica_can_join(&mut new, &expected);
 }
@@ -158,6 +182,17 @@ fn assert_old_watch_rejected(new: &Cluster) {
         (410, "COMPACTED"),
         "{response:?}"
     );
+}
+
+fn assert_workflow_continues(new: &Cluster, run: &str) {
+    let before = steps(new, run);
+    let states = [0_usize, 1, 2].map(|step| before[step]["state"].as_str());
+    assert_eq!(states, ["succeeded", "waiting", "blocked"].map(Some), "{before}");
+    new.stint_ok(&["job", "approve", run]);
+    new.wait_for_status(0, run, "done");
+    let after = steps(new, run);
+    assert_eq!(after[0], before[0]);
+    assert_eq!(after[2]["items"]["succeeded"], 2, "{after}");
 }
 
 fn assert_survives_restart(new: &mut Cluster, expected: &Expected) {
