@@ -23,8 +23,16 @@ def load(rows: list[int], label: str, day: str = "the default") -> str:
     return f"{label} {rows} {day}"
 
 
+@stint.job(environment=ENVIRONMENT)
+def nothing_new() -> None:
+    raise SystemExit(99)
+
+
 etl = stint.Workflow("etl")
 found = etl.step(extract, {"day": etl.parameter("day", required=True)})
 scaled = etl.step(scale, {"row": stint.ITEM, "by": 10}, for_each=found["rows"])
 review = etl.approval("review", "load it?", after=[scaled])
 etl.step(load, {"rows": scaled, "label": "{day}"}, after=[review])
+
+poll = stint.Workflow("poll")
+poll.step(nothing_new, skip_exit_codes=[99])

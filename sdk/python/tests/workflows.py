@@ -40,6 +40,13 @@ def composed_workflow_resumes_after_a_rejection(cluster: Cluster, client: Client
     equal(client.wait(third.id).status, "cancel")
 
 
+def exit_code_skips_a_step(cluster: Cluster, client: Client) -> None:
+    client.apply(declare("pipeline").stdout)
+    run = client.submit("poll")
+    equal(client.wait(run.id).status, "done")
+    equal(client.workflow_run(run.id).steps[0].state, "skipped")
+
+
 def steps_are_validated_when_they_are_added(cluster: Cluster, client: Client) -> None:
     other = stint.Workflow("other")
     with raises(TypeError, "missing a required argument: 'by'"):
@@ -53,4 +60,4 @@ def steps_are_validated_when_they_are_added(cluster: Cluster, client: Client) ->
         other.step("noop")
 
 
-TESTS = [composed_workflow_resumes_after_a_rejection, steps_are_validated_when_they_are_added]
+TESTS = [composed_workflow_resumes_after_a_rejection, exit_code_skips_a_step, steps_are_validated_when_they_are_added]

@@ -70,6 +70,7 @@ class Workflow:
         after: Iterable[Step] = (),
         when: When | None = None,
         may_fail: bool = False,
+        skip_exit_codes: Iterable[int] = (),
         for_each: Value | None = None,
         max_running: int | None = None,
     ) -> Step:
@@ -84,6 +85,7 @@ class Workflow:
         table: dict[str, object] = {
             "action": target,
             "may_fail": may_fail or None,
+            "skip_exit_codes": list(skip_exit_codes) or None,
             "for_each": for_each and self._template(for_each),
             "max_running": max_running,
             "parameters": parameters or None,
