@@ -120,6 +120,8 @@ impl Reader<'_> {
 
     fn cron_job(&mut self, mut object: Node, from: usize) -> Result<Action, String> {
         let (first, last) = (object.first, object.last);
+        let place = self.source.lines(first, last);
+        let missing = |what: &str| missing_field(&place, what);
         let mut unsupported = Unsupported::default();
         let mut action = Action {
             above: self.comments.take(from, first.saturating_sub(1)),
@@ -127,30 +129,21 @@ impl Reader<'_> {
         };
         object.take("apiVersion");
         object.take("status");
-        let mut metadata = object
-            .take("metadata")
-            .ok_or_else(|| self.missing_field(first, last, "metadata.name"))?;
+        let mut metadata = object.take("metadata").ok_or_else(|| missing("metadata.name"))?;
         let name = metadata.take_text("name").or_else(|| metadata.take_text("generateName"));
-        let (name, _) = name.ok_or_else(|| self.missing_field(first, last, "metadata.name"))?;
+        let (name, _) = name.ok_or_else(|| missing("metadata.name"))?;
         action.name = self.names.allocate(name.trim_end_matches('-'));
         // The first namespace becomes part of the name of the set.
         if self.plan.scope.is_none() {
             self.plan.scope = metadata.get_text("namespace").map(str::to_owned);
         }
-        let mut spec =
-            object.take("spec").ok_or_else(|| self.missing_field(first, last, "spec"))?;
-        let mut schedule = self.schedule(&mut spec, first, last)?;
-        let mut template = spec
-            .take("jobTemplate")
-            .ok_or_else(|| self.missing_field(first, last, "spec.jobTemplate"))?;
-        let mut job = template
-            .take("spec")
-            .ok_or_else(|| self.missing_field(first, last, "spec.jobTemplate.spec"))?;
+        let mut spec = object.take("spec").ok_or_else(|| missing("spec"))?;
+        let mut schedule = self.schedule(&mut spec, &place)?;
+        let mut template = spec.take("jobTemplate").ok_or_else(|| missing("spec.jobTemplate"))?;
+        let mut job = template.take("spec").ok_or_else(|| missing("spec.jobTemplate.spec"))?;
         self.limits(&mut job, &mut action)?;
-        let mut pod =
-            job.take("template").ok_or_else(|| self.missing_field(first, last, "pod template"))?;
-        let mut pod_spec =
-            pod.take("spec").ok_or_else(|| self.missing_field(first, last, "pod template"))?;
+        let mut pod = job.take("template").ok_or_else(|| missing("pod template"))?;
+        let mut pod_spec = pod.take("spec").ok_or_else(|| missing("pod template"))?;
         self.pod(&mut pod_spec, &mut action, &mut unsupported)?;
         for rest in [object, metadata, spec, template, job, pod, pod_spec] {
             self.report_unsupported_field(rest, &mut unsupported);
@@ -162,15 +155,19 @@ impl Reader<'_> {
         Ok(action)
     }
 
-    fn missing_field(&self, first: usize, last: usize, what: &str) -> String {
-        format!("{}: the cron job has no {what}", self.source.lines(first, last))
+    /// Removes a numeric field and returns it with its line.
+    fn take_number(&self, node: &mut Node, name: &str) -> Result<Option<(u64, usize)>, String> {
+        let Some((text, line)) = node.take_text(name) else { return Ok(None) };
+        let place = self.source.lines(line, line);
+        let number =
+            text.parse().map_err(|_| format!("{place}: {name}: \"{text}\" is not a number"))?;
+        Ok(Some((number, line)))
     }
 
-    fn schedule(&mut self, spec: &mut Node, first: usize, last: usize) -> Result<Schedule, String> {
+    fn schedule(&mut self, spec: &mut Node, place: &str) -> Result<Schedule, String> {
         let mut schedule = Schedule::default();
-        let (text, line) = spec
-            .take_text("schedule")
-            .ok_or_else(|| self.missing_field(first, last, "spec.schedule"))?;
+        let (text, line) =
+            spec.take_text("schedule").ok_or_else(|| missing_field(place, "spec.schedule"))?;
         let zone = spec.take_text("timeZone");
         let default = self.options.time_zone.as_deref();
         let time_zone = zone.as_ref().map(|(zone, _)| zone.as_str()).or(default);
@@ -193,11 +190,8 @@ impl Reader<'_> {
             }
             self.comments.move_to(keys, "overlap", line);
         }
-        if let Some((seconds, line)) = spec.take_text("startingDeadlineSeconds") {
+        if let Some((seconds, line)) = self.take_number(spec, "startingDeadlineSeconds")? {
             let place = self.source.lines(line, line);
-            let seconds: u64 = seconds.parse().map_err(|_| {
-                format!("{place}: startingDeadlineSeconds: \"{seconds}\" is not a number")
-            })?;
             keys.set("missed", "skip");
             keys.set("missed_window", duration::format(seconds.min(WINDOW_MAX)));
             self.comments.move_to(keys, "missed_window", line);
@@ -219,16 +213,7 @@ impl Reader<'_> {
 
     /// Translates the job's retry limit and deadline.
     fn limits(&mut self, job: &mut Node, action: &mut Action) -> Result<(), String> {
-        let number = |source: &Source, name: &str, (text, line): (String, usize)| {
-            let place = source.lines(line, line);
-            let number = text
-                .parse::<u64>()
-                .map_err(|_| format!("{place}: {name}: \"{text}\" is not a number"));
-            number.map(|number| (number, line))
-        };
-        let retries =
-            job.take_text("backoffLimit").map(|text| number(self.source, "backoffLimit", text));
-        match retries.transpose()? {
+        match self.take_number(job, "backoffLimit")? {
             Some((retries, line)) => {
                 let most = u64::from(stint_core::limits::RETRIES_MAX);
                 action.keys.set("retries", i64::try_from(retries.min(most)).unwrap_or(i64::MAX));
@@ -236,10 +221,7 @@ impl Reader<'_> {
             }
             None => action.keys.set("retries", RETRIES_DEFAULT),
         }
-        let deadline = job.take_text("activeDeadlineSeconds");
-        let deadline =
-            deadline.map(|text| number(self.source, "activeDeadlineSeconds", text)).transpose()?;
-        if let Some((seconds, line)) = deadline {
+        if let Some((seconds, line)) = self.take_number(job, "activeDeadlineSeconds")? {
             action.keys.set("deadline", duration::format(seconds));
             self.comments.move_to(&mut action.keys, "deadline", line);
             if let Some(&Value::Number(retries @ 1..)) = action.keys.get("retries") {
@@ -270,6 +252,10 @@ impl Reader<'_> {
             unsupported.add(format!("{}{shown} ({place})", name.text), reason(&name.text));
         }
     }
+}
+
+fn missing_field(place: &str, what: &str) -> String {
+    format!("{place}: the cron job has no {what}")
 }
 
 fn reason(name: &str) -> &'static str {

@@ -5,8 +5,8 @@ use crate::readers::duration;
 use crate::readers::node::Node;
 use crate::{selector, shell};
 
-use super::Reader;
 use super::expansion::Expansion;
+use super::{Reader, missing_field};
 
 /// Variables that the docker client itself reads, so the container's values cannot be passed through its
 /// environment.
@@ -34,11 +34,10 @@ impl Reader<'_> {
             action.keys.set("stop_timeout", duration::format(seconds));
             self.comments.move_to(&mut action.keys, "stop_timeout", line);
         }
-        let (first, last) = (pod.first, pod.last);
+        let place = self.source.lines(pod.first, pod.last);
         let containers = pod.take("containers").map(Node::into_list).unwrap_or_default();
         let mut containers = containers.into_iter();
-        let mut container =
-            containers.next().ok_or_else(|| self.missing_field(first, last, "container"))?;
+        let mut container = containers.next().ok_or_else(|| missing_field(&place, "container"))?;
         let account = account(pod, &mut container);
         self.container(container, &account, &mut action.keys, unsupported)?;
         for other in containers {
@@ -58,16 +57,15 @@ impl Reader<'_> {
         keys: &mut Keys,
         unsupported: &mut Unsupported,
     ) -> Result<(), String> {
-        let (first, last) = (container.first, container.last);
+        let place = self.source.lines(container.first, container.last);
         container.take("name");
         let (image, _) =
-            container.take_text("image").ok_or_else(|| self.missing_field(first, last, "image"))?;
+            container.take_text("image").ok_or_else(|| missing_field(&place, "image"))?;
         let command = container.take("command").map(Node::into_texts).unwrap_or_default();
         let arguments = container.take("args").map(Node::into_texts).unwrap_or_default();
         // `command` replaces the image's entry point. With only `args` we need the entry point, which only
         // the image knows.
         let needs_docker_run = command.is_empty() && !arguments.is_empty();
-        let place = self.source.lines(first, last);
         let mut expansion = Expansion::default();
         let variables =
             self.environment(&mut container, needs_docker_run, &mut expansion, keys, unsupported)?;
