@@ -4,7 +4,7 @@ use crate::names::Names;
 use crate::options::{Options, Source};
 use crate::plan::shared::Mail;
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
-use crate::readers::node::{self, Node};
+use crate::readers::node::{self, Name, Node};
 use crate::readers::timing::{self, Dialect};
 use crate::selector;
 
@@ -111,9 +111,7 @@ fn action(
         let owner = value.as_text().filter(|_| name.text == "owner_email");
         match owner.and_then(|to| Mail::new(to, None)) {
             Some(mail) => action.keys.set("notify", Value::Mail(mail)),
-            None => {
-                report_unsupported_field(&name.text, name.line, &value, source, &mut unsupported);
-            }
+            None => report_unsupported_field(&name, &value, source, &mut unsupported),
         }
     }
     action.remarks.extend(unsupported.into_remarks());
@@ -122,13 +120,12 @@ fn action(
 
 /// Records a field that was not imported, with the reason.
 fn report_unsupported_field(
-    name: &str,
-    line: usize,
+    name: &Name,
     value: &Node,
     source: &Source,
     unsupported: &mut Unsupported,
 ) {
-    let why = match name {
+    let why = match name.text.as_str() {
         "id" | "status" | "next" | "success_count" | "error_count" | "last_success"
         | "last_error" => {
             // These fields are run history, not configuration.
@@ -146,8 +143,7 @@ fn report_unsupported_field(
     };
     let is_false = value.as_text().is_some_and(|text| matches!(text, "false" | "0"));
     if value.has_content() && !is_false {
-        let shown = value.display().map(|text| format!(": {text}")).unwrap_or_default();
-        unsupported.add(format!("{name}{shown} ({})", source.lines(line, value.last)), why);
+        unsupported.add(value.describe(name, source), why);
     }
 }
 

@@ -243,13 +243,11 @@ impl Reader<'_> {
             if !value.has_content() {
                 continue;
             }
-            let place = self.source.lines(name.line, value.last);
-            let shown = value.display().map(|text| format!(": {text}")).unwrap_or_default();
             // Drop the comments inside a multi-line value along with it.
             if value.last > name.line {
                 self.comments.take(name.line, value.last);
             }
-            unsupported.add(format!("{}{shown} ({place})", name.text), reason(&name.text));
+            unsupported.add(value.describe(&name, self.source), reason(&name.text));
         }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 
 use crate::limits::{ALIAS_BYTES_MAX, DEPTH_MAX, NODES_MAX};
+use crate::options::Source;
 
 mod comments;
 pub(crate) use comments::Comments;
@@ -121,12 +122,13 @@ impl Node {
         }
     }
 
-    /// Returns the value for use in a warning, if it fits on one short line.
-    pub(crate) fn display(&self) -> Option<String> {
+    /// Describes this field for a warning: its name, its lines, and its value if that fits on one short line.
+    pub(crate) fn describe(&self, name: &Name, source: &Source) -> String {
         const CHARS_MAX: usize = 60;
-        let text = self.as_text()?;
-        let is_short = text.chars().count() <= CHARS_MAX && !text.contains('\n');
-        is_short.then(|| text.to_owned())
+        let is_short = |text: &&str| text.chars().count() <= CHARS_MAX && !text.contains('\n');
+        let shown =
+            self.as_text().filter(is_short).map(|text| format!(": {text}")).unwrap_or_default();
+        format!("{}{shown} ({})", name.text, source.lines(name.line, self.last))
     }
 
     /// Returns the value's size in memory and its nesting depth.

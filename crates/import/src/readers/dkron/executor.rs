@@ -37,11 +37,8 @@ pub(super) fn run(
     }
     for (name, value) in config.into_pairs() {
         if value.has_content() {
-            let shown = value.display().map(|text| format!(": {text}")).unwrap_or_default();
-            unsupported.add(
-                format!("{}{shown} ({})", name.text, source.lines(name.line, value.last)),
-                "not supported; the job runs without it",
-            );
+            unsupported
+                .add(value.describe(&name, source), "not supported; the job runs without it");
         }
     }
     Ok(())
