@@ -278,10 +278,7 @@ impl Reader<'_> {
 
 fn schedule_keys(timing: Timing, variables: &Variables) -> Keys {
     let mut keys = Keys::default();
-    keys.set("schedule", timing.text);
-    if let Some(zone) = timing.time_zone {
-        keys.set("time_zone", zone);
-    }
+    timing.put(&mut keys);
     keys.set("missed", "skip");
     keys.set("missed_window", MISSED_WINDOW);
     if let Some(jitter) = variables.jitter() {

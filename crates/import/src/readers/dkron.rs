@@ -191,10 +191,7 @@ fn schedule(
         .map_err(|what| format!("{place}: the schedule of {id}: {what}"))?;
     schedule.keys.set("missed", "skip");
     schedule.keys.set("missed_window", "1m");
-    schedule.keys.set("schedule", timing.text);
-    if let Some(zone) = timing.time_zone {
-        schedule.keys.set("time_zone", zone);
-    }
+    timing.put(&mut schedule.keys);
     action.schedules.push(schedule);
     Ok(())
 }

@@ -174,11 +174,8 @@ impl Reader<'_> {
         let timing = timing::of(&text, Dialect::Go, time_zone)
             .map_err(|what| format!("{}: schedule: {what}", self.source.lines(line, line)))?;
         let keys = &mut schedule.keys;
-        keys.set("schedule", timing.text);
+        timing.put(keys);
         self.comments.move_to(keys, "schedule", line);
-        if let Some(zone) = timing.time_zone {
-            keys.set("time_zone", zone);
-        }
         if let Some((_, line)) = zone {
             self.comments.move_to(keys, "time_zone", line);
         }

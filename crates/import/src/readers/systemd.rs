@@ -6,7 +6,7 @@ use crate::names::{self, Names};
 use crate::options::{Options, Source};
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
 use crate::readers::duration;
-use crate::readers::timing::{self, Dialect};
+use crate::readers::timing::{self, Dialect, Timing};
 
 mod calendar;
 mod command;
@@ -346,16 +346,13 @@ fn schedules(
         Some(_) | None => {}
     }
     let needs_pause = unsupported.needs_pause;
-    let mut add = |text: String, zone: Option<String>| {
+    let mut add = |timing: Timing| {
         let mut schedule = Schedule::default();
         let count = action.schedules.len();
         if count > 0 {
             schedule.keys.set("name", format!("schedule-{}", count + 1));
         }
-        schedule.keys.set("schedule", text);
-        if let Some(zone) = zone {
-            schedule.keys.set("time_zone", zone);
-        }
+        timing.put(&mut schedule.keys);
         schedule.keys.set("overlap", "skip");
         if !is_persistent {
             schedule.keys.set("missed", "skip");
@@ -373,15 +370,15 @@ fn schedules(
             timing::of(&text, Dialect::Cron, zone.or(options.time_zone.clone()).as_deref())
         });
         match read {
-            Ok(timing) => add(timing.text, timing.time_zone),
+            Ok(timing) => add(timing),
             Err(why) => unsupported.add(entry.display(), &why),
         }
     }
-    intervals(timer, unsupported, |text| add(text, None));
+    intervals(timer, unsupported, add);
 }
 
 /// Calls `add` with a schedule for each interval of the timer.
-fn intervals(timer: &mut Unit, unsupported: &mut Unsupported, mut add: impl FnMut(String)) {
+fn intervals(timer: &mut Unit, unsupported: &mut Unsupported, mut add: impl FnMut(Timing)) {
     let mut is_repeated = false;
     for (key, why) in [
         ("OnUnitActiveSec", ""),
@@ -392,7 +389,7 @@ fn intervals(timer: &mut Unit, unsupported: &mut Unsupported, mut add: impl FnMu
             let text = every.map(|seconds| format!("@every {}", duration::format(seconds)));
             match text.map(|text| timing::of(&text, Dialect::Cron, None)) {
                 Some(Ok(timing)) => {
-                    add(timing.text);
+                    add(timing);
                     is_repeated = true;
                     if !why.is_empty() {
                         unsupported.add(entry.display(), why);

@@ -6,6 +6,7 @@
 use stint_schedule::Schedule;
 
 use crate::options::Options;
+use crate::plan::Keys;
 
 /// The parser that interpreted the schedule until now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +25,16 @@ pub(crate) struct Timing {
     pub(crate) time_zone: Option<String>,
     /// A warning for the user.
     pub(crate) remark: Option<String>,
+}
+
+impl Timing {
+    /// Sets `schedule` and `time_zone`.
+    pub(crate) fn put(self, keys: &mut Keys) {
+        keys.set("schedule", self.text);
+        if let Some(zone) = self.time_zone {
+            keys.set("time_zone", zone);
+        }
+    }
 }
 
 /// The range of each field, starting with seconds.
