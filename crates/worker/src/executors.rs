@@ -39,10 +39,9 @@ pub(crate) async fn command(
     let mut current = *orders.borrow_and_update();
     let mut access = Vec::new();
     if current == Orders::default() && attempt.traits.has_children {
-        match access::issue_token(&context.cluster, job.id, &attempt, &mut orders).await {
-            TokenOutcome::Access(given) => {
-                access.extend(given.with_ca(context.ca.as_deref()).variables());
-            }
+        let ca = context.ca.as_deref();
+        match access::issue_token(&context.cluster, job.id, &attempt, ca, &mut orders).await {
+            TokenOutcome::Access(variables) => access = variables,
             TokenOutcome::Lost => return None,
             TokenOutcome::Stopped(new) => current = new,
             TokenOutcome::Failed(reason) => return Some(could_not_start(reason)),

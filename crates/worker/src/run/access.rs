@@ -1,7 +1,6 @@
 //! Credentials that let a job submit child jobs: the cluster's addresses, and a token that expires with the
 //! run.
 
-use std::fmt;
 use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
@@ -18,24 +17,11 @@ const SECRET_BYTES: usize = 32;
 /// The variable that holds the token of a run.
 pub(crate) const TOKEN_VARIABLE: &str = "STINT_TOKEN";
 
-/// The cluster's addresses and the run's token.
-pub(crate) struct Access {
-    addresses: String,
-    token: String,
-    /// The path of the cluster's CA certificate, if connections use TLS.
-    ca: Option<String>,
-}
-
-impl fmt::Debug for Access {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Access")
-    }
-}
-
 /// The outcome of issuing a run token.
 pub(crate) enum TokenOutcome {
     /// The cluster has stored the token's hash.
-    Access(Access),
+    /// Holds the environment variables that pass the credentials to a process.
+    Access(Vec<(String, String)>),
     /// The lease is lost.
     Lost,
     /// The run was told to stop before it started.
@@ -44,26 +30,13 @@ pub(crate) enum TokenOutcome {
     Failed(String),
 }
 
-impl Access {
-    /// Sets the path of the cluster's CA certificate.
-    pub(crate) fn with_ca(self, ca: Option<&Path>) -> Self {
-        Self { ca: ca.map(|file| file.display().to_string()), ..self }
-    }
-
-    /// Returns the environment variables that pass these credentials to a process.
-    pub(crate) fn variables(self) -> impl Iterator<Item = (String, String)> {
-        let Self { addresses, token, ca } = self;
-        let variables =
-            [("STINT_ADDRESS", Some(addresses)), (TOKEN_VARIABLE, Some(token)), ("STINT_CA", ca)];
-        variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
-    }
-}
-
 /// Generates a run token and registers it with the cluster. This costs a log entry, so actions must opt in.
+/// `ca` is the path of the cluster's CA certificate, if connections use TLS.
 pub(crate) async fn issue_token(
     cluster: &Cluster,
     job: JobId,
     attempt: &Attempt,
+    ca: Option<&Path>,
     orders: &mut watch::Receiver<Orders>,
 ) -> TokenOutcome {
     let mut secret = [0; SECRET_BYTES];
@@ -101,5 +74,10 @@ pub(crate) async fn issue_token(
             new = orders::next(orders) => return TokenOutcome::Stopped(new),
         }
     }
-    TokenOutcome::Access(Access { addresses: cluster.addresses().join(","), token, ca: None })
+    let mut variables = vec![
+        ("STINT_ADDRESS".to_owned(), cluster.addresses().join(",")),
+        (TOKEN_VARIABLE.to_owned(), token),
+    ];
+    variables.extend(ca.map(|file| ("STINT_CA".to_owned(), file.display().to_string())));
+    TokenOutcome::Access(variables)
 }
