@@ -159,6 +159,12 @@ pub(crate) enum RunOutcome {
 }
 
 impl RunOutcome {
+    /// Returns the outcome for an exit code that a container engine or a warm process reported.
+    pub(crate) fn of_code(code: i32, stop: &Stop) -> Self {
+        let (termination, was_signaled) = (Termination::Code(code), stop.cause() != ExitCause::Own);
+        Self::Ended(ProcessExit { termination, was_signaled, is_expired: false })
+    }
+
     /// Returns whether lease expiry killed the run, through its guardian or the kill timer.
     pub(crate) fn is_expired(&self, lease: &Lease) -> bool {
         match self {

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Once};
 
-use stint_core::{Exit, ExitCause};
+use stint_core::Exit;
 use stint_declare::{Container, Volume};
-use stint_guardian::wire::{Order, ProcessExit, Report, Termination};
+use stint_guardian::wire::{Order, Report};
 use stint_guardian::{ENGINE_QUICK_TIMEOUT, Launch};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -119,14 +119,7 @@ fn combine_outcomes(
         {
             reported
         }
-        Some(Ok(Exited { code, .. })) => {
-            let was_signaled = stop.cause() != ExitCause::Own;
-            RunOutcome::Ended(ProcessExit {
-                termination: Termination::Code(code),
-                was_signaled,
-                is_expired: false,
-            })
-        }
+        Some(Ok(Exited { code, .. })) => RunOutcome::of_code(code, stop),
         Some(Err(reason)) => RunOutcome::Failed(reason),
         None => reported,
     }

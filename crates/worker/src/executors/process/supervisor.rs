@@ -1,7 +1,6 @@
 //! Supervises an active run: sends its signals and handles its guardian's reports.
 
-use stint_core::ExitCause;
-use stint_guardian::wire::{Order, ProcessExit, Report, Termination};
+use stint_guardian::wire::{Order, Report};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -196,14 +195,7 @@ impl<'a> Supervisor<'a> {
     /// Converts a warm process's reply to an outcome.
     fn outcome_of_reply(&self, reply: Result<u8, String>, stop: &Stop) -> RunOutcome {
         match reply {
-            Ok(code) => {
-                let was_signaled = stop.cause() != ExitCause::Own;
-                RunOutcome::Ended(ProcessExit {
-                    termination: Termination::Code(code.into()),
-                    was_signaled,
-                    is_expired: false,
-                })
-            }
+            Ok(code) => RunOutcome::of_code(code.into(), stop),
             Err(reason) => {
                 self.process.kill();
                 RunOutcome::Failed(reason)
