@@ -47,7 +47,7 @@ pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
 ///
 /// It reads at most one batch ahead, so full pipes slow down a process that writes faster than the cluster
 /// accepts. A spool relaxes that during an outage.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Output {
     sources: [Option<Source>; 2],
     is_stderr_next: bool,
@@ -102,14 +102,8 @@ impl Output {
                 Some(Source::new(pipes.out, Stream::Out, limits)?),
                 pipes.err.map(|err| Source::new(err, Stream::Err, limits)).transpose()?,
             ],
-            is_stderr_next: false,
             allowance: Allowance::new(limits, line_count),
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
-            last: None,
-            spool: None,
-            activity: Arc::default(),
-            mask: Mask::default(),
+            ..Self::default()
         })
     }
 

@@ -1,7 +1,6 @@
 //! Saves and restores a run's output across an upgrade.
 
 use std::io;
-use std::sync::Arc;
 
 use stint_core::Line;
 use tokio::net::unix::pipe;
@@ -41,14 +40,11 @@ impl Output {
         let waiting: Vec<Line> = saved.waiting.into_iter().map(Into::into).collect();
         Ok(Self {
             sources: [out?, err?],
-            is_stderr_next: false,
             allowance: saved.allowance,
             waiting_bytes: waiting.iter().map(|line| line.text.len()).sum(),
             waiting: waiting.into(),
-            last: None,
-            spool: None,
-            activity: Arc::default(),
             mask: Mask::new(saved.secrets),
+            ..Self::default()
         })
     }
 }

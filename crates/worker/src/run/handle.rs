@@ -65,25 +65,19 @@ impl Process {
     pub(crate) fn new(program: &Program) -> io::Result<Self> {
         let (ours, theirs) = wire::pair()?;
         set_socket_timeout(&ours, Timeout::Send, Some(LAUNCH_TIMEOUT))?;
-        let link = Arc::new(Link::new(ours)?);
+        let link = Link::new(ours)?;
         let mut command = program.command();
         let guardian = command.stdin(theirs).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        Ok(Self {
-            link,
-            guardian: Pid::from_child(&guardian),
-            is_owned: true,
-            is_out_of_memory: AtomicBool::new(false),
-        })
+        Ok(Self::owned(link, Pid::from_child(&guardian)))
     }
 
     /// Takes over a guardian that the previous executable has started. Must be called within a runtime.
     pub(crate) fn adopt(guardian: Pid, socket: OwnedFd) -> io::Result<Self> {
-        Ok(Self {
-            link: Arc::new(Link::new(socket)?),
-            guardian,
-            is_owned: true,
-            is_out_of_memory: AtomicBool::new(false),
-        })
+        Ok(Self::owned(Link::new(socket)?, guardian))
+    }
+
+    fn owned(link: Link, guardian: Pid) -> Self {
+        Self { link: Arc::new(link), guardian, is_owned: true, is_out_of_memory: false.into() }
     }
 
     /// Leaves the guardian running for the upgraded executable, which has a duplicate of its socket.
