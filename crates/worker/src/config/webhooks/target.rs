@@ -52,14 +52,12 @@ impl Allowed {
         match self {
             Self::Host(name, port) => *name == host && *port == address.port(),
             Self::Network(network, bits) => {
-                let shift = |of: IpAddr| u32::from(address_bits(of) - bits.min(&address_bits(of)));
-                match (unmapped(*network), unmapped(address.ip())) {
+                let shift = address_bits(*network).saturating_sub(*bits);
+                match (network.to_canonical(), address.ip().to_canonical()) {
                     (IpAddr::V4(a), IpAddr::V4(b)) => {
-                        let shift = shift(*network);
                         shift >= 32 || (a.to_bits() ^ b.to_bits()) >> shift == 0
                     }
                     (IpAddr::V6(a), IpAddr::V6(b)) => {
-                        let shift = shift(*network);
                         shift >= 128 || (a.to_bits() ^ b.to_bits()) >> shift == 0
                     }
                     (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => false,
@@ -78,18 +76,10 @@ pub(super) fn may_reach(allowed: &[Allowed], host: &str, address: SocketAddr) ->
     is_public(address.ip()) || allowed.iter().any(|entry| entry.matches_target(host, address))
 }
 
-/// Converts an IPv4-mapped IPv6 address to IPv4.
-fn unmapped(address: IpAddr) -> IpAddr {
-    match address {
-        IpAddr::V6(v6) => v6.to_ipv4_mapped().map_or(address, IpAddr::V4),
-        IpAddr::V4(_) => address,
-    }
-}
-
 /// Returns whether an address is public, according to the IANA special-purpose registries (RFC 6890 and its
 /// updates).
 fn is_public(address: IpAddr) -> bool {
-    match unmapped(address) {
+    match address.to_canonical() {
         IpAddr::V4(v4) => is_public_v4(v4),
         IpAddr::V6(v6) => is_public_v6(v6),
     }
