@@ -3,8 +3,6 @@
 //! Nothing here changes the cluster. A new replica uses its certificate to join on the peer port, where the
 //! invitation is redeemed. Until then, the certificate names no member and so authorizes nothing else.
 
-use std::time::Duration;
-
 use stint_consensus::Replica;
 use stint_core::{MembersRefusal, State, Timestamp, TokenHash, WorkerId};
 use stint_proto::work::v1 as pb;
@@ -15,6 +13,7 @@ use tonic::Status;
 
 use super::admission;
 use crate::limits::{AUTHORITY_REFRESH_MAX, PROBE_RETRY_DELAY, PROBE_TIMEOUT};
+use crate::wire;
 
 /// Returns the public certificates of the authorities that clients and workers trust.
 pub(super) fn authority(replica: &Replica) -> Result<pb::Authority, Status> {
@@ -24,7 +23,7 @@ pub(super) fn authority(replica: &Replica) -> Result<pb::Authority, Status> {
         trusted: keyring.client_authorities(),
         previous: keyring.previous_client_authorities(),
         now_ms: replica.now().as_ms(),
-        refresh_ms: millis(AUTHORITY_REFRESH_MAX.min(managed.lifetime() / 3)),
+        refresh_ms: wire::ms(AUTHORITY_REFRESH_MAX.min(managed.lifetime() / 3)),
     })
 }
 
@@ -42,7 +41,7 @@ pub(super) async fn enroll(
     let members = replica.status().members;
     let mut response = pb::EnrollResponse {
         peers: members.iter().map(|one| (one.id.get(), one.member.peer_address.clone())).collect(),
-        lifetime_ms: millis(managed.lifetime()),
+        lifetime_ms: wire::ms(managed.lifetime()),
         ..Default::default()
     };
     // A used invitation must not yield a member's certificate. An interrupted join has kept its own.
@@ -125,8 +124,4 @@ pub async fn probe(address: &str) -> Result<(), String> {
 fn managed(replica: &Replica) -> Result<&Managed, Status> {
     let reason = "this cluster does not manage its own certificates";
     replica.managed_tls().map(AsRef::as_ref).ok_or_else(|| Status::failed_precondition(reason))
-}
-
-fn millis(length: Duration) -> u64 {
-    u64::try_from(length.as_millis()).unwrap_or(u64::MAX)
 }
