@@ -1,11 +1,13 @@
 //! The errors of API operations, with one variant for each case that a client may handle differently.
 
+use http::StatusCode as Http;
 use stint_consensus::Error;
 use stint_core::{
     CronKey, JobId, MembersRefusal, Refusal, RemoteWorkerRefusal, RuleKey, SENDER_PREFIX, Subject,
 };
 use stint_schedule::ScheduleError;
 use thiserror::Error as ThisError;
+use tonic::Code as Grpc;
 
 /// An API error. `http/status.rs` and `grpc/status.rs` map it to each protocol.
 #[derive(Debug, Clone, PartialEq, Eq, ThisError)]
@@ -103,37 +105,57 @@ impl ApiError {
 
     /// Returns the v0 error code, which is also the `ErrorInfo` reason in gRPC.
     pub(crate) const fn code(&self) -> &'static str {
+        self.codes().0
+    }
+
+    /// Returns the v0 error code, the HTTP status and the gRPC code.
+    pub(crate) const fn codes(&self) -> (&'static str, Http, Grpc) {
         match self {
-            Self::InvalidJson(_) => "INVALID_JSON",
+            Self::InvalidJson(_) => ("INVALID_JSON", Http::BAD_REQUEST, Grpc::InvalidArgument),
             Self::InvalidField { .. } | Self::InvalidValue { .. } | Self::InvalidParameters(_) => {
-                "INVALID_PARAMETERS"
+                ("INVALID_PARAMETERS", Http::BAD_REQUEST, Grpc::InvalidArgument)
             }
-            Self::NoSuchJob(_) => "NO_SUCH_JOB",
-            Self::NoSuchWorker(_) => "NO_SUCH_WORKER",
-            Self::NoSuchAction(_) => "NO_SUCH_ACTION",
-            Self::NoSuchCheck(_) => "NO_SUCH_CHECK",
-            Self::NoSuchNotifier(_) => "NO_SUCH_NOTIFIER",
-            Self::NoSuchInvitation(_) => "NO_SUCH_INVITATION",
-            Self::NoSuchToken(_) => "NO_SUCH_TOKEN",
-            Self::NoSuchMember(_) => "NO_SUCH_MEMBER",
-            Self::NotAuthenticated(_) => "NOT_AUTHENTICATED",
-            Self::NotAuthorized(_) => "NOT_AUTHORIZED",
-            Self::NoSuchCron(_) => "NO_SUCH_CRON",
-            Self::NoSuchActionConfig(_) => "NO_SUCH_ACTION_CONFIG",
-            Self::NotFound(_) => "NOT_FOUND",
-            Self::NotAllowed(_) => "NOT_ALLOWED",
-            Self::NotAcceptable => "NOT_ACCEPTABLE",
-            Self::Compacted { .. } => "COMPACTED",
-            Self::Conflict(_) => "CONFLICT",
-            Self::TooLarge { .. } => "TOO_LARGE",
-            Self::UnsupportedMediaType(_) => "UNSUPPORTED_MEDIA_TYPE",
-            Self::TooSlow(_) => "REQUEST_TIMEOUT",
-            Self::TooManyRequests(_) => "TOO_MANY_REQUESTS",
-            Self::NoLeader(_) | Self::OutcomeUnknown(_) | Self::SubmissionUnknown { .. } => {
-                "NO_LEADER"
+            Self::NoSuchJob(_) => ("NO_SUCH_JOB", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchWorker(_) => ("NO_SUCH_WORKER", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchAction(_) => ("NO_SUCH_ACTION", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchCheck(_) => ("NO_SUCH_CHECK", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchNotifier(_) => ("NO_SUCH_NOTIFIER", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchInvitation(_) => ("NO_SUCH_INVITATION", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchToken(_) => ("NO_SUCH_TOKEN", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchMember(_) => ("NO_SUCH_MEMBER", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NotAuthenticated(_) => {
+                ("NOT_AUTHENTICATED", Http::UNAUTHORIZED, Grpc::Unauthenticated)
             }
-            Self::InsufficientStorage(_) => "INSUFFICIENT_STORAGE",
-            Self::Internal(_) => "INTERNAL_ERROR",
+            Self::NotAuthorized(_) => ("NOT_AUTHORIZED", Http::FORBIDDEN, Grpc::PermissionDenied),
+            Self::NoSuchCron(_) => ("NO_SUCH_CRON", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchActionConfig(_) => {
+                ("NO_SUCH_ACTION_CONFIG", Http::NOT_FOUND, Grpc::NotFound)
+            }
+            Self::NotFound(_) => ("NOT_FOUND", Http::NOT_FOUND, Grpc::Unimplemented),
+            Self::NotAllowed(_) => ("NOT_ALLOWED", Http::METHOD_NOT_ALLOWED, Grpc::Unimplemented),
+            Self::NotAcceptable => ("NOT_ACCEPTABLE", Http::NOT_ACCEPTABLE, Grpc::InvalidArgument),
+            Self::Compacted { .. } => ("COMPACTED", Http::GONE, Grpc::OutOfRange),
+            Self::Conflict(_) => ("CONFLICT", Http::CONFLICT, Grpc::FailedPrecondition),
+            Self::TooLarge { .. } => {
+                ("TOO_LARGE", Http::PAYLOAD_TOO_LARGE, Grpc::ResourceExhausted)
+            }
+            Self::UnsupportedMediaType(_) => {
+                ("UNSUPPORTED_MEDIA_TYPE", Http::UNSUPPORTED_MEDIA_TYPE, Grpc::InvalidArgument)
+            }
+            Self::TooSlow(_) => ("REQUEST_TIMEOUT", Http::REQUEST_TIMEOUT, Grpc::DeadlineExceeded),
+            Self::TooManyRequests(_) => {
+                ("TOO_MANY_REQUESTS", Http::TOO_MANY_REQUESTS, Grpc::ResourceExhausted)
+            }
+            Self::NoLeader(_) => ("NO_LEADER", Http::SERVICE_UNAVAILABLE, Grpc::Unavailable),
+            // Not UNAVAILABLE, which clients retry automatically. gRPC defines this code as meaning that the
+            // operation may have completed.
+            Self::OutcomeUnknown(_) | Self::SubmissionUnknown { .. } => {
+                ("NO_LEADER", Http::SERVICE_UNAVAILABLE, Grpc::DeadlineExceeded)
+            }
+            Self::InsufficientStorage(_) => {
+                ("INSUFFICIENT_STORAGE", Http::INSUFFICIENT_STORAGE, Grpc::ResourceExhausted)
+            }
+            Self::Internal(_) => ("INTERNAL_ERROR", Http::INTERNAL_SERVER_ERROR, Grpc::Internal),
         }
     }
 

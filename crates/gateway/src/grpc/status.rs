@@ -11,45 +11,10 @@ use crate::limits;
 /// The `ErrorInfo` domain. Its reasons are the v0 error codes.
 const DOMAIN: &str = "stint";
 
-const fn code(error: &ApiError) -> Code {
-    match error {
-        ApiError::InvalidJson(_)
-        | ApiError::InvalidField { .. }
-        | ApiError::InvalidValue { .. }
-        | ApiError::InvalidParameters(_)
-        | ApiError::NotAcceptable
-        | ApiError::UnsupportedMediaType(_) => Code::InvalidArgument,
-        ApiError::NoSuchJob(_)
-        | ApiError::NoSuchWorker(_)
-        | ApiError::NoSuchAction(_)
-        | ApiError::NoSuchCheck(_)
-        | ApiError::NoSuchNotifier(_)
-        | ApiError::NoSuchCron(_)
-        | ApiError::NoSuchActionConfig(_)
-        | ApiError::NoSuchInvitation(_)
-        | ApiError::NoSuchToken(_)
-        | ApiError::NoSuchMember(_) => Code::NotFound,
-        ApiError::NotAuthenticated(_) => Code::Unauthenticated,
-        ApiError::NotAuthorized(_) => Code::PermissionDenied,
-        ApiError::NotFound(_) | ApiError::NotAllowed(_) => Code::Unimplemented,
-        ApiError::Compacted { .. } => Code::OutOfRange,
-        ApiError::Conflict(_) => Code::FailedPrecondition,
-        ApiError::TooLarge { .. }
-        | ApiError::TooManyRequests(_)
-        | ApiError::InsufficientStorage(_) => Code::ResourceExhausted,
-        // Not UNAVAILABLE, which clients retry automatically. gRPC defines this code as meaning that the
-        // operation may have completed.
-        ApiError::OutcomeUnknown(_) | ApiError::SubmissionUnknown { .. } | ApiError::TooSlow(_) => {
-            Code::DeadlineExceeded
-        }
-        ApiError::NoLeader(_) => Code::Unavailable,
-        ApiError::Internal(_) => Code::Internal,
-    }
-}
-
 /// Converts an error to a status with `google.rpc` details.
 pub(crate) fn status(error: &ApiError) -> Status {
-    with_code(code(error), error)
+    let (_, _, code) = error.codes();
+    with_code(code, error)
 }
 
 /// Converts the error of a call that may have an idempotency key. With a key, an unknown outcome is safe to

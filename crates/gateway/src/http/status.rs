@@ -1,47 +1,12 @@
 //! Maps API errors to HTTP responses.
 
 use axum::response::Response;
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderValue, header};
 use serde::{Serialize, Serializer};
 
 use super::answer::{self, JSON};
 use crate::api::ApiError;
 use crate::limits;
-
-const fn status(error: &ApiError) -> StatusCode {
-    match error {
-        ApiError::InvalidJson(_)
-        | ApiError::InvalidField { .. }
-        | ApiError::InvalidValue { .. }
-        | ApiError::InvalidParameters(_) => StatusCode::BAD_REQUEST,
-        ApiError::NoSuchJob(_)
-        | ApiError::NoSuchWorker(_)
-        | ApiError::NoSuchAction(_)
-        | ApiError::NoSuchCheck(_)
-        | ApiError::NoSuchNotifier(_)
-        | ApiError::NoSuchInvitation(_)
-        | ApiError::NoSuchToken(_)
-        | ApiError::NoSuchMember(_)
-        | ApiError::NoSuchCron(_)
-        | ApiError::NoSuchActionConfig(_)
-        | ApiError::NotFound(_) => StatusCode::NOT_FOUND,
-        ApiError::NotAuthenticated(_) => StatusCode::UNAUTHORIZED,
-        ApiError::NotAuthorized(_) => StatusCode::FORBIDDEN,
-        ApiError::NotAllowed(_) => StatusCode::METHOD_NOT_ALLOWED,
-        ApiError::NotAcceptable => StatusCode::NOT_ACCEPTABLE,
-        ApiError::TooSlow(_) => StatusCode::REQUEST_TIMEOUT,
-        ApiError::Compacted { .. } => StatusCode::GONE,
-        ApiError::Conflict(_) => StatusCode::CONFLICT,
-        ApiError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-        ApiError::UnsupportedMediaType(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-        ApiError::TooManyRequests(_) => StatusCode::TOO_MANY_REQUESTS,
-        ApiError::Internal(_) => StatusCode::INTERNAL_SERVER_ERROR,
-        ApiError::NoLeader(_)
-        | ApiError::OutcomeUnknown(_)
-        | ApiError::SubmissionUnknown { .. } => StatusCode::SERVICE_UNAVAILABLE,
-        ApiError::InsufficientStorage(_) => StatusCode::INSUFFICIENT_STORAGE,
-    }
-}
 
 /// The error body of the v0 API.
 #[derive(Serialize)]
@@ -76,11 +41,11 @@ pub(super) fn shape(error: &ApiError) -> impl Serialize {
 
 /// Renders an error as a raw HTTP/1.1 response, for a connection that is being refused.
 pub(super) fn closing_response(error: &ApiError) -> Vec<u8> {
+    let (_, status, _) = error.codes();
     let body = answer::text(&shape(error));
     let head = format!(
-        "HTTP/1.1 {}\r\ncontent-type: {JSON}\r\nretry-after: {}\r\nconnection: close\r\n\
+        "HTTP/1.1 {status}\r\ncontent-type: {JSON}\r\nretry-after: {}\r\nconnection: close\r\n\
          content-length: {}\r\n\r\n",
-        status(error),
         limits::RETRY_AFTER.as_secs(),
         body.len()
     );
@@ -89,7 +54,8 @@ pub(super) fn closing_response(error: &ApiError) -> Vec<u8> {
 
 /// Converts an error to a response.
 pub(super) fn response(error: &ApiError) -> Response {
-    let mut response = answer::json(status(error), &shape(error));
+    let (_, status, _) = error.codes();
+    let mut response = answer::json(status, &shape(error));
     if error.is_retryable() {
         let seconds = HeaderValue::from(limits::RETRY_AFTER.as_secs());
         response.headers_mut().insert(header::RETRY_AFTER, seconds);
