@@ -282,23 +282,16 @@ impl ApiError {
 
 impl From<ScheduleError> for ApiError {
     fn from(error: ScheduleError) -> Self {
-        let field = match error {
-            ScheduleError::UnknownTimeZone(_) | ScheduleError::TwoTimeZones { .. } => "timeZone",
-            ScheduleError::TooLong(_)
-            | ScheduleError::Character { .. }
-            | ScheduleError::FieldCount(_)
-            | ScheduleError::Field { .. }
-            | ScheduleError::Year(_)
-            | ScheduleError::Reboot
-            | ScheduleError::UnknownName(_)
-            | ScheduleError::EveryWithoutDuration
-            | ScheduleError::EveryDuration(_)
-            | ScheduleError::EveryBounds(_)
-            | ScheduleError::NeverFires { .. }
-            | ScheduleError::Ended(_)
-            | ScheduleError::Calendar { .. } => "schedule",
-        };
+        let is_zone =
+            matches!(error, ScheduleError::UnknownTimeZone(_) | ScheduleError::TwoTimeZones { .. });
+        let field = if is_zone { "timeZone" } else { "schedule" };
         Self::InvalidValue { field: field.to_owned(), problem: error.to_string() }
+    }
+}
+
+impl From<getrandom::Error> for ApiError {
+    fn from(error: getrandom::Error) -> Self {
+        Self::internal(&format!("failed to generate random bytes: {error}"))
     }
 }
 

@@ -133,9 +133,7 @@ impl Api {
     /// Generates ascending version 7 UUIDs, because lists order jobs with the same time by id.
     fn generate_ids(&self, count: usize) -> Result<std::vec::IntoIter<JobId>, ApiError> {
         let mut random = vec![[0_u8; 10]; count];
-        getrandom::fill(random.as_flattened_mut()).map_err(|error| {
-            ApiError::internal(&format!("failed to generate random bytes: {error}"))
-        })?;
+        getrandom::fill(random.as_flattened_mut())?;
         let now = self.replica.now().as_ms();
         let id = |random| Builder::from_unix_timestamp_millis(now, random).into_uuid().into_bytes();
         let mut ids: Vec<_> = random.iter().map(id).map(JobId::from_bytes).collect();

@@ -62,9 +62,7 @@ impl Api {
         name: &str,
     ) -> Result<String, ApiError> {
         let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
-        let secret = Secret::generate().map_err(|error| {
-            ApiError::internal(&format!("failed to generate random bytes: {error}"))
-        })?;
+        let secret = Secret::generate()?;
         self.execute(caller, Command::SetCheckSecret { check, hash: secret.hash() }).await?;
         Ok(format!("{PING_PATH}{name}/{}", secret.reveal()))
     }

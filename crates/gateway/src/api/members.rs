@@ -44,9 +44,7 @@ impl Api {
         address: fn(MemberStatus) -> String,
     ) -> Result<Invited, ApiError> {
         self.barrier().await?;
-        let secret = Secret::generate().map_err(|error| {
-            ApiError::internal(&format!("failed to generate random bytes: {error}"))
-        })?;
+        let secret = Secret::generate()?;
         let lifetime = expires_in.map_or(limits::INVITATION_DEFAULT, |timeout| timeout.span());
         let expires_at = self.replica.now().plus(lifetime.max(Span::from_ms(1)));
         let members = self.replica.status().members.into_iter();

@@ -26,9 +26,7 @@ impl Api {
     ) -> Result<(Arc<Token>, Secret), ApiError> {
         let v0::CreateTokenRequest { user, role, expires_in, description } = request;
         let (role, expires_in) = (parse::role(&role)?, parse::timeout("expiresIn", &expires_in)?);
-        let secret = Secret::generate().map_err(|error| {
-            ApiError::internal(&format!("failed to generate random bytes: {error}"))
-        })?;
+        let secret = Secret::generate()?;
         let expires_at = expires_in.map(|timeout| self.replica.now().plus(timeout.span()));
         let hash = secret.hash();
         let id = TokenId::of(hash);
