@@ -245,7 +245,7 @@ impl Api {
     }
 
     /// Proposes a command whose reply carries no data.
-    async fn execute(&self, caller: &Caller, command: Command) -> Result<(), ApiError> {
+    pub(crate) async fn execute(&self, caller: &Caller, command: Command) -> Result<(), ApiError> {
         expect_done(&self.propose(caller, command).await??)
     }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    CapacityMap, Command, Disconnect, RemoteWorkersChange, State, Timeout, WORKER_REFUSED, Worker,
-    WorkerId, WorkerStatus, check_labels,
+    CapacityMap, Command, RemoteWorkersChange, State, WORKER_REFUSED, Worker, WorkerId,
+    WorkerStatus, check_labels,
 };
 use stint_proto::v0;
 
@@ -84,32 +84,10 @@ impl Api {
         Ok((invited, uses))
     }
 
-    /// Permanently revokes a remote worker's access.
-    pub(crate) async fn revoke_worker(
-        &self,
-        caller: &Caller,
-        worker: WorkerId,
-    ) -> Result<(), ApiError> {
-        self.execute(
-            caller,
-            Command::RemoteWorkers(Box::new(RemoteWorkersChange::Revoke { worker })),
-        )
-        .await
-    }
-
     /// Lets the remote workers of the cluster that this one was restored from connect again.
     pub(crate) async fn readmit_workers(&self, caller: &Caller) -> Result<(), ApiError> {
         let change = RemoteWorkersChange::Readmit { cluster: self.replica.cluster() };
         self.execute(caller, Command::RemoteWorkers(Box::new(change))).await
-    }
-
-    /// Releases the disconnected runs of a worker whose host is off.
-    pub(crate) async fn confirm_worker_off(
-        &self,
-        caller: &Caller,
-        worker: WorkerId,
-    ) -> Result<(), ApiError> {
-        self.execute(caller, Command::Disconnect(Disconnect::ConfirmOff { worker })).await
     }
 
     /// Replaces a worker's capacity. The change persists across restarts.
@@ -121,26 +99,5 @@ impl Api {
     ) -> Result<(), ApiError> {
         check_size("capacity map", bytes_of(&capacity))?;
         self.execute(caller, Command::SetCapacity { worker, capacity }).await
-    }
-
-    /// Stops assigning jobs to a worker, even across restarts. Running jobs continue for up to `limit`.
-    /// Draining again replaces the limit, counted from now.
-    pub(crate) async fn drain_worker(
-        &self,
-        caller: &Caller,
-        worker: WorkerId,
-        limit: Option<Timeout>,
-    ) -> Result<(), ApiError> {
-        let limit = limit.map(|limit| limit.span());
-        self.execute(caller, Command::Drain { worker, limit }).await
-    }
-
-    /// Ends a drain. Idempotent.
-    pub(crate) async fn resume_worker(
-        &self,
-        caller: &Caller,
-        worker: WorkerId,
-    ) -> Result<(), ApiError> {
-        self.execute(caller, Command::Resume { worker }).await
     }
 }

@@ -1,5 +1,6 @@
 //! Handlers for workers.
 
+use stint_core::{Command, Disconnect, RemoteWorkersChange};
 use stint_proto::v0;
 
 use super::{Items, Result};
@@ -31,23 +32,27 @@ impl Call {
         Ok(v0::SetWorkerCapacityResponse {})
     }
 
+    /// Stops assigning jobs to a worker, even across restarts. Running jobs continue for up to `limit`.
+    /// Draining again replaces the limit, counted from now.
     pub(crate) async fn drain_worker(
         &self,
         request: v0::DrainWorkerRequest,
     ) -> Result<v0::DrainWorkerResponse> {
         let worker = parse::worker_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
-        api.drain_worker(caller, worker, parse::timeout("limit", &request.limit)?).await?;
+        let limit = parse::timeout("limit", &request.limit)?.map(|limit| limit.span());
+        api.execute(caller, Command::Drain { worker, limit }).await?;
         Ok(v0::DrainWorkerResponse {})
     }
 
+    /// Ends a drain. Idempotent.
     pub(crate) async fn resume_worker(
         &self,
         request: v0::ResumeWorkerRequest,
     ) -> Result<v0::ResumeWorkerResponse> {
         let worker = parse::worker_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
-        api.resume_worker(caller, worker).await?;
+        api.execute(caller, Command::Resume { worker }).await?;
         Ok(v0::ResumeWorkerResponse {})
     }
 
@@ -60,13 +65,15 @@ impl Call {
         Ok(shape::worker_invited(&invited, uses))
     }
 
+    /// Permanently revokes a remote worker's access.
     pub(crate) async fn revoke_worker(
         &self,
         request: v0::RevokeWorkerRequest,
     ) -> Result<v0::RevokeWorkerResponse> {
         let worker = parse::worker_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
-        api.revoke_worker(caller, worker).await?;
+        let change = RemoteWorkersChange::Revoke { worker };
+        api.execute(caller, Command::RemoteWorkers(Box::new(change))).await?;
         Ok(v0::RevokeWorkerResponse {})
     }
 
@@ -79,13 +86,14 @@ impl Call {
         Ok(v0::ReadmitWorkersResponse {})
     }
 
+    /// Releases the disconnected runs of a worker whose host is off.
     pub(crate) async fn confirm_worker_off(
         &self,
         request: v0::ConfirmWorkerOffRequest,
     ) -> Result<v0::ConfirmWorkerOffResponse> {
         let worker = parse::worker_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
-        api.confirm_worker_off(caller, worker).await?;
+        api.execute(caller, Command::Disconnect(Disconnect::ConfirmOff { worker })).await?;
         Ok(v0::ConfirmWorkerOffResponse {})
     }
 }
