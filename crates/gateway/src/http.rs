@@ -34,6 +34,7 @@ use crate::operation::Operation;
 use crate::parse::shown;
 pub use decode::job_of_json;
 pub(crate) use jobs::list_of;
+pub(crate) use status::{closing_response, response as refusal};
 
 /// Builds the router for the probes and for every operation, with and without a trailing slash.
 pub(crate) fn router(api: &Arc<Api>) -> Router {
@@ -94,14 +95,4 @@ async fn not_found(request: Request) -> Response {
 
 async fn not_allowed(request: Request) -> Response {
     status::response(&ApiError::NotAllowed(shown(request.method().as_str()).to_owned()))
-}
-
-/// Renders an error as a raw HTTP/1.1 response that closes the connection.
-pub(crate) fn closing_response(error: &ApiError) -> Vec<u8> {
-    status::closing_response(error)
-}
-
-/// Returns the response for a request that is rejected before routing.
-pub(crate) fn refusal(error: &ApiError) -> Response {
-    status::response(error)
 }

@@ -39,8 +39,8 @@ pub(super) fn shape(error: &ApiError) -> impl Serialize {
     Errors { errors: [Shape { code: error.code(), message, detail: Detail(error.detail()) }] }
 }
 
-/// Renders an error as a raw HTTP/1.1 response, for a connection that is being refused.
-pub(super) fn closing_response(error: &ApiError) -> Vec<u8> {
+/// Renders an error as a raw HTTP/1.1 response that closes a connection that is being refused.
+pub(crate) fn closing_response(error: &ApiError) -> Vec<u8> {
     let (_, status, _) = error.codes();
     let body = answer::text(&shape(error));
     let head = format!(
@@ -52,8 +52,8 @@ pub(super) fn closing_response(error: &ApiError) -> Vec<u8> {
     [head.into_bytes(), body].concat()
 }
 
-/// Converts an error to a response.
-pub(super) fn response(error: &ApiError) -> Response {
+/// Converts an error to a response, also for a request that is rejected before routing.
+pub(crate) fn response(error: &ApiError) -> Response {
     let (_, status, _) = error.codes();
     let mut response = answer::json(status, &shape(error));
     if error.is_retryable() {
