@@ -140,25 +140,16 @@ async fn array(mut reader: LogReader) -> Result<Response, ApiError> {
         bytes.extend_from_slice(END_OF_ARRAY);
         return Ok(answer::json_bytes(StatusCode::OK, bytes));
     }
-    let stage = (Stage::Head(head), reader);
-    let body = Body::from_stream(stream::try_unfold(stage, async |(stage, mut reader)| {
-        Ok::<_, ApiError>(match stage {
-            Stage::Head(head) => Some((Bytes::from(head), (Stage::Rest, reader))),
-            Stage::Rest => Some(match reader.next().await? {
-                Some(page) => (elements(b',', &page).into(), (Stage::Rest, reader)),
-                None => (Bytes::from_static(END_OF_ARRAY), (Stage::End, reader)),
-            }),
-            Stage::End => None,
-        })
-    }));
+    let rest = stream::try_unfold(Some(reader), async |left: Option<LogReader>| {
+        let Some(mut reader) = left else { return Ok(None) };
+        let page = reader.next().await?;
+        Ok::<_, ApiError>(Some(match page {
+            Some(page) => (elements(b',', &page), Some(reader)),
+            None => (END_OF_ARRAY.to_vec(), None),
+        }))
+    });
+    let body = Body::from_stream(stream::once(async { Ok(head) }).chain(rest));
     Ok(answer::json_bytes(StatusCode::OK, body))
-}
-
-/// The next part of a streamed array.
-enum Stage {
-    Head(Vec<u8>),
-    Rest,
-    End,
 }
 
 /// Renders the byte `before`, followed by the comma-separated lines.
