@@ -21,10 +21,21 @@ pub(super) fn secret(status: StatusCode, value: &impl Serialize) -> Response {
 
 /// Serializes a value with a trailing newline, so that a shell prompt starts on its own line.
 pub(super) fn text(value: &impl Serialize) -> Vec<u8> {
-    let mut bytes = serde_json::to_vec(value)
-        .expect("API types have string keys, and writing to memory cannot fail");
-    bytes.push(b'\n');
+    let mut bytes = Vec::with_capacity(128);
+    put_line(&mut bytes, value);
     bytes
+}
+
+/// Appends a value as JSON.
+pub(super) fn put(bytes: &mut Vec<u8>, value: &impl Serialize) {
+    serde_json::to_writer(bytes, value)
+        .expect("API types have string keys, and writing to memory cannot fail");
+}
+
+/// Appends a value as a line of JSON.
+pub(super) fn put_line(bytes: &mut Vec<u8>, value: &impl Serialize) {
+    put(bytes, value);
+    bytes.push(b'\n');
 }
 
 /// Builds a response from serialized JSON, buffered or streamed. The body must include the trailing newline.

@@ -51,8 +51,7 @@ fn put(mut chunk: Vec<u8>, jobs: &[JobView], mut is_first: bool) -> (Vec<u8>, bo
         if !std::mem::take(&mut is_first) {
             chunk.push(b',');
         }
-        serde_json::to_writer(&mut chunk, &shape::job(job))
-            .expect("API types have string keys, and writing to memory cannot fail");
+        answer::put(&mut chunk, &shape::job(job));
     }
     (chunk, is_first)
 }

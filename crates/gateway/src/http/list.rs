@@ -53,8 +53,7 @@ impl<T: Serialize> Rest<T> {
     /// Appends items until the chunk is large enough, and the closing bytes after the last item.
     fn fill(&mut self, chunk: &mut Vec<u8>) {
         while let Some(item) = self.items.next() {
-            serde_json::to_writer(&mut *chunk, &item)
-                .expect("API types have string keys, and writing to memory cannot fail");
+            answer::put(chunk, &item);
             if self.items.peek().is_none() {
                 break;
             }

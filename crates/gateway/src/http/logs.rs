@@ -1,8 +1,6 @@
 //! Serves a job's output as a JSON array, as newline-delimited JSON while following, or as server-sent
 //! events.
 
-use std::io::Write as _;
-
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -73,8 +71,7 @@ fn pages(
 fn lines(page: &Page) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (number, line) in page {
-        put(&mut bytes, *number, line);
-        bytes.push(b'\n');
+        answer::put_line(&mut bytes, &LogLine::of(*number, line));
     }
     bytes
 }
@@ -159,15 +156,9 @@ fn elements(before: u8, page: &Page) -> Vec<u8> {
         if i > 0 {
             bytes.push(b',');
         }
-        put(&mut bytes, *number, line);
+        answer::put(&mut bytes, &LogLine::of(*number, line));
     }
     bytes
-}
-
-fn put(bytes: &mut Vec<u8>, number: u64, line: &Line) {
-    let shape = LogLine::of(number, line);
-    serde_json::to_writer(bytes.by_ref(), &shape)
-        .expect("a line always serializes, and writing to memory cannot fail");
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ fn chunks(
 fn put(bytes: &mut Vec<u8>, message: &Message, kind: Kind) {
     let shape = shape::message(message);
     match kind {
-        Kind::Json => put_line(bytes, &shape),
+        Kind::Json => answer::put_line(bytes, &shape),
         Kind::Events => {
             let Position { index, number } = message.position;
             // If more events of the entry follow, the id must include the event's number.
@@ -90,15 +90,9 @@ fn put(bytes: &mut Vec<u8>, message: &Message, kind: Kind) {
 
 fn put_error(bytes: &mut Vec<u8>, error: &ApiError, kind: Kind) {
     match kind {
-        Kind::Json => put_line(bytes, &status::shape(error)),
+        Kind::Json => answer::put_line(bytes, &status::shape(error)),
         Kind::Events => sse::put(bytes, None, "error", &status::shape(error)),
     }
-}
-
-fn put_line(bytes: &mut Vec<u8>, value: &impl serde::Serialize) {
-    serde_json::to_writer(&mut *bytes, value)
-        .expect("API types have string keys, and writing to memory cannot fail");
-    bytes.push(b'\n');
 }
 
 #[cfg(test)]
