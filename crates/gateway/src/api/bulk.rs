@@ -30,19 +30,13 @@ enum BulkOperation {
 }
 
 impl BulkOperation {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Cancel => "cancel",
-            Self::Delete => "delete",
-            Self::Retry => "retry",
-        }
-    }
-
     fn from_name(name: &str) -> Result<Self, ApiError> {
-        [Self::Cancel, Self::Delete, Self::Retry]
-            .into_iter()
-            .find(|operation| operation.name() == name)
-            .ok_or_else(|| ApiError::field("operation", "cancel, delete or retry", quoted(name)))
+        match name {
+            "cancel" => Ok(Self::Cancel),
+            "delete" => Ok(Self::Delete),
+            "retry" => Ok(Self::Retry),
+            _ => Err(ApiError::field("operation", "cancel, delete or retry", quoted(name))),
+        }
     }
 
     /// Returns whether the operation would change the job.

@@ -26,8 +26,8 @@ pub(crate) fn read(request: v0::JobFilter) -> Result<Option<Filter>, ApiError> {
         started_until: parse::instant("startedUntil", request.started_until)?,
         ended_since: parse::instant("endedSince", request.ended_since)?,
         ended_until: parse::instant("endedUntil", request.ended_until)?,
-        parent: parent(&request.parent)?,
-        cron: cron(&request.cron)?,
+        parent: id("parent", "the id of a job", &request.parent)?.map(JobId::from_bytes),
+        cron: id("cron", "the id of a cron", &request.cron)?.map(CronId::from_bytes),
         text: text(request.text)?,
         priority: request.priority.map(|level| parse::priority(Some(level))).transpose()?,
         unique_key: Some(request.unique_key).filter(|key| !key.is_empty()),
@@ -88,16 +88,9 @@ fn statuses(text: &str) -> Result<BTreeSet<Status>, ApiError> {
     text.split(',').map(status).collect()
 }
 
-fn cron(text: &str) -> Result<Option<CronId>, ApiError> {
+fn id(field: &str, expected: &str, text: &str) -> Result<Option<[u8; 16]>, ApiError> {
     let Some(text) = parse::optional_filter(text) else { return Ok(None) };
-    let invalid = || ApiError::field("cron", "the id of a cron", quoted(text));
-    parse::uuid(text).map(CronId::from_bytes).map(Some).ok_or_else(invalid)
-}
-
-fn parent(text: &str) -> Result<Option<JobId>, ApiError> {
-    let Some(text) = parse::optional_filter(text) else { return Ok(None) };
-    let invalid = || ApiError::field("parent", "the id of a job", quoted(text));
-    parse::uuid(text).map(JobId::from_bytes).map(Some).ok_or_else(invalid)
+    parse::uuid(text).map(Some).ok_or_else(|| ApiError::field(field, expected, quoted(text)))
 }
 
 fn text(text: String) -> Result<Option<String>, ApiError> {
