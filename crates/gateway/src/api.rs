@@ -107,31 +107,20 @@ pub(crate) struct Api {
 impl Api {
     /// Creates the API for `replica`. Streams and background tasks end when `stopping` becomes true.
     pub(crate) fn new(replica: Replica, config: &Config, stopping: watch::Receiver<bool>) -> Self {
-        let hub = Arc::new(Hub::default());
         let followers_each = config.followers_max / limits::FOLLOWERS_CLIENT_DIVISOR;
-        let followers = Arc::new(Quota::new(config.followers_max, followers_each));
-        let clients = Arc::new(Clients::new(config));
-        let calls = Arc::new(FairSlots::new(config.calls_at_once));
-        let pages = Arc::new(FairSlots::with_one_reserved(config.pages_at_once));
-        let stream_starts = Arc::new(FairSlots::with_one_reserved(config.pages_at_once));
-        let backups = Arc::new(Semaphore::new(limits::BACKUPS_MAX));
-        let metrics = Metrics::new(replica.clone(), Arc::new(Connections::new(config)));
-        let is_open = config.is_open;
-        let process_info = Arc::clone(&config.process_info);
-        let is_leaving = AtomicBool::new(false);
         Self {
+            metrics: Metrics::new(replica.clone(), Arc::new(Connections::new(config))),
+            is_open: config.is_open,
+            is_leaving: AtomicBool::new(false),
+            process_info: Arc::clone(&config.process_info),
+            hub: Arc::new(Hub::default()),
+            followers: Arc::new(Quota::new(config.followers_max, followers_each)),
+            clients: Arc::new(Clients::new(config)),
+            calls: Arc::new(FairSlots::new(config.calls_at_once)),
+            pages: Arc::new(FairSlots::with_one_reserved(config.pages_at_once)),
+            stream_starts: Arc::new(FairSlots::with_one_reserved(config.pages_at_once)),
+            backups: Arc::new(Semaphore::new(limits::BACKUPS_MAX)),
             replica,
-            metrics,
-            is_open,
-            is_leaving,
-            process_info,
-            hub,
-            followers,
-            clients,
-            calls,
-            pages,
-            stream_starts,
-            backups,
             stopping,
         }
     }
