@@ -84,24 +84,20 @@ impl Inbound {
             return Ok(());
         }
         let declared = usize::try_from(self.incoming.size_hint().lower()).unwrap_or(usize::MAX);
-        if declared <= limits::SMALL_BODY_BYTES_MAX {
-            return Ok(());
-        }
-        self.is_large = true;
-        self.acquire_permit()
+        self.acquire_permit(declared)
     }
 
     /// Counts received bytes, and takes a large-body permit once they exceed the threshold.
     fn count(&mut self, bytes: usize) -> Result<(), InboundError> {
         self.bytes = self.bytes.saturating_add(bytes);
-        if self.is_large || self.bytes <= limits::SMALL_BODY_BYTES_MAX {
+        self.acquire_permit(self.bytes)
+    }
+
+    fn acquire_permit(&mut self, bytes: usize) -> Result<(), InboundError> {
+        if self.is_large || bytes <= limits::SMALL_BODY_BYTES_MAX {
             return Ok(());
         }
         self.is_large = true;
-        self.acquire_permit()
-    }
-
-    fn acquire_permit(&mut self) -> Result<(), InboundError> {
         let client = self.in_flight.client();
         let permit = self.large_bodies.take(client.clone()).map_err(|taken| {
             let message = match taken {
