@@ -114,41 +114,30 @@ pub(super) async fn list_crons(
     Ok(v0::ListCronsResponse { crons, next, next_name })
 }
 
-pub(super) async fn list_queues(
-    call: &Call,
-    request: Request<v0::ListQueuesRequest>,
-) -> Result<v0::ListQueuesResponse> {
-    let all = call.list_queues(request.into_inner()).await?;
-    let (queues, next) = page::take_page(all, |item| &item.action);
-    Ok(v0::ListQueuesResponse { queues, next })
+/// Defines a method that returns one page of `$items`, whose `next` is the `$key` of its last item.
+macro_rules! paged {
+    ($method:ident, $request:ident, $response:ident, $items:ident, $key:ident) => {
+        pub(super) async fn $method(
+            call: &Call,
+            request: Request<v0::$request>,
+        ) -> Result<v0::$response> {
+            let all = call.$method(request.into_inner()).await?;
+            let ($items, next) = page::take_page(all, |item| &item.$key);
+            Ok(v0::$response { $items, next })
+        }
+    };
 }
 
-pub(super) async fn list_actions(
-    call: &Call,
-    request: Request<v0::ListActionsRequest>,
-) -> Result<v0::ListActionsResponse> {
-    let all = call.list_actions(request.into_inner()).await?;
-    let (actions, next) = page::take_page(all, |item| &item.name);
-    Ok(v0::ListActionsResponse { actions, next })
-}
-
-pub(super) async fn list_action_configs(
-    call: &Call,
-    request: Request<v0::ListActionConfigsRequest>,
-) -> Result<v0::ListActionConfigsResponse> {
-    let all = call.list_action_configs(request.into_inner()).await?;
-    let (action_configs, next) = page::take_page(all, |item| &item.action);
-    Ok(v0::ListActionConfigsResponse { action_configs, next })
-}
-
-pub(super) async fn list_checks(
-    call: &Call,
-    request: Request<v0::ListChecksRequest>,
-) -> Result<v0::ListChecksResponse> {
-    let all = call.list_checks(request.into_inner()).await?;
-    let (checks, next) = page::take_page(all, |item| &item.name);
-    Ok(v0::ListChecksResponse { checks, next })
-}
+paged!(list_queues, ListQueuesRequest, ListQueuesResponse, queues, action);
+paged!(list_actions, ListActionsRequest, ListActionsResponse, actions, name);
+paged!(
+    list_action_configs,
+    ListActionConfigsRequest,
+    ListActionConfigsResponse,
+    action_configs,
+    action
+);
+paged!(list_checks, ListChecksRequest, ListChecksResponse, checks, name);
 
 pub(super) async fn get_job_logs(
     call: &Call,
