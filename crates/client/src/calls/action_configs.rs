@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{all_pages, rpc};
 use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
@@ -21,18 +21,11 @@ impl Client {
     /// # }
     /// ```
     pub async fn list_action_configs(&self) -> Result<Vec<v0::ActionConfig>, Error> {
-        let mut list = Vec::new();
-        let mut request = v0::ListActionConfigsRequest::default();
-        loop {
-            let part = self
-                .call(Retry::Safe, rpc!(ActionConfigsClient.list_action_configs(request)))
-                .await?;
-            list.extend(part.action_configs);
-            if part.next.is_empty() {
-                return Ok(list);
-            }
-            request.after = part.next;
-        }
+        all_pages!(
+            self,
+            ActionConfigsClient.list_action_configs(ListActionConfigsRequest),
+            action_configs
+        )
     }
 
     /// Returns an action's config.

@@ -2,7 +2,7 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{all_pages, rpc};
 use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
@@ -19,16 +19,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn list_actions(&self) -> Result<Vec<v0::Action>, Error> {
-        let mut list = Vec::new();
-        let mut request = v0::ListActionsRequest::default();
-        loop {
-            let part = self.call(Retry::Safe, rpc!(ActionsClient.list_actions(request))).await?;
-            list.extend(part.actions);
-            if part.next.is_empty() {
-                return Ok(list);
-            }
-            request.after = part.next;
-        }
+        all_pages!(self, ActionsClient.list_actions(ListActionsRequest), actions)
     }
 
     /// Returns an action with its parameter rules and job defaults.

@@ -2,7 +2,7 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::{rpc, service};
+use crate::calls::rpc::{all_pages, rpc, service};
 use crate::client::Client;
 use crate::error::Error;
 use crate::transport::bearer::Authorized;
@@ -33,17 +33,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn list_checks(&self) -> Result<Vec<v0::Check>, Error> {
-        let mut list = Vec::new();
-        let mut request = v0::ListChecksRequest::default();
-        loop {
-            let rpc = rpc!(ChecksClient.list_checks(request));
-            let part = self.call(Retry::Safe, rpc).await?;
-            list.extend(part.checks);
-            if part.next.is_empty() {
-                return Ok(list);
-            }
-            request.after = part.next;
-        }
+        all_pages!(self, ChecksClient.list_checks(ListChecksRequest), checks)
     }
 
     /// Reports that a check's job has started, succeeded or failed.

@@ -2,7 +2,7 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{all_pages, rpc};
 use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
@@ -19,16 +19,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn list_queues(&self) -> Result<Vec<v0::Queue>, Error> {
-        let mut list = Vec::new();
-        let mut request = v0::ListQueuesRequest::default();
-        loop {
-            let part = self.call(Retry::Safe, rpc!(QueuesClient.list_queues(request))).await?;
-            list.extend(part.queues);
-            if part.next.is_empty() {
-                return Ok(list);
-            }
-            request.after = part.next;
-        }
+        all_pages!(self, QueuesClient.list_queues(ListQueuesRequest), queues)
     }
 
     /// Stops workers from claiming an action's jobs. Running jobs continue. The reason is shown to other

@@ -34,4 +34,21 @@ macro_rules! rpc {
     };
 }
 
-pub(crate) use {rpc, service};
+/// Follows `next` through all pages of a list, and collects the field `$items` of each.
+macro_rules! all_pages {
+    ($client:ident, $service:ident.$method:ident($request:ident), $items:ident) => {{
+        let mut list = Vec::new();
+        let mut request = stint_proto::v0::$request::default();
+        loop {
+            let rpc = $crate::calls::rpc::rpc!($service.$method(request));
+            let part = $client.call($crate::transport::retry::Retry::Safe, rpc).await?;
+            list.extend(part.$items);
+            if part.next.is_empty() {
+                break Ok(list);
+            }
+            request.after = part.next;
+        }
+    }};
+}
+
+pub(crate) use {all_pages, rpc, service};
