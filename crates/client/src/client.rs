@@ -44,23 +44,6 @@ impl Client {
         Builder::default()
     }
 
-    pub(crate) fn new(
-        endpoints: Endpoints,
-        bearer: Bearer,
-        timeouts: Timeouts,
-        prefers_leader: bool,
-    ) -> Self {
-        Self {
-            inner: Arc::new(Inner {
-                endpoints,
-                bearer,
-                timeouts,
-                level: AtomicU32::new(0),
-                prefers_leader,
-            }),
-        }
-    }
-
     pub(crate) fn endpoints(&self) -> &Endpoints {
         &self.inner.endpoints
     }

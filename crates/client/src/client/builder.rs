@@ -1,10 +1,12 @@
 //! Client configuration.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 use std::{env, fmt};
 
-use crate::client::Client;
+use crate::client::{Client, Inner};
 use crate::contexts::{Context, ContextError};
 use crate::error::Error;
 use crate::limits;
@@ -134,11 +136,8 @@ impl Builder {
         let authority = self.ca_certificate.as_deref().map(Authority::read).transpose()?;
         let endpoints = Endpoints::new(&self.endpoints, authority.as_ref())?;
         let bearer = self.token.as_deref().map(Bearer::new).transpose()?.unwrap_or_default();
-        Ok(Client::new(
-            endpoints,
-            bearer,
-            Timeouts { deadline: self.deadline, absence: self.absence },
-            self.prefers_leader,
-        ))
+        let timeouts = Timeouts { deadline: self.deadline, absence: self.absence };
+        let (level, prefers_leader) = (AtomicU32::new(0), self.prefers_leader);
+        Ok(Client { inner: Arc::new(Inner { endpoints, bearer, timeouts, level, prefers_leader }) })
     }
 }
