@@ -90,16 +90,7 @@ pub struct Failure {
 impl Error {
     /// Returns the v0 error code, if a replica responded with one.
     pub fn code(&self) -> Option<&Code> {
-        match self {
-            Self::Refused { code, .. } => Some(code),
-            Self::Unreachable { .. }
-            | Self::OutcomeUnknown { .. }
-            | Self::Interrupted { .. }
-            | Self::StillWaiting { .. }
-            | Self::BadEndpoint { .. }
-            | Self::BadCertificate { .. }
-            | Self::BadToken => None,
-        }
+        if let Self::Refused { code, .. } = self { Some(code) } else { None }
     }
 
     /// Returns the endpoint that the error concerns, if it concerns exactly one.

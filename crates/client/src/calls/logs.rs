@@ -95,18 +95,14 @@ impl Logs {
             match &mut self.state {
                 State::Ended => return Ok(None),
                 State::Closed => self.open().await?,
-                State::Open(stream) if self.range.follow => {
-                    match timeout(limits::LOGS_IDLE_TIMEOUT, stream.message()).await {
-                        Ok(received) => self.take(received).await?,
-                        Err(_) => self.handle_silence().await?,
-                    }
-                }
                 State::Open(stream) => {
-                    match timeout(limits::ATTEMPT_TIMEOUT, stream.message()).await {
+                    let follow = self.range.follow;
+                    let longest =
+                        if follow { limits::LOGS_IDLE_TIMEOUT } else { limits::ATTEMPT_TIMEOUT };
+                    match timeout(longest, stream.message()).await {
                         Ok(received) => self.take(received).await?,
-                        Err(_) => {
-                            self.fail_over(AttemptError::timeout(limits::ATTEMPT_TIMEOUT)).await?;
-                        }
+                        Err(_) if follow => self.handle_silence().await?,
+                        Err(_) => self.fail_over(AttemptError::timeout(longest)).await?,
                     }
                 }
             }
