@@ -6,7 +6,7 @@ use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Span;
 
 use crate::app::{App, Dialog};
-use crate::cells::{Column, Row, Tone};
+use crate::cells::{Cell, Column, Tone, View};
 use crate::limits;
 use crate::screen::{self, Tab};
 
@@ -109,22 +109,18 @@ fn list(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     }
     let view = app.view();
     let widths = widths(screen::columns(app.tab), area.width);
-    head(screen::columns(app.tab), &widths, &view, buffer, area, theme);
+    draw_row(&head(screen::columns(app.tab), &view), &widths, buffer, area, theme);
     if rows.is_empty() {
         put(buffer, area, 1, empty_message(app), theme.style(Tone::Faint));
     }
     for (line, (position, row)) in
         (1..=area_of_rows.height.saturating_sub(1)).zip(rows.iter().enumerate().skip(view.offset))
     {
-        let is_selected = Some(position) == index && app.tab != Tab::Cluster;
-        draw_row(
-            row,
-            &widths,
-            is_selected,
-            buffer,
-            Rect { y: area.y + line, height: 1, ..area },
-            theme,
-        );
+        let row_area = Rect { y: area.y + line, height: 1, ..area };
+        draw_row(&row.cells, &widths, buffer, row_area, theme);
+        if Some(position) == index && app.tab != Tab::Cluster {
+            buffer.set_style(row_area, Style::new().add_modifier(Modifier::REVERSED));
+        }
     }
     for (line, (text, tone)) in (area.height - below_height..area.height).zip(below) {
         put(buffer, area, line, &text, theme.style(tone));
@@ -171,49 +167,27 @@ fn widths(columns: &[Column], available: u16) -> Vec<u16> {
     widths
 }
 
-fn head(
-    columns: &[Column],
-    widths: &[u16],
-    view: &crate::cells::View,
-    buffer: &mut Buffer,
-    area: Rect,
-    theme: Theme,
-) {
-    let mut x = area.x;
-    for (position, (column, width)) in columns.iter().zip(widths).enumerate() {
-        if *width == 0 {
-            continue;
-        }
+fn head(columns: &[Column], view: &View) -> Vec<Cell> {
+    let cell = |(position, column): (usize, &Column)| {
         let mark = match (view.sort == Some(position), view.is_reversed) {
             (false, _) => "",
             (true, false) => "^",
             (true, true) => "v",
         };
-        let name = format!("{}{mark}", column.name.to_uppercase());
-        let style = theme.style(if mark.is_empty() { Tone::Faint } else { Tone::Plain });
-        buffer.set_stringn(x, area.y, name, usize::from(*width), style);
-        x = x.saturating_add(*width + 1);
-    }
+        let tone = if mark.is_empty() { Tone::Faint } else { Tone::Plain };
+        Cell::new(format!("{}{mark}", column.name.to_uppercase())).toned(tone)
+    };
+    columns.iter().enumerate().map(cell).collect()
 }
 
-fn draw_row(
-    row: &Row,
-    widths: &[u16],
-    is_selected: bool,
-    buffer: &mut Buffer,
-    area: Rect,
-    theme: Theme,
-) {
+fn draw_row(cells: &[Cell], widths: &[u16], buffer: &mut Buffer, area: Rect, theme: Theme) {
     let mut x = area.x;
-    for (cell, width) in row.cells.iter().zip(widths) {
+    for (cell, width) in cells.iter().zip(widths) {
         if *width == 0 {
             continue;
         }
         buffer.set_stringn(x, area.y, &cell.text, usize::from(*width), theme.style(cell.tone));
         x = x.saturating_add(*width + 1);
-    }
-    if is_selected {
-        buffer.set_style(area, Style::new().add_modifier(Modifier::REVERSED));
     }
 }
 
