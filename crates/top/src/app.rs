@@ -88,7 +88,7 @@ impl App {
         Self {
             data: ClusterData::default(),
             tab: Tab::Jobs,
-            views: Tab::ALL.into_iter().map(|tab| (tab, View::default())).collect(),
+            views: BTreeMap::new(),
             workers_limit: limits::WORKERS_STEP,
             limit: limits::JOBS_STEP,
             job: None,
@@ -170,6 +170,10 @@ impl App {
     /// Returns the current tab's selection, sort order and filter.
     pub(crate) fn view(&self) -> View {
         self.views.get(&self.tab).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn view_mut(&mut self) -> &mut View {
+        self.views.entry(self.tab).or_default()
     }
 
     /// Returns the current tab's rows, filtered and sorted.

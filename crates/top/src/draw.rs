@@ -102,11 +102,8 @@ fn list(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     let area_of_rows = Rect { height: area.height - below_height, ..area };
     let rows = app.rows();
     app.height = usize::from(area_of_rows.height.saturating_sub(1));
-    let view = app.view();
-    let index = view.index(&rows);
-    if let Some(view) = app.views.get_mut(&app.tab) {
-        view.scroll(index.unwrap_or_default(), app.height);
-    }
+    let (index, height) = (app.view().index(&rows), app.height);
+    app.view_mut().scroll(index.unwrap_or_default(), height);
     let view = app.view();
     let widths = widths(screen::columns(app.tab), area.width);
     draw_row(&head(screen::columns(app.tab), &view), &widths, buffer, area, theme);

@@ -58,11 +58,9 @@ impl App {
             text.trim().clone_into(&mut output.words);
             return self.next_match();
         }
-        let filter = Filter::of(text);
-        if let Some(view) = self.views.get_mut(&self.tab) {
-            view.filter = filter;
-            view.top();
-        }
+        let view = self.view_mut();
+        view.filter = Filter::of(text);
+        view.top();
         if self.tab == Tab::Jobs {
             self.limit = limits::JOBS_STEP;
             self.data.errors.remove(&Topic::Jobs);
@@ -103,15 +101,12 @@ impl App {
             Command::NextMatch => self.next_match(),
             Command::Sort => {
                 let columns = crate::screen::columns(self.tab).len();
-                if let Some(view) = self.views.get_mut(&self.tab) {
-                    view.sort_by_next(columns);
-                }
+                self.view_mut().sort_by_next(columns);
             }
             Command::Reverse => {
-                if let Some(view) = self.views.get_mut(&self.tab) {
-                    view.is_reversed = !view.is_reversed;
-                    view.top();
-                }
+                let view = self.view_mut();
+                view.is_reversed = !view.is_reversed;
+                view.top();
             }
             Command::Output => self.output = self.subject().map(Output::of),
             Command::Cancel => self.ask(self.subject().map(Operation::Cancel)),
@@ -153,8 +148,7 @@ impl App {
             return;
         }
         let rows = self.rows();
-        let Some(view) = self.views.get_mut(&self.tab) else { return };
-        let is_beyond = view.move_by(&rows, by);
+        let is_beyond = self.view_mut().move_by(&rows, by);
         if is_beyond && self.tab == Tab::Workers && !self.data.workers.next.is_empty() {
             self.workers_limit = rows.len() + limits::WORKERS_STEP;
         }
