@@ -28,7 +28,9 @@ pub use error::Error;
 pub use fields::{Field, job_fields, step_name};
 pub use once::once;
 pub use run::run;
+pub use screen::cluster::replica_role;
 pub use steps::{StepRow, step_reason, step_rows};
+pub use text::or_dash;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -97,7 +97,7 @@ pub(crate) fn short(id: &str) -> String {
 }
 
 /// Returns the text, or a dash if it is empty.
-pub(crate) fn or_dash(text: &str) -> String {
+pub fn or_dash(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { plain(text) }
 }
 

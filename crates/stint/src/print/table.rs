@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use comfy_table::{ContentArrangement, Table, presets};
 use stint_client::{Timestamp, v0};
-use stint_top::{Field, job_fields};
+use stint_top::{Field, job_fields, or_dash};
 
 use super::plain;
 use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
@@ -266,8 +266,4 @@ fn amounts(map: &BTreeMap<String, i64>) -> String {
 
 fn at(time: Option<&Timestamp>) -> String {
     time.map_or("-".to_owned(), local::full)
-}
-
-fn or_dash(text: &str) -> String {
-    if text.is_empty() { "-".to_owned() } else { plain(text) }
 }

@@ -39,7 +39,7 @@ fn row(member: &Member, report: &ClusterReport) -> Row {
         key: member.id.clone(),
         cells: vec![
             Cell::new(text::plain(&member.id)),
-            Cell::new(role(member)),
+            Cell::new(replica_role(member)),
             Cell::new(word).toned(tone),
             match member.lag {
                 Some(lag) => Cell::number(lag),
@@ -60,7 +60,8 @@ fn health<'a>(member: &Member, report: &'a ClusterReport) -> &'a str {
     status.replica_health.get(&member.id).map_or("", String::as_str)
 }
 
-const fn role(member: &Member) -> &'static str {
+/// Returns a replica's role: leader, follower or learner.
+pub const fn replica_role(member: &Member) -> &'static str {
     match (member.is_leader, member.is_voter) {
         (true, _) => "leader",
         (false, true) => "follower",

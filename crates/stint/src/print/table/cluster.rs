@@ -2,6 +2,7 @@
 //! and otherwise from the leader.
 
 use stint_client::v0;
+use stint_top::replica_role;
 
 use super::{at, new, or_dash, plain, text, worker_status};
 use crate::print::ClusterView;
@@ -35,7 +36,7 @@ pub(in crate::print) fn cluster(view: &ClusterView) -> String {
         let worker = view.workers.iter().find(|worker| worker.id == member.id);
         table.add_row([
             plain(&member.id),
-            role(member).to_owned(),
+            replica_role(member).to_owned(),
             if health == HEALTHY { HEALTHY } else { "see below" }.to_owned(),
             member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
             member.version.as_deref().map_or("-".to_owned(), plain),
@@ -104,14 +105,6 @@ pub(in crate::print) fn statistics(statistics: &v0::GetStatisticsResponse) -> St
 
 /// The health text of a healthy replica.
 const HEALTHY: &str = "OK";
-
-const fn role(member: &v0::Member) -> &'static str {
-    match (member.is_leader, member.is_voter) {
-        (true, _) => "leader",
-        (false, true) => "follower",
-        (false, false) => "learner",
-    }
-}
 
 /// Formats a disk's free space.
 fn free(disk: &v0::Disk) -> String {
