@@ -6,7 +6,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use stint_client::{Timestamp, v0};
 use stint_top::{Field, job_fields, or_dash};
 
-use super::plain;
+use super::{plain, table_of};
 use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
 use crate::local;
 
@@ -42,10 +42,8 @@ pub(super) fn text(table: &Table) -> String {
 }
 
 pub(super) fn queues(queues: &[v0::Queue]) -> String {
-    let mut table =
-        new(&["action", "due", "running", "scheduled", "oldest due", "paused", "by", "reason"]);
-    for queue in queues {
-        table.add_row([
+    let rows = queues.iter().map(|queue| {
+        [
             plain(&queue.action),
             queue.due.to_string(),
             queue.running.to_string(),
@@ -54,24 +52,26 @@ pub(super) fn queues(queues: &[v0::Queue]) -> String {
             at(queue.paused_at.as_ref()),
             or_dash(&queue.paused_by),
             plain(&queue.pause_reason),
-        ]);
-    }
-    text(&table)
+        ]
+    });
+    table_of(
+        &["action", "due", "running", "scheduled", "oldest due", "paused", "by", "reason"],
+        rows,
+    )
 }
 
 pub(super) fn tokens(tokens: &[v0::Token]) -> String {
-    let mut table = new(&["id", "user", "role", "created", "expires", "description"]);
-    for token in tokens {
-        table.add_row([
+    let rows = tokens.iter().map(|token| {
+        [
             plain(&token.id),
             plain(&token.user),
             plain(&token.role),
             at(token.created_at.as_ref()),
             token.expires_at.as_ref().map_or_else(|| "never".to_owned(), |end| at(Some(end))),
             plain(&token.description),
-        ]);
-    }
-    text(&table)
+        ]
+    });
+    table_of(&["id", "user", "role", "created", "expires", "description"], rows)
 }
 
 pub(super) fn caller(caller: &v0::Caller) -> String {
@@ -89,9 +89,8 @@ pub(super) fn caller(caller: &v0::Caller) -> String {
 }
 
 pub(super) fn audit(records: &[v0::AuditRecord]) -> String {
-    let mut table = new(&["at", "user", "operation", "object", "result", "from", "request"]);
-    for record in records {
-        table.add_row([
+    let rows = records.iter().map(|record| {
+        [
             at(record.at.as_ref()),
             or_dash(&record.user),
             plain(&record.operation),
@@ -99,9 +98,9 @@ pub(super) fn audit(records: &[v0::AuditRecord]) -> String {
             plain(&record.result),
             plain(&record.remote),
             plain(&record.request_id),
-        ]);
-    }
-    text(&table)
+        ]
+    });
+    table_of(&["at", "user", "operation", "object", "result", "from", "request"], rows)
 }
 
 /// Formats one row for each field that is set.
@@ -147,9 +146,8 @@ fn result(job: &v0::Job) -> String {
 }
 
 pub(super) fn attempts(attempts: &[v0::Attempt]) -> String {
-    let mut table = new(&["attempt", "worker", "lease", "started", "ended", "end", "reason"]);
-    for attempt in attempts {
-        table.add_row([
+    let rows = attempts.iter().map(|attempt| {
+        [
             attempt.number.to_string(),
             plain(&attempt.worker_id),
             attempt.lease.to_string(),
@@ -157,9 +155,9 @@ pub(super) fn attempts(attempts: &[v0::Attempt]) -> String {
             at(attempt.ended_at.as_ref()),
             or_dash(&attempt.end),
             plain(&attempt.reason),
-        ]);
-    }
-    text(&table)
+        ]
+    });
+    table_of(&["attempt", "worker", "lease", "started", "ended", "end", "reason"], rows)
 }
 
 pub(super) fn workers(workers: &[v0::Worker]) -> String {

@@ -2,21 +2,20 @@
 
 use stint_client::v0;
 
-use super::{Field, details, new, or_dash, plain, text};
+use super::{Field, details, or_dash, plain, table_of};
 
 pub(in crate::print) fn actions(actions: &[v0::Action]) -> String {
-    let mut table = new(&["action", "workers", "needs", "description"]);
-    for action in actions {
+    let rows = actions.iter().map(|action| {
         let needed = action.parameters.iter().filter(|parameter| parameter.is_required);
         let needed: Vec<_> = needed.map(|parameter| parameter.name.as_str()).collect();
-        table.add_row([
+        [
             plain(&action.name),
             worker_count(action).to_string(),
             or_dash(&needed.join(",")),
             plain(&action.description),
-        ]);
-    }
-    text(&table)
+        ]
+    });
+    table_of(&["action", "workers", "needs", "description"], rows)
 }
 
 pub(in crate::print) fn action(action: &v0::Action) -> String {
@@ -51,32 +50,30 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
     if action.parameters.is_empty() {
         return head;
     }
-    let mut table = new(&["parameter", "", "rules", "description"]);
-    for parameter in &action.parameters {
-        table.add_row([
+    let rows = action.parameters.iter().map(|parameter| {
+        [
             plain(&parameter.name),
             if parameter.is_required { "required".to_owned() } else { String::new() },
             plain(&rules(parameter)),
             plain(&parameter.description),
-        ]);
-    }
-    format!("{head}\n\n{}", text(&table))
+        ]
+    });
+    format!("{head}\n\n{}", table_of(&["parameter", "", "rules", "description"], rows))
 }
 
 fn steps(steps: &[v0::StepDefinition]) -> String {
-    let mut table = new(&["step", "runs", "after", "when", "for each"]);
-    for step in steps {
+    let rows = steps.iter().map(|step| {
         let runs = if step.kind == "action" { &step.action } else { &step.kind };
         let may_fail_note = if step.may_fail { " (may fail)" } else { "" };
-        table.add_row([
+        [
             plain(&step.name),
             plain(&format!("{runs}{may_fail_note}")),
             or_dash(&step.after.join(",")),
             or_dash(&step.when),
             or_dash(&step.for_each),
-        ]);
-    }
-    text(&table)
+        ]
+    });
+    table_of(&["step", "runs", "after", "when", "for each"], rows)
 }
 
 /// Returns the number of workers. Older replicas list all of them but send no count.

@@ -2,16 +2,15 @@
 
 use stint_client::v0;
 
-use super::{Field, details, new, or_dash, pairs, plain, text};
+use super::{Field, details, or_dash, pairs, plain, table_of};
 
 pub(in crate::print) fn action_configs(configs: &[v0::ActionConfig]) -> String {
-    let mut table = new(&["action", "parameters"]);
-    for config in configs {
+    let rows = configs.iter().map(|config| {
         let parameters: Vec<_> =
             config.parameters.iter().flat_map(|map| pairs(&map.entries)).collect();
-        table.add_row([plain(&config.action), or_dash(&parameters.join(","))]);
-    }
-    text(&table)
+        [plain(&config.action), or_dash(&parameters.join(","))]
+    });
+    table_of(&["action", "parameters"], rows)
 }
 
 pub(in crate::print) fn action_config(config: &v0::ActionConfig) -> String {
@@ -23,19 +22,16 @@ pub(in crate::print) fn action_config(config: &v0::ActionConfig) -> String {
 }
 
 pub(in crate::print) fn settings(settings: &v0::ClusterSettings) -> String {
-    let mut table = new(&["setting", "value"]);
-    let is_enabled = settings.job_history_compaction_enabled;
-    table.add_row(["job history compaction".to_owned(), is_enabled.to_string()]);
     let or_no_limit =
         |text: String, is_limited: bool| if is_limited { text } else { "no limit".to_owned() };
-    let to_keep = settings.job_history_to_keep;
-    table
-        .add_row(["job history to keep".to_owned(), or_no_limit(to_keep.to_string(), to_keep > 0)]);
-    let max_age = &settings.job_history_max_age;
-    let is_limited = !max_age.is_empty();
-    table.add_row(["job history max age".to_owned(), or_no_limit(plain(max_age), is_limited)]);
-    table.add_row(["forget workers after".to_owned(), or_dash(&settings.forget_workers_after)]);
-    text(&table)
+    let (to_keep, max_age) = (settings.job_history_to_keep, &settings.job_history_max_age);
+    let rows = [
+        ("job history compaction", settings.job_history_compaction_enabled.to_string()),
+        ("job history to keep", or_no_limit(to_keep.to_string(), to_keep > 0)),
+        ("job history max age", or_no_limit(plain(max_age), !max_age.is_empty())),
+        ("forget workers after", or_dash(&settings.forget_workers_after)),
+    ];
+    table_of(&["setting", "value"], rows.map(|(name, value)| [name.to_owned(), value]))
 }
 
 #[cfg(test)]
