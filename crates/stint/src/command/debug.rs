@@ -77,7 +77,7 @@ async fn cluster_parts(caller: &Caller, view: &ClusterView) -> Vec<Part> {
     let member = view.status.members.iter().find(|member| Some(member.id.as_str()) == address);
     let mut parts = vec![
         Part::collected("cluster.txt", documents::cluster_table(view)),
-        Part::collected("cluster.json", documents::cluster(&view.status)),
+        Part::collected("cluster.json", documents::text(&view.status)),
     ];
     let request =
         member.map_or_else(|| Ok(caller.client.clone()), |member| client_for(caller, member));
@@ -95,10 +95,10 @@ async fn cluster_parts(caller: &Caller, view: &ClusterView) -> Vec<Part> {
         with_timeout(client.settings()),
     );
     parts.extend([
-        Part::of("workers.json", workers.map(|workers| documents::workers(&workers))),
-        Part::of("queues.json", queues.map(|queues| documents::queues(&queues))),
+        Part::of("workers.json", workers.map(|workers| documents::list("workers", &workers))),
+        Part::of("queues.json", queues.map(|queues| documents::list("queues", &queues))),
         Part::of("crons.json", crons.map(|crons| documents::crons(&crons))),
-        Part::of("settings.json", settings.map(|settings| documents::settings(&settings))),
+        Part::of("settings.json", settings.map(|settings| documents::text(&settings))),
     ]);
     parts
 }
@@ -110,7 +110,7 @@ async fn replica(caller: &Caller, view: &ClusterView, member: &Member) -> Vec<Pa
         format!("{dir}/status.json"),
         view.own
             .get(&member.id)
-            .map(documents::cluster)
+            .map(documents::text)
             .ok_or_else(|| "it did not report its status".to_owned()),
     );
     let diagnostics_result = match client_for(caller, member) {

@@ -11,20 +11,8 @@ pub(crate) fn cluster_table(view: &ClusterView) -> String {
     table::cluster(view) + "\n"
 }
 
-pub(crate) fn cluster(status: &v0::GetClusterStatusResponse) -> String {
-    text(status)
-}
-
-pub(crate) fn workers(workers: &[v0::Worker]) -> String {
-    text(&wrap_list("workers", workers))
-}
-
-pub(crate) fn queues(queues: &[v0::Queue]) -> String {
-    text(&wrap_list("queues", queues))
-}
-
-pub(crate) fn settings(settings: &v0::ClusterSettings) -> String {
-    text(settings)
+pub(crate) fn list<T: Serialize>(name: &str, items: &[T]) -> String {
+    text(&wrap_list(name, items))
 }
 
 /// Omits the crons' job parameters, which may be sensitive.
@@ -37,6 +25,6 @@ pub(crate) fn crons(crons: &[v0::Cron]) -> String {
     text(&all)
 }
 
-fn text(value: &impl Serialize) -> String {
+pub(crate) fn text(value: &impl Serialize) -> String {
     serde_json::to_string_pretty(value).unwrap_or_else(|error| error.to_string()) + "\n"
 }
