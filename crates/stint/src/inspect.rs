@@ -43,12 +43,9 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
              {file}"
         )),
         Some(owner) if owner != config.identity() => anyhow::bail!(
-            "{dir}: the directory belongs to replica {:012x} of cluster {}, but the \
-             configuration is for replica {} of cluster {}",
-            owner.replica,
-            print::hex(owner.cluster),
-            config.id,
-            print::hex(config.cluster)
+            "{dir}: the directory belongs to {}, but the configuration is for {}",
+            print::describe_replica(owner),
+            print::describe_replica(config.identity())
         ),
         Some(_) => {}
     }

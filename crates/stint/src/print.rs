@@ -23,7 +23,7 @@ mod workflow;
 
 pub(crate) use attention::shell_word;
 pub(crate) use backfill::backfill_progress;
-pub(crate) use cluster::{ClusterView, describe_backup, hex, rfc3339};
+pub(crate) use cluster::{ClusterView, describe_backup, describe_replica, hex, rfc3339};
 pub(crate) use load::{Better, Comparison, Measurement, Row};
 pub(crate) use stint_text::{counted, plain};
 pub(crate) use workflow::step_tree;

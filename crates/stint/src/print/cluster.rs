@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_client::v0::{GetClusterStatusResponse, Worker};
 use stint_consensus::BackupInfo;
+use stint_storage::Identity;
 
 /// The cluster status, as reported by every reachable replica.
 #[derive(Debug)]
@@ -19,6 +20,11 @@ pub(crate) struct ClusterView {
 /// Formats a cluster ID.
 pub(crate) fn hex(id: [u8; 16]) -> String {
     format!("{:032x}", u128::from_be_bytes(id))
+}
+
+/// Names a replica and its cluster.
+pub(crate) fn describe_replica(identity: Identity) -> String {
+    format!("replica {:012x} of cluster {}", identity.replica, hex(identity.cluster))
 }
 
 /// Formats the human-readable summary of a backup.

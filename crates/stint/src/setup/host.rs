@@ -176,10 +176,9 @@ impl Host {
                 }
             }
             (Some(owner), _) => bail!(Usage(format!(
-                "{dir} already holds replica {:012x} of cluster {}; nothing was changed. Pass another \
+                "{dir} already holds {}; nothing was changed. Pass another \
                  --data-dir, or empty this one if that replica is no longer needed",
-                owner.replica,
-                print::hex(owner.cluster)
+                print::describe_replica(owner)
             ))),
         }
         let listen = |address: SocketAddr, flag: &str| {

@@ -64,12 +64,8 @@ pub(crate) fn prepare(config: &Config) -> anyhow::Result<()> {
     let dir = config.data_dir.as_path();
     ownership::check_owner(dir)?;
     if let Some(owner) = stored_identity(dir)? {
-        bail!(
-            "{}: already initialized for replica {:012x} of cluster {}; nothing was changed",
-            dir.display(),
-            owner.replica,
-            hex(owner.cluster)
-        );
+        let owner = print::describe_replica(owner);
+        bail!("{}: already initialized for {owner}; nothing was changed", dir.display());
     }
     let store = Store::open(dir, config.identity())
         .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;

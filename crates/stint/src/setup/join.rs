@@ -94,14 +94,10 @@ fn prepare(config: &Config) -> anyhow::Result<Store> {
     let dir = config.data_dir.as_path();
     ownership::check_owner(dir)?;
     if let Some(owner) = init::stored_identity(dir)?
-        && (owner.replica != config.id.get() || owner.cluster != config.cluster)
+        && owner != config.identity()
     {
-        bail!(
-            "{}: already initialized for replica {:012x} of cluster {}; nothing was changed",
-            dir.display(),
-            owner.replica,
-            hex(owner.cluster)
-        );
+        let owner = print::describe_replica(owner);
+        bail!("{}: already initialized for {owner}; nothing was changed", dir.display());
     }
     Store::open(dir, config.identity())
         .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))

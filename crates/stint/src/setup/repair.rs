@@ -36,13 +36,10 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
         .with_context(|| format!("{}: cannot read the data to repair", dir.display()))?;
     if own.identity != config.identity() {
         bail!(
-            "{}: this is the data of replica {:012x} of cluster {}, but the configuration is \
-             for replica {} of cluster {}",
+            "{}: this is the data of {}, but the configuration is for {}",
             dir.display(),
-            own.identity.replica,
-            print::hex(own.identity.cluster),
-            config.id,
-            print::hex(config.cluster)
+            print::describe_replica(own.identity),
+            print::describe_replica(config.identity())
         );
     }
     print::text(&describe_survivor(dir, &own))?;
@@ -128,13 +125,12 @@ fn describe_survivor(dir: &Path, survivor: &SurvivorInfo) -> String {
     let (term, index) = survivor.last;
     let at = survivor.last_at.map_or_else(|| "an unknown time".to_owned(), print::rfc3339);
     let mut text = format!(
-        "{}: replica {:012x} of cluster {}\n\
+        "{}: {}\n\
          \x20 its last entry is {index} of term {term}, written at {at}; its current term is {}\n\
          \x20 entries up to {} are known to be committed; {} more may or may not be\n\
          \x20 known members:",
         dir.display(),
-        survivor.identity.replica,
-        print::hex(survivor.identity.cluster),
+        print::describe_replica(survivor.identity),
         survivor.term,
         survivor.committed,
         survivor.uncertain(),

@@ -35,13 +35,11 @@ pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
     match init::stored_identity(dir)? {
         Some(owner) if owner == config.identity() => {}
         Some(owner) => bail!(
-            "{}: this is the data of replica {:012x} of cluster {}, but {} is for replica {id} \
-             of cluster {}; nothing was changed",
+            "{}: this is the data of {}, but {} is for {}; nothing was changed",
             dir.display(),
-            owner.replica,
-            print::hex(owner.cluster),
+            print::describe_replica(owner),
             args.layered.config.display(),
-            print::hex(config.cluster)
+            print::describe_replica(config.identity())
         ),
         None => bail!("{}: there is no data of replica {id}; nothing was changed", dir.display()),
     }
