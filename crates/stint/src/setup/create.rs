@@ -126,8 +126,7 @@ fn prepare(args: &Create, config: &Config, keyring: &Keyring) -> anyhow::Result<
         stint_consensus::restore(file, dir, config.identity(), &config.initial_members)
             .with_context(|| format!("{}: restore failed", file.display()))?;
     }
-    let store = Store::open(dir, config.identity())
-        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
+    let store = init::open_store(config)?;
     // Keep an existing keyring, because an earlier attempt may have printed invitations with its fingerprint.
     if store.is_new() || args.authority.is_some() || !dir.join(KEYRING_FILE).exists() {
         Managed::save(dir, keyring)?;

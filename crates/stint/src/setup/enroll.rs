@@ -11,13 +11,12 @@ use stint_consensus::JoinConfig;
 use stint_core::WorkerId;
 use stint_dispatch::{Application, Discovered, Enrolled};
 use stint_gateway::Invitation;
-use stint_storage::Store;
 use stint_tls::{Applicant, Fingerprint, Managed, PeerName};
 use stint_worker_api::Error;
 use tokio::time::Instant;
 
 use super::host::SetupProgress;
-use super::ownership;
+use super::{init, ownership};
 use crate::args::setup::Host;
 use crate::config::Config;
 use crate::exit::Exit;
@@ -163,12 +162,10 @@ fn check_probes_arrived(config: &Config, listeners: &[TcpListener; 2]) -> anyhow
 
 /// Joins the cluster and stores its keyring. Returns the number of members.
 fn join(config: &Config, joining: JoinConfig) -> anyhow::Result<u32> {
-    let dir = &config.data_dir;
-    let store = Store::open(dir, config.identity())
-        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
+    let store = init::open_store(config)?;
     let joined = block_on(stint_consensus::join_managed(joining, &store))?;
     let (members, keyring) =
         joined.context("joining failed; run the same command again to resume")?;
-    Managed::save(dir, &keyring)?;
+    Managed::save(&config.data_dir, &keyring)?;
     Ok(members)
 }

@@ -67,12 +67,17 @@ pub(crate) fn prepare(config: &Config) -> anyhow::Result<()> {
         let owner = print::describe_replica(owner);
         bail!("{}: already initialized for {owner}; nothing was changed", dir.display());
     }
-    let store = Store::open(dir, config.identity())
-        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
-    if !store.is_new() {
+    if !open_store(config)?.is_new() {
         bail!("{}: another process initialized it at the same time", dir.display());
     }
     Ok(())
+}
+
+/// Opens the data directory, and initializes it if it is new.
+pub(super) fn open_store(config: &Config) -> anyhow::Result<Store> {
+    let dir = &config.data_dir;
+    Store::open(dir, config.identity())
+        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))
 }
 
 /// Returns the identity stored in the directory, or `None` if it is uninitialized. Fails if this version

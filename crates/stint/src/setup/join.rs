@@ -99,6 +99,5 @@ fn prepare(config: &Config) -> anyhow::Result<Store> {
         let owner = print::describe_replica(owner);
         bail!("{}: already initialized for {owner}; nothing was changed", dir.display());
     }
-    Store::open(dir, config.identity())
-        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))
+    init::open_store(config)
 }
