@@ -134,7 +134,7 @@ pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, E
     if source.is_replica()? {
         check::config(source)?;
         let file::File { worker, webhook, actions, .. } = source.parse()?;
-        let separate = actions_file::ActionsFile::of(source, worker.actions_file.as_ref())?;
+        let separate = actions_file::read(source, worker.actions_file.as_ref())?;
         return Ok(actions::all(source, separate.as_ref(), webhook, actions)?.0);
     }
     Ok(RemoteWorker::load(layers)?.worker.actions)

@@ -10,11 +10,11 @@ use stint_declare::{RawAction, capacity, is_name, page_url};
 use stint_worker::{Accepts, Action, Config, Containers, Rule, Webhooks};
 use toml::Spanned;
 
-use super::actions_file::ActionsFile;
 use super::check::relative_to;
-use super::file;
+use super::layers::LoadedLayers;
 use super::source::{Error, Source};
 use super::webhook::webhooks;
+use super::{actions_file, file};
 
 pub(super) type Actions = BTreeMap<Spanned<String>, Spanned<RawAction>>;
 
@@ -60,7 +60,7 @@ pub(super) fn worker(
     }
     config.capacity =
         capacity("worker.capacity", worker.capacity).map_err(|invalid| source.at(&invalid))?;
-    let separate = ActionsFile::of(source, worker.actions_file.as_ref())?;
+    let separate = actions_file::read(source, worker.actions_file.as_ref())?;
     let (actions, webhooks) = all(source, separate.as_ref(), webhook, actions)?;
     (config.actions, config.webhooks) = (actions, Arc::new(webhooks));
     if let Some(user) = default_user(source, worker.default_user)? {
@@ -119,12 +119,12 @@ fn check_partial_config(
 /// `[webhook]` table.
 pub(super) fn all(
     source: Source<'_>,
-    separate: Option<&ActionsFile>,
+    separate: Option<&LoadedLayers>,
     webhook: file::Webhook,
     actions: Actions,
 ) -> Result<(BTreeMap<String, Action>, Webhooks), Error> {
     let mut all = read(source, actions)?;
-    let Some(separate) = separate.map(ActionsFile::source) else {
+    let Some(separate) = separate.map(LoadedLayers::source) else {
         return Ok((all, webhooks(source, webhook)?));
     };
     let separate_tables: file::Actions = separate.parse()?;

@@ -5,7 +5,7 @@ use stint_declare::RawAction;
 use toml::Spanned;
 
 use super::actions::{Actions, action};
-use super::actions_file::ActionsFile;
+use super::actions_file;
 use super::file::{self, File};
 use super::layers::Layers;
 use super::source::{Error, Source};
@@ -34,7 +34,7 @@ pub(crate) fn preflight(layers: &Layers) -> Result<PreflightReport, Error> {
         return Ok(found);
     }
     found.check_actions(source, actions)?;
-    if let Some(separate) = ActionsFile::of(source, worker.actions_file.as_ref())? {
+    if let Some(separate) = actions_file::read(source, worker.actions_file.as_ref())? {
         let source = separate.source();
         found.check_actions(source, source.parse::<file::Actions>()?.actions)?;
     }
