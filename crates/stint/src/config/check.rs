@@ -199,35 +199,22 @@ fn allowed_origins(
 
 /// Validates the per-client limits.
 fn gateway(source: Source<'_>, limits: &file::Limits) -> Result<stint_gateway::Config, Error> {
-    let default = stint_gateway::Config::default();
-    let or = |key: &str, given: Option<&Spanned<u32>>, default: NonZeroU32| {
-        let Some(given) = given else { return Ok(default) };
-        NonZeroU32::new(*given.get_ref()).ok_or_else(|| {
-            let message = format!(
-                "limits.{key}: must be at least 1; omit it to use the default of {default}"
-            );
-            source.error_at(&given.span(), &message)
-        })
-    };
+    let mut config = stint_gateway::Config::default();
     let file::Limits { requests_per_second, requests_at_once, connections_per_address } = limits;
-    Ok(stint_gateway::Config {
-        requests_per_second: or(
-            "requests_per_second",
-            requests_per_second.as_ref(),
-            default.requests_per_second,
-        )?,
-        requests_at_once: or(
-            "requests_at_once",
-            requests_at_once.as_ref(),
-            default.requests_at_once,
-        )?,
-        connections_per_address: or(
-            "connections_per_address",
-            connections_per_address.as_ref(),
-            default.connections_per_address,
-        )?,
-        ..default
-    })
+    for (key, given, limit) in [
+        ("requests_per_second", requests_per_second, &mut config.requests_per_second),
+        ("requests_at_once", requests_at_once, &mut config.requests_at_once),
+        ("connections_per_address", connections_per_address, &mut config.connections_per_address),
+    ] {
+        let Some(given) = given else { continue };
+        let Some(value) = NonZeroU32::new(*given.get_ref()) else {
+            let message =
+                format!("limits.{key}: must be at least 1; omit it to use the default of {limit}");
+            return Err(source.error_at(&given.span(), &message));
+        };
+        *limit = value;
+    }
+    Ok(config)
 }
 
 fn timing(source: Source<'_>, raft: &file::Raft) -> Result<Timing, Error> {
