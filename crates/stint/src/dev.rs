@@ -35,7 +35,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     let began = Instant::now();
     let mut signals = Signals::listen()?;
-    let terminal = StartedAtTerminal::of_this_process();
+    // Used to tell a terminal hangup from a SIGHUP that requests a reload.
+    let was_at_terminal = is_at_terminal();
     let plan = Plan::new(&args)?;
     prepare::directory(&plan)?;
     let fifo = plan.open_fifo()?;
@@ -46,7 +47,7 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
             run_result = supervise(&plan, &mut replicas, &mut began) => break run_result,
             signal = signals.next() => signal,
         };
-        if signal != "SIGHUP" || terminal.has_terminal_closed() {
+        if signal != "SIGHUP" || (was_at_terminal && !is_at_terminal()) {
             print::note(&format!("{signal}: stopping all replicas; send it again to kill them"));
             break Ok(());
         }
@@ -64,20 +65,6 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     }
     run_result.and(stopped)?;
     Ok(Exit::Done)
-}
-
-/// Whether this process was started from a terminal. Used to tell a terminal hangup from a SIGHUP that
-/// requests a reload.
-struct StartedAtTerminal(bool);
-
-impl StartedAtTerminal {
-    fn of_this_process() -> Self {
-        Self(is_at_terminal())
-    }
-
-    fn has_terminal_closed(&self) -> bool {
-        self.0 && !is_at_terminal()
-    }
 }
 
 fn is_at_terminal() -> bool {
