@@ -144,7 +144,9 @@ async fn measure(global: &Global, command: Command, stopped: Stopped) -> anyhow:
         Command::Batch(args) => batch::run(&target, args).await,
         Command::Workers(args) => workers::run(&target, args).await,
         Command::Workflows(args) => workflows::run(&target, args).await,
-        Command::Life { load, job_options } => life::run(&target, load, job_options).await,
+        Command::Life { load, job_options } => {
+            life::run(&target, load, &job_from(job_options)?).await
+        }
         Command::Read { load, jobs } => read::run(&target, load, jobs).await,
         Command::List { load, limit } => list::run(&target, load, limit).await,
         Command::Lines { load, job_options } => lines::run(&target, load, job_options).await,

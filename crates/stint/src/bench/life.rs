@@ -7,8 +7,8 @@ use anyhow::bail;
 use stint_client::{Client, Timestamp, is_over, v0};
 
 use super::times::{Latencies, between, rate};
-use super::{Target, delete_jobs, job_from, latency_rows, load};
-use crate::args::bench::{JobOptions, Load};
+use super::{Target, delete_jobs, latency_rows, load};
+use crate::args::bench::Load;
 use crate::print::{self, Measurement, Row};
 
 /// The largest page of jobs that a replica returns.
@@ -22,17 +22,8 @@ struct JobTimings {
     not_done: u64,
 }
 
-pub(super) async fn run(
-    target: &Target,
-    args: Load,
-    job_options: JobOptions,
-) -> anyhow::Result<Vec<Row>> {
-    let job = job_from(job_options)?;
-    run_with_job(target, args, &job).await
-}
-
 /// Runs the benchmark with copies of `job`.
-pub(super) async fn run_with_job(
+pub(super) async fn run(
     target: &Target,
     args: Load,
     job: &v0::SubmitJobRequest,

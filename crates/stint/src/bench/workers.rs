@@ -52,7 +52,7 @@ async fn measure(
     rows.extend(idle(target, args.load.seconds, baseline).await?);
     rows.extend(latency(target, args.load.seconds, fleet, jobs).await?);
     if !target.is_stopped() {
-        rows.extend(life::run_with_job(target, args.load, &fleet.job(NOOP_ACTION)).await?);
+        rows.extend(life::run(target, args.load, &fleet.job(NOOP_ACTION)).await?);
     }
     match args.kill.filter(|_| !target.is_stopped()) {
         Some(pid) => {
