@@ -41,7 +41,7 @@ pub(crate) use preflight::{PreflightReport, preflight};
 pub(crate) use remote_worker::{PINNED_CA_FILE, RemoteWorker};
 pub(crate) use restart_only::restart_only_values;
 pub(crate) use source::Error;
-pub(crate) use text::AdminTokenHash;
+pub(crate) use text::{AdminTokenHash, is_loopback};
 pub(crate) use tls::Tls;
 
 use show::Redaction;

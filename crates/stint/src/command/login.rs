@@ -1,7 +1,6 @@
 //! `stint login`: verifies a cluster and a token, and saves both as the current context.
 
 use std::io::{self, Write as _};
-use std::net::SocketAddr;
 
 use anyhow::{Context as _, anyhow, bail};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
@@ -11,6 +10,7 @@ use tempfile::NamedTempFile;
 
 use crate::args::Global;
 use crate::args::context::Login;
+use crate::config::is_loopback;
 use crate::exit::Exit;
 use crate::print;
 use crate::setup::contexts::{self, NewContext};
@@ -94,11 +94,7 @@ async fn authority(global: &Global, args: &Login) -> anyhow::Result<Option<Strin
         super::client(&args.replicas, Some(file), None, None)?;
         return Ok(Some(stint_text::read(file).with_context(|| file.display().to_string())?));
     }
-    let is_safe = |address: &&String| {
-        address.starts_with("http://")
-            || address.starts_with("localhost:")
-            || address.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback())
-    };
+    let is_safe = |address: &&String| address.starts_with("http://") || is_loopback(address);
     match args.replicas.iter().find(|address| !is_safe(address)) {
         None => Ok(None),
         Some(address) => bail!(Usage(format!(

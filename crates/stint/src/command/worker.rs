@@ -1,7 +1,6 @@
 //! `stint worker`.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 use stint_client::{Code, Error, v0};
 use stint_gateway::Invitation;
@@ -10,6 +9,7 @@ use tokio::time::Instant;
 use super::{Caller, ids};
 use crate::args::job_options::amounts;
 use crate::args::worker::{Call, Invite, List};
+use crate::config::is_loopback;
 use crate::exit::Exit;
 use crate::limits::POLL_INTERVAL;
 use crate::print;
@@ -68,10 +68,7 @@ async fn invite(caller: &Caller, args: Invite) -> anyhow::Result<()> {
         v0::InviteWorkerRequest { labels, uses: Some(args.uses), expires_in: args.expires };
     let invited = caller.client.invite_worker(request).await?;
     let replicas = Invitation::parse(&invited.invitation).map(|it| it.peers).unwrap_or_default();
-    let is_local = replicas.iter().all(|(_, address)| {
-        address.starts_with("localhost:")
-            || address.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback())
-    });
+    let is_local = replicas.iter().all(|(_, address)| is_loopback(address));
     Ok(caller.printer.worker_invitation(&invited, caller.ca.as_deref(), is_local)?)
 }
 

@@ -128,6 +128,12 @@ impl TryFrom<String> for Address {
     }
 }
 
+/// Returns whether a host and port refer to this machine's loopback interface.
+pub(crate) fn is_loopback(address: &str) -> bool {
+    address.starts_with("localhost:")
+        || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

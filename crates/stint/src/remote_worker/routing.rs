@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::net::SocketAddr;
 
 use stint_dispatch::{Route, Tls};
 use stint_worker_api::Cluster;
 
 use super::data_dir::{DataDir, SavedState};
-use crate::config::RemoteWorker;
+use crate::config::{RemoteWorker, is_loopback};
 use crate::limits::ADDRESSES_POLL_INTERVAL;
 
 /// Builds a route from the configured and the `known` addresses. Plain text is limited to loopback unless it
@@ -57,11 +56,6 @@ pub(super) async fn save_new_addresses(
             tracing::warn!(error = format!("{error:#}"), "failed to save replica addresses");
         }
     }
-}
-
-fn is_loopback(address: &str) -> bool {
-    address.starts_with("localhost:")
-        || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
 }
 
 #[cfg(test)]
