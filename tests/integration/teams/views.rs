@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::routes::jobs_file;
 use super::{User, assert_refused, cluster, start_worker};
-use crate::support::text;
+use crate::support::{http, text};
 
 #[test]
 fn statistics_count_only_the_jobs_of_the_team() {
@@ -130,4 +130,60 @@ fn the_name_of_an_approval_cannot_be_taken() {
         assert!(!refused.err.contains("cobalt"), "{refused:?}");
     }
     admin.apply(&format!("set = 'mine'\n{}\n{}", approval("e"), action("f")), &[]).assert_code(0);
+}
+
+#[test]
+fn a_watch_resumes_after_a_burst_of_another_team() {
+    let cluster = cluster();
+    let [quiet, busy] = ["amber", "cobalt"].map(|team| {
+        cluster.apply(&jobs_file(team));
+        User::of_team(&cluster, team, "admin")
+    });
+    let old = quiet.submit("amber-page");
+    quiet.stint(&["job", "cancel", &old]).assert_code(0);
+    let from = cluster.status(0)["appliedIndex"].as_u64().expect("no index") + 1;
+    // The buffer of recent events holds at most 16 MiB.
+    let job = json!({"action": "cobalt-page", "parameters": {"text": "x".repeat(50_000)}});
+    for _ in 0..40 {
+        let batch = busy.post("/jobs/batch", &json!({"jobs": vec![&job; 10]}));
+        assert!(batch.status < 300, "{batch:?}");
+    }
+    let new = quiet.submit("amber-page");
+    assert_eq!(quiet.request("DELETE", &format!("/jobs/{old}"), None).status, 204);
+    let watch = |user: &User<'_>| {
+        let (path, bearer) =
+            (format!("/api/v0/watch?from={from}"), format!("Bearer {}", user.token));
+        http::request_lines(&cluster.replicas[0].address, "GET", &path, Some(&bearer), None, 2)
+            .expect("request failed")
+    };
+    assert_eq!(watch(&busy).0, 410);
+    let (status, lines) = watch(&quiet);
+    assert_eq!(status, 200, "{lines:?}");
+    assert!(lines[0].contains("job_submitted") && lines[0].contains(&new), "{lines:?}");
+    assert!(lines[1].contains("job_deleted") && lines[1].contains(&old), "{lines:?}");
+}
+
+#[test]
+fn an_export_has_all_that_the_team_declared() {
+    let cluster = cluster();
+    let mail = "[notifiers.T-hook]\nwebhook = 'http://127.0.0.1:9/'\n";
+    for team in ["amber", "cobalt"] {
+        cluster.apply(&(jobs_file(team) + &mail.replace('T', team)));
+    }
+    let own = User::of_team(&cluster, "amber", "admin").stint(&["export"]);
+    assert_eq!(own.out, cluster.stint_ok(&["export", "--set", "amber-set"]).out, "{own:?}");
+}
+
+#[test]
+fn only_its_team_is_told_of_a_dead_worker() {
+    let cluster = cluster();
+    let mut worker = start_worker(&cluster, "amber");
+    worker.kill();
+    worker.wait_for_status(&cluster, "dead");
+    let dead = ["amber", "cobalt"].map(|team| {
+        let attention = User::of_team(&cluster, team, "viewer").get("/attention").json();
+        let mut items = attention["items"].as_array().expect("no items").iter();
+        items.any(|item| item["kind"] == "dead" && item["workerID"] == worker.id())
+    });
+    assert_eq!(dead, [true, false]);
 }

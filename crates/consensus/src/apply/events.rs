@@ -1,10 +1,11 @@
 //! Subscriptions to the events that this replica applies. All subscribers read one shared buffer, each at its
 //! own pace. A subscriber that falls behind the buffer gets an error and must read the state again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stint_core::{Event, Timestamp};
+use stint_core::{Event, TeamName, Timestamp};
 use tokio::sync::watch;
 
 use crate::apply::recent::{EntryEvents, Position, Recent};
@@ -29,9 +30,18 @@ impl Feed {
         Self { changes: updates(), all: updates(), recent: Mutex::new(recent) }
     }
 
-    /// Appends the events of applied entries, in log order.
-    pub(crate) fn add(&self, entries: impl Iterator<Item = (Position, Vec<Event>)>) {
-        self.change(|recent| entries.for_each(|(position, events)| recent.add(position, events)));
+    /// Appends the events of applied entries, in log order. `of_teams` has each entry's index with the teams that it concerns.
+    pub(crate) fn add(
+        &self,
+        entries: impl Iterator<Item = (Position, Vec<Event>)>,
+        of_teams: BTreeSet<(TeamName, u64)>,
+    ) {
+        self.change(|recent| {
+            entries.for_each(|(position, events)| recent.add(position, events));
+            for (team, index) in of_teams {
+                recent.add_for_team(team, index);
+            }
+        });
     }
 
     /// Clears the feed after a snapshot install, which skips the events up to the given entry.
@@ -59,6 +69,8 @@ pub struct Events {
     stopping: watch::Receiver<bool>,
     next: u64,
     has_output: bool,
+    /// `None` selects all entries.
+    teams: Option<Vec<TeamName>>,
 }
 
 impl Events {
@@ -66,13 +78,20 @@ impl Events {
     pub(crate) fn new(feed: Arc<Feed>, from: Option<u64>, stopping: watch::Receiver<bool>) -> Self {
         let updates = feed.changes.subscribe();
         let next = from.unwrap_or_else(|| feed.recent.lock().next());
-        Self { feed, updates, stopping, next, has_output: false }
+        Self { feed, updates, stopping, next, has_output: false, teams: None }
     }
 
     /// Includes [`Event::LinesAppended`] events, which can be very frequent.
     #[must_use]
     pub fn with_output(self) -> Self {
         Self { updates: self.feed.all.subscribe(), has_output: true, ..self }
+    }
+
+    /// Selects only the entries with a change that concerns one of these teams. The cursor does not visit other entries,
+    /// and does not fail when they are evicted.
+    #[must_use]
+    pub fn of_teams(self, teams: Vec<TeamName>) -> Self {
+        Self { teams: Some(teams), ..self }
     }
 
     /// Returns the index of the next entry to read. All earlier events have been returned.
@@ -91,7 +110,10 @@ impl Events {
     /// # Errors
     /// [`Error::Compacted`] if the next events were evicted. The cursor moves to the oldest retained entry.
     pub fn take(&mut self) -> Result<Vec<EntryEvents>, Error> {
-        let found = self.feed.recent.lock().from(self.next, self.has_output);
+        let found = match &self.teams {
+            Some(teams) => self.feed.recent.lock().of_teams(self.next, teams),
+            None => self.feed.recent.lock().from(self.next, self.has_output),
+        };
         let wanted = self.next;
         let (batch, next) = found.map_err(|old| {
             self.next = old.oldest;

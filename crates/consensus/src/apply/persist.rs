@@ -8,7 +8,7 @@ use std::io;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_job, encode_job, encode_lines};
-use stint_core::{Event, Job, JobId, Status};
+use stint_core::{ActionName, Event, Job, JobId, Status};
 use stint_storage::Record;
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -24,13 +24,15 @@ pub(crate) fn changes_history(event: &Event) -> bool {
 }
 
 impl Applied {
-    /// Buffers or writes the effects of `events`. Readers find buffered jobs in `View::leaving`.
+    /// Buffers or writes the effects of `events`. Readers find buffered jobs in `View::leaving`. Returns the actions of
+    /// the jobs that were deleted from history.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect storage")]
     pub(crate) fn persist(
         &self,
         events: &[Event],
         buffer: &mut HistoryBuffer,
-    ) -> Result<(), io::Error> {
+    ) -> Result<Vec<ActionName>, io::Error> {
+        let mut deleted = Vec::new();
         for event in events {
             match event {
                 Event::Ended(job) => {
@@ -39,7 +41,7 @@ impl Applied {
                     }
                     buffer.push(record(job));
                 }
-                Event::Deleted(id) => self.delete_from_history(*id, buffer)?,
+                Event::Deleted(id) => deleted.extend(self.delete_from_history(*id, buffer)?),
                 Event::Retried { job, by } => self.record_retry(*job, *by, buffer)?,
                 Event::Compacted(ids) => self.compact(ids, buffer)?,
                 Event::LinesAppended { job, first, lines } => {
@@ -58,7 +60,7 @@ impl Applied {
                 _ => {}
             }
         }
-        Ok(())
+        Ok(deleted)
     }
 
     fn delete_output(&self, job: &Job) -> Result<(), io::Error> {
@@ -114,12 +116,17 @@ impl Applied {
         Ok(())
     }
 
-    fn delete_from_history(&self, id: JobId, buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
-        let Some(mut job) = self.read_from_history(id, buffer)? else { return Ok(()) };
+    /// Replaces a finished job with its tombstone, and returns its action.
+    fn delete_from_history(
+        &self,
+        id: JobId,
+        buffer: &mut HistoryBuffer,
+    ) -> Result<Option<ActionName>, io::Error> {
+        let Some(mut job) = self.read_from_history(id, buffer)? else { return Ok(None) };
         self.delete_output(&job)?;
         job.status = Status::Deleted;
         buffer.push(record(&job));
-        Ok(())
+        Ok(Some(job.spec.action))
     }
 
     /// Flushes the buffer, so that history and state are at the same entry. Waits while the disk is full.

@@ -3,10 +3,14 @@
 use std::collections::{VecDeque, vec_deque};
 use std::sync::Arc;
 
-use stint_core::{Event, Timestamp};
+use stint_core::{Event, TeamName, Timestamp};
 
 use crate::apply::event_size;
 use crate::limits::{EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_RETAINED_MIN};
+
+mod teams;
+
+use teams::TeamIndex;
 
 /// The events of one log entry. Events are a function of the log, so every replica has the same events at the
 /// same index.
@@ -40,6 +44,7 @@ pub(crate) struct Recent {
     changes: Ring,
     /// Output events have their own ring, so that a noisy job cannot evict all other events.
     output: Ring,
+    teams: TeamIndex,
     /// The index of the next entry to apply.
     next: u64,
     /// The timestamp of the last applied entry.
@@ -51,7 +56,8 @@ impl Recent {
     pub(crate) fn after(position: Option<Position>) -> Self {
         let (next, at) = position
             .map_or((0, Timestamp::default()), |position| (position.index + 1, position.at));
-        Self { changes: Ring::from(next), output: Ring::from(next), next, at }
+        let teams = TeamIndex::starting_at(next);
+        Self { changes: Ring::from(next), output: Ring::from(next), teams, next, at }
     }
 
     /// Returns the index of the next entry to apply.
@@ -110,6 +116,34 @@ impl Recent {
         }
         let next = batch.last().map_or(from, |last| last.index + 1);
         Ok((batch, next))
+    }
+
+    /// Records that an added entry has a change that concerns a team. Call it in log order for each team.
+    pub(crate) fn add_for_team(&mut self, team: TeamName, index: u64) {
+        self.teams.add(team, index, self.changes.oldest);
+    }
+
+    /// Like [`Self::from`], but returns only the entries that concern these teams.
+    pub(crate) fn of_teams(
+        &self,
+        mut from: u64,
+        teams: &[TeamName],
+    ) -> Result<(Vec<EntryEvents>, u64), TooOld> {
+        if !self.teams.covers(from) {
+            return Err(TooOld { oldest: self.changes.oldest });
+        }
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while bytes < EVENTS_BATCH_BYTES_MAX {
+            let Some(index) = self.teams.first_from(from, teams) else {
+                return Ok((batch, from.max(self.next)));
+            };
+            if let Some((entry, size)) = self.changes.since(index)?.next() {
+                bytes += size;
+                batch.push(entry.clone());
+            }
+            from = index + 1;
+        }
+        Ok((batch, from))
     }
 }
 

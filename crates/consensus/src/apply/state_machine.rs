@@ -1,6 +1,7 @@
 //! The Raft state machine. Applies committed entries to the state, history and output, then notifies
 //! proposers and subscribers.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use openraft::{EntryPayload, OptionalSend};
 use stint_codec::{
     AuditRecord, DecodeError, decode_audited, encode_audit, level_of_header, wire_level,
 };
-use stint_core::{Event, State};
+use stint_core::{ActionName, Event, State, TeamName};
 use stint_failpoint::failpoint;
 use stint_storage::Audited;
 
@@ -38,6 +39,8 @@ struct PendingResult {
     answer: Answer,
     responder: Option<ApplyResponder<Types>>,
     events: Vec<Event>,
+    /// The actions of the jobs that it deleted from history.
+    deleted: Vec<ActionName>,
 }
 
 impl StateMachine {
@@ -93,13 +96,19 @@ impl StateMachine {
                 view.applied = Some(entry.log_id);
                 self.0.notify_observer(&entry, &events, &view.state);
                 let position = Position { index: entry.log_id.index, at: view.state.now() };
-                done.push(PendingResult { position, answer, responder, events });
+                done.push(PendingResult {
+                    position,
+                    answer,
+                    responder,
+                    events,
+                    deleted: Vec::new(),
+                });
             }
             history_buffer.count_audited(&audited);
             view.audited.append(&mut audited);
         }
         failpoint!("consensus::apply::applied")?;
-        self.persist(&done, &mut history_buffer)?;
+        self.persist(&mut done, &mut history_buffer)?;
         drop(history_buffer);
         failpoint!("consensus::apply::kept")?;
         self.0.bytes.fetch_add(u64::try_from(bytes).unwrap_or(0), Ordering::Relaxed);
@@ -109,13 +118,19 @@ impl StateMachine {
 
     /// Buffers the effects of a batch, and flushes if they must be visible now or the buffer is full. The
     /// thread blocks only for a flush or for output.
-    fn persist(&self, done: &[PendingResult], buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
+    fn persist(
+        &self,
+        done: &mut [PendingResult],
+        buffer: &mut HistoryBuffer,
+    ) -> Result<(), io::Error> {
         let any =
             |matches: fn(&Event) -> bool| done.iter().flat_map(|entry| &entry.events).any(matches);
         let must_flush = any(changes_history);
         let has_lines = any(|event| matches!(event, Event::LinesAppended { .. }));
-        let persist_all = |buffer: &mut HistoryBuffer| {
-            done.iter().try_for_each(|entry| self.0.persist(&entry.events, buffer))
+        let mut persist_all = |buffer: &mut HistoryBuffer| {
+            done.iter_mut().try_for_each(|entry| {
+                self.0.persist(&entry.events, buffer).map(|deleted| entry.deleted = deleted)
+            })
         };
         if must_flush || has_lines {
             in_place(|| persist_all(buffer))?;
@@ -146,10 +161,11 @@ impl StateMachine {
     }
 
     fn publish(&self, mut done: Vec<PendingResult>) {
+        let of_teams = teams_of(&self.0.read().state, &done);
         // Publish events before progress, so that a caller that waited for an entry finds its events.
         let events =
             |entry: &mut PendingResult| (entry.position, std::mem::take(&mut entry.events));
-        self.0.feed.add(done.iter_mut().map(events));
+        self.0.feed.add(done.iter_mut().map(events), of_teams);
         if let Some(last) = done.last() {
             self.0.progress.send_replace(Some(last.position.index));
         }
@@ -254,6 +270,17 @@ fn buffer_ended_jobs(view: &mut View, index: u64, events: &[Event]) {
             view.stats.add(index, &view.state, job);
         }
     }
+}
+
+/// Returns the index of each entry with every team that may see one of its events.
+fn teams_of(state: &State, done: &[PendingResult]) -> BTreeSet<(TeamName, u64)> {
+    let mut found = BTreeSet::new();
+    for entry in done.iter().take_while(|_| state.has_teams()) {
+        let changed = entry.events.iter().flat_map(|it| state.teams_of_topic(it.describe().1));
+        let deleted = entry.deleted.iter().filter_map(|action| state.team_of_action(action));
+        found.extend(changed.chain(deleted).map(|team| (team, entry.position.index)));
+    }
+    found.into_iter().map(|(team, index)| (team.clone(), index)).collect()
 }
 
 /// Returns the size of an entry's payload.

@@ -143,6 +143,7 @@ pub(crate) fn take_effect(state: &mut State, number: u64) -> bool {
         state.declared.put(Arc::new(action));
     }
     state.teams = state.build_teams(accounts(state));
+    state.index_invited_workers();
     // Otherwise a later team of the same name would inherit these tokens.
     let is_gone = |team: &TeamName| state.team(team).is_none();
     let outdated = state.tokens().flat_map(|token| {

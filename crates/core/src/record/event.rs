@@ -116,6 +116,19 @@ pub enum Topic<'a> {
     Internal,
 }
 
+impl<'a> Topic<'a> {
+    /// Returns the action of a job, queue or cron that has changed.
+    pub fn action(self) -> Option<&'a str> {
+        match self {
+            Self::Job(job) => Some(&job.spec.action),
+            Self::Queue(action) => Some(action),
+            Self::Cron(cron) => Some(&cron.spec.action),
+            Self::Tick(ticked) => Some(&ticked.cron.action),
+            Self::Deleted(_) | Self::Output(_) | Self::Worker(_) | Self::Internal => None,
+        }
+    }
+}
+
 impl Event {
     /// Returns the event's name and topic. This is the only place where a new kind of event has to be
     /// described.

@@ -37,10 +37,14 @@ impl Team {
     /// chooses the others itself. The worker of a replica has no invitation. A worker of an older release does not know
     /// teams, and would give their jobs its own secrets.
     pub fn admits(&self, worker: &Worker) -> bool {
-        let is_invited = |selector: &Selector| {
-            worker.remote.as_ref().is_some_and(|remote| selector.matches(&remote.labels))
-        };
-        worker.fetches_inputs() && self.workers.as_ref().is_none_or(is_invited)
+        worker.fetches_inputs() && self.workers.as_ref().is_none_or(|it| worker.is_invited_as(it))
+    }
+}
+
+impl Worker {
+    /// Checks whether the labels of the worker's invitation match.
+    pub(crate) fn is_invited_as(&self, selector: &Selector) -> bool {
+        self.remote.as_ref().is_some_and(|remote| selector.matches(&remote.labels))
     }
 }
 

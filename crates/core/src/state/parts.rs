@@ -198,6 +198,7 @@ impl State {
             Preferences { reserved: parts.reserved, last_workers: parts.last_workers };
         state.apply_limits(parts.buckets);
         state.teams = state.build_teams(parts.teams);
+        state.index_invited_workers();
         invariant::check(&state)?;
         Ok(state)
     }

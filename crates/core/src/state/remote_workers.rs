@@ -6,7 +6,7 @@ use crate::record::{
     Refusal, RemoteWorkerRefusal, RemovedWorker, Timestamp, TokenHash, WorkerId, WorkerInvitation,
     WorkerStatus, limits,
 };
-use crate::state::{Roster, State};
+use crate::state::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct RemoteWorkers {
@@ -105,7 +105,7 @@ impl State {
     /// Checks that the roster matches the workers, and that the remote worker records are valid.
     pub(crate) fn remote_workers_are_valid(&self) -> bool {
         let RemoteWorkers { invitations, removed } = &self.remote_workers;
-        self.roster == Roster::of(self.workers())
+        self.roster_is_valid()
             && self.workers.len() <= limits::WORKERS_MAX
             && invitations.len() <= limits::WORKER_INVITATIONS_MAX
             && invitations.values().all(|one| one.used <= one.uses)

@@ -1,9 +1,9 @@
-//! Indexes workers by offered action and by absence, so that no entry has to scan all workers.
+//! Indexes workers by offered action, by absence and by team, so that no entry or list has to scan all workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{ActionName, Timestamp, Worker, WorkerId, WorkerStatus};
+use crate::record::{ActionName, Selector, Timestamp, Worker, WorkerId, WorkerStatus};
 use crate::state::State;
 use crate::state::maps::remove_member;
 use crate::state::queue::keys_after;
@@ -14,6 +14,8 @@ pub(crate) struct Roster {
     offering: BTreeMap<ActionName, BTreeSet<Rank>>,
     /// The absent remote workers without disconnected runs, by the start of their absence.
     gone: BTreeSet<(Timestamp, WorkerId)>,
+    /// The workers whose invitation matches each team's `workers`.
+    invited: BTreeMap<Selector, BTreeSet<WorkerId>>,
 }
 
 /// The precedence of a worker's offer. The lowest rank defines the action.
@@ -61,6 +63,9 @@ impl Roster {
         if rank.is_gone && rank.is_remote && worker.runs.is_empty() {
             self.gone.insert((worker.heartbeat_expiration, worker.id));
         }
+        for (selector, ids) in &mut self.invited {
+            ids.extend(worker.is_invited_as(selector).then_some(worker.id));
+        }
     }
 
     fn remove(&mut self, worker: &Worker) {
@@ -68,10 +73,60 @@ impl Roster {
             remove_member(&mut self.offering, action, &Rank::of(worker));
         }
         self.gone.remove(&(worker.heartbeat_expiration, worker.id));
+        for ids in self.invited.values_mut() {
+            ids.remove(&worker.id);
+        }
     }
 }
 
 impl State {
+    /// Returns the workers that a team may admit, sorted by id: those whose invitation matches its `workers`. Without that
+    /// condition, or without a team, these are all workers.
+    pub fn workers_of_team<'a>(
+        &'a self,
+        team: Option<&str>,
+    ) -> impl Iterator<Item = &'a Arc<Worker>> + Clone + use<'a> {
+        let selector = team.and_then(|team| self.team(team)?.workers.as_ref());
+        let invited = selector.and_then(|selector| self.roster.invited.get(selector));
+        let all = invited.is_none().then(|| self.workers.values());
+        let invited = invited.into_iter().flatten().filter_map(|id| self.workers.get(id));
+        invited.chain(all.into_iter().flatten())
+    }
+
+    /// Returns [`Self::workers_of_team`] for the action's team. No other worker can run the action.
+    pub fn workers_of_action<'a>(
+        &'a self,
+        action: &str,
+    ) -> impl Iterator<Item = &'a Arc<Worker>> + Clone + use<'a> {
+        self.workers_of_team(self.team_of_action(action).map(|team| &**team))
+    }
+
+    /// Updates the index after a change of the teams. Only new conditions are compared with all workers.
+    pub(crate) fn index_invited_workers(&mut self) {
+        let mut known = std::mem::take(&mut self.roster.invited);
+        self.roster.invited = self.invited_workers(|selector| known.remove(selector));
+    }
+
+    /// Checks that the indexes match the workers.
+    pub(crate) fn roster_is_valid(&self) -> bool {
+        let invited = self.invited_workers(|_| None);
+        self.roster == Roster { invited, ..Roster::of(self.workers()) }
+    }
+
+    fn invited_workers(
+        &self,
+        mut known: impl FnMut(&Selector) -> Option<BTreeSet<WorkerId>>,
+    ) -> BTreeMap<Selector, BTreeSet<WorkerId>> {
+        let selectors: BTreeSet<_> =
+            self.teams().filter_map(|(_, team)| team.workers.as_ref()).collect();
+        let entry = |selector: &Selector| {
+            let invited = self.workers().filter(|worker| worker.is_invited_as(selector));
+            let ids = known(selector).unwrap_or_else(|| invited.map(|worker| worker.id).collect());
+            (selector.clone(), ids)
+        };
+        selectors.into_iter().map(entry).collect()
+    }
+
     /// Inserts or replaces a worker.
     pub(crate) fn put_worker(&mut self, worker: Worker) {
         self.take_worker(worker.id);

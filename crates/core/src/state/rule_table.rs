@@ -1,18 +1,18 @@
-//! The declared rules, with the indexes that list a team's notifiers and checks without visiting those of others.
+//! The declared rules, with the indexes that list a team's rules without visiting those of others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
 
-use crate::record::{DeclaredRule, Rule, RuleKey, SetName, Subject, TeamName};
+use crate::record::{DeclaredRule, Rule, RuleKey, SetName, TeamName};
 use crate::state::maps::remove_member;
 
 /// The rules by key. It dereferences to that map for reading.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct RuleTable {
     by_key: BTreeMap<RuleKey, Arc<DeclaredRule>>,
-    /// The notifiers and checks of each set.
-    listed: BTreeMap<SetName, BTreeSet<RuleKey>>,
+    /// The rules of each set.
+    by_set: BTreeMap<SetName, BTreeSet<RuleKey>>,
     /// The sets that each team owns.
     sets: BTreeMap<TeamName, BTreeSet<SetName>>,
 }
@@ -24,9 +24,8 @@ impl RuleTable {
         self.remove(&key);
         if let Rule::Owner(set, team) = &declared.rule {
             self.sets.entry(team.clone()).or_default().insert(set.clone());
-        } else if is_listed(&key) {
-            self.listed.entry(declared.set.clone()).or_default().insert(key.clone());
         }
+        self.by_set.entry(declared.set.clone()).or_default().insert(key.clone());
         self.by_key.insert(key, declared);
     }
 
@@ -35,20 +34,18 @@ impl RuleTable {
         let Some(declared) = self.by_key.remove(key) else { return false };
         if let Rule::Owner(set, team) = &declared.rule {
             remove_member(&mut self.sets, team, set);
-        } else if is_listed(key) {
-            remove_member(&mut self.listed, &declared.set, key);
         }
+        remove_member(&mut self.by_set, &declared.set, key);
         true
     }
 
-    /// Returns the keys of a team's notifiers and checks.
-    pub(crate) fn listed_by(&self, team: &TeamName) -> impl Iterator<Item = &RuleKey> {
-        self.sets.get(team).into_iter().flatten().filter_map(|set| self.listed.get(set)).flatten()
+    pub(crate) fn sets_of(&self, team: &str) -> impl Iterator<Item = &SetName> {
+        self.sets.get(team).into_iter().flatten()
     }
-}
 
-const fn is_listed(key: &RuleKey) -> bool {
-    matches!(key, RuleKey::Notifier(_) | RuleKey::Alerts(Subject::Check(_)))
+    pub(crate) fn keys_of_set(&self, set: &str) -> impl Iterator<Item = &RuleKey> {
+        self.by_set.get(set).into_iter().flatten()
+    }
 }
 
 impl Deref for RuleTable {

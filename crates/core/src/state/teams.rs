@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, DeclaredRule, Job, LeaseId, Refusal, Rule, RuleKey, SENDER_PREFIX, Subject, Team,
-    TeamAccount, TeamName, Worker,
+    ActionName, DeclaredRule, Job, LeaseId, Refusal, Rule, RuleKey, SENDER_PREFIX, SetName,
+    Subject, Team, TeamAccount, TeamName, Topic, Worker,
 };
 use crate::state::{State, WaitReason};
 
@@ -122,10 +122,29 @@ impl State {
         self.teams.accounts.get(team).map(|account| &account.actions)
     }
 
-    /// Returns the notifiers and checks of these teams, sorted by key.
-    pub fn notifiers_and_checks_of(&self, teams: &[&TeamName]) -> Vec<&Arc<DeclaredRule>> {
-        let keys: BTreeSet<_> = teams.iter().flat_map(|team| self.rules.listed_by(team)).collect();
+    /// Returns the sets that a team owns, sorted by name.
+    pub fn sets_of_team(&self, team: &str) -> impl Iterator<Item = &SetName> {
+        self.rules.sets_of(team)
+    }
+
+    /// Returns the rules of these teams, sorted by key.
+    pub fn rules_of_teams(&self, teams: &[&TeamName]) -> Vec<&Arc<DeclaredRule>> {
+        let sets = teams.iter().flat_map(|team| self.sets_of_team(team));
+        let keys: BTreeSet<_> = sets.flat_map(|set| self.rules.keys_of_set(set)).collect();
         keys.into_iter().filter_map(|key| self.rule(key)).collect()
+    }
+
+    /// Returns the teams that may see the subject of an event. The state does not know the team of a deleted job.
+    pub fn teams_of_topic<'a>(&'a self, topic: Topic<'a>) -> impl Iterator<Item = &'a TeamName> {
+        let worker = if let Topic::Worker(worker) = topic { Some(worker) } else { None };
+        let admitting = worker.into_iter().flat_map(|worker| {
+            self.teams().filter(|(_, team)| team.admits(worker)).map(|(name, _)| name)
+        });
+        topic.action().and_then(|action| self.team_of_action(action)).into_iter().chain(admitting)
+    }
+
+    pub fn has_teams(&self) -> bool {
+        !self.teams.is_empty()
     }
 
     pub fn team_usage(&self, team: &str) -> TeamUsage {

@@ -267,10 +267,10 @@ impl State {
     /// Returns the live workers that offer the action and match the selectors, or the reason why there are
     /// none.
     fn workers_for(&self, action: &str, shape: &Shape) -> Result<Vec<&Worker>, WaitReason> {
-        let all =
-            shape.worker.map_or_else(|| self.workers.range(..), |id| self.workers.range(id..=id));
-        let offering: Vec<&Worker> = all
-            .map(|(_, worker)| &**worker)
+        let all = shape.worker.is_none().then(|| self.workers_of_action(action));
+        let offering: Vec<&Worker> = (all.into_iter().flatten())
+            .chain(shape.worker.and_then(|id| self.workers.get(&id)))
+            .map(AsRef::as_ref)
             .filter(|worker| worker.is_ready() && self.offer_by(worker, action).is_some())
             .filter(|worker| worker.obstacle_to(action).is_none())
             .collect();
@@ -302,11 +302,13 @@ impl State {
     fn refusal_or(&self, action: &str, shape: &Shape, fallback: WaitReason) -> WaitReason {
         let team = self.team_of_action(action).and_then(|team| self.team(team));
         if let Some((team, selector)) = team.and_then(|team| Some((team, team.workers.clone()?)))
-            && !self.workers.values().any(|worker| worker.is_ready() && team.admits(worker))
+            && !self
+                .workers_of_action(action)
+                .any(|worker| worker.is_ready() && team.admits(worker))
         {
             return WaitReason::Label { selector, missing: None };
         }
-        let selected = self.workers.values().filter(|worker| {
+        let selected = self.workers_of_action(action).filter(|worker| {
             worker.is_ready()
                 && self.team_allows(worker, action)
                 && shape.worker.is_none_or(|id| id == worker.id)
@@ -378,7 +380,8 @@ impl State {
                 && worker.capacity().fits(&CapacityMap::default(), &shape.need)
                 && worker.fits(&shape.need)
         };
-        if shape.worker.is_none() && self.workers.values().any(|worker| could_take(worker)) {
+        if shape.worker.is_none() && self.workers_of_action(action).any(|worker| could_take(worker))
+        {
             return WaitReason::Soon;
         }
         let (offering, need) = match self.workers_for(action, shape) {

@@ -134,6 +134,26 @@ fn only_an_invited_current_worker_runs_a_teams_jobs() {
 }
 
 #[test]
+fn the_workers_of_a_team_follow_its_condition() {
+    let team = |text: &str| Team { workers: Some(text.parse().unwrap()), ..Team::default() };
+    let mut cluster = cluster(team("pool == a"));
+    for (number, labels) in [(2, "pool=a"), (3, "pool=b"), (4, "pool=a")] {
+        let invitation = TokenHash([number; 32]);
+        cluster.ok(invite(invitation, labels, 1, 9_000));
+        cluster.ok(admit(invitation, number.into(), number));
+        cluster.boot(number.into(), "");
+    }
+    let of = |cluster: &Cluster, action| -> Vec<_> {
+        cluster.check();
+        cluster.state.workers_of_action(action).map(|one| one.id.get()).collect()
+    };
+    assert_eq!(of(&cluster, "a"), [2, 4]);
+    assert_eq!(of(&cluster, "b"), [1, 2, 3, 4]);
+    cluster.rule([put(Rule::Team("a".into(), team("pool != a")))]);
+    assert_eq!(of(&cluster, "a"), [3]);
+}
+
+#[test]
 fn quotas_follow_a_set_that_moves_with_its_jobs() {
     let mut cluster = cluster(Team::default());
     cluster.submit(of(0, "b"));

@@ -30,7 +30,8 @@ impl ActionView {
     fn from_state(state: &State, name: &str) -> Option<Self> {
         // Notifier actions cannot be submitted, and are listed with the notifiers instead.
         let offer = state.offer(name).filter(|_| !name.starts_with(SENDER_PREFIX))?.clone();
-        let live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
+        let live =
+            state.workers_of_action(name).filter(|worker| worker.status == WorkerStatus::Running);
         let is_workflow = offer.workflow.is_some();
         let live = live.filter(|worker| state.team_allows(worker, name));
         let mut offering = live.filter(|worker| is_workflow || state.may_run(worker, name));

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use stint_consensus::ClusterStatus;
 use stint_core::{
     ActionName, Cron, Health, QueuePause, Rule, SENDER_PREFIX, State, Status, Stuck, Subject,
-    Timestamp, WaitReason, WorkerStatus,
+    Timestamp, WaitReason, Worker, WorkerStatus,
 };
 use stint_proto::v0::{self, AttentionItem};
 use stint_text::counted;
@@ -73,7 +73,7 @@ impl Api {
                 if view.is_all() {
                     all.add_cluster(state, &status, offers);
                 } else {
-                    all.add_teams(state, view, offers);
+                    all.add_teams(state, &status, view, offers);
                 }
             });
             self.clear_removed_job_ids(&mut all).await?;
@@ -123,26 +123,26 @@ impl Attention {
         }
     }
 
-    fn includes(&self, action: &str) -> bool {
-        self.actions.as_ref().is_none_or(|actions| actions.contains(action))
-    }
-
     /// Adds the problems of the caller's teams, without visiting the jobs, crons or workers of others.
-    fn add_teams(&mut self, state: &State, view: &View, offers: &Offers) {
+    fn add_teams(&mut self, state: &State, status: &ClusterStatus, view: &View, offers: &Offers) {
         let Some(actions) = self.actions.clone() else { return };
         let mut overdue = Overdue::of_actions(state, &actions);
-        let checks = view.listed_rules(state).filter_map(|declared| {
-            let Rule::Alerts(check, _) = &declared.rule else { return None };
+        let checks = view.rules(state).filter_map(|declared| {
+            let Rule::Alerts(check @ Subject::Check(_), _) = &declared.rule else { return None };
             state.troubled_health(check)
         });
         let troubled = actions.iter().flat_map(|action| state.troubled_of(action)).chain(checks);
         self.add_runs(state, &troubled.collect::<Vec<_>>());
         let crons = || actions.iter().flat_map(|action| state.crons_of(action));
         let stuck = state.stuck_of(&actions, SHAPES_SCANNED_MAX);
-        self.add_stuck(state, stuck, &mut overdue, &offers.missing_among(state, crons()));
+        self.add_stuck(state, view, stuck, &mut overdue, &offers.missing_among(state, crons()));
         self.add_overdue(state, &overdue);
         let queues = actions.iter().filter_map(|it| Some((it.as_str(), state.pause_of(it)?)));
         self.add_paused(state, &overdue, queues, crons());
+        for worker in view.workers(state).iter().filter(|one| workers::is_missed(status, one)) {
+            let since = Some(worker.heartbeat_expiration);
+            self.add(ProblemKind::Dead, || for_worker(worker, "is dead", since));
+        }
     }
 
     fn add_cluster(&mut self, state: &State, status: &ClusterStatus, offers: &Offers) {
@@ -150,6 +150,7 @@ impl Attention {
         self.add_runs(state, &state.troubled().collect::<Vec<_>>());
         self.add_stuck(
             state,
+            &View::ALL,
             state.stuck(SHAPES_SCANNED_MAX),
             &mut overdue,
             &offers.missing(state),
@@ -167,6 +168,7 @@ impl Attention {
     fn add_stuck(
         &mut self,
         state: &State,
+        view: &View,
         all: Vec<Stuck>,
         overdue: &mut Overdue,
         unoffered: &[ActionName],
@@ -191,11 +193,8 @@ impl Attention {
             reported.insert(stuck.action);
         }
         // Also report notifier and cron actions without jobs yet: their first job would be stuck.
-        let notifier_actions = notifiers::declared(state).map(|(_, _, notifier)| &notifier.action);
-        let notifier_actions = notifier_actions.filter(|action| self.includes(action));
-        let notifier_actions: Vec<_> =
-            notifier_actions.filter(|action| !offers::is_offered(state, action)).collect();
-        for action in notifier_actions.into_iter().chain(unoffered) {
+        let senders = notifiers::actions(state, view);
+        for action in senders.filter(|action| !offers::is_offered(state, action)).chain(unoffered) {
             if reported.insert(action.clone()) {
                 self.add(ProblemKind::Stuck, || {
                     let reason = notifiers::unrunnable_reason(state, action).unwrap_or_default();
@@ -262,13 +261,7 @@ impl Attention {
     fn add_workers(&mut self, state: &State, status: &ClusterStatus) {
         for worker in state.workers() {
             let id = worker.id;
-            let item = |message: &str, since: Option<Timestamp>| AttentionItem {
-                subject: "worker".to_owned(),
-                description: format!("worker {} {message}", worker.name()),
-                since: since.map(timestamp),
-                worker_id: id.to_string(),
-                ..AttentionItem::default()
-            };
+            let item = |message: &str, since| for_worker(worker, message, since);
             if let Some(message) = workers::disconnected(state, worker) {
                 let since =
                     (worker.status == WorkerStatus::Dead).then_some(worker.heartbeat_expiration);
@@ -354,6 +347,16 @@ fn for_subject(state: &State, subject: &Subject, message: &str) -> AttentionItem
 
 fn for_action(state: &State, action: &str, description: &str) -> AttentionItem {
     for_subject(state, &Subject::Action(action.into()), description)
+}
+
+fn for_worker(worker: &Worker, message: &str, since: Option<Timestamp>) -> AttentionItem {
+    AttentionItem {
+        subject: "worker".to_owned(),
+        description: format!("worker {} {message}", worker.name()),
+        since: since.map(timestamp),
+        worker_id: worker.id.to_string(),
+        ..AttentionItem::default()
+    }
 }
 
 fn for_cluster(description: String) -> AttentionItem {

@@ -24,7 +24,7 @@ impl Api {
         limit: u64,
     ) -> Result<Vec<v0::Check>, ApiError> {
         self.list(caller, |state| {
-            let rules = caller.view().listed_rules(state);
+            let rules = caller.view().rules(state);
             let checks = rules.filter_map(|rule| from_rule(state, rule));
             checks.filter(|check| *check.name > *after).take(listed(limit)).collect()
         })

@@ -141,10 +141,14 @@ impl Api {
         let permit = self.admit_stream(caller)?;
         let _slot = self.acquire_stream_slot(caller).await?;
         self.barrier().await?;
+        let mut events = self.replica.events(query.from);
+        if let Some(teams) = caller.view().teams() {
+            events = events.of_teams(teams.into_iter().cloned().collect());
+        }
         let mut reader = WatchReader {
             api: Arc::clone(self),
             caller: caller.clone(),
-            events: self.replica.events(query.from),
+            events,
             topics: query.topics,
             seen: query.seen,
             ready: VecDeque::new(),
@@ -232,8 +236,8 @@ impl WatchReader {
         api.jobs_in_view(caller, ids).await
     }
 
-    /// Returns the events of an entry that the caller has asked for and may see. An event of another team costs one
-    /// lookup.
+    /// Returns the events of an entry that the caller has asked for and may see. One entry can have events of
+    /// several teams.
     fn wanted<'a>(
         &self,
         entry: &'a EntryEvents,
@@ -278,16 +282,11 @@ impl WatchReader {
 
 /// Checks whether an event is about the caller's teams. Workers are filtered when their message is built.
 fn is_in_view(state: &State, view: &View, event: &Event, deleted: &BTreeSet<JobId>) -> bool {
-    let action: &str = match event.describe().1 {
-        Topic::Job(job) => &job.spec.action,
-        Topic::Queue(action) => action,
-        Topic::Cron(cron) => &cron.spec.action,
-        Topic::Tick(ticked) => &ticked.cron.action,
-        Topic::Deleted(id) => return deleted.contains(&id),
-        Topic::Worker(_) => return true,
-        Topic::Output(_) | Topic::Internal => return false,
-    };
-    view.has_action(state, action)
+    let topic = event.describe().1;
+    if let Topic::Deleted(id) = topic {
+        return deleted.contains(&id);
+    }
+    matches!(topic, Topic::Worker(_)) || topic.action().is_some_and(|it| view.has_action(state, it))
 }
 
 impl Topics {

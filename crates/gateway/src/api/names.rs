@@ -88,8 +88,8 @@ impl Api {
         let (one, other) = self.replica.with_state(|state| {
             // A host name can look like an id, as in a container. A worker with that id comes first.
             let is_id = parse::replica(name).is_some_and(|id| state.worker(id).is_some());
-            let named = state.workers().filter(|it| !is_id && is_named(it, name));
-            let mut ids = named.filter_map(|it| caller.view().worker(state, it)).map(|it| it.id);
+            let own = if is_id { Vec::new() } else { caller.view().workers(state) };
+            let mut ids = own.iter().filter(|it| is_named(it, name)).map(|it| it.id);
             (ids.next(), ids.next())
         });
         match (one, other) {

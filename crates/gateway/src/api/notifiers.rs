@@ -6,14 +6,14 @@ use std::sync::Arc;
 use stint_consensus::{ClusterStatus, List, PageStart};
 use stint_core::limits::WAIT_NAMES_MAX;
 use stint_core::{
-    Command, DeclaredRule, Filter, Job, JobId, ListKey, Notification, Notifier, Order, Rule,
-    RuleKey, SENDER_PREFIX, State, Subject, WorkerStatus,
+    ActionName, Command, DeclaredRule, Filter, Job, JobId, ListKey, Notification, Notifier, Order,
+    Rule, RuleKey, SENDER_PREFIX, State, Subject, WorkerStatus,
 };
 use stint_declare::{Destination, Sender};
 use stint_proto::v0;
 use uuid::Uuid;
 
-use super::{Api, ApiError, Caller, JobView, health_message, warnings};
+use super::{Api, ApiError, Caller, JobView, View, health_message, warnings};
 use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
 use crate::metrics::offers;
 use crate::parse::truncate_action;
@@ -25,7 +25,7 @@ impl Api {
         caller: &Caller,
     ) -> Result<Vec<v0::Notifier>, ApiError> {
         self.list(caller, |state| {
-            let own = caller.view().listed_rules(state).map_while(as_notifier);
+            let own = caller.view().rules(state).map_while(as_notifier);
             own.map(|one| view(state, one)).collect()
         })
         .await
@@ -57,10 +57,8 @@ impl Api {
         id: JobId,
     ) -> Result<Vec<JobView>, ApiError> {
         let job = self.get_job(caller, id).await?.job;
-        let actions: BTreeSet<_> = self.replica.with_state(|state| {
-            let actions = declared(state).map(|(_, _, notifier)| &notifier.action);
-            actions.filter(|action| caller.view().has_action(state, action)).cloned().collect()
-        });
+        let actions: BTreeSet<_> =
+            self.replica.with_state(|state| actions(state, caller.view()).cloned().collect());
         let mut found = BTreeMap::new();
         for action in actions {
             for since in [job.scheduled_at, job.last_updated] {
@@ -91,12 +89,15 @@ fn notified_job_id(job: &Job) -> Option<JobId> {
     Notification::from_parameters(job.spec.parameters.as_ref()?)?.job
 }
 
-/// Returns each notifier with its name and set. Notifiers sort before all other rules.
-pub(super) fn declared(state: &State) -> impl Iterator<Item = (&str, &str, &Notifier)> {
-    state.rules().map_while(as_notifier)
+/// Returns the action of each notifier in view. Notifiers sort before all other rules.
+pub(super) fn actions<'a>(
+    state: &'a State,
+    view: &View,
+) -> impl Iterator<Item = &'a ActionName> + use<'a> {
+    view.rules(state).map_while(as_notifier).map(|(_, _, notifier)| &notifier.action)
 }
 
-pub(super) fn as_notifier(declared: &Arc<DeclaredRule>) -> Option<(&str, &str, &Notifier)> {
+fn as_notifier(declared: &Arc<DeclaredRule>) -> Option<(&str, &str, &Notifier)> {
     let Rule::Notifier(name, notifier) = &declared.rule else { return None };
     Some((name.as_str(), declared.set.as_str(), notifier))
 }
@@ -105,7 +106,8 @@ pub(super) fn as_notifier(declared: &Arc<DeclaredRule>) -> Option<(&str, &str, &
 fn view(state: &State, (name, set, notifier): (&str, &str, &Notifier)) -> v0::Notifier {
     let action = &notifier.action;
     let queue = state.queue_of(action);
-    let capable = state.workers().filter(|worker| offers::runs(state, worker, action));
+    let capable =
+        state.workers_of_action(action).filter(|worker| offers::runs(state, worker, action));
     let capable: Vec<_> = capable.collect();
     let paused = queue.pause.as_ref().map(|pause| warnings::paused(action, pause));
     let draining = capable.iter().all(|worker| worker.draining.is_some());
@@ -139,7 +141,8 @@ pub(super) fn unrunnable_reason(state: &State, action: &str) -> Option<String> {
     if offers::is_offered(state, action) {
         return None;
     }
-    let live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
+    let live =
+        state.workers_of_action(action).filter(|worker| worker.status == WorkerStatus::Running);
     let declared = state.declared_action(action);
     let live = live.filter(|worker| state.team_allows(worker, action));
     let live = live.filter(|worker| declared.is_none_or(|declared| declared.is_for(worker)));

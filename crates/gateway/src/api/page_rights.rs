@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use stint_core::{Role, Rule, State};
+use stint_core::{Role, State};
 
 use super::{Api, Caller, View};
 use crate::operation::Operation;
@@ -72,14 +72,11 @@ fn scopes(state: &State, caller: &Caller) -> Vec<Scope> {
 impl Scope {
     fn new(state: &State, view: &View, operation: &'static str) -> Self {
         let actions = view.actions(state).unwrap_or_default();
-        let sets = state.rules().filter_map(|declared| {
-            let Rule::Owner(set, team) = &declared.rule else { return None };
-            view.has_team(Some(team)).then(|| set.to_string())
-        });
+        let sets = view.teams().into_iter().flatten().flat_map(|team| state.sets_of_team(team));
         Self {
             operations: vec![operation],
             actions: actions.iter().map(ToString::to_string).collect(),
-            sets: sets.collect(),
+            sets: sets.map(ToString::to_string).collect(),
         }
     }
 }

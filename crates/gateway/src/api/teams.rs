@@ -4,13 +4,13 @@
 //! actions, and only in the operations that are listed here. A new operation is therefore refused to teams until its
 //! handler filters by team and it is added to a list.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::limits::GENERATIONS_MAX;
 use stint_core::{
-    ActionName, DeclaredRule, Filter, Grants, Job, JobId, Profile, Role, RuleKey, State, TeamName,
-    WaitReason, Worker,
+    ActionName, DeclaredAction, DeclaredRule, Filter, Grants, Job, JobId, Profile, Role, RuleKey,
+    State, TeamName, WaitReason, Worker,
 };
 
 use super::access::Auth;
@@ -179,13 +179,13 @@ impl View {
         Some(self.0.as_ref()?.teams.keys().collect())
     }
 
-    /// Returns the rules in view, sorted by key. For teams, these are only their notifiers and checks.
-    pub(super) fn listed_rules<'a>(
+    /// Returns the rules in view, sorted by key.
+    pub(super) fn rules<'a>(
         &self,
         state: &'a State,
     ) -> Box<dyn Iterator<Item = &'a Arc<DeclaredRule>> + 'a> {
         match self.teams() {
-            Some(teams) => Box::new(state.notifiers_and_checks_of(&teams).into_iter()),
+            Some(teams) => Box::new(state.rules_of_teams(&teams).into_iter()),
             None => Box::new(state.rules()),
         }
     }
@@ -194,6 +194,24 @@ impl View {
     pub(super) fn only_team(&self) -> Option<&TeamName> {
         let teams = &self.0.as_ref()?.teams;
         teams.keys().next().filter(|_| teams.len() == 1)
+    }
+
+    /// Returns the declared actions in view, sorted by name.
+    pub(super) fn declared_actions(&self, state: &State) -> Vec<Arc<DeclaredAction>> {
+        match self.actions(state) {
+            Some(own) => {
+                own.iter().filter_map(|name| state.declared_action(name)).cloned().collect()
+            }
+            None => state.declared_actions().cloned().collect(),
+        }
+    }
+
+    /// Returns the workers in view, as the caller may see them, sorted by id.
+    pub(super) fn workers(&self, state: &State) -> Vec<Arc<Worker>> {
+        let Some(teams) = self.teams() else { return state.workers().cloned().collect() };
+        let invited = teams.into_iter().flat_map(|team| state.workers_of_team(Some(team)));
+        let invited: BTreeMap<_, _> = invited.map(|worker| (worker.id, worker)).collect();
+        invited.into_values().filter_map(|worker| self.worker(state, worker)).collect()
     }
 
     /// Returns the worker as the caller may see it, or `None` if it runs no jobs of the caller's teams. A team does not

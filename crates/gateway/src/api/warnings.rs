@@ -205,7 +205,7 @@ fn stuck(state: &State) -> impl Iterator<Item = String> {
 /// Returns the action's `where` if a live worker offers the action but fails that condition. Call it only for
 /// actions that no live worker can run.
 pub(super) fn unmet<'a>(state: &'a State, action: &str) -> Option<&'a Selector> {
-    let mut live = state.workers().filter(|worker| worker.is_ready());
+    let mut live = state.workers_of_action(action).filter(|worker| worker.is_ready());
     live.find_map(|worker| state.offer_by(worker, action)?.placement.as_ref()?.selector.as_ref())
 }
 
@@ -213,8 +213,8 @@ pub(super) fn unmet<'a>(state: &'a State, action: &str) -> Option<&'a Selector> 
 pub(super) fn team_without_workers<'a>(state: &'a State, action: &str) -> Option<&'a str> {
     let name = state.team_of_action(action)?;
     let team = state.team(name)?;
-    let mut live = state.workers().filter(|worker| worker.is_ready()).peekable();
-    (live.peek().is_some() && !live.any(|worker| team.admits(worker))).then_some(name.as_str())
+    let admits_one = state.workers_of_action(action).any(|one| one.is_ready() && team.admits(one));
+    (!admits_one && state.workers().any(|worker| worker.is_ready())).then_some(name.as_str())
 }
 
 fn unoffered(state: &State, action: &str) -> String {

@@ -1,6 +1,6 @@
 //! Operations on workers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
@@ -27,12 +27,10 @@ impl Api {
         let (selector, status) = (parse::selector(selector)?, parse::worker_status(status)?);
         let read = |state: &State| -> (Vec<Arc<Worker>>, Vec<_>, BTreeMap<_, _>) {
             let view = caller.view();
-            let declared = state.declared_actions().filter(|one| view.has_team(one.team.as_ref()));
-            (
-                state.workers().filter_map(|worker| view.worker(state, worker)).collect(),
-                declared.cloned().collect(),
-                state.teams().map(|(name, team)| (name.clone(), team.clone())).collect(),
-            )
+            let declared = view.declared_actions(state);
+            let names: BTreeSet<_> = declared.iter().filter_map(|one| one.team.clone()).collect();
+            let teams = names.iter().filter_map(|it| Some((it.clone(), state.team(it)?.clone())));
+            (view.workers(state), declared, teams.collect())
         };
         let (mut workers, declared, teams) = self.list(caller, read).await?;
         let declared = DeclaredActions::new(declared, teams);

@@ -44,7 +44,7 @@ impl Offers {
             if hinted.is_some_and(|worker| runs(state, worker, action)) {
                 return false;
             }
-            let found = state.workers().find(|worker| runs(state, worker, action));
+            let found = state.workers_of_action(action).find(|worker| runs(state, worker, action));
             hints.extend(found.map(|worker| ((*action).clone(), worker.id)));
             found.is_none()
         });
@@ -54,7 +54,8 @@ impl Offers {
 
 /// Returns whether any live worker can run the action. A workflow needs none.
 pub(crate) fn is_offered(state: &State, action: &str) -> bool {
-    state.workflow(action).is_some() || state.workers().any(|worker| runs(state, worker, action))
+    state.workflow(action).is_some()
+        || state.workers_of_action(action).any(|worker| runs(state, worker, action))
 }
 
 /// Returns whether the worker is live, offers the action and has the labels that it requires.

@@ -187,3 +187,57 @@ fn compaction_events_count_their_job_ids() {
     let retained = recent.changes.entries.len() * size_of_val(ids.as_slice());
     assert!(retained <= EVENTS_BYTES_MAX, "{retained} bytes");
 }
+
+/// Adds an entry of 100 kB for a team. The buffer holds about 160 of them.
+fn add_large(recent: &mut Recent, index: u64, team: &str) {
+    recent.add(at(index), vec![submitted(100_000)]);
+    recent.add_for_team(team.into(), index);
+}
+
+/// Reads to the end as a watch of these teams does.
+fn read_as(recent: &Recent, mut from: u64, teams: &[&str]) -> Result<Vec<u64>, TooOld> {
+    let teams: Vec<_> = teams.iter().map(|team| TeamName::from(*team)).collect();
+    let mut found = Vec::new();
+    while from < recent.next() {
+        let (batch, next) = recent.of_teams(from, &teams)?;
+        found.extend(batch.iter().map(|entry| entry.index));
+        from = next;
+    }
+    Ok(found)
+}
+
+#[test]
+fn teams_read_only_their_own_entries() {
+    let mut recent = Recent::after(Some(at(10)));
+    for (index, team) in (11..).zip(["a", "b", "c", "a", "c"]) {
+        add_large(&mut recent, index, team);
+    }
+    recent.add_for_team("b".into(), 15);
+    assert_eq!(read_as(&recent, 11, &["a"]), Ok(vec![11, 14]));
+    assert_eq!(read_as(&recent, 12, &["b", "c"]), Ok(vec![12, 13, 15]));
+    assert_eq!(read_as(&recent, 11, &["d"]), Ok(vec![]));
+    assert_eq!(read_as(&recent, 10, &["d"]), Err(TooOld { oldest: 11 }));
+}
+
+#[test]
+fn a_team_is_too_late_only_if_its_own_entry_was_evicted() {
+    let mut recent = Recent::after(None);
+    for index in 0..400 {
+        add_large(&mut recent, index, if [3, 5, 390].contains(&index) { "quiet" } else { "busy" });
+    }
+    let too_old = Err(TooOld { oldest: recent.changes.oldest });
+    assert_eq!(read_as(&recent, 6, &["quiet"]), Ok(vec![390]));
+    for (from, team) in [(0, "quiet"), (5, "quiet"), (6, "busy")] {
+        assert_eq!(read_as(&recent, from, &[team]), too_old, "{team} from {from}");
+    }
+}
+
+#[test]
+fn a_forgotten_team_never_skips_an_evicted_entry() {
+    let mut recent = Recent::after(None);
+    for index in 0..600 {
+        add_large(&mut recent, index, &format!("team-{index}"));
+    }
+    assert!(read_as(&recent, 0, &["team-0"]).is_err());
+    assert_eq!(read_as(&recent, recent.changes.oldest, &["team-500"]), Ok(vec![500]));
+}

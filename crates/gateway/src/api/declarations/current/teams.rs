@@ -103,16 +103,25 @@ impl CurrentDeclarations {
         self.actions.iter()
     }
 
-    /// Takes a snapshot of only the declarations in a caller's view.
+    /// Takes a snapshot of the declarations in a caller's view, for an export. It leaves out what only a plan needs.
     pub(in super::super) fn in_view(state: &State, view: &View) -> Self {
-        let mut all = Self::from_state(state);
-        if !view.is_all() {
-            all.actions.retain(|one| view.has_team(one.team.as_ref()));
-            all.crons.retain(|one| view.has_action(state, &one.spec.action));
-            all.configs.retain(|one| view.has_action(state, &one.action));
-            all.calendars.retain(|one| view.has_set(state, &one.set));
-            all.rules.retain(|one| view.has_set(state, &one.set));
+        let Some(own) = view.actions(state) else { return Self::from_state(state) };
+        let declared = view.declared_actions(state).into_iter();
+        let (senders, actions) = declared.partition(|one| one.name.starts_with(SENDER_PREFIX));
+        let calendars = state.calendars().filter(|one| view.has_set(state, &one.set));
+        Self {
+            revision: state.revision(),
+            now: state.now(),
+            level: state.level(),
+            actions,
+            crons: own.iter().flat_map(|name| state.crons_of(name)).cloned().collect(),
+            configs: own.iter().filter_map(|name| state.action_config(name)).cloned().collect(),
+            calendars: calendars.cloned().collect(),
+            rules: view.rules(state).cloned().collect(),
+            senders,
+            workers: Vec::new(),
+            unfinished: BTreeMap::new(),
+            removed: Removed::default(),
         }
-        all
     }
 }
