@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use prost::Message;
-use stint_core::{ActionName, JobId, Level, ListKey, Parts, Shared, State, Timestamp, WorkerId};
+use stint_core::{
+    ActionName, Job, JobId, Level, ListKey, Parts, Shared, State, Timestamp, WorkerId,
+};
 use stint_proto::log::v1 as pb;
 
 use crate::convert::{Convert, from_wire};
@@ -181,8 +183,8 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
     let leaving = parts.leaving.into_iter().map(|action| (true, action));
     let remote_workers = parts.workers.clone().into_iter().filter(|worker| worker.remote.is_some());
     let offers = parts.workers.into_iter().filter_map(|one| Some((one.id, one.declared.clone()?)));
+    let mut jobs = parts.jobs.into_iter();
     let mut sections = [
-        section(parts.jobs, |chunk| &mut chunk.jobs),
         section(parts.recently_ended, |chunk| &mut chunk.recently_ended),
         section(parts.crons, |chunk| &mut chunk.crons),
         section(parts.action_configs, |chunk| &mut chunk.action_configs),
@@ -207,12 +209,28 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.teams, |chunk| &mut chunk.teams),
     ];
     std::iter::from_fn(move || {
-        let (mut chunk, mut bytes) = (pb::CheckpointChunk::default(), 0);
+        let mut encoded = encode_jobs(&mut jobs);
+        let (mut chunk, mut bytes) = (pb::CheckpointChunk::default(), encoded.len());
         for fill in &mut sections {
             fill(&mut chunk, &mut bytes);
         }
-        (bytes > 0).then(|| chunk.encode_to_vec())
+        encoded.extend(chunk.encode_to_vec());
+        (bytes > 0).then_some(encoded)
     })
+}
+
+/// Encodes the jobs of one chunk one by one, because their messages take ten times the memory of their encoding.
+/// Concatenated protobuf messages decode as one message.
+fn encode_jobs(jobs: &mut impl Iterator<Item = Arc<Job>>) -> Vec<u8> {
+    let (mut encoded, mut chunk) = (Vec::new(), pb::CheckpointChunk::default());
+    while encoded.len() < CHUNK_BYTES
+        && let Some(job) = jobs.next()
+    {
+        chunk.jobs.push(job.to_wire());
+        chunk.encode(&mut encoded).expect("a vector grows as needed");
+        chunk.jobs.clear();
+    }
+    encoded
 }
 
 /// Moves one collection's records into a chunk until the chunk is full, and adds their size to a total.

@@ -32,6 +32,9 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 20 * 1024 * 1024;
 /// The maximum number of entries applied under one lock, with their history written in one transaction.
 pub(crate) const APPLY_BATCH_MAX: usize = 256;
 
+/// The initial capacity of a batch of entries. A busy replica would otherwise grow each one several times.
+pub(crate) const APPLY_BATCH_TYPICAL: usize = 64;
+
 /// The size at which an apply batch is closed. Each entry is in memory several times while it is applied.
 pub(crate) const APPLY_BATCH_BYTES: usize = 4 * 1024 * 1024;
 

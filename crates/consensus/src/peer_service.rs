@@ -84,11 +84,14 @@ fn missing(what: &str) -> Status {
 }
 
 fn append_of(request: pb::AppendEntriesRequest) -> Result<AppendEntriesRequest<Types>, Status> {
-    let entries = request.entries.into_iter().map(decode_entry).collect::<Result<_, _>>();
+    let mut entries = Vec::with_capacity(request.entries.len());
+    for entry in request.entries {
+        entries.push(decode_entry(entry).map_err(|error| malformed(&error))?);
+    }
     Ok(AppendEntriesRequest {
         vote: vote_of(&request.vote.ok_or_else(|| missing("vote"))?),
         prev_log_id: request.prev_log_id.as_ref().map(log_id_of),
-        entries: entries.map_err(|error| malformed(&error))?,
+        entries,
         leader_commit: request.leader_commit.as_ref().map(log_id_of),
     })
 }

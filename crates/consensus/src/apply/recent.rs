@@ -6,7 +6,9 @@ use std::sync::Arc;
 use stint_core::{Event, TeamName, Timestamp};
 
 use crate::apply::event_size;
-use crate::limits::{EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_RETAINED_MIN};
+use crate::limits::{
+    APPLY_BATCH_MAX, EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_RETAINED_MIN,
+};
 
 mod teams;
 
@@ -103,7 +105,8 @@ impl Recent {
         let mut changes = self.changes.since(from)?.peekable();
         let output = if has_output { self.output.since(from)? } else { vec_deque::Iter::default() };
         let mut output = output.peekable();
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let available = changes.len() + output.len();
+        let (mut batch, mut bytes) = (Vec::with_capacity(available.min(APPLY_BATCH_MAX)), 0);
         while bytes < EVENTS_BATCH_BYTES_MAX {
             let is_output_next = match (changes.peek(), output.peek()) {
                 (Some((change, _)), Some((output, _))) => output.index < change.index,

@@ -24,7 +24,7 @@ use crate::apply::recent::Position;
 use crate::apply::state_machine::checkpoint::{Checkpointer, current};
 use crate::blocking::{blocking, in_place};
 use crate::error::Error;
-use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX};
+use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX, APPLY_BATCH_TYPICAL};
 use crate::raft_types::{Answer, Entry, LogId, StoredMembership, Types};
 use crate::snapshot::SnapshotData;
 
@@ -192,7 +192,8 @@ impl RaftStateMachine<Types> for StateMachine {
     {
         while let Some(first) = entries.next().await {
             let mut bytes = size(&first);
-            let mut batch = vec![first];
+            let mut batch = Vec::with_capacity(APPLY_BATCH_TYPICAL);
+            batch.push(first);
             // Add the entries that are already available, up to the batch limits.
             while batch.len() < APPLY_BATCH_MAX
                 && bytes < APPLY_BATCH_BYTES

@@ -14,7 +14,7 @@ impl Requests {
         if !must_wait && self.check_level_for(command).is_ok() {
             return Ok(());
         }
-        self.barrier().await?;
+        Box::pin(self.barrier()).await?;
         self.check_level_for(command)
     }
 

@@ -100,7 +100,7 @@ impl Requests {
         origin: Option<&Origin>,
     ) -> Result<Result<Reply, Refusal>, Error> {
         let started = Instant::now();
-        let outcome = self.propose_until_answered(command, origin).await;
+        let outcome = self.propose_until_answered(&command, origin).await;
         if outcome.is_ok() {
             self.proposals.record(started.elapsed());
         } else {
@@ -137,11 +137,11 @@ impl Requests {
 
     async fn propose_until_answered(
         &self,
-        command: Command,
+        command: &Command,
         origin: Option<&Origin>,
     ) -> Result<Result<Reply, Refusal>, Error> {
-        let repeatable = is_idempotent(&command);
-        let command = match self.prepare(&command, origin).await? {
+        let repeatable = is_idempotent(command);
+        let command = match self.prepare(command, origin).await? {
             Ok(encoded) => encoded,
             Err(refusal) => return Ok(Err(refusal)),
         };

@@ -27,6 +27,8 @@ pub(super) const INVALID_RUN_TOKEN: &str =
 pub(crate) struct RequestContext {
     /// The address of the client or its proxy.
     pub(crate) remote: SocketAddr,
+    /// `remote` as text.
+    pub(crate) remote_text: Arc<str>,
     pub(crate) request_id: String,
     /// The job that the request refers to, once known.
     pub(crate) subject: Arc<OnceLock<JobId>>,
@@ -118,7 +120,7 @@ impl Caller {
                 Auth::User(token) => Some(token.id),
                 Auth::Run(run) => Some(run.token),
             },
-            remote: self.context.remote.to_string(),
+            remote: String::from(&*self.context.remote_text),
             request_id: self.context.request_id.clone(),
         }
     }

@@ -20,7 +20,7 @@ impl Api {
     /// Returns what the caller may see of a job.
     pub(super) async fn without_foreign(&self, caller: &Caller, mut view: JobView) -> JobView {
         let Some(own) = caller.parent() else { return view };
-        if view.is_existing && self.is_foreign(caller, view.job.id).await {
+        if view.is_existing && Box::pin(self.is_foreign(caller, view.job.id)).await {
             return JobView { is_existing: true, ..JobView::new(Arc::new(placeholder(&view.job))) };
         }
         self.replica.with_state(|state| hide_foreign_holders(state, own.job, &mut view));

@@ -158,7 +158,7 @@ impl Api {
     ) -> Result<JobView, ApiError> {
         let id = new.id;
         if has_key {
-            let job = self.submit_once(caller, new).await?;
+            let job = Box::pin(self.submit_once(caller, new)).await?;
             return Ok(JobView { is_existing: job.id != id, ..self.view(caller, job) });
         }
         self.created(caller, Command::Submit(new), id).await
@@ -183,7 +183,7 @@ impl Api {
                 self.authorize(caller, Operation::GetJob, Resource::Job(id)).await?;
                 self.get_job(caller, id).await
             };
-            read.await.map_err(|error| ApiError::SubmissionUnknown {
+            Box::pin(read).await.map_err(|error| ApiError::SubmissionUnknown {
                 job: id,
                 why: format!("the job was submitted and has finished, but cannot be read: {error}"),
             })

@@ -28,6 +28,8 @@ use crate::stopping::stopped;
 #[derive(Debug)]
 pub(crate) struct Activity {
     peer: SocketAddr,
+    /// `peer` as audit records have it, formatted once for all requests.
+    peer_text: Arc<str>,
     opened: Instant,
     /// Whether the peer presented a valid worker certificate.
     is_certified: bool,
@@ -77,6 +79,7 @@ impl Activity {
     ) -> Self {
         Self {
             peer,
+            peer_text: peer.to_string().into(),
             opened: Instant::now(),
             is_certified: matches!(stream, Socket::Left(Stream::Right(tls)) if tls.is_certified()),
             connections,
@@ -94,6 +97,10 @@ impl Activity {
 
     pub(crate) const fn peer(&self) -> SocketAddr {
         self.peer
+    }
+
+    pub(crate) fn peer_text(&self) -> Arc<str> {
+        Arc::clone(&self.peer_text)
     }
 
     pub(crate) const fn is_certified(&self) -> bool {

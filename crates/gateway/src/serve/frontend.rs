@@ -129,8 +129,8 @@ impl Frontend {
             let request_id = id.to_str().unwrap_or_default().to_owned();
             let subject = Arc::clone(&subject);
             let followers = activity.followers();
-            let context =
-                RequestContext { remote: activity.peer(), request_id, subject, followers };
+            let (remote, remote_text) = (activity.peer(), activity.peer_text());
+            let context = RequestContext { remote, remote_text, request_id, subject, followers };
             let dispatched = pin!(self.dispatch(protocol, context, request, &in_flight));
             let reply = dispatched.instrument(span.clone()).await;
             match failpoint!("gateway::frontend::answer") {

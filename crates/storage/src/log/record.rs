@@ -57,7 +57,8 @@ impl<'a> Record<'a> {
     /// Decodes the records in `bytes`, which starts at offset `start` of a segment's payload. Returns each
     /// with its byte range, or `None` if any is invalid.
     pub(super) fn all(bytes: &'a [u8], start: usize) -> Option<Vec<(Self, Range<usize>)>> {
-        let (mut all, mut at) = (Vec::new(), start);
+        // A submitted job takes more than this, so the vector rarely grows.
+        let (mut all, mut at) = (Vec::with_capacity((bytes.len() / 128).min(256) + 2), start);
         while let Some(rest @ [kind, ..]) = bytes.get(at - start..) {
             if *kind == 0 {
                 at = (at + 1).next_multiple_of(PAYLOAD_BYTES);
