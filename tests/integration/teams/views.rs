@@ -153,20 +153,24 @@ fn a_watch_resumes_after_a_burst_of_another_team() {
     let watch = |user: &User<'_>| {
         let (path, bearer) =
             (format!("/api/v0/watch?from={from}"), format!("Bearer {}", user.token));
-        http::request_lines(&cluster.replicas[0].address, "GET", &path, Some(&bearer), None, 2)
+        http::request_lines(&cluster.replicas[0].address, "GET", &path, Some(&bearer), None, 3)
             .expect("request failed")
     };
     assert_eq!(watch(&busy).0, 410);
     let (status, lines) = watch(&quiet);
     assert_eq!(status, 200, "{lines:?}");
-    assert!(lines[0].contains("job_submitted") && lines[0].contains(&new), "{lines:?}");
-    assert!(lines[1].contains("job_deleted") && lines[1].contains(&old), "{lines:?}");
+    let events = lines.iter().map(|line| {
+        let event: Value = serde_json::from_str(line).expect("invalid JSON");
+        json!([event["kind"], event["name"]])
+    });
+    let expected = json!([["job_submitted", new], ["job_due", new], ["job_deleted", old]]);
+    assert_eq!(events.collect::<Value>(), expected);
 }
 
 #[test]
 fn an_export_has_all_that_the_team_declared() {
     let cluster = cluster();
-    let mail = "[notifiers.T-hook]\nwebhook = 'http://127.0.0.1:9/'\n";
+    let mail = "[notifiers.T-hook]\nwebhook = { url = 'http://127.0.0.1:9/' }\n";
     for team in ["amber", "cobalt"] {
         cluster.apply(&(jobs_file(team) + &mail.replace('T', team)));
     }

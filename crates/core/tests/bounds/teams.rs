@@ -150,7 +150,7 @@ fn the_workers_of_a_team_follow_its_condition() {
     assert_eq!(of(&cluster, "a"), [2, 4]);
     assert_eq!(of(&cluster, "b"), [1, 2, 3, 4]);
     cluster.rule([put(Rule::Team("a".into(), team("pool != a")))]);
-    assert_eq!(of(&cluster, "a"), [3]);
+    assert_eq!(of(&cluster, "a"), [1, 3], "the invitation of worker 1 has no pool");
 }
 
 #[test]
