@@ -74,7 +74,7 @@ fn notches(cluster: &Cluster, i: usize) -> u64 {
 /// Asserts that replica `i` rejects the new feature and gives the reason.
 fn assert_feature_rejected(cluster: &Cluster, i: usize) {
     let response = cluster.assert_post(i, NOTCHES, "", 503);
-    assert!(response.body.contains("needs feature level 7, but the cluster has 6"), "{response:?}");
+    assert!(response.body.contains("needs feature level 8, but the cluster has 7"), "{response:?}");
 }
 
 #[test]
@@ -85,16 +85,16 @@ fn feature_level_rises_once_all_replicas_support_it() {
     let mut cluster = Cluster::start(&options);
     let load = Load::start(&cluster);
     let [first, second, leader] = leader_last(&cluster)[..] else { panic!("three replicas") };
-    wait_for_level(&cluster, first, 6);
+    wait_for_level(&cluster, first, 7);
     cluster.assert_post(first, NOTCHES, "", 404);
 
     restart_as(&mut cluster, first, &new);
     let id = cluster.replicas[leader].id.clone();
     let report =
-        wait_for_warning(&cluster, first, "the feature level stays at 6 although 7 is available");
+        wait_for_warning(&cluster, first, "the feature level stays at 7 although 8 is available");
     assert!(warnings(&report).contains(&format!("replica {id} runs version")), "{report}");
     assert!(warnings(&report).contains("replicas run different versions"), "{report}");
-    assert_eq!((&report["featureLevel"], &report["newestFeatureLevel"]), (&6.into(), &7.into()));
+    assert_eq!((&report["featureLevel"], &report["newestFeatureLevel"]), (&7.into(), &8.into()));
     wait_for_warning(&cluster, leader, "replicas run different versions");
     assert_feature_rejected(&cluster, first);
 
@@ -105,7 +105,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
     cluster.assert_post(leader, &transfer, "", 204);
     std::thread::sleep(VERSION_CHECK_WAIT);
     for i in [first, second, leader] {
-        wait_for_level(&cluster, i, 6);
+        wait_for_level(&cluster, i, 7);
     }
     assert_feature_rejected(&cluster, first);
     assert_feature_rejected(&cluster, second);
@@ -114,13 +114,13 @@ fn feature_level_rises_once_all_replicas_support_it() {
     assert_eq!(cluster.stop(leader), Some(0));
     std::thread::sleep(VERSION_CHECK_WAIT);
     wait_for_warning(&cluster, first, "is available: replica");
-    wait_for_level(&cluster, first, 6);
+    wait_for_level(&cluster, first, 7);
 
     cluster.replicas[leader].program.clone_from(&new);
     cluster.spawn(leader);
     wait_until_ready(&cluster, leader);
     for i in [first, second, leader] {
-        wait_for_level(&cluster, i, 7);
+        wait_for_level(&cluster, i, 8);
         cluster.assert_post(i, NOTCHES, "", 200);
     }
     for i in [first, second, leader] {
@@ -147,8 +147,8 @@ fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, old: &Path, new: &
     cluster.spawn(i);
     let code = cluster.wait_for_exit(i);
     let log = cluster.log_tail(i);
-    assert!(code != Some(0) && log.contains("feature level 7 is needed"), "{code:?} {log}");
-    assert!(log.contains("supports levels up to 6"), "{log}");
+    assert!(code != Some(0) && log.contains("feature level 8 is needed"), "{code:?} {log}");
+    assert!(log.contains("supports levels up to 7"), "{log}");
     assert_eq!(files(&dir), before, "the data directory was modified");
 
     new.clone_into(&mut cluster.replicas[i].program);
@@ -168,8 +168,8 @@ fn assert_old_replica_cannot_join(
     old.clone_into(&mut cluster.replicas[newcomer].program);
     let invitation = cluster.invite(via, "5m");
     let run = cluster.join(newcomer, &invitation);
-    assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 7"), "{run:?}");
-    assert!(run.err.contains("supports levels up to 6"), "{run:?}");
+    assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 8"), "{run:?}");
+    assert!(run.err.contains("supports levels up to 7"), "{run:?}");
     let is_logged = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
     assert!(is_logged, "the rejecting member should log the reason");
     assert_eq!(cluster.members(via).expect("no members").len(), 3);
@@ -188,23 +188,23 @@ fn assert_old_version_cannot_restore(cluster: &Cluster, i: usize, old: &Path, ne
     // The older program can take the backup that it cannot restore.
     let run = run_program(old, &["backup", name, "--address", &cluster.replicas[i].address])
         .assert_code(0);
-    assert!(run.err.contains("feature level 7"), "{run:?}");
+    assert!(run.err.contains("feature level 8"), "{run:?}");
     let dir = cluster.dir().join("restored");
     let config = cluster.restore_config(&dir);
     let args = ["restore", "--config", config.to_str().expect("invalid path"), name];
     let run = run_program(old, &args);
-    assert!(run.code != Some(0) && run.err.contains("feature level 7 is needed"), "{run:?}");
+    assert!(run.code != Some(0) && run.err.contains("feature level 8 is needed"), "{run:?}");
     assert!(!dir.join("format.toml").exists(), "no data directory should be created");
     run_program(new, &args).assert_code(0);
     let format = fs::read_to_string(dir.join("format.toml")).expect("I/O error");
-    assert!(format.contains("level = 7"), "{format}");
+    assert!(format.contains("level = 8"), "{format}");
 }
 
 fn assert_survives_restart(cluster: &mut Cluster) {
     cluster.restart_all();
     for i in 0..cluster.replicas.len() {
         wait_until_ready(cluster, i);
-        wait_for_level(cluster, i, 7);
+        wait_for_level(cluster, i, 8);
         assert_eq!(notches(cluster, i), 3);
     }
 }

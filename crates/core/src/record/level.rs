@@ -25,6 +25,7 @@ pub const LEVELS: &[&str] = &[
     "workers without a vote, labels and placement, results of jobs, and batches",
     "saturated workers, runs that outlive a disconnect, rules that outlive a prune, workflows, \
      scheduled times and backfills, and alerts about the cluster",
+    "a budget for the work of one entry, limits on what workflows hold, and resetting log time",
     #[cfg(feature = "next-level")]
     "a counter that only tests use, to observe a feature level upgrade",
 ];
@@ -52,8 +53,11 @@ impl Level {
     /// Worker saturation, `disconnect_timeout`, and rules that last as long as their jobs.
     pub const SIXTH: Self = Self(6);
 
+    /// A budget for each entry, with the remaining work kept in the state, and resetting log time.
+    pub const SEVENTH: Self = Self(7);
+
     /// The newest level that this version supports.
-    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 7 } else { 6 });
+    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 8 } else { 7 });
 
     /// Returns the level with this number. Zero maps to the first level.
     pub const fn new(number: u32) -> Self {
