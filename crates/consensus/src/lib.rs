@@ -40,6 +40,7 @@ pub use members::status::{ClusterStatus, MemberStatus};
 pub use memory::{Memory, MemoryUsage};
 pub use peers::build::Build;
 pub use peers::condition::Condition;
+pub use peers::warning::{Warning, WarningKind};
 pub use raft::leader_contact::LeaderOutage;
 pub use recovery::join::{JoinConfig, join, join_managed, join_via};
 pub use recovery::recover::{RecoverConfig, Recovered, recover};

@@ -1,10 +1,12 @@
 //! Lazily created connections to the other replicas.
 
 pub(crate) mod build;
+mod compat;
 pub(crate) mod condition;
 pub(crate) mod failures;
 pub(crate) mod inbound;
 pub(crate) mod table;
+pub(crate) mod warning;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -41,6 +41,7 @@ use crate::members::status::ClusterStatus;
 use crate::memory::MemoryUsage;
 use crate::peer_service::PeerService;
 use crate::peers::table::PeerTable;
+use crate::peers::warning::WarningKind;
 use crate::peers::{Peers, inbound};
 use crate::raft::leader_contact::LeaderContact;
 use crate::raft::log_store::LogStore;
@@ -254,6 +255,11 @@ impl Replica {
     /// Raft. It does not affect readiness.
     pub fn notice(&self, topic: &'static str, notices: Vec<String>) {
         self.node().notices.lock().insert(topic, notices);
+    }
+
+    /// Like [`Self::notice`], for warnings of a kind other than [`WarningKind::Other`].
+    pub fn notice_as(&self, topic: &'static str, kind: WarningKind, notices: Vec<String>) {
+        self.node().notices.lock().insert_as(topic, kind, notices);
     }
 
     /// Returns the age of the oldest pending log write, if it is so old that the disk appears to hang.

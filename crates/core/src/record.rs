@@ -109,8 +109,7 @@ pub use pause::{Pause as QueuePause, QueueStatus};
 pub use placement::{ParsePreferError, Placement, Prefer};
 pub use policy::{Policy, Priority};
 pub use remote::{
-    RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WORKER_REFUSED,
-    WorkerInvitation,
+    RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WorkerInvitation,
 };
 pub use result::JobResult;
 pub use rule::{DeclaredRule, Rule, RuleKey, SET_DEFAULT};

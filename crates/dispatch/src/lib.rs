@@ -5,6 +5,7 @@
 //! which runs in every replica, then read [`connect`], the remote worker's side.
 #![deny(missing_docs)]
 
+mod compat;
 mod limits;
 mod remote;
 mod replica;

@@ -92,9 +92,7 @@ impl Remote {
             answered.await.ok()
         };
         match timeout(CALL_TIMEOUT, pending).await {
-            Ok(Some(to_worker::Kind::Unavailable(reason))) => Err(Error::Unavailable(reason)),
-            Ok(Some(to_worker::Kind::Refused(reason))) => Err(Error::Refused(reason)),
-            Ok(Some(answer)) => Ok(answer),
+            Ok(Some(outcome)) => outcome,
             Ok(None) | Err(_) => Err(Error::Unavailable("no replica answered in time".to_owned())),
         }
     }

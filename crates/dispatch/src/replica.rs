@@ -199,7 +199,7 @@ fn failed(error: stint_consensus::Error) -> Error {
     if matches!(error, stint_consensus::Error::ShuttingDown) {
         Error::ReplicaStopped
     } else if let stint_consensus::Error::DiskFull(detail) = &error {
-        Error::disk_full(detail)
+        Error::DiskFull(detail.clone())
     } else if let stint_consensus::Error::SecretUnreadable(reason) = &error {
         Error::Refused(reason.clone())
     } else {

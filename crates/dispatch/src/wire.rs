@@ -13,6 +13,7 @@ use stint_worker_api::{
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
+use crate::compat;
 use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX, VERSION_BYTES_MAX};
 
 /// A metadata key that marks a rejection as final for the whole cluster. A proxy or an older replica may
@@ -68,6 +69,34 @@ pub(crate) fn weight(proposal: &[u8]) -> u32 {
 
 pub(crate) fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Encodes the outcome of a call.
+pub(crate) fn answer(call: u64, outcome: Result<Kind, Error>) -> pb::ToWorker {
+    let (kind, is_disk_full) = match outcome {
+        Ok(kind) => (kind, None),
+        Err(Error::Refused(reason)) => (Kind::Refused(reason), None),
+        Err(Error::DiskFull(detail)) => (Kind::Unavailable(compat::disk_full(&detail)), Some(true)),
+        Err(error) => (Kind::Unavailable(error.to_string()), Some(false)),
+    };
+    pb::ToWorker { call, kind: Some(kind), is_disk_full }
+}
+
+/// Decodes the outcome of a call. Returns `None` for a kind of answer that this version does not know.
+pub(crate) fn answer_of(message: pb::ToWorker) -> Option<Result<Kind, Error>> {
+    let kind = message.kind?;
+    Some(if let Kind::Unavailable(reason) = kind {
+        let detail = compat::disk_full_detail(&reason);
+        if message.is_disk_full.unwrap_or(detail.is_some()) {
+            Err(Error::DiskFull(detail.unwrap_or(&reason).to_owned()))
+        } else {
+            Err(Error::Unavailable(reason))
+        }
+    } else if let Kind::Refused(reason) = kind {
+        Err(Error::Refused(reason))
+    } else {
+        Ok(kind)
+    })
 }
 
 /// Encodes an update. Returns `None` for one that ends the stream or is never sent to a remote worker.
@@ -167,4 +196,34 @@ pub(crate) fn compacted_of(step: pb::Compacted) -> Compacted {
     let pb::Compacted { is_enabled, to_keep, max_age_ms, jobs, tombstones, lines, bytes } = step;
     let rule = is_enabled.then(|| Retention { to_keep, max_age: max_age_ms.map(Span::from_ms) });
     Compacted { rule, removed: Removed { jobs, tombstones, lines, bytes } }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unavailable(reason: &str, is_disk_full: Option<bool>) -> pb::ToWorker {
+        pb::ToWorker { call: 1, kind: Some(Kind::Unavailable(reason.to_owned())), is_disk_full }
+    }
+
+    #[test]
+    fn errors_keep_their_variant_whatever_their_text() {
+        for text in ["no space", "the disk is full: no space"] {
+            for variant in [Error::DiskFull, Error::Unavailable, Error::Refused] {
+                let error = variant(text.to_owned());
+                assert_eq!(answer_of(answer(1, Err(error.clone()))), Some(Err(error)));
+            }
+        }
+        let flagged = answer_of(unavailable("no space", Some(true)));
+        assert_eq!(flagged, Some(Err(Error::DiskFull("no space".to_owned()))));
+    }
+
+    #[test]
+    fn released_versions_exchange_a_full_disk_as_text() {
+        let (error, text) = (Error::DiskFull("no space".to_owned()), "the disk is full: no space");
+        assert_eq!(answer(1, Err(error.clone())), unavailable(text, Some(true)));
+        assert_eq!(answer_of(unavailable(text, None)), Some(Err(error)));
+        let other = answer_of(unavailable("no leader", None));
+        assert_eq!(other, Some(Err(Error::Unavailable("no leader".to_owned()))));
+    }
 }

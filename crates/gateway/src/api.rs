@@ -93,8 +93,8 @@ type StreamPermits = (QuotaPermit, OwnedSemaphorePermit);
 /// The cluster as this replica sees it.
 pub(crate) struct ClusterView {
     pub(crate) status: ClusterStatus,
-    /// Human-readable warnings about the cluster.
-    pub(crate) warnings: Vec<String>,
+    /// The warnings about the cluster.
+    pub(crate) warnings: Vec<stint_proto::v0::WarningDetail>,
 }
 
 /// The implementation of all API operations on this replica.

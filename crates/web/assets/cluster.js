@@ -71,7 +71,7 @@ function draw() {
 }
 
 function row(cluster, member, health) {
-  const isUnknown = health?.startsWith("unknown");
+  const isUnknown = member.isReachable === undefined;
   const page = member.clientAddress && `${location.protocol}//${member.clientAddress}/cluster`;
   return h("tr",
     h("td", h("code", member.id), (names.get(member.id) ?? member.id) !== member.id && ` ${names.get(member.id)}`, member.id === cluster.replicaID && h("span.faint", " (this replica)")),

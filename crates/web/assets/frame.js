@@ -9,8 +9,6 @@ const banners = document.getElementById("banners");
 const health = document.getElementById("health");
 let shown = "";
 let wasWell = true;
-// Warnings about the jobs of one action. They get a count in the header instead of a banner on every page.
-const ABOUT_ONE_ACTION = /^(\d+ jobs? of|no live worker offers|the queue of) the action "/;
 
 const role = document.getElementById("role");
 if (role) fill(role, roles(me).join(", ")).title = role.textContent;
@@ -26,7 +24,7 @@ function show() {
   if (status.isSignedOut && me.user) return location.reload();
   const { replica, leader, cluster } = status;
   // Refused joins are on the page of the workers.
-  const warnings = [...(cluster?.warnings ?? []).filter((it) => !it.startsWith("a worker was refused: ")), ...(cluster?.clusterWarnings ?? [])];
+  const warnings = (cluster?.warningDetails ?? []).filter((it) => it.kind !== "refused_worker");
   const state = JSON.stringify([replica, leader, status.why, warnings, cluster?.leaderID, replica || cluster?.members]);
   if (state === shown) return;
   shown = state;
@@ -43,28 +41,15 @@ function show() {
       "Changes and updates are unavailable until one is elected, which takes a second or two if a majority is up. Details: ", status.why));
   } else {
     // A follower does not know how the others are, and says so.
-    const all = Object.values(cluster?.replica_health ?? {});
-    const unwell = all.filter((it) => it !== "OK" && !it.startsWith("unknown")).length;
-    const { general, ofActions } = split(warnings);
+    const all = cluster?.members ?? [];
+    const unwell = all.filter((it) => it.isReachable !== undefined && cluster.replica_health[it.id] !== "OK").length;
+    // Warnings about the jobs of one action get a count in the header instead of a banner on every page.
+    const ofActions = warnings.filter((it) => it.kind === "action");
+    const count = ofActions.reduce((sum, it) => sum + it.count, 0);
     fill(health, cluster && [h(`span.dot${unwell ? ".warn" : ".good"}`), unwell ? `${unwell} of ${counted(all.length, "replica")} unhealthy` : counted(all.length, "replica")],
-      ofActions.count > 0 && h("a.warn", { href: "/", title: ofActions.texts.join("\n") }, counted(ofActions.count, "warning")));
-    fill(banners, general.map((text) => h("p.banner.warn", text)));
+      count > 0 && h("a.warn", { href: "/", title: ofActions.map((it) => it.text).join("\n") }, counted(count, "warning")));
+    fill(banners, warnings.filter((it) => it.kind !== "action").map((it) => h("p.banner.warn", it.text)));
   }
-}
-
-// Separates the warnings about single actions from those about the cluster.
-function split(warnings) {
-  const general = [];
-  const ofActions = { texts: [], count: 0 };
-  let isOfAction = false;
-  for (const text of warnings) {
-    // This line sums up further warnings of the preceding kind.
-    const more = /^and (\d+) more like this$/.exec(text);
-    if (!more) isOfAction = ABOUT_ONE_ACTION.test(text);
-    (isOfAction ? ofActions.texts : general).push(text);
-    if (isOfAction) ofActions.count += Number(more?.[1] ?? 1);
-  }
-  return { general, ofActions };
 }
 
 // Where else the same can be seen.

@@ -45,9 +45,12 @@ pub fn renewal_wait(lease: Duration) -> Duration {
 /// The call failed. A rejected command is a `Refusal`, not an error.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Error {
-    /// The call may or may not have taken effect, and a retry may succeed. All other errors are permanent.
+    /// The call may or may not have taken effect, and a retry may succeed.
     #[error("{0}")]
     Unavailable(String),
+    /// A replica refused the command because its disk is full. A retry succeeds once space is freed.
+    #[error("the disk is full: {0}")]
+    DiskFull(String),
     /// The replica that hosts this worker has stopped.
     #[error("the worker's replica has stopped")]
     ReplicaStopped,
@@ -66,16 +69,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Remote workers receive errors as text, so this prefix is part of their protocol.
-    const DISK_FULL: &str = "the disk is full: ";
-
-    /// Creates the error for a command that a replica refused because its disk is full.
-    pub fn disk_full(detail: &str) -> Self {
-        Self::Unavailable(format!("{}{detail}", Self::DISK_FULL))
-    }
-
-    /// Returns whether this is a [`disk_full`](Self::disk_full) error.
-    pub fn is_disk_full(&self) -> bool {
-        matches!(self, Self::Unavailable(text) if text.starts_with(Self::DISK_FULL))
+    /// Returns whether a retry may succeed.
+    pub const fn is_transient(&self) -> bool {
+        matches!(self, Self::Unavailable(_) | Self::DiskFull(_))
     }
 }

@@ -51,7 +51,7 @@ pub(crate) fn calendar() -> Calendar {
 
 pub(crate) fn declared_offer() -> DeclaredOffer {
     let refused = [("mix".into(), "it runs as root".to_owned())];
-    DeclaredOffer { number: 8, refused: Arc::new(refused.into()) }
+    DeclaredOffer { number: 8, refused: Arc::new(refused.into()), ..DeclaredOffer::default() }
 }
 
 /// Returns the offer of a worker that has evaluated the declared actions.

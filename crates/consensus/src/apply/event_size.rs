@@ -225,9 +225,11 @@ fn of_worker(worker: &Worker) -> usize {
         profile,
         remote,
     } = worker;
-    let refused = declared.as_ref().map_or(0, |DeclaredOffer { number: _, refused }| {
-        of_strings(refused.keys().chain(refused.values()))
-    });
+    let refused =
+        declared.as_ref().map_or(0, |DeclaredOffer { number: _, refused, missing_secrets }| {
+            of_strings(refused.keys().chain(refused.values()))
+                + of_strings(missing_secrets.keys().chain(missing_secrets.values()))
+        });
     let profile = profile.as_deref().map_or(0, |profile| {
         let Profile { labels, runs_max: _, version, warnings, place: _, keeps_runs: _, unable } =
             profile;

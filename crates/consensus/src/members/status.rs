@@ -12,6 +12,7 @@ use crate::members::group::Group;
 use crate::members::level::MemberVersion;
 use crate::peers::build::Build;
 use crate::peers::condition::{Condition, REPORT_AGE_MAX};
+use crate::peers::warning::{Warning, WarningKind};
 use crate::raft::leader_contact::LeaderOutage;
 use crate::raft::node::Node;
 use crate::tasks::maintenance::{low_space_warning, slow_disk_warning};
@@ -43,7 +44,7 @@ pub struct ClusterStatus {
     /// All members, sorted by ID.
     pub members: Vec<MemberStatus>,
     /// Warnings about this replica's disk or Raft, and those that other components have set.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// Why this voter currently withholds its vote, for example because its disk was rolled back.
     pub no_vote: Option<String>,
     /// The disk usage, or `None` if it cannot be read.
@@ -185,20 +186,21 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
 }
 
 /// Returns warnings about this replica's disk, memory or Raft, and those that other components have set.
-pub(crate) fn own_warnings(group: &Group, disk: Option<Usage>) -> Vec<String> {
+pub(crate) fn own_warnings(group: &Group, disk: Option<Usage>) -> Vec<Warning> {
     let node = group.node();
-    let mut warnings: Vec<String> =
-        node.failure.current_error().iter().map(ToString::to_string).collect();
-    warnings.extend(group.no_vote_reason());
-    warnings.extend(group.requests.check_disk_space().err().map(|error| error.to_string()));
-    warnings.extend(slow_disk_warning(node));
-    let is_full = group.requests.check_disk_space().is_err();
-    warnings.extend(disk.filter(|_| !is_full).and_then(|disk| low_space_warning(node, disk)));
-    warnings.extend(group.requests.memory_warning());
+    let failure = node.failure.current_error().map(|error| error.to_string());
+    let mut warnings = Vec::from_iter(failure.map(|text| WarningKind::Other.with(text)));
+    let space = match group.requests.check_disk_space() {
+        Ok(()) => disk.and_then(|disk| low_space_warning(node, disk)),
+        Err(full) => Some(full.to_string()),
+    };
+    let of_disk = [group.no_vote_reason(), space, slow_disk_warning(node)];
+    warnings.extend(of_disk.into_iter().flatten().map(|text| WarningKind::Disk.with(text)));
+    warnings.extend(group.requests.memory_warning().map(|text| WarningKind::Memory.with(text)));
     for loss in node.applied.store().output.losses() {
-        warnings.push(format!("output of day {} was lost: {}", loss.period, loss.reason));
+        let text = format!("output of day {} was lost: {}", loss.period, loss.reason);
+        warnings.push(WarningKind::Other.with(text));
     }
-    let notices = node.notices.lock();
-    warnings.extend(notices.values().flatten().cloned());
+    warnings.extend(node.notices.lock().iter().cloned());
     warnings
 }

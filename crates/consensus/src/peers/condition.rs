@@ -7,6 +7,8 @@ use stint_storage::Usage;
 
 use crate::limits::{RULES_BYTES_MAX, WARNING_BYTES_MAX, WARNINGS_MAX};
 use crate::memory::MemoryUsage;
+use crate::peers::compat;
+use crate::peers::warning::{Warning, WarningKind};
 
 /// The self-reported health of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -17,8 +19,8 @@ pub struct Condition {
     pub disk: Option<(u64, u64)>,
     /// Its memory usage, if reported.
     pub memory: Option<MemoryUsage>,
-    /// Its current problems, as messages for the operator.
-    pub warnings: Vec<String>,
+    /// Its current problems.
+    pub warnings: Vec<Warning>,
     /// The version of its time zone database; empty if not reported.
     pub time_zone_rules: String,
 }
@@ -28,7 +30,7 @@ impl Condition {
         last_log_index: u64,
         disk: Option<Usage>,
         memory: MemoryUsage,
-        warnings: Vec<String>,
+        warnings: Vec<Warning>,
     ) -> Self {
         let disk = disk.map(|disk| (disk.free_bytes, disk.total_bytes));
         let time_zone_rules = stint_schedule::time_zone_rules();
@@ -37,9 +39,11 @@ impl Condition {
 
     /// Decodes and sanitizes a peer's condition. Returns `None` for an older version that reports none.
     pub(crate) fn of_wire(answer: &pb::ClockResponse) -> Option<Self> {
-        let warning = |text: &String| {
+        let warning = |(position, text): (usize, &String)| {
+            let kind = answer.warning_kinds.get(position).copied();
+            let kind = kind.map_or_else(|| compat::warning_kind(text), WarningKind::of_wire);
             let printable = text.chars().filter(|c| !c.is_control());
-            printable.take(WARNING_BYTES_MAX / 4).collect::<String>()
+            kind.with(printable.take(WARNING_BYTES_MAX / 4).collect())
         };
         let disk = (answer.disk_free_bytes, answer.disk_total_bytes);
         let rules = answer.time_zone_rules.chars().filter(char::is_ascii_graphic);
@@ -50,7 +54,7 @@ impl Condition {
                 used_bytes: answer.memory_used_bytes,
                 limit_bytes: answer.memory_limit_bytes,
             }),
-            warnings: answer.warnings.iter().take(WARNINGS_MAX).map(warning).collect(),
+            warnings: answer.warnings.iter().take(WARNINGS_MAX).enumerate().map(warning).collect(),
             time_zone_rules: rules.take(RULES_BYTES_MAX).collect(),
         })
     }
@@ -76,8 +80,45 @@ mod tests {
         let condition = Condition::of_wire(&report).expect("a condition");
         assert_eq!((condition.last_log_index, condition.disk), (7, Some((1, 2))));
         assert_eq!(condition.warnings.len(), WARNINGS_MAX);
-        assert!(condition.warnings.iter().all(|text| text.len() <= WARNING_BYTES_MAX));
-        assert!(!condition.warnings.concat().contains(['\u{1b}', '\n']));
+        for Warning { text, .. } in condition.warnings {
+            assert!(text.len() <= WARNING_BYTES_MAX);
+            assert!(!text.contains(['\u{1b}', '\n']));
+        }
+    }
+
+    fn kinds_read(texts: &[&str], warning_kinds: Vec<i32>) -> Vec<WarningKind> {
+        let warnings = texts.iter().map(ToString::to_string).collect();
+        let report =
+            pb::ClockResponse { last_log_index: 7, warnings, warning_kinds, ..Default::default() };
+        let condition = Condition::of_wire(&report).expect("a condition");
+        condition.warnings.iter().map(|warning| warning.kind).collect()
+    }
+
+    const KINDS: [WarningKind; 5] = [
+        WarningKind::Other,
+        WarningKind::Disk,
+        WarningKind::Memory,
+        WarningKind::Certificate,
+        WarningKind::RefusedWorker,
+    ];
+
+    #[test]
+    fn a_reported_kind_counts_whatever_the_text_says() {
+        let sent = KINDS.map(WarningKind::to_wire).into();
+        assert_eq!(kinds_read(&["the disk is full"; 5], sent), KINDS);
+        assert_eq!(kinds_read(&["the disk is full"], vec![99]), [WarningKind::Other]);
+    }
+
+    #[test]
+    fn warnings_of_a_released_replica_get_their_kinds() {
+        let texts = [
+            "the heartbeat URL could not be called: timeout",
+            "/data: the disk is nearly full: 90 MiB of 900 MiB are free",
+            "this replica uses 200 MiB of its 256 MiB of memory",
+            "peer.pem: a certificate expires in 3 days; replace it",
+            "a worker was refused: 00000000002a its disk was copied",
+        ];
+        assert_eq!(kinds_read(&texts, Vec::new()), KINDS);
     }
 
     #[test]

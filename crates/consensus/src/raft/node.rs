@@ -26,6 +26,7 @@ use crate::error::Error;
 use crate::failure::Failure;
 use crate::peers::Peers;
 use crate::peers::table::PeerTable;
+use crate::peers::warning::Notices;
 use crate::raft::leader_contact::{LeaderContact, LeaderOutage};
 use crate::raft::log_store::LogStore;
 use crate::raft_types::{Types, Vote, vote_of};
@@ -55,7 +56,7 @@ pub(crate) struct Node {
     /// The number of observed leader changes.
     pub(crate) leader_changes: Counter,
     /// Warnings from other components of this process, by topic.
-    pub(crate) notices: Mutex<BTreeMap<&'static str, Vec<String>>>,
+    pub(crate) notices: Mutex<Notices>,
     pub(crate) failure: Failure,
 }
 

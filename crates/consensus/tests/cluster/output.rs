@@ -109,7 +109,7 @@ async fn lost_output_is_reported_until_it_is_refilled() {
     let warnings = || cluster.replica(damaged).status().warnings;
     let about = format!("output of day {day} was lost");
     let warned = warnings();
-    assert!(warned.iter().any(|warning| warning.starts_with(&about)), "warnings: {warned:?}");
+    assert!(warned.iter().any(|warning| warning.text.starts_with(&about)), "warnings: {warned:?}");
     cluster.start_one(0).await;
     cluster.start_one(1).await;
     cluster.leader().await;

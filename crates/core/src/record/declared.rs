@@ -136,6 +136,8 @@ pub struct DeclaredOffer {
     /// The actions that it refuses, each with the reason. Shared, because each renewal clones the worker's
     /// record.
     pub refused: Arc<BTreeMap<String, String>>,
+    /// For each action of `refused` whose reason is a secret, the secret's name. Empty below feature level 7.
+    pub missing_secrets: Arc<BTreeMap<String, String>>,
 }
 
 impl DeclaredOffer {

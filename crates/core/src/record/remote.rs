@@ -4,9 +4,6 @@ use thiserror::Error;
 
 use crate::record::{Labels, Timestamp, TokenHash, WorkerId, limits};
 
-/// The prefix of the notice that a replica reports when it rejects a remote worker.
-pub const WORKER_REFUSED: &str = "a worker was refused: ";
-
 /// The identity of a remote worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteIdentity {

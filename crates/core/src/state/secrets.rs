@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    DeclaredAction, Job, SecretId, SecretKey, StoredSecret, TeamName, WEBHOOK_SECRET_PREFIX,
+    DeclaredAction, Job, SecretId, SecretKey, StoredSecret, TeamName, WEBHOOK_SECRET_PREFIX, Worker,
 };
 use crate::state::State;
+
+mod compat;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Secrets {
@@ -91,9 +93,15 @@ impl State {
     pub(super) fn explain_missing_secret(
         &self,
         action: &DeclaredAction,
+        worker: &Worker,
         reason: &str,
     ) -> Option<String> {
-        let (name, _) = reason.strip_prefix("the secret \"")?.split_once('"')?;
+        let missing = &worker.declared.as_ref()?.missing_secrets;
+        let name = if missing.is_empty() {
+            compat::missing_secret(reason)?
+        } else {
+            missing.get(action.name.as_str())?.as_str()
+        };
         let id = SecretId { team: action.team.clone(), name: name.to_owned() };
         if !self.secret(&id).is_some_and(|secret| secret.is_lost()) {
             return Some(reason.to_owned());

@@ -346,7 +346,7 @@ impl State {
         for worker in workers.filter(|worker| self.team_allows(worker, &action.name)) {
             let Some(mut refusal) = action.refusal_by(worker) else { continue };
             if let WaitReason::Refused { reason, .. } = &mut refusal
-                && let Some(explained) = self.explain_missing_secret(action, reason)
+                && let Some(explained) = self.explain_missing_secret(action, worker, reason)
             {
                 *reason = explained;
                 return Some(refusal);

@@ -77,7 +77,7 @@ fn check_declared(cluster: &mut Cluster, number: u64, refused: &[&str]) {
         number: known.offer_number + 1,
         capacity: known.capacity_declared.clone(),
         actions: (*known.actions).clone(),
-        declared: Some(DeclaredOffer { number, refused }),
+        declared: Some(DeclaredOffer { number, refused, ..DeclaredOffer::default() }),
         profile: None,
     })));
     cluster.check();

@@ -252,7 +252,7 @@ fn notifications_bypass_a_full_worker_and_never_cascade() {
         number: 1,
         capacity: CapacityMap::default(),
         actions: registration(1).actions,
-        declared: Some(DeclaredOffer { number: u64::MAX, refused: Arc::default() }),
+        declared: Some(DeclaredOffer { number: u64::MAX, ..DeclaredOffer::default() }),
         profile: None,
     })));
     for occasion in [Failure, Recovery] {

@@ -141,7 +141,7 @@ impl Cluster {
             number: 1,
             capacity: CapacityMap::default(),
             actions: BTreeMap::new(),
-            declared: Some(DeclaredOffer { number: u64::MAX, refused: Arc::default() }),
+            declared: Some(DeclaredOffer { number: u64::MAX, ..DeclaredOffer::default() }),
             profile,
         })));
         self.epoch = epoch;

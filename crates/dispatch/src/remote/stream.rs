@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
-use stint_worker_api::{Update, Want};
+use stint_worker_api::{Error, Update, Want};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
@@ -25,7 +25,7 @@ pub(super) struct PendingCall {
     pub(super) kind: from_worker::Kind,
     /// Whether the worker's lease depends on this call.
     pub(super) is_critical: bool,
-    pub(super) answer: oneshot::Sender<to_worker::Kind>,
+    pub(super) answer: oneshot::Sender<Result<to_worker::Kind, Error>>,
 }
 
 /// The connection state that outlives individual streams.
@@ -50,7 +50,7 @@ struct Stream {
     up: mpsc::Sender<pb::FromWorker>,
     down: Streaming<pb::ToWorker>,
     last_call: u64,
-    waiting: BTreeMap<u64, oneshot::Sender<to_worker::Kind>>,
+    waiting: BTreeMap<u64, oneshot::Sender<Result<to_worker::Kind, Error>>>,
     /// The send times of the pending calls that the lease depends on.
     critical: BTreeMap<u64, Instant>,
     received_at: Instant,
@@ -86,7 +86,7 @@ impl Connection {
 
     /// Opens a stream. Workers start at different replicas to spread the load, and try the one that they just
     /// left last.
-    async fn attach(&self, previous: Option<&str>) -> Result<Stream, stint_worker_api::Error> {
+    async fn attach(&self, previous: Option<&str>) -> Result<Stream, Error> {
         let mut addresses = self.addresses_tx.borrow().clone();
         addresses.retain(|address| Some(address.as_str()) != previous);
         let id = usize::try_from(self.identity.worker.get()).unwrap_or_default();
@@ -146,8 +146,10 @@ impl Connection {
         {
             self.misses = 0;
         }
+        if message.call > 0 {
+            return stream.complete_call(message);
+        }
         let update = match message.kind {
-            kind if message.call > 0 => return stream.complete_call(message.call, kind),
             Some(to_worker::Kind::Pulse(pulse)) => {
                 stream.idle_timeout =
                     Duration::from_millis(pulse.patience_ms).min(IDLE_TIMEOUT_MAX);
@@ -214,11 +216,12 @@ impl Stream {
         self.up.try_send(message).map_err(|_| "the replica accepts no more messages".to_owned())
     }
 
-    fn complete_call(&mut self, call: u64, kind: Option<to_worker::Kind>) -> Result<(), String> {
-        match (self.critical.remove(&call), self.waiting.remove(&call), kind) {
-            (Some(_), _, Some(to_worker::Kind::Unavailable(reason))) => return Err(reason),
+    fn complete_call(&mut self, message: pb::ToWorker) -> Result<(), String> {
+        let call = message.call;
+        match (self.critical.remove(&call), self.waiting.remove(&call), wire::answer_of(message)) {
+            (Some(_), _, Some(Err(error))) if error.is_transient() => return Err(error.to_string()),
             // The caller may have timed out.
-            (_, Some(waiting), Some(kind)) => drop(waiting.send(kind)),
+            (_, Some(waiting), Some(outcome)) => drop(waiting.send(outcome)),
             _ => {}
         }
         Ok(())

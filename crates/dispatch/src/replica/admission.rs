@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use sha2::{Digest as _, Sha256};
-use stint_consensus::Replica;
-use stint_core::{State, TokenHash, WORKER_REFUSED, WorkerId};
+use stint_consensus::{Replica, WarningKind};
+use stint_core::{State, TokenHash, WorkerId};
 use tokio::time::Instant;
 
+use crate::compat;
 use crate::limits::{REFUSAL_TTL, REFUSALS_MAX};
 
 /// Returns the hash that the cluster stores for a secret.
@@ -60,9 +61,8 @@ impl Refusals {
 
     pub(super) fn publish(&mut self, replica: &Replica, now: Instant) {
         self.0.retain(|(_, at, _)| now < *at + REFUSAL_TTL);
-        let notices =
-            self.0.iter().map(|(worker, _, text)| format!("{WORKER_REFUSED}{worker} {text}"));
-        replica.notice("refused workers", notices.collect());
+        let notices = self.0.iter().map(|(worker, _, text)| compat::refused_worker(*worker, text));
+        replica.notice_as("refused workers", WarningKind::RefusedWorker, notices.collect());
     }
 }
 

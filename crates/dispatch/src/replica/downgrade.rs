@@ -7,11 +7,21 @@ use std::sync::Arc;
 
 use stint_core::{ActionName, ActionOffer, Command, Level, Previous, Profile};
 
-/// Makes `command` acceptable to a cluster below level 6. Its runs then end with the worker's lease.
-pub(super) fn strip_level_six_fields(level: Level, command: &mut Command) {
-    if level >= Level::SIXTH {
-        return;
+/// Makes `command` acceptable to a cluster at `level`.
+pub(super) fn strip_newer_fields(level: Level, command: &mut Command) {
+    if level < Level::SEVENTH
+        && let Command::Offer(new) = command
+        && let Some(declared) = &mut new.declared
+    {
+        declared.missing_secrets = Arc::default();
     }
+    if level < Level::SIXTH {
+        strip_level_six_fields(command);
+    }
+}
+
+/// Makes `command` acceptable to a cluster below level 6. Its runs then end with the worker's lease.
+fn strip_level_six_fields(command: &mut Command) {
     if let Command::Register(new) = command {
         new.previous = Previous::default();
         strip_offer(&mut new.profile, &mut new.actions);
@@ -35,5 +45,31 @@ fn strip_offer(
     }
     for offer in actions.values_mut() {
         offer.traits.disconnect_timeout = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::{CapacityMap, DeclaredOffer, Epoch, Offer, WorkerId};
+
+    use super::*;
+
+    #[test]
+    fn missing_secrets_are_kept_from_level_seven() {
+        let missing_secrets = Arc::new([("dump".to_owned(), "db".to_owned())].into());
+        let offer = Command::Offer(Box::new(Offer {
+            worker: WorkerId::new(1).unwrap(),
+            epoch: Epoch(1),
+            number: 1,
+            capacity: CapacityMap::default(),
+            actions: BTreeMap::new(),
+            declared: Some(DeclaredOffer { missing_secrets, ..DeclaredOffer::default() }),
+            profile: None,
+        }));
+        for (level, needed) in [(Level::SIXTH, Level::THIRD), (Level::SEVENTH, Level::SEVENTH)] {
+            let mut command = offer.clone();
+            strip_newer_fields(level, &mut command);
+            assert_eq!(command.needs_level(), needed);
+        }
     }
 }

@@ -30,7 +30,7 @@ impl ClusterClient for Local {
 
     fn propose(&self, mut command: Command) -> Call<'_, Result<Reply, Refusal>> {
         let level = self.replica().with_state(State::level);
-        downgrade::strip_level_six_fields(level, &mut command);
+        downgrade::strip_newer_fields(level, &mut command);
         if level < Level::FIFTH {
             for_older_replicas(&mut command);
         }

@@ -81,7 +81,8 @@ impl Work for Service {
         let previous =
             hub.replica.with_state(|state| state.check_not_revoked_or_forgotten(caller.worker));
         if let Err(Refusal::RemoteWorkers(RemoteWorkerRefusal::Revoked(_))) = previous {
-            let last = pb::ToWorker { call: 0, kind: Some(to_worker::Kind::Revoked(true)) };
+            let last =
+                pb::ToWorker { kind: Some(to_worker::Kind::Revoked(true)), ..Default::default() };
             return Ok(Response::new(Box::pin(stream::iter([Ok(last)]))));
         }
         Err(verdict(Status::unauthenticated(

@@ -125,12 +125,12 @@ impl WorkerStream {
                     // The worker may have been removed since the stream opened.
                     let message = message.ok()?.filter(|_| self.caller.is_known(self.session.hub()))?;
                     if let Err(error) = self.handle_message(message.call, message.kind) {
-                        return Some(answer(message.call, Err(error)));
+                        return Some(wire::answer(message.call, Err(error)));
                     }
                 }
             }
         };
-        Some(pb::ToWorker { call: 0, kind: Some(kind) })
+        Some(pb::ToWorker { kind: Some(kind), ..Default::default() })
     }
 
     fn keepalive(&mut self) -> Kind {
@@ -192,7 +192,7 @@ impl WorkerStream {
         let (hub, caller) = (Arc::clone(self.session.hub()), self.caller);
         let mut command = decode_command(proposal).map_err(Error::Refused)?;
         authorization::check(caller.worker, &command).map_err(Error::Refused)?;
-        downgrade::strip_level_six_fields(hub.replica.with_state(State::level), &mut command);
+        downgrade::strip_newer_fields(hub.replica.with_state(State::level), &mut command);
         if let Command::Heartbeat { worker, epoch } = command {
             return self.begin(call, 2 * CALLS_MAX, async move {
                 let answer = hub.renewals.renew((worker, epoch), caller.lease(&hub)).await?;
@@ -225,7 +225,7 @@ impl WorkerStream {
                 "this worker already has {calls_max} pending calls"
             )));
         }
-        self.calls.spawn(async move { answer(call, work.await) });
+        self.calls.spawn(async move { wire::answer(call, work.await) });
         Ok(())
     }
 }
@@ -238,13 +238,4 @@ fn job_id(bytes: &[u8]) -> Result<JobId, Error> {
 fn acquire_output(output: &Arc<Semaphore>, weight: u32) -> Result<OwnedSemaphorePermit, Error> {
     let taken = Arc::clone(output).try_acquire_many_owned(weight);
     taken.map_err(|_| Error::Unavailable("too much output is waiting to be committed".to_owned()))
-}
-
-fn answer(call: u64, outcome: Result<Kind, Error>) -> pb::ToWorker {
-    let kind = match outcome {
-        Ok(kind) => kind,
-        Err(Error::Refused(reason)) => Kind::Refused(reason),
-        Err(error) => Kind::Unavailable(error.to_string()),
-    };
-    pb::ToWorker { call, kind: Some(kind) }
 }

@@ -305,6 +305,7 @@ impl Attention {
             dead.filter_map(|member| warnings::silence(&status, member)).collect();
         let mut warnings = warnings::replica_warnings(&status);
         warnings.retain(|warning| !reported.contains(warning) && warning != warnings::SINGLE_VOTER);
+        let warnings = warnings.into_iter().map(warnings::of_cluster).collect();
         for issue in issues::collect(&ClusterView { status, warnings }) {
             // Of the problems of the cluster itself, a team sees only the critical ones.
             if self.actions.is_some() && !issue.critical {

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stint_consensus::{ClusterStatus, MemberStatus};
-use stint_core::WORKER_REFUSED;
+use stint_consensus::{ClusterStatus, MemberStatus, Warning, WarningKind};
 
 /// The v0 value for a healthy replica.
 const HEALTHY: &str = "OK";
@@ -20,14 +19,15 @@ pub(crate) fn by_replica(status: &ClusterStatus) -> BTreeMap<String, String> {
 }
 
 fn local_health(status: &ClusterStatus) -> String {
-    summarize(no_leader(status).iter().chain(&status.warnings))
+    let no_leader = no_leader(status).map(|text| WarningKind::Other.with(text));
+    summarize(no_leader.iter().chain(&status.warnings))
 }
 
 /// Joins the warnings. Rejected remote workers are left out: they are not the replica's fault, and any
 /// unauthenticated client can cause them.
-fn summarize<'a>(warnings: impl Iterator<Item = &'a String>) -> String {
-    let problems = warnings.filter(|warning| !warning.starts_with(WORKER_REFUSED));
-    let problems: Vec<_> = problems.map(String::as_str).collect();
+fn summarize<'a>(warnings: impl Iterator<Item = &'a Warning>) -> String {
+    let problems = warnings.filter(|warning| warning.kind != WarningKind::RefusedWorker);
+    let problems: Vec<_> = problems.map(|warning| warning.text.as_str()).collect();
     if problems.is_empty() { HEALTHY.to_owned() } else { problems.join("; ") }
 }
 
@@ -53,9 +53,9 @@ mod tests {
     use super::*;
     use crate::api::warnings::tests::{cluster, id};
 
-    fn status(leader: Option<u64>, warnings: &[&str]) -> ClusterStatus {
+    fn status(leader: Option<u64>, kind: WarningKind) -> ClusterStatus {
         let mut status = ClusterStatus { leader: leader.map(id), ..cluster(4) };
-        status.warnings = warnings.iter().map(ToString::to_string).collect();
+        status.warnings = vec![kind.with("the disk is full".to_owned())];
         let reachable = [Some(false), Some(true), Some(false), None];
         for (member, is_reachable) in status.members.iter_mut().zip(reachable) {
             member.is_reachable = is_reachable;
@@ -65,12 +65,12 @@ mod tests {
 
     #[test]
     fn replica_health_is_ok_or_a_problem() {
-        let all = by_replica(&status(Some(2), &[WORKER_REFUSED]));
+        let all = by_replica(&status(Some(2), WarningKind::RefusedWorker));
         assert_eq!(all["000000000001"], "OK", "a replica is always reachable from itself");
         assert_eq!(all["000000000002"], "OK");
         assert_eq!(all["000000000003"], "not responding");
         assert_eq!(all["000000000004"], "unknown: ask the leader");
-        let all = by_replica(&status(None, &["the disk is full"]));
+        let all = by_replica(&status(None, WarningKind::Disk));
         assert_eq!(all["000000000001"], "no leader is known; the disk is full");
     }
 }

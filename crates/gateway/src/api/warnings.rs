@@ -9,6 +9,7 @@ use std::time::Duration;
 use stint_consensus::{ClusterStatus, MemberStatus};
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{QueuePause, Selector, State};
+use stint_proto::v0::WarningDetail;
 use stint_text::{counted, in_one_unit};
 
 use crate::api::health;
@@ -23,15 +24,36 @@ pub(super) mod workers;
 pub(super) const SINGLE_VOTER: &str = "the cluster has only one voter, so it tolerates no failure and its data has no copy; add two replicas";
 
 /// Returns all warnings, most severe first.
-pub(crate) fn collect(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<String> {
-    let mut all = replica_warnings(status);
-    all.extend(workers::collect(status, state));
-    append_some(&mut all, queues(state));
-    append_some(&mut all, stuck(state));
-    append_some(&mut all, offers.missing(state).iter().map(|action| unoffered(state, action)));
-    append_some(&mut all, calendars(state));
-    all.extend(super::secrets::warnings(state));
+pub(crate) fn collect(
+    status: &ClusterStatus,
+    state: &State,
+    offers: &Offers,
+) -> Vec<WarningDetail> {
+    let mut first = replica_warnings(status);
+    first.extend(workers::collect(status, state));
+    let mut last = Vec::new();
+    append_some(&mut last, calendars(state));
+    last.extend(super::secrets::warnings(state));
+
+    let mut all: Vec<_> = first.into_iter().map(of_cluster).collect();
+    all.extend(of_actions(queues(state)));
+    all.extend(of_actions(stuck(state)));
+    all.extend(of_actions(offers.missing(state).iter().map(|action| unoffered(state, action))));
+    all.extend(last.into_iter().map(of_cluster));
     all
+}
+
+pub(super) fn of_cluster(text: String) -> WarningDetail {
+    WarningDetail { kind: "cluster".to_owned(), text, count: 1 }
+}
+
+/// Returns the first few warnings about the jobs of single actions, and a count of the rest.
+fn of_actions(found: impl Iterator<Item = String>) -> Vec<WarningDetail> {
+    let detail = |text, count| WarningDetail { kind: "action".to_owned(), text, count };
+    let mut texts = Vec::new();
+    let others = u64::try_from(append_some(&mut texts, found)).unwrap_or(u64::MAX);
+    let counts = std::iter::repeat_n(1, WARNINGS_PER_KIND_MAX).chain([others]);
+    texts.into_iter().zip(counts).map(|(text, count)| detail(text, count)).collect()
 }
 
 /// Returns a warning for each calendar that is full and ends within a year. A full calendar has most likely been
@@ -71,13 +93,14 @@ pub(super) fn replica_warnings(status: &ClusterStatus) -> Vec<String> {
     all
 }
 
-/// Appends the first few warnings of one kind, and a count of the rest.
-fn append_some(all: &mut Vec<String>, mut found: impl Iterator<Item = String>) {
+/// Appends the first few warnings of one kind, and a count of the rest. Returns that count.
+fn append_some(all: &mut Vec<String>, mut found: impl Iterator<Item = String>) -> usize {
     all.extend(found.by_ref().take(WARNINGS_PER_KIND_MAX));
     let others = found.count();
     if others > 0 {
         all.push(format!("and {others} more like this"));
     }
+    others
 }
 
 /// Warns if losing one more voter would lose the quorum.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use stint_consensus::WarningKind;
 use stint_core::{
-    CapacityMap, Command, RemoteWorkersChange, State, WORKER_REFUSED, Worker, WorkerId,
-    WorkerStatus, check_labels,
+    CapacityMap, Command, RemoteWorkersChange, State, Worker, WorkerId, WorkerStatus, check_labels,
 };
 use stint_proto::v0;
 
@@ -59,8 +59,8 @@ impl Api {
     fn refused_workers(&self) -> Vec<String> {
         let status = self.replica.status();
         let notices = issues::replica_warnings(&status).map(|(_, notice)| notice);
-        let mut refused: Vec<_> =
-            notices.filter(|notice| notice.starts_with(WORKER_REFUSED)).cloned().collect();
+        let refused = notices.filter(|notice| notice.kind == WarningKind::RefusedWorker);
+        let mut refused: Vec<_> = refused.map(|notice| notice.text.clone()).collect();
         refused.sort();
         refused.dedup();
         refused

@@ -42,6 +42,7 @@ impl Call {
             // Warnings may name the actions and workers of any team.
             status.warnings.clear();
             status.cluster_warnings.clear();
+            status.warning_details.clear();
             status.current_issues.retain(|issue| issue.critical);
         }
         Ok(status)

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stint_consensus::LatencyHistogram;
-use stint_consensus::{ClusterStatus, RaftStats};
-use stint_core::{State, Timestamp, WORKER_REFUSED};
+use stint_consensus::{ClusterStatus, RaftStats, WarningKind};
+use stint_core::{State, Timestamp};
 
 use super::health::HealthMetrics;
 use super::jobs::{ActionMetrics, Jobs};
@@ -102,8 +102,8 @@ fn disk(page: &mut Page, status: &ClusterStatus) {
     let disk = status.disk;
     let own = status.members.iter().find(|member| member.id == status.id);
     let memory = own.and_then(|own| own.condition.as_ref()?.memory);
-    let refused = status.warnings.iter().filter(|one| one.starts_with(WORKER_REFUSED)).count();
-    page.one("stint_warnings", number(status.warnings.len() - refused));
+    let own = status.warnings.iter().filter(|one| one.kind != WarningKind::RefusedWorker);
+    page.one("stint_warnings", number(own.count()));
     page.one("stint_memory_used_bytes", memory.map(|memory| number(memory.used_bytes)));
     page.one("stint_memory_limit_bytes", memory.map(|memory| number(memory.limit_bytes)));
     page.one("stint_disk_free_bytes", disk.map(|disk| number(disk.free_bytes)));

@@ -1,6 +1,6 @@
 //! Converts the cluster status and the certificate authority to messages.
 
-use stint_consensus::MemberStatus;
+use stint_consensus::{MemberStatus, Warning, WarningKind};
 use stint_core::Level;
 use stint_proto::v0;
 use stint_tls::{Fingerprint, Keyring};
@@ -31,8 +31,14 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
             state_bytes: disk.state_bytes,
             output_bytes: disk.output_bytes,
         }),
-        warnings: status.warnings,
-        cluster_warnings,
+        warnings: status.warnings.iter().map(|warning| warning.text.clone()).collect(),
+        cluster_warnings: cluster_warnings.iter().map(|warning| warning.text.clone()).collect(),
+        warning_details: status
+            .warnings
+            .into_iter()
+            .map(own_warning)
+            .chain(cluster_warnings)
+            .collect(),
         members: status
             .members
             .into_iter()
@@ -40,6 +46,7 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
                 id: member.id.to_string(),
                 is_voter: member.is_voter,
                 is_leader: status.leader == Some(member.id),
+                is_reachable: member.is_reachable,
                 lag: member.lag,
                 disk_free_bytes: disk_space(&member).map(|(free, _)| free),
                 disk_total_bytes: disk_space(&member).map(|(_, total)| total),
@@ -51,6 +58,17 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
             })
             .collect(),
     }
+}
+
+fn own_warning(Warning { kind, text }: Warning) -> v0::WarningDetail {
+    let kind = match kind {
+        WarningKind::Disk => "disk",
+        WarningKind::Memory => "memory",
+        WarningKind::Certificate => "certificate",
+        WarningKind::RefusedWorker => "refused_worker",
+        WarningKind::Other => "replica",
+    };
+    v0::WarningDetail { kind: kind.to_owned(), text, count: 1 }
 }
 
 /// Returns a member's free and total disk space.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Instant, SystemTime};
 
 use anyhow::Context as _;
-use stint_consensus::Replica;
+use stint_consensus::{Replica, WarningKind};
 use stint_failpoint::failpoint;
 use stint_tls::{Managed, Notice, PeerName, Peers, Server, Urgency};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -115,6 +115,7 @@ pub(crate) async fn reload_periodically(
         }
         let notices = certificates.notices();
         logged.log_if_due(&notices);
-        replica.notice("certificates", notices.into_iter().map(|notice| notice.text).collect());
+        let texts = notices.into_iter().map(|notice| notice.text).collect();
+        replica.notice_as("certificates", WarningKind::Certificate, texts);
     }
 }

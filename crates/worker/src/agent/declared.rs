@@ -45,7 +45,7 @@ pub(super) struct Declared {
     refused: BTreeMap<String, String>,
     /// Accepted actions that this worker cannot run, with the reason. They stay accepted, because a job may
     /// have been claimed just before a secret was removed.
-    unable: BTreeMap<String, String>,
+    unable: BTreeMap<String, Obstacle>,
     /// Accepted actions that depend on secrets or users, which can be added or removed at any time.
     rechecked: BTreeSet<String>,
     local: LocalVerdicts,
@@ -58,6 +58,14 @@ pub(super) struct Declared {
     is_stale: bool,
     /// The running refresh, if any. It parses definitions and reads the disk.
     refreshes: JoinSet<Option<Refreshed>>,
+}
+
+/// The reason why this worker cannot run an accepted action.
+#[derive(Debug, PartialEq, Eq)]
+struct Obstacle {
+    reason: String,
+    /// The secret's name, if the reason is a secret.
+    secret: Option<String>,
 }
 
 /// The result of a refresh.
@@ -167,14 +175,26 @@ impl Declared {
             return None;
         };
         refused.extend(self.unable_within(free_bytes));
-        Some(DeclaredOffer { number: self.catalog_number, refused: Arc::new(refused) })
+        let missing_secrets = self.secrets_within(REFUSED_ACTIONS_BYTES_MAX - bytes(&refused));
+        let (refused, missing_secrets) = (Arc::new(refused), Arc::new(missing_secrets.collect()));
+        Some(DeclaredOffer { number: self.catalog_number, refused, missing_secrets })
+    }
+
+    /// Returns the actions that lack a secret, each with the secret's name, up to `free_bytes`.
+    fn secrets_within(&self, mut free_bytes: usize) -> impl Iterator<Item = (String, String)> {
+        let all = self.unable.iter().filter_map(|(name, it)| Some((name, it.secret.as_ref()?)));
+        all.map_while(move |(name, secret)| {
+            free_bytes = free_bytes.checked_sub(name.len() + secret.len())?;
+            Some((name.clone(), secret.clone()))
+        })
     }
 
     /// Returns the actions that this worker cannot run, up to `free_bytes`. Jobs of unreported actions are
     /// claimed and fail, so actions whose `where` already excludes this worker come last.
     fn unable_within(&self, mut free_bytes: usize) -> impl Iterator<Item = (String, String)> {
+        let reasons = self.unable.iter().map(|(name, obstacle)| (name, &obstacle.reason));
         let (excluded, included): (Vec<_>, Vec<_>) =
-            self.unable.iter().partition(|(name, _)| self.excluded.contains(*name));
+            reasons.partition(|(name, _)| self.excluded.contains(*name));
         let included_bytes: usize =
             included.iter().map(|(name, reason)| name.len() + reason.len()).sum();
         let omits_reasons = included_bytes > free_bytes;
@@ -186,18 +206,21 @@ impl Declared {
     }
 
     /// Records whether this worker can run an action. Returns whether that has changed.
-    fn record_verdict(&mut self, name: String, Verdict { obstacle, may_change }: Verdict) -> bool {
+    fn record_verdict(&mut self, name: String, verdict: Verdict) -> bool {
+        let Verdict { obstacle, missing_secret: secret, may_change } = verdict;
+        let obstacle = obstacle.map(|reason| Obstacle { reason, secret });
         if may_change {
             self.rechecked.insert(name.clone());
         } else {
             self.rechecked.remove(&name);
         }
         let has_changed = self.unable.remove(&name) != obstacle;
-        if let Some(reason) = obstacle {
+        if let Some(obstacle) = obstacle {
             if has_changed {
+                let reason = &obstacle.reason;
                 tracing::info!(action = name, reason, "this worker cannot run a declared action");
             }
-            self.unable.insert(name, reason);
+            self.unable.insert(name, obstacle);
         }
         has_changed
     }
@@ -440,56 +463,4 @@ fn warning(shadowed: &[String], owner: &str) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_shadowing_warning_truncates_its_list() {
-        let names = |count: usize| (0..count).map(|n| format!("a{n}")).collect::<Vec<_>>();
-        assert_eq!(warning(&[], "worker"), None);
-        let text = warning(&names(10), "worker").unwrap();
-        assert!(text.contains("\"a7\" and 2 more") && !text.contains("a8"), "{text}");
-    }
-
-    fn refreshed(number: u64, decisions: &[(&str, Result<(), &str>)]) -> Refreshed {
-        let command = stint_declare::CommandLine::parse(&["/bin/true".to_owned()]).unwrap();
-        let decisions = decisions.iter().map(|(name, result)| {
-            let action = result.map(|()| Action::new(command.clone())).map_err(str::to_owned);
-            ((*name).to_owned(), action)
-        });
-        Refreshed {
-            number,
-            all: None,
-            decisions: decisions.collect(),
-            verdicts: Vec::new(),
-            local: LocalVerdicts::default(),
-            senders: Vec::new(),
-        }
-    }
-
-    #[test]
-    fn long_refusal_reasons_are_shortened() {
-        let mut declared = Declared::default();
-        assert_eq!(declared.offer(), None, "no refresh yet");
-        declared.apply(refreshed(3, &[("a", Ok(())), ("b", Err("why"))]));
-        let offer = declared.offer().unwrap();
-        assert_eq!((offer.number, offer.refused["b"].as_str()), (3, "why"));
-        declared.apply(refreshed(4, &[("a", Err("no more")), ("b", Ok(()))]));
-        assert!(declared.get("a").is_none() && declared.get("b").is_some());
-        let long = "x".repeat(REFUSED_ACTIONS_BYTES_MAX);
-        declared.apply(refreshed(5, &[("a", Err(&long))]));
-        assert_eq!(declared.offer().unwrap().refused["a"], "see its log");
-    }
-
-    #[test]
-    fn many_unrunnable_actions_do_not_block_the_offer() {
-        let mut declared = Declared::default();
-        declared.apply(refreshed(1, &[("a", Ok(()))]));
-        for number in 0..10_000 {
-            let verdict = Verdict { obstacle: Some("x".repeat(100)), may_change: false };
-            declared.record_verdict(format!("action-{number}"), verdict);
-        }
-        let refused = declared.offer().unwrap().refused;
-        assert_eq!((refused.len(), refused["action-0"].as_str()), (10_000, "see its log"));
-    }
-}
+mod tests;

@@ -187,7 +187,7 @@ impl Agent {
     /// Handles a proposal with an unknown outcome. All of the worker's commands are safe to retry, and
     /// claimed jobs arrive as updates either way.
     fn on_failed(&mut self, proposal: Proposal, error: &Error) {
-        if !matches!(error, Error::Unavailable(_)) {
+        if !error.is_transient() {
             self.on_fatal_error(error.clone());
             return;
         }

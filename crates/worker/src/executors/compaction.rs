@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{Exit, Job, Line, Retention, Stream};
-use stint_worker_api::{Compacted, Error, Removed};
+use stint_worker_api::{Compacted, Removed};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -85,8 +85,8 @@ impl Run {
         let step = self.sink.cluster.compact(self.sink.run_id.job);
         match orders::unless_lease_lost(step, &mut self.orders).await? {
             Ok(step) => Ok(Some(step)),
-            Err(Error::Unavailable(why)) => {
-                tracing::warn!(why, "a compaction step failed; retrying");
+            Err(why) if why.is_transient() => {
+                tracing::warn!(%why, "a compaction step failed; retrying");
                 Ok(None)
             }
             Err(error) => {

@@ -246,7 +246,7 @@ async fn append(sink: OutputSink, mut first: u64, lines: Vec<Line>) -> Result<Ap
             Err(error) => {
                 tracing::debug!(job = %sink.run_id.job, %error, "cannot append output; retrying");
                 tokio::time::sleep(APPEND_RETRY_PAUSE).await;
-                if error.is_disk_full() {
+                if matches!(error, Error::DiskFull(_)) {
                     return Ok(Appended::DiskFull);
                 }
             }

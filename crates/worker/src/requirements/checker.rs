@@ -32,6 +32,8 @@ pub(crate) struct RequirementChecker {
 pub(crate) struct Verdict {
     /// Why this worker cannot run the action; `None` if it can.
     pub(crate) obstacle: Option<String>,
+    /// The secret's name, if the obstacle is a secret.
+    pub(crate) missing_secret: Option<String>,
     /// Whether a later check can differ without a reload, as when a secret's file is added.
     pub(crate) may_change: bool,
 }
@@ -63,11 +65,13 @@ impl RequirementChecker {
         let names = secret_names(action);
         let may_change = !names.is_empty();
         let secrets = self.secrets.within(scope);
-        let obstacle = names.into_iter().filter(|name| !secrets.is_stored(name)).find_map(|name| {
-            let known = self.known_secrets.entry((secrets.scope.team.clone(), name));
-            known.or_insert_with_key(|(_, name)| secrets.get(name).err()).clone()
+        let missing = names.into_iter().filter(|name| !secrets.is_stored(name)).find_map(|name| {
+            let known = self.known_secrets.entry((secrets.scope.team.clone(), name.clone()));
+            let problem = known.or_insert_with(|| secrets.get(&name).err()).clone()?;
+            Some((name, problem))
         });
-        Verdict { obstacle, may_change }
+        let (missing_secret, obstacle) = missing.unzip();
+        Verdict { obstacle, missing_secret, may_change }
     }
 
     fn check_process(&mut self, confinement: &Confinement) -> Verdict {
@@ -83,7 +87,9 @@ impl RequirementChecker {
                 account.label
             )),
             Ok(_) => Verdict::default(),
-            Err(reason) => Verdict { obstacle: Some(reason), may_change: true },
+            Err(reason) => {
+                Verdict { obstacle: Some(reason), missing_secret: None, may_change: true }
+            }
         };
         self.known_accounts.entry(key).or_insert_with(check).clone()
     }
@@ -92,7 +98,7 @@ impl RequirementChecker {
 fn unprivileged(problem: &str) -> Verdict {
     let problem = service::with_sandbox(problem.to_owned());
     let obstacle = format!("{problem}; use a worker that runs as root, such as stint-host-worker");
-    Verdict { obstacle: Some(obstacle), may_change: false }
+    Verdict { obstacle: Some(obstacle), ..Verdict::default() }
 }
 
 /// Returns the names of the secrets that an action uses.

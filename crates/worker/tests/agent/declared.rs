@@ -75,7 +75,7 @@ async fn a_local_action_shadows_a_declared_one() {
     assert_eq!(output(&cluster.replica, "report").await.1, ["own"]);
     let warned = || async {
         let warnings = cluster.replica.status().warnings;
-        warnings.into_iter().find(|warning| warning.contains("\"report\""))
+        warnings.into_iter().map(|it| it.text).find(|text| text.contains("\"report\""))
     };
     let warning = eventually("a warning", warned).await;
     assert!(warning.contains("take precedence here"), "{warning}");

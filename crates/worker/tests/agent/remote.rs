@@ -262,7 +262,9 @@ async fn a_worker_may_be_only_one_version_ahead() {
     let expected = format!("version {} is too new", version(2));
     let refusal = client.join(request(version(2))).await.unwrap_err();
     assert!(refusal.message().contains(&expected), "{refusal}");
-    assert!(remote.cluster.replica.status().warnings.concat().contains(&expected));
+    let warnings = remote.cluster.replica.status().warnings;
+    let warning = warnings.iter().find(|warning| warning.text.contains(&expected));
+    assert_eq!(warning.map(|it| it.kind), Some(stint_consensus::WarningKind::RefusedWorker));
     client.join(request(version(1))).await.unwrap();
 }
 

@@ -156,3 +156,14 @@ fn other_commands_have_a_lower_size_limit() {
     let refused = check_unstamped(&large).unwrap_err().to_string();
     assert!(refused.contains("more than"), "{refused}");
 }
+
+#[test]
+fn missing_secrets_need_level_seven_and_round_trip() {
+    let Command::Offer(mut offer) = samples::offer_with_declared() else { panic!() };
+    let missing = [("mix".to_owned(), "db".to_owned())];
+    offer.declared.as_mut().unwrap().missing_secrets = std::sync::Arc::new(missing.into());
+    let command = Command::Offer(offer);
+    let bytes = encode_command(&command);
+    assert_eq!(level_of(&bytes), Ok(Level::SEVENTH));
+    assert_eq!(check_unstamped(&bytes), Ok(command));
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::record::{
     ActionName, ActionOffer, Alerts, Bulk, Change, Command, DeclaredChange, ExitCause, Finished,
-    Firing, Level, MembersChange, NewJob, NewToken, Occasion, Previous, Profile,
+    Firing, Level, MembersChange, NewJob, NewToken, Occasion, Offer, Previous, Profile,
     RemoteWorkersChange, Rule, RuleKey, SettingsChange, Slow, Subject,
 };
 
@@ -30,12 +30,10 @@ impl Command {
             Self::Register(new) if needs_sixth(new.profile.as_deref(), &new.actions) => {
                 Level::SIXTH
             }
-            Self::Offer(new) if needs_sixth(new.profile.as_deref(), &new.actions) => Level::SIXTH,
             Self::Finish { runs, .. } if runs.iter().any(is_finish_of_sixth) => Level::SIXTH,
             Self::RemoteWorkers(change) => change.needs_level(),
             Self::Renew(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
-            Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Finish { runs, .. } if runs.iter().any(|run| run.result.is_some()) => {
                 Level::FIFTH
             }
@@ -68,7 +66,7 @@ impl Command {
             Self::Report { .. } | Self::SetCheckSecret { .. } | Self::TestNotifier { .. } => {
                 Level::FOURTH
             }
-            Self::Offer(new) => new.declared.as_ref().map_or(Level::FIRST, |_| Level::THIRD),
+            Self::Offer(new) => new.needs_level(),
             Self::Members(change) => change.needs_level(),
             Self::Submit(new) => new.needs_level(),
             Self::Bulk(bulk) => bulk.needs_level(),
@@ -81,6 +79,22 @@ impl Command {
             Self::PutSettings(change) => change.needs_level(),
             #[cfg(feature = "next-level")]
             Self::Notch => Level::NEWEST,
+        }
+    }
+}
+
+impl Offer {
+    fn needs_level(&self) -> Level {
+        if self.declared.as_ref().is_some_and(|declared| !declared.missing_secrets.is_empty()) {
+            Level::SEVENTH
+        } else if needs_sixth(self.profile.as_deref(), &self.actions) {
+            Level::SIXTH
+        } else if self.profile.is_some() || is_placed(&self.actions) {
+            Level::FIFTH
+        } else if self.declared.is_some() {
+            Level::THIRD
+        } else {
+            Level::FIRST
         }
     }
 }

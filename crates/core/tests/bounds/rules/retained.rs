@@ -1,7 +1,5 @@
 //! Pruned rules stay in effect until their jobs finish, and no longer.
 
-use std::sync::Arc;
-
 use stint_core::DeclaredChange::{DeleteCron, PutCron, RemoveAction, RemoveRule};
 use stint_core::Occasion::{Failure, Recovery};
 use stint_core::{
@@ -24,7 +22,7 @@ fn cluster(level: Level) -> Cluster {
         number: 1,
         capacity: CapacityMap::default(),
         actions: registration(1).actions,
-        declared: Some(DeclaredOffer { number: u64::MAX, refused: Arc::default() }),
+        declared: Some(DeclaredOffer { number: u64::MAX, ..DeclaredOffer::default() }),
         profile: None,
     })));
     cluster

@@ -68,5 +68,5 @@ pub(super) fn looked(number: u64, model: &Model) -> Option<DeclaredOffer> {
         1 => model.declared.number.saturating_sub(1),
         _ => model.declared.number,
     };
-    Some(DeclaredOffer { number, refused })
+    Some(DeclaredOffer { number, refused, ..DeclaredOffer::default() })
 }

@@ -55,7 +55,7 @@ pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
 }
 
 fn warnings_in(status: &ClusterStatus, state: &State) -> Vec<String> {
-    collect(status, state, &Offers::default())
+    collect(status, state, &Offers::default()).into_iter().map(|warning| warning.text).collect()
 }
 
 /// Returns the warnings for a cluster without workers or jobs.
@@ -240,6 +240,8 @@ fn warns_only_about_jobs_no_worker_can_run() {
     apply(&mut state, pause("disk"));
     let expected = "the queue of the action \"scan\" is paused by ann (disk): no new jobs start";
     assert_eq!(warnings_in(&cluster(3), &state), [expected]);
+    let all = collect(&cluster(1), &state, &Offers::default());
+    assert_eq!(all.iter().map(|it| it.kind.as_str()).collect::<Vec<_>>(), ["cluster", "action"]);
 }
 
 #[test]
@@ -282,4 +284,14 @@ fn warns_about_different_time_zone_rules() {
         member.condition = Some(rules("2026a"));
     }
     assert_eq!(warnings_for(&cluster), NO_WARNINGS);
+}
+
+#[test]
+fn counts_of_action_warnings_add_up_to_all_found() {
+    for found in [0, 1, WARNINGS_PER_KIND_MAX, WARNINGS_PER_KIND_MAX + 7] {
+        let listed = of_actions(std::iter::repeat_n("paused".to_owned(), found));
+        let total: u64 = listed.iter().map(|warning| warning.count).sum();
+        assert_eq!(total, u64::try_from(found).unwrap());
+        assert!(listed.len() <= WARNINGS_PER_KIND_MAX + 1, "{listed:?}");
+    }
 }

@@ -80,7 +80,7 @@ impl Fleet {
             // Retry, because a join whose response was lost may have succeeded and would leave a stray
             // worker.
             while let Err(error) = stint_dispatch::join(&target.route, &secret, &identity).await {
-                let is_transient = matches!(error, stint_worker_api::Error::Unavailable(_));
+                let is_transient = error.is_transient();
                 ensure!(
                     is_transient && began.elapsed() < STEP_TIMEOUT,
                     "a worker failed to join: {error}"

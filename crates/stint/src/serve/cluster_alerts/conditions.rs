@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_consensus::{ClusterStatus, MemberStatus};
+use stint_consensus::{ClusterStatus, MemberStatus, Warning, WarningKind};
 use stint_core::limits::{CONDITION_DETAIL_BYTES_MAX, CONDITIONS_MAX, NAME_BYTES_MAX};
-use stint_core::{State, WORKER_REFUSED, Worker, WorkerStatus};
+use stint_core::{State, Worker, WorkerStatus};
 
 use crate::limits::ALERTS_WORKERS_MAX;
 
@@ -44,9 +44,7 @@ fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> 
     let mut all = Vec::new();
     let is_down = member.is_reachable == Some(false);
     if let Some(own) = member.condition.as_ref().filter(|_| !is_down) {
-        // Do not alert on rejected worker connections, because an unauthenticated client can cause them.
-        let warnings = own.warnings.iter().filter(|text| !text.starts_with(WORKER_REFUSED));
-        all.extend(warnings.map(|text| (format!("{name} {}", topic(text)), text.clone())));
+        all.extend(own.warnings.iter().filter_map(|warning| of_warning(&name, warning)));
         all.extend(member.clock_ahead_ms.map(|ms| {
             (format!("{name} has a wrong clock"), format!("it is off by {ms} ms; check its NTP"))
         }));
@@ -64,45 +62,56 @@ fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> 
     all
 }
 
+/// Returns the alert condition for a warning of the replica `name`.
+fn of_warning(name: &str, warning: &Warning) -> Option<Condition> {
+    let what = match warning.kind {
+        WarningKind::Disk => "has a disk problem",
+        WarningKind::Memory => "is low on memory",
+        WarningKind::Certificate => "has an expiring certificate",
+        WarningKind::Other => "has a warning",
+        // An unauthenticated client can cause this.
+        WarningKind::RefusedWorker => return None,
+    };
+    Some((format!("{name} {what}"), warning.text.clone()))
+}
+
 /// Returns a remote worker's alert condition, if any. A clean shutdown does not raise one.
 fn of_worker(worker: &Worker) -> Option<Condition> {
-    let (what, detail) = match worker.status {
-        WorkerStatus::Shutdown => return None,
-        WorkerStatus::Dead => (
-            "is dead",
-            format!(
-                "its lease has expired; start it, or run `stint worker revoke {}`",
-                worker.argument()
-            ),
-        ),
-        WorkerStatus::Running => {
-            let mut warnings = worker.profile.as_ref()?.warnings.iter();
-            (CERTIFICATE, warnings.find(|text| topic(text) == CERTIFICATE)?.clone())
-        }
-    };
+    if worker.status != WorkerStatus::Dead {
+        return None;
+    }
+    let detail = format!(
+        "its lease has expired; start it, or run `stint worker revoke {}`",
+        worker.argument()
+    );
     let name = match worker.host() {
         Some(host) => format!("{} ({})", truncate(host.to_owned(), NAME_BYTES_MAX / 2), worker.id),
         None => worker.id.to_string(),
     };
-    Some((format!("worker {name} {what}"), detail))
-}
-
-const CERTIFICATE: &str = "has an expiring certificate";
-
-/// Classifies a warning. Replicas and workers send their warnings as text.
-fn topic(warning: &str) -> &'static str {
-    if warning.contains("certificate") && warning.contains("expire") {
-        CERTIFICATE
-    } else if warning.contains("disk") {
-        "has a disk problem"
-    } else if warning.contains("memory") {
-        "is low on memory"
-    } else {
-        "has a warning"
-    }
+    Some((format!("worker {name} is dead"), detail))
 }
 
 fn truncate(mut text: String, bytes_max: usize) -> String {
     text.truncate(text.floor_char_boundary(bytes_max));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kind_of_a_warning_selects_its_alert() {
+        let text = "invalid configuration: /mnt/disk/expired-certificates.toml: unknown key memory";
+        for (kind, expected) in [
+            (WarningKind::Disk, Some("replica 1 has a disk problem")),
+            (WarningKind::Memory, Some("replica 1 is low on memory")),
+            (WarningKind::Certificate, Some("replica 1 has an expiring certificate")),
+            (WarningKind::Other, Some("replica 1 has a warning")),
+            (WarningKind::RefusedWorker, None),
+        ] {
+            let condition = of_warning("replica 1", &kind.with(text.to_owned()));
+            assert_eq!(condition, expected.map(|title| (title.to_owned(), text.to_owned())));
+        }
+    }
 }

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/cluster.proto.
  */
 export const file_stint_v0_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChZzdGludC92MC9jbHVzdGVyLnByb3RvEghzdGludC52MCIZChdHZXRDbHVzdGVyU3RhdHVzUmVxdWVzdCLvBAoYR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlEl0KDnJlcGxpY2FfaGVhbHRoGAEgAygLMjUuc3RpbnQudjAuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlLlJlcGxpY2FIZWFsdGhFbnRyeVIOcmVwbGljYV9oZWFsdGgSNwoOY3VycmVudF9pc3N1ZXMYISADKAsyDy5zdGludC52MC5Jc3N1ZVIOY3VycmVudF9pc3N1ZXMSKwoHcmVwbGljYRgUIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSLQoGbGVhZGVyGBUgASgJQhOiqCYPGg1Kb2Iud29ya2VyX2lkUghsZWFkZXJJRBIMCgR0ZXJtGBYgASgEEiEKB21lbWJlcnMYFyADKAsyEC5zdGludC52MC5NZW1iZXISFgoObGFzdF9sb2dfaW5kZXgYGCABKAQSFwoPY29tbWl0dGVkX2luZGV4GBkgASgEEhUKDWFwcGxpZWRfaW5kZXgYGiABKAQSDwoHdmVyc2lvbhgbIAEoCRIhCgRkaXNrGBwgASgLMg4uc3RpbnQudjAuRGlza0gAiAEBEhAKCHdhcm5pbmdzGB0gAygJEhgKEGNsdXN0ZXJfd2FybmluZ3MYHiADKAkSHwoNZmVhdHVyZV9sZXZlbBgfIAEoDUIIoqgmBEgBcgASJgoUbmV3ZXN0X2ZlYXR1cmVfbGV2ZWwYICABKA1CCKKoJgRIAXIAGjQKElJlcGxpY2FIZWFsdGhFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBQgcKBV9kaXNrIi4KBUlzc3VlEhAKCGNyaXRpY2FsGAEgASgIEhMKC2Rlc2NyaXB0aW9uGAIgASgJIm0KBERpc2sSEgoKZnJlZV9ieXRlcxgBIAEoBBITCgt0b3RhbF9ieXRlcxgCIAEoBBIRCglsb2dfYnl0ZXMYAyABKAQSEwoLc3RhdGVfYnl0ZXMYBCABKAQSFAoMb3V0cHV0X2J5dGVzGAUgASgEIpIDCgZNZW1iZXISGwoCaWQYASABKAlCD6KoJgsaCVdvcmtlci5pZBIUCgxwZWVyX2FkZHJlc3MYAiABKAkSFgoOY2xpZW50X2FkZHJlc3MYAyABKAkSEAoIaXNfdm90ZXIYBCABKAgSEQoJaXNfbGVhZGVyGAUgASgIEhAKA2xhZxgGIAEoBEgAiAEBEhQKB3ZlcnNpb24YByABKAlIAYgBARIrChRuZXdlc3RfZmVhdHVyZV9sZXZlbBgIIAEoDUIIoqgmBEgBcgBIAogBARIcCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKARIA4gBARIdChBkaXNrX3RvdGFsX2J5dGVzGAogASgESASIAQESHAoPdGltZV96b25lX3J1bGVzGAsgASgJSAWIAQFCBgoEX2xhZ0IKCghfdmVyc2lvbkIXChVfbmV3ZXN0X2ZlYXR1cmVfbGV2ZWxCEgoQX2Rpc2tfZnJlZV9ieXRlc0ITChFfZGlza190b3RhbF9ieXRlc0ISChBfdGltZV96b25lX3J1bGVzIhcKFUdldERpYWdub3N0aWNzUmVxdWVzdCLKAgoTRGlhZ25vc3RpY3NSZXNwb25zZRIrCgdyZXBsaWNhGAEgASgJQg+iqCYLGglXb3JrZXIuaWRSCXJlcGxpY2FJRBIPCgd2ZXJzaW9uGAIgASgJEiYKAmF0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglyZWFkaW5lc3MYBCABKAkSFQoNY29uZmlndXJhdGlvbhgFIAEoCRILCgNsb2cYBiADKAkSGAoQbG9nX2xpbmVzX2JlZm9yZRgHIAEoBBIPCgdtZXRyaWNzGAggASgJEjsKB21hY2hpbmUYCSADKAsyKi5zdGludC52MC5EaWFnbm9zdGljc1Jlc3BvbnNlLk1hY2hpbmVFbnRyeRouCgxNYWNoaW5lRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIPCg1CYWNrdXBSZXF1ZXN0Ih4KDkJhY2t1cFJlc3BvbnNlEgwKBGRhdGEYASABKAwiMgoUSW52aXRlUmVwbGljYVJlcXVlc3QSGgoKZXhwaXJlc19pbhgBIAEoCUIGoqgmAiABIpYBChVJbnZpdGVSZXBsaWNhUmVzcG9uc2USTQoKaW52aXRhdGlvbhgBIAEoCUI5oqgmNSozXnN0aW50X1tBLVphLXowLTlfLV17NDN9L1swLTlhLWZdezMyfS9bMC05YS1mXXsxMn09Ei4KCmV4cGlyZXNfYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIhgKFkxpc3RJbnZpdGF0aW9uc1JlcXVlc3QiSAoXTGlzdEludml0YXRpb25zUmVzcG9uc2USLQoLaW52aXRhdGlvbnMYASADKAsyGC5zdGludC52MC5PcGVuSW52aXRhdGlvbiLyAQoOT3Blbkludml0YXRpb24SCgoCaWQYASABKAkSIwoEa2luZBgCIAEoCUIVoqgmETIHcmVwbGljYTIGd29ya2VyEi4KCmV4cGlyZXNfYXQYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBHVzZXMYBCABKA0SDAoEdXNlZBgFIAEoDRI0CgZsYWJlbHMYBiADKAsyJC5zdGludC52MC5PcGVuSW52aXRhdGlvbi5MYWJlbHNFbnRyeRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIiUKF1Jldm9rZUludml0YXRpb25SZXF1ZXN0EgoKAmlkGAEgASgJIhoKGFJldm9rZUludml0YXRpb25SZXNwb25zZSIVChNHZXRBdXRob3JpdHlSZXF1ZXN0IhgKFlJvdGF0ZUF1dGhvcml0eVJlcXVlc3QiSwoJQXV0aG9yaXR5EhQKDGNlcnRpZmljYXRlcxgBIAEoCRITCgtmaW5nZXJwcmludBgCIAEoCRITCgtpc19yb3RhdGluZxgDIAEoCCIiChRSZW1vdmVSZXBsaWNhUmVxdWVzdBIKCgJpZBgBIAEoCSIXChVSZW1vdmVSZXBsaWNhUmVzcG9uc2UiIwoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EgoKAmlkGAEgASgJIhgKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2UiQQoUR2V0U3RhdGlzdGljc1JlcXVlc3QSKQoFc2luY2UYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIvcBChVHZXRTdGF0aXN0aWNzUmVzcG9uc2USKwoHcmVwbGljYRgBIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSIAoQaW50ZXJ2YWxfc2Vjb25kcxgCIAEoBEIGoqgmAkgBEiEKB3NhbXBsZXMYAyADKAsyEC5zdGludC52MC5TYW1wbGUSPwoEam9icxgEIAMoCzIpLnN0aW50LnYwLkdldFN0YXRpc3RpY3NSZXNwb25zZS5Kb2JzRW50cnlCBqKoJgIIARorCglKb2JzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASLlAQoGU2FtcGxlEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzdWJtaXR0ZWQYAiABKAQSKgoFZW5kZWQYAyADKAsyGy5zdGludC52MC5TYW1wbGUuRW5kZWRFbnRyeRILCgNkdWUYBCABKAQSDwoHcnVubmluZxgFIAEoBBIRCglzY2hlZHVsZWQYBiABKAQSFQoNb2xkZXN0X2R1ZV9tcxgHIAEoBBosCgpFbmRlZEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAEygQcKB0NsdXN0ZXISWQoQR2V0Q2x1c3RlclN0YXR1cxIhLnN0aW50LnYwLkdldENsdXN0ZXJTdGF0dXNSZXF1ZXN0GiIuc3RpbnQudjAuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlEj0KBkJhY2t1cBIXLnN0aW50LnYwLkJhY2t1cFJlcXVlc3QaGC5zdGludC52MC5CYWNrdXBSZXNwb25zZTABElAKDUdldFN0YXRpc3RpY3MSHi5zdGludC52MC5HZXRTdGF0aXN0aWNzUmVxdWVzdBofLnN0aW50LnYwLkdldFN0YXRpc3RpY3NSZXNwb25zZRJQCg5HZXREaWFnbm9zdGljcxIfLnN0aW50LnYwLkdldERpYWdub3N0aWNzUmVxdWVzdBodLnN0aW50LnYwLkRpYWdub3N0aWNzUmVzcG9uc2USUAoNSW52aXRlUmVwbGljYRIeLnN0aW50LnYwLkludml0ZVJlcGxpY2FSZXF1ZXN0Gh8uc3RpbnQudjAuSW52aXRlUmVwbGljYVJlc3BvbnNlElYKD0xpc3RJbnZpdGF0aW9ucxIgLnN0aW50LnYwLkxpc3RJbnZpdGF0aW9uc1JlcXVlc3QaIS5zdGludC52MC5MaXN0SW52aXRhdGlvbnNSZXNwb25zZRJZChBSZXZva2VJbnZpdGF0aW9uEiEuc3RpbnQudjAuUmV2b2tlSW52aXRhdGlvblJlcXVlc3QaIi5zdGludC52MC5SZXZva2VJbnZpdGF0aW9uUmVzcG9uc2USQgoMR2V0QXV0aG9yaXR5Eh0uc3RpbnQudjAuR2V0QXV0aG9yaXR5UmVxdWVzdBoTLnN0aW50LnYwLkF1dGhvcml0eRJICg9Sb3RhdGVBdXRob3JpdHkSIC5zdGludC52MC5Sb3RhdGVBdXRob3JpdHlSZXF1ZXN0GhMuc3RpbnQudjAuQXV0aG9yaXR5ElAKDVJlbW92ZVJlcGxpY2ESHi5zdGludC52MC5SZW1vdmVSZXBsaWNhUmVxdWVzdBofLnN0aW50LnYwLlJlbW92ZVJlcGxpY2FSZXNwb25zZRJTCg5UcmFuc2ZlckxlYWRlchIfLnN0aW50LnYwLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBogLnN0aW50LnYwLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2VCQkIRQ2x1c3Rlck91dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
+  fileDesc("ChZzdGludC92MC9jbHVzdGVyLnByb3RvEghzdGludC52MCIZChdHZXRDbHVzdGVyU3RhdHVzUmVxdWVzdCKpBQoYR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlEl0KDnJlcGxpY2FfaGVhbHRoGAEgAygLMjUuc3RpbnQudjAuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlLlJlcGxpY2FIZWFsdGhFbnRyeVIOcmVwbGljYV9oZWFsdGgSNwoOY3VycmVudF9pc3N1ZXMYISADKAsyDy5zdGludC52MC5Jc3N1ZVIOY3VycmVudF9pc3N1ZXMSKwoHcmVwbGljYRgUIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSLQoGbGVhZGVyGBUgASgJQhOiqCYPGg1Kb2Iud29ya2VyX2lkUghsZWFkZXJJRBIMCgR0ZXJtGBYgASgEEiEKB21lbWJlcnMYFyADKAsyEC5zdGludC52MC5NZW1iZXISFgoObGFzdF9sb2dfaW5kZXgYGCABKAQSFwoPY29tbWl0dGVkX2luZGV4GBkgASgEEhUKDWFwcGxpZWRfaW5kZXgYGiABKAQSDwoHdmVyc2lvbhgbIAEoCRIhCgRkaXNrGBwgASgLMg4uc3RpbnQudjAuRGlza0gAiAEBEhAKCHdhcm5pbmdzGB0gAygJEhgKEGNsdXN0ZXJfd2FybmluZ3MYHiADKAkSHwoNZmVhdHVyZV9sZXZlbBgfIAEoDUIIoqgmBEgBcgASJgoUbmV3ZXN0X2ZlYXR1cmVfbGV2ZWwYICABKA1CCKKoJgRIAXIAEjgKD3dhcm5pbmdfZGV0YWlscxgsIAMoCzIXLnN0aW50LnYwLldhcm5pbmdEZXRhaWxCBqKoJgIIARo0ChJSZXBsaWNhSGVhbHRoRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfZGlzayKFAQoNV2FybmluZ0RldGFpbBJXCgRraW5kGAEgASgJQkmiqCZFMgRkaXNrMgZtZW1vcnkyC2NlcnRpZmljYXRlMg5yZWZ1c2VkX3dvcmtlcjIHcmVwbGljYTIGYWN0aW9uMgdjbHVzdGVyEgwKBHRleHQYAiABKAkSDQoFY291bnQYAyABKAQiLgoFSXNzdWUSEAoIY3JpdGljYWwYASABKAgSEwoLZGVzY3JpcHRpb24YAiABKAkibQoERGlzaxISCgpmcmVlX2J5dGVzGAEgASgEEhMKC3RvdGFsX2J5dGVzGAIgASgEEhEKCWxvZ19ieXRlcxgDIAEoBBITCgtzdGF0ZV9ieXRlcxgEIAEoBBIUCgxvdXRwdXRfYnl0ZXMYBSABKAQivgMKBk1lbWJlchIbCgJpZBgBIAEoCUIPoqgmCxoJV29ya2VyLmlkEhQKDHBlZXJfYWRkcmVzcxgCIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgDIAEoCRIQCghpc192b3RlchgEIAEoCBIRCglpc19sZWFkZXIYBSABKAgSEAoDbGFnGAYgASgESACIAQESFAoHdmVyc2lvbhgHIAEoCUgBiAEBEisKFG5ld2VzdF9mZWF0dXJlX2xldmVsGAggASgNQgiiqCYESAFyAEgCiAEBEhwKD2Rpc2tfZnJlZV9ieXRlcxgJIAEoBEgDiAEBEh0KEGRpc2tfdG90YWxfYnl0ZXMYCiABKARIBIgBARIcCg90aW1lX3pvbmVfcnVsZXMYCyABKAlIBYgBARIZCgxpc19yZWFjaGFibGUYFiABKAhIBogBAUIGCgRfbGFnQgoKCF92ZXJzaW9uQhcKFV9uZXdlc3RfZmVhdHVyZV9sZXZlbEISChBfZGlza19mcmVlX2J5dGVzQhMKEV9kaXNrX3RvdGFsX2J5dGVzQhIKEF90aW1lX3pvbmVfcnVsZXNCDwoNX2lzX3JlYWNoYWJsZSIXChVHZXREaWFnbm9zdGljc1JlcXVlc3QiygIKE0RpYWdub3N0aWNzUmVzcG9uc2USKwoHcmVwbGljYRgBIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSDwoHdmVyc2lvbhgCIAEoCRImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJcmVhZGluZXNzGAQgASgJEhUKDWNvbmZpZ3VyYXRpb24YBSABKAkSCwoDbG9nGAYgAygJEhgKEGxvZ19saW5lc19iZWZvcmUYByABKAQSDwoHbWV0cmljcxgIIAEoCRI7CgdtYWNoaW5lGAkgAygLMiouc3RpbnQudjAuRGlhZ25vc3RpY3NSZXNwb25zZS5NYWNoaW5lRW50cnkaLgoMTWFjaGluZUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiDwoNQmFja3VwUmVxdWVzdCIeCg5CYWNrdXBSZXNwb25zZRIMCgRkYXRhGAEgASgMIjIKFEludml0ZVJlcGxpY2FSZXF1ZXN0EhoKCmV4cGlyZXNfaW4YASABKAlCBqKoJgIgASKWAQoVSW52aXRlUmVwbGljYVJlc3BvbnNlEk0KCmludml0YXRpb24YASABKAlCOaKoJjUqM15zdGludF9bQS1aYS16MC05Xy1dezQzfS9bMC05YS1mXXszMn0vWzAtOWEtZl17MTJ9PRIuCgpleHBpcmVzX2F0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCIYChZMaXN0SW52aXRhdGlvbnNSZXF1ZXN0IkgKF0xpc3RJbnZpdGF0aW9uc1Jlc3BvbnNlEi0KC2ludml0YXRpb25zGAEgAygLMhguc3RpbnQudjAuT3Blbkludml0YXRpb24i8gEKDk9wZW5JbnZpdGF0aW9uEgoKAmlkGAEgASgJEiMKBGtpbmQYAiABKAlCFaKoJhEyB3JlcGxpY2EyBndvcmtlchIuCgpleHBpcmVzX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgR1c2VzGAQgASgNEgwKBHVzZWQYBSABKA0SNAoGbGFiZWxzGAYgAygLMiQuc3RpbnQudjAuT3Blbkludml0YXRpb24uTGFiZWxzRW50cnkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIlChdSZXZva2VJbnZpdGF0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCSIaChhSZXZva2VJbnZpdGF0aW9uUmVzcG9uc2UiFQoTR2V0QXV0aG9yaXR5UmVxdWVzdCIYChZSb3RhdGVBdXRob3JpdHlSZXF1ZXN0IksKCUF1dGhvcml0eRIUCgxjZXJ0aWZpY2F0ZXMYASABKAkSEwoLZmluZ2VycHJpbnQYAiABKAkSEwoLaXNfcm90YXRpbmcYAyABKAgiIgoUUmVtb3ZlUmVwbGljYVJlcXVlc3QSCgoCaWQYASABKAkiFwoVUmVtb3ZlUmVwbGljYVJlc3BvbnNlIiMKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBIKCgJpZBgBIAEoCSIYChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlIkEKFEdldFN0YXRpc3RpY3NSZXF1ZXN0EikKBXNpbmNlGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCL3AQoVR2V0U3RhdGlzdGljc1Jlc3BvbnNlEisKB3JlcGxpY2EYASABKAlCD6KoJgsaCVdvcmtlci5pZFIJcmVwbGljYUlEEiAKEGludGVydmFsX3NlY29uZHMYAiABKARCBqKoJgJIARIhCgdzYW1wbGVzGAMgAygLMhAuc3RpbnQudjAuU2FtcGxlEj8KBGpvYnMYBCADKAsyKS5zdGludC52MC5HZXRTdGF0aXN0aWNzUmVzcG9uc2UuSm9ic0VudHJ5QgaiqCYCCAEaKwoJSm9ic0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAEi5QEKBlNhbXBsZRImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VibWl0dGVkGAIgASgEEioKBWVuZGVkGAMgAygLMhsuc3RpbnQudjAuU2FtcGxlLkVuZGVkRW50cnkSCwoDZHVlGAQgASgEEg8KB3J1bm5pbmcYBSABKAQSEQoJc2NoZWR1bGVkGAYgASgEEhUKDW9sZGVzdF9kdWVfbXMYByABKAQaLAoKRW5kZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAQ6AjgBMoEHCgdDbHVzdGVyElkKEEdldENsdXN0ZXJTdGF0dXMSIS5zdGludC52MC5HZXRDbHVzdGVyU3RhdHVzUmVxdWVzdBoiLnN0aW50LnYwLkdldENsdXN0ZXJTdGF0dXNSZXNwb25zZRI9CgZCYWNrdXASFy5zdGludC52MC5CYWNrdXBSZXF1ZXN0Ghguc3RpbnQudjAuQmFja3VwUmVzcG9uc2UwARJQCg1HZXRTdGF0aXN0aWNzEh4uc3RpbnQudjAuR2V0U3RhdGlzdGljc1JlcXVlc3QaHy5zdGludC52MC5HZXRTdGF0aXN0aWNzUmVzcG9uc2USUAoOR2V0RGlhZ25vc3RpY3MSHy5zdGludC52MC5HZXREaWFnbm9zdGljc1JlcXVlc3QaHS5zdGludC52MC5EaWFnbm9zdGljc1Jlc3BvbnNlElAKDUludml0ZVJlcGxpY2ESHi5zdGludC52MC5JbnZpdGVSZXBsaWNhUmVxdWVzdBofLnN0aW50LnYwLkludml0ZVJlcGxpY2FSZXNwb25zZRJWCg9MaXN0SW52aXRhdGlvbnMSIC5zdGludC52MC5MaXN0SW52aXRhdGlvbnNSZXF1ZXN0GiEuc3RpbnQudjAuTGlzdEludml0YXRpb25zUmVzcG9uc2USWQoQUmV2b2tlSW52aXRhdGlvbhIhLnN0aW50LnYwLlJldm9rZUludml0YXRpb25SZXF1ZXN0GiIuc3RpbnQudjAuUmV2b2tlSW52aXRhdGlvblJlc3BvbnNlEkIKDEdldEF1dGhvcml0eRIdLnN0aW50LnYwLkdldEF1dGhvcml0eVJlcXVlc3QaEy5zdGludC52MC5BdXRob3JpdHkSSAoPUm90YXRlQXV0aG9yaXR5EiAuc3RpbnQudjAuUm90YXRlQXV0aG9yaXR5UmVxdWVzdBoTLnN0aW50LnYwLkF1dGhvcml0eRJQCg1SZW1vdmVSZXBsaWNhEh4uc3RpbnQudjAuUmVtb3ZlUmVwbGljYVJlcXVlc3QaHy5zdGludC52MC5SZW1vdmVSZXBsaWNhUmVzcG9uc2USUwoOVHJhbnNmZXJMZWFkZXISHy5zdGludC52MC5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIC5zdGludC52MC5UcmFuc2ZlckxlYWRlclJlc3BvbnNlQkJCEUNsdXN0ZXJPdXRlckNsYXNzWi1naXRodWIuY29tL3N0aW50L3N0aW50L3Byb3RvL3N0aW50L3YwO3N0aW50djBiBnByb3RvMw", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
 
 /**
  * @generated from message stint.v0.GetClusterStatusRequest
@@ -137,6 +137,13 @@ export type GetClusterStatusResponse = Message<"stint.v0.GetClusterStatusRespons
    * @generated from field: uint32 newest_feature_level = 32;
    */
   newestFeatureLevel: number;
+
+  /**
+   * The entries of `warnings` and then of `clusterWarnings`, each with its kind. Absent if there are none.
+   *
+   * @generated from field: repeated stint.v0.WarningDetail warning_details = 44;
+   */
+  warningDetails: WarningDetail[];
 };
 
 /**
@@ -145,6 +152,42 @@ export type GetClusterStatusResponse = Message<"stint.v0.GetClusterStatusRespons
  */
 export const GetClusterStatusResponseSchema: GenMessage<GetClusterStatusResponse> = /*@__PURE__*/
   messageDesc(file_stint_v0_cluster, 1);
+
+/**
+ * A warning with its kind. Programs should check the kind, because the text may change in any release.
+ *
+ * @generated from message stint.v0.WarningDetail
+ */
+export type WarningDetail = Message<"stint.v0.WarningDetail"> & {
+  /**
+   * The subject. For the responding replica: disk, memory, certificate, refused_worker or replica. For the
+   * cluster: action (the jobs of one action) or cluster.
+   *
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * The human-readable warning.
+   *
+   * @generated from field: string text = 2;
+   */
+  text: string;
+
+  /**
+   * The number of problems: 1, or more if an entry of the kind `action` sums up those that are not listed.
+   *
+   * @generated from field: uint64 count = 3;
+   */
+  count: bigint;
+};
+
+/**
+ * Describes the message stint.v0.WarningDetail.
+ * Use `create(WarningDetailSchema)` to create a new message.
+ */
+export const WarningDetailSchema: GenMessage<WarningDetail> = /*@__PURE__*/
+  messageDesc(file_stint_v0_cluster, 2);
 
 /**
  * @generated from message stint.v0.Issue
@@ -170,7 +213,7 @@ export type Issue = Message<"stint.v0.Issue"> & {
  * Use `create(IssueSchema)` to create a new message.
  */
 export const IssueSchema: GenMessage<Issue> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 2);
+  messageDesc(file_stint_v0_cluster, 3);
 
 /**
  * Usage of the file system that holds a data directory.
@@ -219,7 +262,7 @@ export type Disk = Message<"stint.v0.Disk"> & {
  * Use `create(DiskSchema)` to create a new message.
  */
 export const DiskSchema: GenMessage<Disk> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 3);
+  messageDesc(file_stint_v0_cluster, 4);
 
 /**
  * @generated from message stint.v0.Member
@@ -303,6 +346,13 @@ export type Member = Message<"stint.v0.Member"> & {
    * @generated from field: optional string time_zone_rules = 11;
    */
   timeZoneRules?: string | undefined;
+
+  /**
+   * Whether the replica has recently responded to the responding replica. Absent if unknown.
+   *
+   * @generated from field: optional bool is_reachable = 22;
+   */
+  isReachable?: boolean | undefined;
 };
 
 /**
@@ -310,7 +360,7 @@ export type Member = Message<"stint.v0.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 4);
+  messageDesc(file_stint_v0_cluster, 5);
 
 /**
  * @generated from message stint.v0.GetDiagnosticsRequest
@@ -323,7 +373,7 @@ export type GetDiagnosticsRequest = Message<"stint.v0.GetDiagnosticsRequest"> & 
  * Use `create(GetDiagnosticsRequestSchema)` to create a new message.
  */
 export const GetDiagnosticsRequestSchema: GenMessage<GetDiagnosticsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 5);
+  messageDesc(file_stint_v0_cluster, 6);
 
 /**
  * A replica's diagnostics. They contain no secrets and no job parameters.
@@ -401,7 +451,7 @@ export type DiagnosticsResponse = Message<"stint.v0.DiagnosticsResponse"> & {
  * Use `create(DiagnosticsResponseSchema)` to create a new message.
  */
 export const DiagnosticsResponseSchema: GenMessage<DiagnosticsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 6);
+  messageDesc(file_stint_v0_cluster, 7);
 
 /**
  * @generated from message stint.v0.BackupRequest
@@ -414,7 +464,7 @@ export type BackupRequest = Message<"stint.v0.BackupRequest"> & {
  * Use `create(BackupRequestSchema)` to create a new message.
  */
 export const BackupRequestSchema: GenMessage<BackupRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 7);
+  messageDesc(file_stint_v0_cluster, 8);
 
 /**
  * @generated from message stint.v0.BackupResponse
@@ -433,7 +483,7 @@ export type BackupResponse = Message<"stint.v0.BackupResponse"> & {
  * Use `create(BackupResponseSchema)` to create a new message.
  */
 export const BackupResponseSchema: GenMessage<BackupResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 8);
+  messageDesc(file_stint_v0_cluster, 9);
 
 /**
  * @generated from message stint.v0.InviteReplicaRequest
@@ -452,7 +502,7 @@ export type InviteReplicaRequest = Message<"stint.v0.InviteReplicaRequest"> & {
  * Use `create(InviteReplicaRequestSchema)` to create a new message.
  */
 export const InviteReplicaRequestSchema: GenMessage<InviteReplicaRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 9);
+  messageDesc(file_stint_v0_cluster, 10);
 
 /**
  * @generated from message stint.v0.InviteReplicaResponse
@@ -478,7 +528,7 @@ export type InviteReplicaResponse = Message<"stint.v0.InviteReplicaResponse"> & 
  * Use `create(InviteReplicaResponseSchema)` to create a new message.
  */
 export const InviteReplicaResponseSchema: GenMessage<InviteReplicaResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 10);
+  messageDesc(file_stint_v0_cluster, 11);
 
 /**
  * @generated from message stint.v0.ListInvitationsRequest
@@ -491,7 +541,7 @@ export type ListInvitationsRequest = Message<"stint.v0.ListInvitationsRequest"> 
  * Use `create(ListInvitationsRequestSchema)` to create a new message.
  */
 export const ListInvitationsRequestSchema: GenMessage<ListInvitationsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 11);
+  messageDesc(file_stint_v0_cluster, 12);
 
 /**
  * @generated from message stint.v0.ListInvitationsResponse
@@ -510,7 +560,7 @@ export type ListInvitationsResponse = Message<"stint.v0.ListInvitationsResponse"
  * Use `create(ListInvitationsResponseSchema)` to create a new message.
  */
 export const ListInvitationsResponseSchema: GenMessage<ListInvitationsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 12);
+  messageDesc(file_stint_v0_cluster, 13);
 
 /**
  * An invitation that can still be used. Its secret is not stored.
@@ -566,7 +616,7 @@ export type OpenInvitation = Message<"stint.v0.OpenInvitation"> & {
  * Use `create(OpenInvitationSchema)` to create a new message.
  */
 export const OpenInvitationSchema: GenMessage<OpenInvitation> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 13);
+  messageDesc(file_stint_v0_cluster, 14);
 
 /**
  * @generated from message stint.v0.RevokeInvitationRequest
@@ -583,7 +633,7 @@ export type RevokeInvitationRequest = Message<"stint.v0.RevokeInvitationRequest"
  * Use `create(RevokeInvitationRequestSchema)` to create a new message.
  */
 export const RevokeInvitationRequestSchema: GenMessage<RevokeInvitationRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 14);
+  messageDesc(file_stint_v0_cluster, 15);
 
 /**
  * @generated from message stint.v0.RevokeInvitationResponse
@@ -596,7 +646,7 @@ export type RevokeInvitationResponse = Message<"stint.v0.RevokeInvitationRespons
  * Use `create(RevokeInvitationResponseSchema)` to create a new message.
  */
 export const RevokeInvitationResponseSchema: GenMessage<RevokeInvitationResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 15);
+  messageDesc(file_stint_v0_cluster, 16);
 
 /**
  * @generated from message stint.v0.GetAuthorityRequest
@@ -609,7 +659,7 @@ export type GetAuthorityRequest = Message<"stint.v0.GetAuthorityRequest"> & {
  * Use `create(GetAuthorityRequestSchema)` to create a new message.
  */
 export const GetAuthorityRequestSchema: GenMessage<GetAuthorityRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 16);
+  messageDesc(file_stint_v0_cluster, 17);
 
 /**
  * @generated from message stint.v0.RotateAuthorityRequest
@@ -622,7 +672,7 @@ export type RotateAuthorityRequest = Message<"stint.v0.RotateAuthorityRequest"> 
  * Use `create(RotateAuthorityRequestSchema)` to create a new message.
  */
 export const RotateAuthorityRequestSchema: GenMessage<RotateAuthorityRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 17);
+  messageDesc(file_stint_v0_cluster, 18);
 
 /**
  * The public part of a cluster's certificate authority, according to the responding replica.
@@ -657,7 +707,7 @@ export type Authority = Message<"stint.v0.Authority"> & {
  * Use `create(AuthoritySchema)` to create a new message.
  */
 export const AuthoritySchema: GenMessage<Authority> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 18);
+  messageDesc(file_stint_v0_cluster, 19);
 
 /**
  * @generated from message stint.v0.RemoveReplicaRequest
@@ -674,7 +724,7 @@ export type RemoveReplicaRequest = Message<"stint.v0.RemoveReplicaRequest"> & {
  * Use `create(RemoveReplicaRequestSchema)` to create a new message.
  */
 export const RemoveReplicaRequestSchema: GenMessage<RemoveReplicaRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 19);
+  messageDesc(file_stint_v0_cluster, 20);
 
 /**
  * @generated from message stint.v0.RemoveReplicaResponse
@@ -687,7 +737,7 @@ export type RemoveReplicaResponse = Message<"stint.v0.RemoveReplicaResponse"> & 
  * Use `create(RemoveReplicaResponseSchema)` to create a new message.
  */
 export const RemoveReplicaResponseSchema: GenMessage<RemoveReplicaResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 20);
+  messageDesc(file_stint_v0_cluster, 21);
 
 /**
  * @generated from message stint.v0.TransferLeaderRequest
@@ -704,7 +754,7 @@ export type TransferLeaderRequest = Message<"stint.v0.TransferLeaderRequest"> & 
  * Use `create(TransferLeaderRequestSchema)` to create a new message.
  */
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 21);
+  messageDesc(file_stint_v0_cluster, 22);
 
 /**
  * @generated from message stint.v0.TransferLeaderResponse
@@ -717,7 +767,7 @@ export type TransferLeaderResponse = Message<"stint.v0.TransferLeaderResponse"> 
  * Use `create(TransferLeaderResponseSchema)` to create a new message.
  */
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 22);
+  messageDesc(file_stint_v0_cluster, 23);
 
 /**
  * @generated from message stint.v0.GetStatisticsRequest
@@ -736,7 +786,7 @@ export type GetStatisticsRequest = Message<"stint.v0.GetStatisticsRequest"> & {
  * Use `create(GetStatisticsRequestSchema)` to create a new message.
  */
 export const GetStatisticsRequestSchema: GenMessage<GetStatisticsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 23);
+  messageDesc(file_stint_v0_cluster, 24);
 
 /**
  * @generated from message stint.v0.GetStatisticsResponse
@@ -777,7 +827,7 @@ export type GetStatisticsResponse = Message<"stint.v0.GetStatisticsResponse"> & 
  * Use `create(GetStatisticsResponseSchema)` to create a new message.
  */
 export const GetStatisticsResponseSchema: GenMessage<GetStatisticsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 24);
+  messageDesc(file_stint_v0_cluster, 25);
 
 /**
  * The statistics of one interval.
@@ -840,7 +890,7 @@ export type Sample = Message<"stint.v0.Sample"> & {
  * Use `create(SampleSchema)` to create a new message.
  */
 export const SampleSchema: GenMessage<Sample> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 25);
+  messageDesc(file_stint_v0_cluster, 26);
 
 /**
  * @generated from service stint.v0.Cluster
