@@ -61,6 +61,7 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
             response.status == status && response.body.contains(expected_text),
             "{last}: {response:?}"
         );
+        assert_eq!(response.json()["errors"][0]["detail"]["jobIndex"], "4", "{last}");
     }
     let other = r#"{"jobs":[{"action":"scan"},{"action":"scan","idempotencyKey":"old"}]}"#;
     let response = cluster.post(0, "/api/v0/jobs/batch", other).expect("request failed");

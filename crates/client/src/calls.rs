@@ -8,6 +8,7 @@ mod batch;
 pub(crate) mod cluster;
 pub(crate) mod crons;
 mod declarations;
+pub(crate) mod detail;
 mod jobs;
 mod level;
 pub(crate) mod logs;

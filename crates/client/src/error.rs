@@ -87,7 +87,22 @@ pub struct Failure {
     pub reason: String,
 }
 
+/// A TLS port has rejected a plain-text connection.
+#[derive(Debug, Error)]
+#[error(
+    "the server only accepts TLS: use https:// and give the CA certificate (--ca FILE, STINT_CA or \
+     Builder::ca_certificate)"
+)]
+pub(crate) struct TlsOnly;
+
 impl Error {
+    /// Returns whether a replica could not be reached because it accepts only TLS, and the client used plain text.
+    pub fn needs_tls(&self) -> bool {
+        // `Failure` cannot gain a field, so compare its reason with the one that this crate gives.
+        let Self::Unreachable { failures, .. } = self else { return false };
+        failures.iter().any(|failure| failure.reason == TlsOnly.to_string())
+    }
+
     /// Returns the v0 error code, if a replica responded with one.
     pub fn code(&self) -> Option<&Code> {
         if let Self::Refused { code, .. } = self { Some(code) } else { None }
@@ -224,6 +239,16 @@ mod tests {
             assert_eq!(Code::from(name).as_str(), name);
         }
         assert_eq!(Code::from("NO_SUCH_JOB"), Code::NoSuchJob);
+    }
+
+    #[test]
+    fn only_the_clients_own_finding_means_that_tls_is_needed() {
+        let unreachable = |reason: String| Error::Unreachable {
+            waited: Duration::ZERO,
+            failures: vec![Failure { endpoint: "http://a:1".into(), reason }],
+        };
+        assert!(unreachable(TlsOnly.to_string()).needs_tls());
+        assert!(!unreachable(format!("no leader: a peer says: {TlsOnly}")).needs_tls());
     }
 
     #[test]

@@ -44,6 +44,7 @@ mod transport;
 
 pub use calls::cluster::Backup;
 pub use calls::crons::OneCron;
+pub use calls::detail::DetailedError;
 pub use calls::logs::{LogRange, Logs};
 pub use calls::wait::is_over;
 pub use calls::wait_many::FinishedJobs;

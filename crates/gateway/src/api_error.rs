@@ -10,6 +10,8 @@ use stint_schedule::ScheduleError;
 use thiserror::Error as ThisError;
 use tonic::Code as Grpc;
 
+mod detail;
+
 /// An API error. `http/status.rs` and `grpc/status.rs` map it to each protocol.
 #[derive(Debug, Clone, PartialEq, Eq, ThisError)]
 pub(crate) enum ApiError {
@@ -91,6 +93,9 @@ pub(crate) enum ApiError {
     InsufficientStorage(String),
     #[error("{0}")]
     Internal(String),
+    /// Another error, with a detail that locates it in the request. Match on [`Self::cause`] to look through it.
+    #[error("{error}")]
+    Located { error: Box<Self>, name: &'static str, place: String },
 }
 
 impl ApiError {
@@ -160,59 +165,14 @@ impl ApiError {
                 ("INSUFFICIENT_STORAGE", Http::INSUFFICIENT_STORAGE, Grpc::ResourceExhausted)
             }
             Self::Internal(_) => ("INTERNAL_ERROR", Http::INTERNAL_SERVER_ERROR, Grpc::Internal),
-        }
-    }
-
-    /// Returns the machine-readable details.
-    pub(crate) fn detail(&self) -> Vec<(&'static str, String)> {
-        match self {
-            Self::InvalidField { field, expected, got } => {
-                vec![("field", field.clone()), ("expected", expected.clone()), ("got", got.clone())]
-            }
-            Self::InvalidValue { field, problem } => {
-                vec![("field", field.clone()), ("problem", problem.clone())]
-            }
-            Self::NoSuchJob(id) => vec![("jobID", id.clone())],
-            Self::NoSuchWorker(id) => vec![("workerID", id.clone())],
-            Self::Compacted { oldest, .. } => vec![("oldest", oldest.to_string())],
-            Self::NoSuchInvitation(id) => vec![("invitationID", id.clone())],
-            Self::NoSuchToken(id) => vec![("tokenID", id.clone())],
-            Self::NoSuchMember(id) => vec![("replicaID", id.clone())],
-            Self::NoSuchCron(cron) => {
-                let name = cron.name.iter().map(|name| ("name", name.to_string()));
-                std::iter::once(("action", cron.action.to_string())).chain(name).collect()
-            }
-            Self::NoSuchActionConfig(action) => vec![("action", action.clone())],
-            Self::OutcomeUnknown(_) => vec![("outcome", "unknown".to_owned())],
-            Self::SubmissionUnknown { job, .. } => {
-                vec![("outcome", "unknown".to_owned()), ("jobID", job.to_string())]
-            }
-            Self::InvalidJson(_)
-            | Self::InvalidParameters(_)
-            | Self::NoSuchAction(_)
-            | Self::NoSuchCheck(_)
-            | Self::NoSuchNotifier(_)
-            | Self::NoSuchSecret(_)
-            | Self::NotAuthenticated(_)
-            | Self::NotAuthorized(_)
-            | Self::NotFound(_)
-            | Self::NotAllowed(_)
-            | Self::NotAcceptable
-            | Self::Conflict(_)
-            | Self::TooLarge { .. }
-            | Self::UnsupportedMediaType(_)
-            | Self::TooSlow(_)
-            | Self::TooManyRequests(_)
-            | Self::NoLeader(_)
-            | Self::InsufficientStorage(_)
-            | Self::Internal(_) => Vec::new(),
+            Self::Located { error, .. } => error.codes(),
         }
     }
 
     /// Returns whether the same request may succeed shortly.
-    pub(crate) const fn is_retryable(&self) -> bool {
+    pub(crate) fn is_retryable(&self) -> bool {
         matches!(
-            self,
+            self.cause(),
             Self::TooManyRequests(_)
                 | Self::NoLeader(_)
                 | Self::OutcomeUnknown(_)
@@ -232,21 +192,6 @@ impl ApiError {
     /// Creates an error for a field with a free-form reason.
     pub(crate) fn invalid_value(field: impl Into<String>, problem: impl Into<String>) -> Self {
         Self::InvalidValue { field: field.into(), problem: problem.into() }
-    }
-
-    /// Prefixes the error with the job's index in a batch.
-    pub(crate) fn in_batch(mut self, index: usize) -> Self {
-        if let Self::InvalidField { field, .. } | Self::InvalidValue { field, .. } = &mut self {
-            *field = format!("jobs[{index}].{field}");
-        } else if let Self::InvalidJson(message)
-        | Self::InvalidParameters(message)
-        | Self::NoSuchAction(message)
-        | Self::Conflict(message)
-        | Self::TooManyRequests(message) = &mut self
-        {
-            *message = format!("jobs[{index}]: {message}");
-        }
-        self
     }
 
     /// Creates the error for a rule that is not declared.

@@ -18,6 +18,7 @@ pub(crate) mod backup;
 pub(crate) mod bulk;
 pub(crate) mod check;
 pub(crate) mod cluster;
+mod compat;
 pub(crate) mod context;
 pub(crate) mod cron;
 pub(crate) mod debug;

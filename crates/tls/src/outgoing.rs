@@ -88,6 +88,12 @@ impl Outgoing {
         let stream = TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await?;
         Ok(ClientStream::Right(stream))
     }
+
+    /// Returns whether an error of [`Self::connect`] means that the server's certificate failed verification.
+    pub fn is_invalid_certificate(error: &io::Error) -> bool {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        matches!(cause, Some(rustls::Error::InvalidCertificate(_)))
+    }
 }
 
 fn system_roots() -> RootCertStore {

@@ -9,7 +9,7 @@ use crate::limits;
 /// The first byte of a TLS handshake record, which no text protocol starts with.
 pub(crate) const HANDSHAKE_RECORD: u8 = 0x16;
 
-/// The error message for both HTTP versions.
+/// The error message for both HTTP versions. Released Python and TypeScript clients match on "speaks TLS only".
 const MESSAGE: &str = "this port speaks TLS only: use https:// instead of http://";
 
 /// The empty SETTINGS frame that starts an HTTP/2 server's connection (RFC 9113, sections 3.4 and 6.5).
@@ -73,6 +73,11 @@ async fn is_http2(stream: &TcpStream) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn released_clients_recognize_the_http2_response() {
+        assert!(String::from_utf8_lossy(&http2()).contains("speaks TLS only"));
+    }
 
     #[test]
     fn the_http1_response_is_an_api_error() {

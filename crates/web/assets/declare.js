@@ -76,7 +76,8 @@ async function open() {
     try {
       return await work();
     } catch (error) {
-      const wrong = error.message.split("\n").map(place);
+      const positions = error.detail?.positions?.split(",") ?? [];
+      const wrong = error.message.split("\n").map((said, index) => place(said, positions[index]));
       mark(wrong.map((it) => it.line));
       fill(problems, h("ul.wrongs", wrong.map((it) => h("li", it.line && [h("button.small", { type: "button", onclick: () => goTo(area, it) }, `Line ${it.line}`), " "], it.words))));
       return undefined;
@@ -110,10 +111,10 @@ async function open() {
   }
 }
 
-// Where a mistake is, of what the cluster says: text:3:11: actions.backup.retries: ...
-function place(said) {
-  const [, line, column, words] = /^text:(\d+):(\d+): (.*)$/s.exec(said) ?? [];
-  return line ? { line: Number(line), column: Number(column), words } : { words: said.replace(/^text: /, "") };
+// Combines one line of the cluster's error with its position, which the line then need not repeat.
+function place(said, position = "0:0") {
+  const [line, column] = position.split(":").map(Number);
+  return line ? { line, column, words: said.replace(`text:${position}: `, "") } : { words: said.replace(/^text: /, "") };
 }
 
 function goTo(area, { line, column }) {

@@ -43,6 +43,7 @@ fn a_context_replaces_the_cluster_options() {
     let bad_token = stint(&[&login[..], &[fingerprint, "--token", "wrong"]].concat());
     assert_fails(&bad_token, "this token is not valid");
     assert_fails(&stint(&["login", &address]), "pass --fingerprint");
+    assert_fails(&stint(&["login", &format!("http://{address}")]), "this cluster uses TLS");
     assert_fails(&stint(&["login", "replica.invalid:7400"]), "no token was sent");
     let file = site.path(LAPTOP, "user/stint/contexts.toml");
     assert!(!fs::exists(&file).unwrap(), "a failed login saved something");

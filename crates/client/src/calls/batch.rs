@@ -2,6 +2,7 @@
 
 use stint_proto::v0;
 
+use crate::calls::detail::DetailedError;
 use crate::calls::rpc::rpc;
 use crate::client::Client;
 use crate::error::Error;
@@ -29,8 +30,19 @@ impl Client {
     /// The same as [`Client::submit_job`]. A message about one job starts with `jobs[N]`, counting from 0.
     pub async fn submit_jobs(
         &self,
-        mut batch: v0::SubmitJobsRequest,
+        batch: v0::SubmitJobsRequest,
     ) -> Result<Vec<v0::SubmittedJob>, Error> {
+        self.submit_jobs_detailed(batch).await.map_err(|detailed| detailed.error)
+    }
+
+    /// Like [`Client::submit_jobs`], with the details of an error.
+    ///
+    /// # Errors
+    /// An error about one job has its index in the detail `jobIndex`, counting from 0.
+    pub async fn submit_jobs_detailed(
+        &self,
+        mut batch: v0::SubmitJobsRequest,
+    ) -> Result<Vec<v0::SubmittedJob>, DetailedError> {
         if batch.jobs.iter().any(|job| !job.after.is_empty()) {
             self.needs_level(super::level::WORKFLOWS, "jobs with `after`").await?;
         }
@@ -38,7 +50,7 @@ impl Client {
         let policy =
             if has_keys { Retry::Safe } else { self.ensure_key(&mut batch.idempotency_key) };
         let rpc = rpc!(JobsClient.submit_jobs(batch));
-        Ok(self.change_within(limits::BATCH_TIMEOUT, policy, rpc).await?.jobs)
+        Ok(self.change_detailed(limits::BATCH_TIMEOUT, policy, rpc).await?.jobs)
     }
 
     /// Like [`Client::submit_jobs`], with an empty idempotency key for the batch.

@@ -2,6 +2,7 @@
 
 use stint_proto::v0;
 
+use crate::calls::detail::DetailedError;
 use crate::calls::rpc::rpc;
 use crate::client::Client;
 use crate::error::Error;
@@ -46,8 +47,20 @@ impl Client {
         &self,
         declarations: v0::DeclareRequest,
     ) -> Result<v0::DeclareResponse, Error> {
+        self.declare_detailed(declarations).await.map_err(|detailed| detailed.error)
+    }
+
+    /// Like [`Client::declare`], with the details of an error.
+    ///
+    /// # Errors
+    /// If the text is invalid, the detail `positions` has `LINE:COLUMN` for each line of the message, separated by
+    /// commas. Line 0 means that the problem has no position.
+    pub async fn declare_detailed(
+        &self,
+        declarations: v0::DeclareRequest,
+    ) -> Result<v0::DeclareResponse, DetailedError> {
         // Applying the same declarations twice changes nothing, so a retry is safe.
-        self.change_within(
+        self.change_detailed(
             limits::DECLARE_TIMEOUT,
             Retry::Safe,
             rpc!(DeclarationsClient.declare(declarations)),

@@ -20,8 +20,8 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 use tower::{BoxError, ServiceExt as _};
 
+use crate::error::TlsOnly;
 use crate::limits;
-use crate::transport::reason::TLS_ONLY;
 
 /// The HTTP/2 client preface (RFC 9113, section 3.4). A plain-text replica sends nothing until it has
 /// received it.
@@ -94,7 +94,9 @@ impl Connection {
         self.stream.peek(&mut first).await?;
         let why = match first {
             // Empty settings, then GOAWAY (7) with INADEQUATE_SECURITY (12).
-            [0, 0, 0, 4, _, _, _, _, _, _, _, _, 7, .., 12] => TLS_ONLY,
+            [0, 0, 0, 4, _, _, _, _, _, _, _, _, 7, .., 12] => {
+                return Err(io::Error::other(TlsOnly));
+            }
             _ if first.starts_with(b"HTTP/1.1 429") => "too many connections from this address",
             _ if first.starts_with(b"HTTP/1") => "the server uses HTTP/1, but gRPC needs HTTP/2",
             _ => return Ok(()),

@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use tonic::{ConnectError, Status};
 
-/// The message for a TLS port that rejected a plain-text connection.
-pub(crate) const TLS_ONLY: &str = "the server only accepts TLS: use https:// and give the CA \
-     certificate (--ca FILE, STINT_CA or Builder::ca_certificate)";
+use crate::error::TlsOnly;
 
 /// Why an attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +48,9 @@ impl Reason {
 
     /// Combines a status message with its innermost cause, which is usually the operating system's error.
     pub(crate) fn of(status: &Status) -> Self {
+        if causes(status).any(is_tls_only) {
+            return Self::permanent(TlsOnly.to_string());
+        }
         let mut text = status.message().to_owned();
         if let Some(innermost) = causes(status).last().map(ToString::to_string)
             && !text.contains(&innermost)
@@ -74,6 +75,12 @@ pub(crate) fn causes(status: &Status) -> impl Iterator<Item = &(dyn Error + 'sta
     successors(status.source(), |&error| error.source())
 }
 
+/// Detects [`TlsOnly`], which an `io::Error` wraps without reporting it as its source.
+fn is_tls_only(error: &(dyn Error + 'static)) -> bool {
+    let wrapped = error.downcast_ref().and_then(io::Error::get_ref);
+    wrapped.is_some_and(<dyn Error + Send + Sync>::is::<TlsOnly>)
+}
+
 fn kind(status: &Status, text: &str) -> FailureKind {
     let io_kind =
         causes(status).filter_map(|error| error.downcast_ref()).map(io::Error::kind).last();
@@ -83,13 +90,13 @@ fn kind(status: &Status, text: &str) -> FailureKind {
     match io_kind {
         Some(ErrorKind::TimedOut) => FailureKind::Timeout,
         Some(ErrorKind::ConnectionRefused) => FailureKind::Unavailable,
-        _ if text == TLS_ONLY => FailureKind::Permanent,
         _ if is_unknown_host => FailureKind::Unavailable,
         _ => FailureKind::Transient,
     }
 }
 
-/// Returns advice for a failed TLS handshake, recognized by its error text.
+/// Returns advice for a failed TLS handshake, recognized by the text of rustls's error. This crate reaches rustls
+/// only through tonic, which does not export the error's type.
 fn advice(text: &str) -> Option<&'static str> {
     let mentions = |words: &[&str]| words.iter().any(|word| text.contains(word));
     if mentions(&["UnknownIssuer", "BadSignature"]) {
@@ -116,6 +123,15 @@ mod tests {
     fn a_failure_is_described_by_its_innermost_cause() {
         let reason = failed(ErrorKind::ConnectionRefused);
         assert!(reason.text.contains("connection refused"), "{reason:?}");
+    }
+
+    #[test]
+    fn a_tls_only_port_is_recognized_by_its_error_type() {
+        let of = |error: io::Error| {
+            Reason::of(&Status::from_error(Box::new(ConnectError(error.into()))))
+        };
+        assert_eq!(of(io::Error::other(TlsOnly)), Reason::permanent(TlsOnly.to_string()));
+        assert_eq!(of(io::Error::other(TlsOnly.to_string())).kind, FailureKind::Transient);
     }
 
     #[test]

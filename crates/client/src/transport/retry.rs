@@ -12,10 +12,10 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code as Grpc, ConnectError, Status};
 use tonic_types::{ErrorInfo, StatusExt as _};
 
-use crate::error::{Code, Error, Failure};
+use crate::error::{Code, Error, Failure, TlsOnly};
 use crate::limits;
 use crate::transport::endpoints::{Endpoint, Endpoints};
-use crate::transport::reason::{FailureKind, Reason, TLS_ONLY, causes};
+use crate::transport::reason::{FailureKind, Reason, causes};
 
 /// Whether a call is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl AttemptError {
         let code = info.map(|info| Code::from(info.reason.as_str()));
         let grpc = status.code();
         if info_is_missing && grpc == Grpc::PermissionDenied && is_from_hyper(status) {
-            return Self::NoEffect(Reason::permanent(TLS_ONLY));
+            return Self::NoEffect(Reason::permanent(TlsOnly.to_string()));
         }
         if info_is_missing && !was_sent(status) {
             // For example, the request was still queued when a stopping replica closed the connection.

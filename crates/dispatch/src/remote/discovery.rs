@@ -98,7 +98,7 @@ async fn discover_at(address: &str, fingerprint: Fingerprint) -> Result<Discover
     };
     let tls = Outgoing::trusting(&pinned).map_err(|error| Status::internal(error.to_string()))?;
     let (mut client, local_ip) = open(address, tls).await.map_err(|status| {
-        if !status.message().contains("invalid peer certificate") {
+        if status.code() != Code::Unauthenticated {
             return status;
         }
         Status::failed_precondition(format!(
@@ -177,8 +177,17 @@ async fn open(address: &str, tls: Outgoing) -> Result<(Client, IpAddr), Status> 
         }
     });
     let channel = endpoint.connect_with_connector(connector).await;
-    let channel = channel.map_err(|error| Status::unavailable(super::route::cause(&error)))?;
+    let channel = channel.map_err(|error| connect_failure(&error))?;
     Ok((Client::new(channel), *local_ip.get().expect("the connector has succeeded")))
+}
+
+/// Converts a failure to connect. The code is `Unauthenticated` if the server's certificate failed verification.
+fn connect_failure(error: &(dyn std::error::Error + 'static)) -> Status {
+    let causes = std::iter::successors(Some(error), |&error| error.source());
+    let is_unverified =
+        causes.filter_map(|cause| cause.downcast_ref()).any(Outgoing::is_invalid_certificate);
+    let code = if is_unverified { Code::Unauthenticated } else { Code::Unavailable };
+    Status::new(code, super::route::cause(error))
 }
 
 fn clock_difference(answer: &pb::Authority) -> Duration {

@@ -77,7 +77,7 @@ impl Api {
             let mut batch = batch.clone();
             let unfinished = self.look_up(caller, &mut batch.jobs).await?;
             let outcome = self.submit_jobs(caller, batch).await;
-            if !matches!(outcome, Err(ApiError::Conflict(_)))
+            if !matches!(outcome.as_ref().map_err(ApiError::cause), Err(ApiError::Conflict(_)))
                 || !self.has_ended(&unfinished).await?
             {
                 return outcome;

@@ -234,18 +234,23 @@ fn wanted(source: &Source, set: Option<String>) -> Result<File, ApiError> {
     Ok(file.into_set(set))
 }
 
-/// Builds an error with one line per problem, up to a size limit.
+/// Builds an error with one line per problem, up to a size limit. Its detail `positions` has `LINE:COLUMN` for
+/// each line of the message.
 fn problems_error(problems: &[Problem]) -> ApiError {
-    let (mut lines, mut bytes) = (Vec::new(), 0);
+    let (mut lines, mut positions, mut bytes) = (Vec::new(), Vec::new(), 0);
     for problem in problems {
         // A problem may quote a whole script.
         let line: String = problem.to_string().chars().take(limits::PROBLEM_CHARS_MAX).collect();
-        bytes += line.len();
+        let further = ",0:0".repeat(line.matches('\n').count());
+        let position = format!("{}:{}{further}", problem.line, problem.column);
+        bytes += line.len() + position.len();
         if bytes > limits::PROBLEMS_BYTES_MAX {
             lines.push(format!("and {} more", problems.len() - lines.len()));
+            positions.push("0:0".to_owned());
             break;
         }
         lines.push(line);
+        positions.push(position);
     }
-    ApiError::InvalidParameters(lines.join("\n"))
+    ApiError::InvalidParameters(lines.join("\n")).located("positions", positions.join(","))
 }

@@ -29,7 +29,9 @@ fn with_code(code: Code, error: &ApiError) -> Status {
     let metadata: HashMap<String, String> =
         error.detail().into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
     let mut details = ErrorDetails::with_error_info(error.code(), DOMAIN, metadata);
-    if let ApiError::InvalidField { field, .. } | ApiError::InvalidValue { field, .. } = error {
+    if let ApiError::InvalidField { field, .. } | ApiError::InvalidValue { field, .. } =
+        error.cause()
+    {
         details.add_bad_request_violation(field, error.to_string());
     }
     // Only suggest a retry where it is safe.

@@ -223,22 +223,30 @@ async fn invalid_file_reports_all_problems_and_changes_nothing() {
     let unknown = "[actions.a]\nshell = 'a'\n[[actions.b.schedules]]\nschedule = '@daily'\n\
                    [action_configs.c]\nparameters.d = 'e'\n";
     let calendar = "[[actions.noop.schedules]]\nschedule = '@daily'\nexcept = ['feasts']\n";
-    for (text, lines) in [
+    for (text, positions, lines) in [
         (
             invalid,
+            "2:1,5:12",
             &["text:2:1: actions.a: unknown key \"comand\"", "text:5:12: actions.a.schedules"][..],
         ),
         (
             unknown,
+            "3:11,5:17",
             &["text:3:11: actions.b: there is no such action", "text:5:17: action_configs.c"],
         ),
-        (calendar, &["text:1:1: actions.noop.schedules: there is no [calendars.feasts]"]),
-        ("0 3 * * * /bin/a\n", &["text: this is a crontab, which `stint import crontab` reads"]),
+        (calendar, "1:1", &["text:1:1: actions.noop.schedules: there is no [calendars.feasts]"]),
+        (
+            "0 3 * * * /bin/a\n",
+            "0:0",
+            &["text: this is a crontab, which `stint import crontab` reads"],
+        ),
     ] {
         let response =
             cluster.post("/api/v0/declarations", &json!({"text": text}).to_string()).await;
         assert_eq!(response.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{response:?}");
         let message = response.json()["errors"][0]["message"].as_str().expect("words").to_owned();
+        assert_eq!(response.json()["errors"][0]["detail"]["positions"], positions);
+        // Released clients read the positions from the message.
         let received: Vec<_> = message.lines().collect();
         assert_eq!(received.len(), lines.len(), "{received:#?}");
         for (received, expected) in received.iter().zip(lines) {

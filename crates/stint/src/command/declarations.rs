@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{anyhow, bail};
-use stint_client::{Code, Error, v0};
+use stint_client::{Code, DetailedError, Error, v0};
 use stint_declare::{Calendar, File, Problem, Source};
 
-use super::{Caller, confirm, is_interactive};
+use super::{Caller, compat, confirm, is_interactive};
 use crate::args::Output;
 use crate::args::declarations::{Apply, Export};
 use crate::exit::Exit;
@@ -15,7 +15,6 @@ use crate::limits::LOCAL_VALIDATION_BYTES_MAX;
 use crate::print::{self, counted};
 
 mod calendars;
-mod compat;
 mod duplicates;
 
 pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit> {
@@ -89,7 +88,7 @@ async fn apply_confirmed(
             .declare(caller, v0::DeclareRequest { plan: planned.plan, ..request.clone() })
             .await
         {
-            Err(error) if error.code() == Some(&Code::Conflict) => {
+            Err(DetailedError { error, .. }) if error.code() == Some(&Code::Conflict) => {
                 print::note(
                     "not applied: the declarations were changed in the meantime. The new plan is:",
                 );
@@ -134,10 +133,10 @@ impl Input {
         &self,
         caller: &Caller,
         request: v0::DeclareRequest,
-    ) -> Result<v0::DeclareResponse, Error> {
-        let mut declared = match caller.client.declare(request.clone()).await {
-            Err(error) if compat::rejects_exclusive(&error) => {
-                let Ok(file) = stint_declare::read(&self.sources) else { return Err(error) };
+    ) -> Result<v0::DeclareResponse, DetailedError> {
+        let mut declared = match caller.client.declare_detailed(request.clone()).await {
+            Err(DetailedError { error, .. }) if compat::rejects_exclusive(&error) => {
+                let Ok(file) = stint_declare::read(&self.sources) else { return Err(error.into()) };
                 compat::declare(caller, request, file, error).await?
             }
             answer => answer?,
@@ -147,17 +146,13 @@ impl Input {
     }
 
     /// Prints the cluster's validation errors with their original files and lines.
-    fn explain(&self, error: Error) -> anyhow::Error {
+    fn explain(&self, detailed: DetailedError) -> anyhow::Error {
         if sent_unparsed(&self.sources).is_some()
             && let Err(problems) = stint_declare::read(&self.sources)
         {
             return report_problems(&problems);
         }
-        let Error::Refused { message, .. } = &error else { return error.into() };
-        if !message.starts_with("text:") {
-            return error.into();
-        }
-        let mut problems: Vec<_> = message.lines().map(problem).collect();
+        let Some(mut problems) = problems_in(&detailed) else { return detailed.error.into() };
         if let [only] = self.sources.as_slice()
             && *only == self.sent
         {
@@ -182,15 +177,26 @@ fn sent_unparsed(sources: &[Source]) -> Option<&Source> {
         .then_some(only)
 }
 
-/// Parses one line of the cluster's error, such as `text:3:11: actions.backup.uses: ...`.
-fn problem(text: &str) -> Problem {
-    let text = text.strip_prefix("text:").unwrap_or(text);
-    let located = text.split_once(": ").and_then(|(location, message)| {
-        let (line, column) = location.split_once(':')?;
-        Some((line.parse().ok()?, column.parse().ok()?, message))
-    });
-    let (line, column, message) = located.unwrap_or((0, 0, text.trim_start()));
-    Problem { file: String::new(), line, column, message: print::plain(message) }
+/// Returns the problems that the cluster has found in the text, or `None` if the error is about something else.
+fn problems_in(DetailedError { error, detail, .. }: &DetailedError) -> Option<Vec<Problem>> {
+    let Error::Refused { message, .. } = error else { return None };
+    let positions = match (detail.get("positions"), detail.get("field")) {
+        (Some(all), _) => all.split(',').collect(),
+        (None, Some(field)) => (field == "text").then(Vec::new)?,
+        (None, None) => compat::positions(message)?,
+    };
+    let positions = positions.into_iter().chain(std::iter::repeat(""));
+    Some(message.lines().zip(positions).map(|(text, position)| problem(text, position)).collect())
+}
+
+/// Combines one line of the cluster's error with its `LINE:COLUMN`, which the line then need not repeat.
+fn problem(text: &str, position: &str) -> Problem {
+    let numbers = position.split_once(':');
+    let numbers = numbers.and_then(|(line, column)| line.parse().ok().zip(column.parse().ok()));
+    let (line, column) = numbers.unwrap_or((0, 0));
+    let prefix = if line > 0 { format!("text:{position}:") } else { "text:".to_owned() };
+    let message = print::plain(text.strip_prefix(&prefix).unwrap_or(text).trim_start());
+    Problem { file: String::new(), line, column, message }
 }
 
 fn report_problems(problems: &[Problem]) -> anyhow::Error {
@@ -244,4 +250,35 @@ fn summary(planned: &v0::DeclareResponse) -> String {
         more => format!(", {more} more"),
     };
     format!("{new} new, {changed} changed, {removed} removed{left}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_clusters_problems_get_their_positions() {
+        let usual = "text:3:11: a: wrong\nand 2 more";
+        for (detail, message, expected) in [
+            (Some(("positions", "3:11,0:0")), usual, Some("3:11: a: wrong|and 2 more")),
+            (Some(("positions", "3:11")), "a is wrong", Some("3:11: a is wrong")),
+            (Some(("field", "text")), "text: too deep", Some("too deep")),
+            (Some(("field", "set")), usual, None),
+            // A released replica sends only the message.
+            (None, usual, Some("3:11: a: wrong|and 2 more")),
+            (None, "text: a crontab: import it", Some("a crontab: import it")),
+            (None, "no such team", None),
+        ] {
+            let mut detailed = DetailedError::from(Error::Refused {
+                code: Code::InvalidParameters,
+                message: message.to_owned(),
+                endpoint: String::new(),
+                is_repetition: false,
+            });
+            detailed.detail.extend(detail.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            let shown = problems_in(&detailed)
+                .map(|all| all.iter().map(Problem::to_string).collect::<Vec<_>>().join("|"));
+            assert_eq!(shown.as_deref(), expected, "{detail:?}: {message}");
+        }
+    }
 }

@@ -108,7 +108,7 @@ fn explain(error: Error) -> anyhow::Error {
              administrator can create one with `stint token create`"
         );
     }
-    if error.to_string().contains("only accepts TLS") {
+    if error.needs_tls() {
         let advice = "this cluster uses TLS; pass --fingerprint (see `stint cluster authority`) \
                       or --ca, and an address without http://";
         return Usage(advice.to_owned()).into();

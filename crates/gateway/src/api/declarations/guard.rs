@@ -25,7 +25,7 @@ impl Api {
 /// Refuses a text that would take this replica past its memory limit while it is parsed.
 pub(super) fn check_memory(text: &str, memory: MemoryUsage) -> Result<(), ApiError> {
     let needed = stint_declare::memory_to_read(text)
-        .map_err(|reason| ApiError::InvalidParameters(format!("text: {reason}")))?;
+        .map_err(|reason| ApiError::invalid_value("text", reason))?;
     if needed <= memory.limit_bytes.saturating_sub(memory.used_bytes) {
         return Ok(());
     }

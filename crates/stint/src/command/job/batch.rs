@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use prost::Message as _;
-use stint_client::{Error, v0};
+use stint_client::{DetailedError, Error, v0};
 use stint_core::limits::BATCH_MAX;
 
 use super::file::{self, WithLine};
 use crate::args::Output;
-use crate::command::Caller;
+use crate::command::{Caller, compat};
 use crate::exit::Exit;
 use crate::limits::BATCH_BYTES_MAX;
 use crate::print::{self, counted};
@@ -24,7 +24,8 @@ pub(super) async fn submit(
     while remaining.len() > 0 {
         let count = batch_len(remaining.as_slice());
         let (lines, batch): (Vec<_>, _) = remaining.by_ref().take(count).unzip();
-        let answer = caller.client.submit_all(batch).await.map_err(|error| {
+        let batch = v0::SubmitJobsRequest { jobs: batch, ..Default::default() };
+        let answer = caller.client.submit_jobs_detailed(batch).await.map_err(|error| {
             let (done, jobs) = (jobs.len(), counted(total, "job"));
             print::note(&format!(
                 "stopped after {done} of {jobs}; run the same command again to submit the rest"
@@ -60,11 +61,14 @@ fn batch_len(jobs: &[WithLine<v0::SubmitJobRequest>]) -> usize {
 }
 
 /// Replaces the batch index in the cluster's error with the job's line in the file.
-fn with_line(mut error: Error, from: &Path, lines: &[usize]) -> Error {
+fn with_line(detailed: DetailedError, from: &Path, lines: &[usize]) -> Error {
+    let DetailedError { mut error, detail, .. } = detailed;
     if let Error::Refused { message, .. } = &mut error
-        && let Some((index, why)) = message.strip_prefix("jobs[").and_then(|it| it.split_once(']'))
+        && let Some(index) =
+            detail.get("jobIndex").map(String::as_str).or_else(|| compat::job_index(message))
         && let Some(line) = index.parse().ok().and_then(|index: usize| lines.get(index))
     {
+        let why = message.strip_prefix(&format!("jobs[{index}]")).unwrap_or(message);
         *message =
             format!("{}:{line}: {}", file::name(from), why.trim_start_matches(['.', ':', ' ']));
     }
@@ -82,4 +86,30 @@ fn summary(jobs: &[v0::SubmittedJob]) -> String {
         "{new}, {old} already submitted by an earlier run or a retried request; none is missing. \
          To run every job a second time, use a new --idempotency-key"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_client::Code;
+
+    use super::*;
+
+    #[test]
+    fn a_refused_job_is_reported_with_its_line() {
+        for (index, message, expected) in [
+            (Some("1"), "jobs[1].deadline: too long", "jobs.jsonl:9: deadline: too long"),
+            (Some("1"), "the second job is invalid", "jobs.jsonl:9: the second job is invalid"),
+            (None, "jobs[0]: from a released replica", "jobs.jsonl:4: from a released replica"),
+            (None, "too many jobs", "too many jobs"),
+        ] {
+            let mut detailed = DetailedError::from(Error::Refused {
+                code: Code::InvalidParameters,
+                message: message.to_owned(),
+                endpoint: String::new(),
+                is_repetition: false,
+            });
+            detailed.detail.extend(index.map(|index| ("jobIndex".to_owned(), index.to_owned())));
+            assert_eq!(with_line(detailed, Path::new("jobs.jsonl"), &[4, 9]).to_string(), expected);
+        }
+    }
 }

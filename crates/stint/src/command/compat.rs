@@ -1,12 +1,26 @@
-//! Client-side fallback for replicas of older releases, which reject the `exclusive` key.
+//! Fallbacks for released replicas. This is the only place where a command reads the wording of a replica's message.
 //!
-//! The importers and the Python package write the key, and their files must keep working during an upgrade. So the
-//! file is sent without it, after a dry run has shown that it takes nothing from another set.
+//! The releases up to ba76e9cd say only in the message which part of a request an error is about.
+//!
+//! Older ones also reject the `exclusive` key. The importers and the Python package write it, and their files must
+//! keep working during an upgrade. So the file is sent without it, after a dry run has shown that it takes nothing
+//! from another set.
 
 use stint_client::{Error, v0};
 use stint_declare::File;
 
 use crate::command::Caller;
+
+/// Returns the index of the job that a message such as `jobs[17]: ...` is about.
+pub(super) fn job_index(message: &str) -> Option<&str> {
+    Some(message.strip_prefix("jobs[")?.split_once(']')?.0)
+}
+
+/// Returns the position of each line, if the message has lines such as `text:3:11: actions.backup.uses: ...`.
+pub(super) fn positions(message: &str) -> Option<Vec<&str>> {
+    let all = message.lines().map(|line| Some(line.strip_prefix("text:")?.split_once(": ")?.0));
+    message.starts_with("text:").then(|| all.map(Option::unwrap_or_default).collect())
+}
 
 /// Returns whether the replica has refused a file because it does not know `exclusive`.
 pub(super) fn rejects_exclusive(error: &Error) -> bool {
