@@ -34,9 +34,10 @@ pub(crate) fn describe(end: &AttemptEnd) -> Cow<'static, str> {
         AttemptEnd::Signaled(signal) => format!("it was killed by signal {signal}").into(),
         AttemptEnd::DeadlineExceeded => "it ran longer than its deadline".into(),
         AttemptEnd::Canceled => "it was canceled".into(),
-        // Already a full sentence, for example that the job ran but its result could not be stored.
-        AttemptEnd::CouldNotStart(reason) if reason.starts_with("it ") => reason.clone().into(),
-        AttemptEnd::CouldNotStart(reason) => format!("it could not be started: {reason}").into(),
+        // The job may have run, for example if its result could not be stored.
+        AttemptEnd::CouldNotStart(reason) => {
+            format!("its worker reported an error: {reason}").into()
+        }
         AttemptEnd::WorkerDead => "its worker was declared dead".into(),
         AttemptEnd::WorkerShutdown => "its worker was stopped".into(),
     }
@@ -65,5 +66,18 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
         WaitReason::Label { .. } => "label",
         WaitReason::Worker { .. } => "worker",
         WaitReason::Soon => "soon",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_workers_error_is_described_whatever_its_wording() {
+        for reason in ["no such file", "the job ran, but its result is too large", "it ran"] {
+            let described = describe(&AttemptEnd::CouldNotStart(reason.to_owned()));
+            assert_eq!(described, format!("its worker reported an error: {reason}"));
+        }
     }
 }

@@ -165,7 +165,7 @@ function drawRuns(attempts, total) {
     bar.style.width = `${Math.max(until - at(it.startedAt), 0.6)}%`;
     return h("tr", h("td.num", it.number), h("td", workerLink(it.workerID, name(it))),
       h("td.num", time(it.startedAt)), h("td.num", it.endedAt ? span(Date.parse(it.endedAt) - Date.parse(it.startedAt)) : ago(it.startedAt)),
-      h("td", h("span", { title: `lease ${it.lease}` }, ending(it)), it.reason && it.reason !== `it exited with code ${it.exitCode}` && h("span.why", it.reason),
+      h("td", h("span", { title: `lease ${it.lease}` }, ending(it)), it.reason && it.end !== "exited" && h("span.why", it.reason),
         it !== attempts.at(-1) && h("span.why", usage(it).map((one) => `${one.name} ${one.text}`).join(", "))),
       h("td.track", { "aria-hidden": "true" }, h("span.rail", bar)));
   });

@@ -130,7 +130,7 @@ fn every_attempt_end_has_a_description() {
         (AttemptEnd::Canceled, r#""end":"canceled","reason":"it was canceled""#),
         (
             AttemptEnd::CouldNotStart("no such file".to_owned()),
-            r#""end":"could_not_start","reason":"it could not be started: no such file""#,
+            r#""end":"could_not_start","reason":"its worker reported an error: no such file""#,
         ),
         (AttemptEnd::WorkerDead, r#""end":"worker_dead","reason":"its worker was declared dead""#),
         (
