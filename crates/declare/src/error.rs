@@ -5,6 +5,9 @@ use std::ops::{Range, RangeInclusive};
 
 use toml::Spanned;
 
+/// The start of serde's message for a missing field. The `toml` crate keeps only the text of such an error.
+const SERDE_MISSING_FIELD: &str = "missing field ";
+
 /// An error at a byte range of a source text, which the caller holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyError {
@@ -28,12 +31,12 @@ impl KeyError {
     /// Converts a TOML error in the table at `path`.
     pub(crate) fn within(path: &str, error: toml::de::Error) -> Self {
         let place = error.span().unwrap_or(0..0);
+        let is_missing_key = error.message().starts_with(SERDE_MISSING_FIELD);
         let (key, message) = reword_parser_error(error);
         let message = match key {
             Some(key) => format!("{path}.{key}: {message}"),
             None => format!("{path}: {message}"),
         };
-        let is_missing_key = message.contains(": missing key ");
         Self { place, message, is_missing_key }
     }
 }
@@ -97,7 +100,7 @@ fn reword_parser_error(mut error: toml::de::Error) -> (Option<String>, String) {
     let message = error.message().trim().replace('`', "\"").replace('\n', ", ");
     for (theirs, ours) in [
         ("unknown field ", "unknown key "),
-        ("missing field ", "missing key "),
+        (SERDE_MISSING_FIELD, "missing key "),
         ("duplicate field ", "duplicate key "),
     ] {
         if let Some(rest) = message.strip_prefix(theirs) {
@@ -114,4 +117,23 @@ fn reword_parser_error(mut error: toml::de::Error) -> (Option<String>, String) {
     let shown = error.to_string();
     let key = shown.lines().find_map(|line| line.strip_prefix("in `")?.strip_suffix('`'));
     (key.map(str::to_owned), message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, serde::Deserialize)]
+    struct Table {
+        #[serde(rename = "count")]
+        _count: u32,
+    }
+
+    #[test]
+    fn a_quoted_value_is_not_taken_for_a_missing_key() {
+        for (text, is_missing_key) in [("", true), ("count = 'error: missing key id'", false)] {
+            let error = KeyError::within("table", toml::from_str::<Table>(text).unwrap_err());
+            assert_eq!(error.is_missing_key, is_missing_key, "{}", error.message);
+        }
+    }
 }
