@@ -123,6 +123,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn released_replicas_recognize_a_missing_secret() {
+        let reason = Secrets::default().get("smtp").unwrap_err();
+        assert!(reason.starts_with("the secret \"smtp\" "), "{reason}");
+    }
+
+    #[test]
     fn secrets_are_looked_up_by_name() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("smtp"), "pass word\r\n").unwrap();

@@ -119,3 +119,26 @@ pub(crate) fn secret_names(action: &Action) -> Vec<String> {
     names.extend(action.container.as_ref().and_then(|container| container.credentials.clone()));
     names
 }
+
+#[cfg(test)]
+mod tests {
+    use stint_declare::CommandLine;
+
+    use super::*;
+
+    #[test]
+    fn a_verdict_names_the_secret_that_is_missing() {
+        let mut checker = RequirementChecker {
+            is_simulated: false,
+            can_switch_user: false,
+            pid_namespace_error: None,
+            secrets: Secrets::default(),
+            known_secrets: BTreeMap::new(),
+            known_accounts: BTreeMap::new(),
+        };
+        let command = ["/bin/true", "{secret:db}", "{secret:smtp}"].map(str::to_owned);
+        let action = Action::new(CommandLine::parse(&command).unwrap());
+        let verdict = checker.check(&action, Scope { team: None, stored: vec!["db".to_owned()] });
+        assert_eq!(verdict.missing_secret.as_deref(), Some("smtp"), "{verdict:?}");
+    }
+}
