@@ -145,6 +145,12 @@ def credentials(subject: Subject) -> None:
         raises(Failed, "^NOT_AUTHENTICATED .", run, "get", MISSING)
     with subject.driver(5, STINT_CA=str(subject.cluster.work / IDS[0] / "peer-ca.pem")) as run:
         raises(Failed, "(?i)^unreachable .*certificate", run, "submit", "flaky", "-")
+    # Plain text to a TLS port fails at once. The Go client retries until its timeout.
+    if subject.name != "go":
+        with subject.driver(STINT_ADDRESS=f"http://{subject.cluster.addresses[IDS[0]]}") as run:
+            started = time.monotonic()
+            raises(Failed, "^unreachable .*TLS", run, "get", MISSING)
+            assert time.monotonic() - started < TIMEOUT / 2, "the client has kept retrying"
 
 
 def lost_responses(subject: Subject) -> None:

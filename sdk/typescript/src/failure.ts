@@ -1,11 +1,13 @@
 /** Classifies a gRPC error as a refusal, or as a failed attempt that another replica may complete. */
 
+import { constants } from "node:http2";
 import { fromBinary } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { DurationSchema, durationMs } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { RefusedError } from "./errors.js";
 
+const { NGHTTP2_INADEQUATE_SECURITY } = constants;
 /** The codes that say nothing about the outcome of a call. */
 const AMBIGUOUS = [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled, Code.Aborted];
 /** Without stint's error details, these codes come from the transport or a proxy. */
@@ -37,12 +39,25 @@ export function classify(cause: unknown): RefusedError | AttemptFailed {
   // Connect reports a broken connection with various codes, but only a replica's response has this header.
   const isResponse = error.metadata.has("grpc-status");
   if (!isResponse && error.code === Code.ResourceExhausted) return new RefusedError("TOO_LARGE", message);
+  if (isTlsRequired(error))
+    return new AttemptFailed("the replica accepts only TLS: give a CA certificate", false, true);
   if (!isResponse || AMBIGUOUS.includes(error.code) || (!reason && TRANSPORT.includes(error.code))) {
-    return new AttemptFailed(message, true, message.includes("speaks TLS only"));
+    return new AttemptFailed(message, true);
   }
   const [delay] = fields(detailOf("google.rpc.RetryInfo"), 1);
   const code = reason || ([Code.ResourceExhausted, Code.OutOfRange].includes(error.code) ? "TOO_LARGE" : status);
   return new RefusedError(code, message, detail, delay && durationMs(fromBinary(DurationSchema, delay)));
+}
+
+/** Returns the code of the Node.js error that has caused a ConnectError, or an empty string. */
+export function nodeCode(error: unknown): string {
+  const cause = error instanceof ConnectError ? error.cause : error;
+  return cause instanceof Error && "code" in cause ? String(cause.code) : "";
+}
+
+/** Detects the HTTP/2 error with which a TLS port answers plain text. Node.js has its number only in the message. */
+function isTlsRequired(error: ConnectError): boolean {
+  return nodeCode(error) === "ERR_HTTP2_SESSION_ERROR" && error.rawMessage.endsWith(` ${NGHTTP2_INADEQUATE_SECURITY}`);
 }
 
 /** Returns the values of a string or message field. Two small messages do not justify a dependency on google.rpc. */

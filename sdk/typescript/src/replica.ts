@@ -10,7 +10,7 @@ import type {
 import type { Transport } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { StintError } from "./errors.js";
-import { AttemptFailed, classify } from "./failure.js";
+import { AttemptFailed, classify, nodeCode } from "./failure.js";
 import * as limits from "./limits.js";
 import type { Settings } from "./settings.js";
 
@@ -130,6 +130,8 @@ async function connect({ session }: Connection, timeoutMs = limits.CONNECT_TIMEO
   if (state !== "error") return;
   const error = session.error();
   const reason = error instanceof Error ? error.message.replace(/^\[\w+\] /, "") : "the connection was closed";
-  if (reason.includes("wrong version number")) throw new AttemptFailed("the replica does not use TLS", false, true);
-  throw new AttemptFailed(reason, false, /certificate/i.test(reason));
+  const code = nodeCode(error);
+  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") throw new AttemptFailed("the replica does not use TLS", false, true);
+  // Node.js names its errors for certificates after OpenSSL's.
+  throw new AttemptFailed(reason, false, /CERT|UNABLE_TO_VERIFY_LEAF_SIGNATURE|INVALID_PURPOSE/.test(code));
 }

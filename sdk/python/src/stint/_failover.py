@@ -11,7 +11,8 @@ from .errors import Unreachable
 log = logging.getLogger("stint")
 
 # Parts of grpcio's messages for permanent errors. If they change, the call merely runs until its timeout.
-PERMANENT_ERRORS = ("CERTIFICATE_VERIFY_FAILED", "Hostname Verification", "WRONG_VERSION_NUMBER", "speaks TLS only")
+# A TLS port answers plain text with the HTTP/2 error 12, INADEQUATE_SECURITY.
+PERMANENT_ERRORS = ("CERTIFICATE_VERIFY_FAILED", "Hostname Verification", "WRONG_VERSION_NUMBER", "Error code: 12;")
 
 
 class Failover:
