@@ -104,7 +104,7 @@ BUGS = [
      "if fields.u32()? != checksum(segment, at, fields.0) {",
      "if fields.u32()? == !checksum(segment, at, fields.0) {",
      storage("log::tests::damage")),
-    ("snapshot checksums are not verified", "crates/storage/src/state/snapshot/writer.rs",
+    ("snapshot checksums are not verified", "crates/storage/src/state/snapshot/decoder.rs",
      'unseal(&[], frame).ok_or_else(|| bad("a frame does not match its checksum"))',
      'frame.get(4..).ok_or_else(|| bad("a frame does not match its checksum"))',
      storage("snapshot::tests")),

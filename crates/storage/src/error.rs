@@ -113,6 +113,12 @@ pub enum Error {
         /// The limit.
         bytes_max: usize,
     },
+    /// A new checkpoint failed the caller's verification. The previous one is kept.
+    #[error("{detail}")]
+    BadCheckpoint {
+        /// The reason.
+        detail: String,
+    },
     /// A received snapshot is corrupt, out of order or truncated. Nothing was changed.
     #[error("received snapshot refused: {detail}")]
     BadSnapshot {

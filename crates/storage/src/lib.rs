@@ -49,7 +49,9 @@ pub use limits::{
 pub use log::{Durable, Log, Scheduler, WritePermit};
 pub use metrics::{Counter, Distribution, LatencyHistogram};
 pub use output::{Batch, Loss, Output, Swept};
-pub use state::snapshot::{Received, SnapshotReader, SnapshotWriter};
+pub use state::snapshot::{
+    Received, SnapshotDecoder, SnapshotItem, SnapshotReader, SnapshotWriter,
+};
 pub use state::{
     Audited, CheckpointHeader, Counted, Counts, Ended, Filter, Key, Kind, Latest, Oldest, Record,
     Removed, StateStore, StatsRow,

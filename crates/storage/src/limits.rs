@@ -24,6 +24,10 @@ pub const CHUNK_BYTES_MAX: usize = 4 * MIB;
 /// The size limit of a checkpoint header.
 pub const HEADER_BYTES_MAX: usize = MIB;
 
+/// The size limit of a header or chunk in a received snapshot. The backups of earlier releases can exceed the two
+/// limits above, by a record with up to 64 MiB of names.
+pub(crate) const RECEIVED_CHUNK_BYTES_MAX: usize = 128 * MIB;
+
 /// The size limit of a snapshot frame, which is below any message size limit.
 pub const FRAME_BYTES_MAX: usize = 256 * KIB;
 

@@ -294,6 +294,18 @@ impl StateStore {
         header: &[u8],
         chunks: impl Iterator<Item = Vec<u8>>,
     ) -> Result<(), Error> {
+        self.write_verified_checkpoint(index, header, chunks, |_| Ok(()))
+    }
+
+    /// Like [`Self::write_checkpoint`], but first lets `verify` read the stored chunks back. If it fails, the
+    /// previous checkpoint stays.
+    pub fn write_verified_checkpoint(
+        &self,
+        index: u64,
+        header: &[u8],
+        chunks: impl Iterator<Item = Vec<u8>>,
+        verify: impl FnOnce(&mut dyn Iterator<Item = Result<Vec<u8>, Error>>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         fits("a checkpoint header", header, HEADER_BYTES_MAX)?;
         let _exclusive = lock_mutex(&self.inner.checkpoint);
         check_free_space(&self.inner.path)?;
@@ -309,6 +321,7 @@ impl StateStore {
             database.write(Commit::Visible, |txn| slot.put_chunk(txn, count, &chunk))?;
             count += 1;
         }
+        verify(&mut (0..count).map(|number| database.read(|txn| slot.chunk(txn, number))))?;
         failpoint!("storage::checkpoint::commit")?;
         {
             let mut writer = self.writer();

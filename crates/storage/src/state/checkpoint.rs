@@ -59,6 +59,15 @@ impl Slot {
         Ok(())
     }
 
+    pub(super) fn chunk(self, txn: &ReadTransaction, number: u32) -> Result<Vec<u8>, Fault> {
+        let key = (self.generation, number);
+        let sealed = txn.open_table(CHUNKS)?.get(key)?;
+        let chunk = sealed.as_ref().and_then(|sealed| unseal(&context(key), sealed.value()));
+        chunk.map(<[u8]>::to_vec).ok_or_else(|| {
+            Fault::damaged(format!("chunk {number} of the checkpoint is damaged or missing"))
+        })
+    }
+
     /// Makes this the current checkpoint.
     pub(crate) fn finish(
         self,
@@ -98,12 +107,7 @@ pub(crate) fn stored(txn: &ReadTransaction) -> Result<Option<Stored>, Fault> {
 }
 
 pub(crate) fn chunk(txn: &ReadTransaction, stored: &Stored, number: u32) -> Result<Vec<u8>, Fault> {
-    let key = (stored.generation, number);
-    let sealed = txn.open_table(CHUNKS)?.get(key)?;
-    let chunk = sealed.as_ref().and_then(|sealed| unseal(&context(key), sealed.value()));
-    chunk.map(<[u8]>::to_vec).ok_or_else(|| {
-        Fault::damaged(format!("chunk {number} of the checkpoint is damaged or missing"))
-    })
+    Slot { generation: stored.generation }.chunk(txn, number)
 }
 
 /// Removes the chunks of old and unfinished checkpoints, in several transactions.

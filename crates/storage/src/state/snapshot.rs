@@ -4,6 +4,7 @@
 //! bytes` items: a header, the checkpoint chunks, the records by ID, the audit log by index, the statistics by key,
 //! and an end item. The end item holds the item counts and the checksum of all preceding bytes.
 
+mod decoder;
 mod reader;
 mod writer;
 
@@ -14,6 +15,7 @@ mod tests;
 
 pub(crate) use self::writer::Incoming;
 pub use self::{
+    decoder::{SnapshotDecoder, SnapshotItem},
     reader::SnapshotReader,
     writer::{Received, SnapshotWriter},
 };

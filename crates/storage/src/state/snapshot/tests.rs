@@ -88,6 +88,17 @@ fn small() -> (TestDir, StateStore, Vec<Vec<u8>>) {
 }
 
 #[test]
+fn an_oversized_checkpoint_of_an_old_backup_is_received() {
+    let ((_temp, sender), (_other_temp, receiver)) = (fresh(), fresh());
+    let header = crate::CheckpointHeader { index: 9, header: vec![1; 2 * crate::HEADER_BYTES_MAX] };
+    let parts = vec![vec![2; 2 * crate::CHUNK_BYTES_MAX]];
+    let mut reader = sender.snapshot_with(header.clone(), parts.clone().into_iter()).unwrap();
+    let frames: Vec<_> = std::iter::from_fn(|| reader.next_frame().unwrap()).collect();
+    receiver.install(receive(&receiver, &frames).unwrap()).unwrap();
+    assert!(receiver.checkpoint().unwrap() == Some(header) && chunks(&receiver) == parts);
+}
+
+#[test]
 fn the_audit_log_round_trips() {
     let (_temp, sender) = fresh();
     let audited = |index: u64| Audited { index, body: vec![index.to_le_bytes()[0]; 300] };
