@@ -4,8 +4,12 @@ use bytes::Bytes;
 use prost::Message as _;
 use stint_proto::log::v1 as pb;
 
-use crate::audited::{AuditRecord, Origin};
+use crate::audited::{AuditRecord, Origin, subject};
 use crate::convert::{Convert, from_wire, required};
+use crate::limits::{
+    AUDIT_BYTES_MAX, DESCRIBED_BYTES_MAX, OBJECT_BYTES_MAX, ORIGIN_TEXT_BYTES_MAX,
+};
+use crate::shorten::{shorten, shorten_refusal};
 use crate::{Decoded, decode};
 
 /// Appends the origin to an encoded command. Concatenated protobuf messages decode as one message.
@@ -27,9 +31,36 @@ convert! {
     Origin => Option<pb::Origin> { |origin| Some(origin.to_wire()), |wire| required(wire, "origin") }
 }
 
-/// Encodes an audit record without its index.
+/// Encodes an audit record without its index. Long texts are truncated, so that it fits [`AUDIT_BYTES_MAX`].
 pub fn encode_audit(record: &AuditRecord) -> Vec<u8> {
-    Convert::<pb::AuditRecord>::to_wire(record).encode_to_vec()
+    let encode = |record| Convert::<pb::AuditRecord>::to_wire(record).encode_to_vec();
+    let whole = encode(record);
+    if whole.len() <= AUDIT_BYTES_MAX {
+        return whole;
+    }
+    let mut short = record.clone();
+    let Origin { user, token: _, remote, request_id } = &mut short.origin;
+    for text in [user, remote, request_id] {
+        shorten(text, ORIGIN_TEXT_BYTES_MAX);
+    }
+    shorten(&mut short.object, OBJECT_BYTES_MAX);
+    short.refusal.iter_mut().for_each(shorten_refusal);
+    encode(&short)
+}
+
+/// Names the command and the user of an encoded proposal for an operator, as far as they can be decoded.
+pub fn describe_proposal(bytes: &[u8]) -> String {
+    let mut proposal = decode::<pb::Proposal>("proposal", bytes).unwrap_or_default();
+    let by = match proposal.origin.take() {
+        None => "no user".to_owned(),
+        Some(origin) if origin.user.is_empty() => "an anonymous user".to_owned(),
+        Some(origin) => format!("user {:?}", origin.user),
+    };
+    let Ok(command) = from_wire(proposal) else { return format!("an invalid command, {by}") };
+    let (operation, mut object) = subject(&command);
+    shorten(&mut object, DESCRIBED_BYTES_MAX);
+    let separator = if object.is_empty() { "" } else { " " };
+    format!("command {operation}{separator}{}, {by}", object.escape_debug())
 }
 
 /// Decodes the audit record of the entry at `index`.
@@ -62,6 +93,19 @@ mod tests {
             let entry = stamp(at(5), &bytes);
             assert_eq!(decode_audited(&entry), Ok((at(5), command.clone(), origin)));
         }
+    }
+
+    #[test]
+    fn an_audit_record_with_long_texts_is_truncated() {
+        let long = || "x".repeat(100_000);
+        let origin = Origin { user: long(), remote: long(), request_id: long(), ..someone() };
+        let mut record = AuditRecord::begin(7, at(u64::MAX), origin, &Command::Tick);
+        (record.object, record.refusal) = (long(), Some(Refusal::NoSuchAction(long())));
+        let encoded = encode_audit(&record);
+        assert!(encoded.len() <= AUDIT_BYTES_MAX, "{} bytes", encoded.len());
+        let decoded = decode_audit(7, &encoded).unwrap();
+        assert!(decoded.object.ends_with("x... (truncated from 100000 bytes)"));
+        assert!(matches!(decoded.refusal, Some(Refusal::NoSuchAction(_))));
     }
 
     #[test]

@@ -51,7 +51,7 @@ impl AuditRecord {
 
 /// Returns the operation name and the affected object of a command.
 #[expect(clippy::too_many_lines, reason = "one arm for each command")]
-fn subject(command: &Command) -> (&'static str, String) {
+pub(crate) fn subject(command: &Command) -> (&'static str, String) {
     match command {
         Command::Tick => ("Tick", String::new()),
         Command::Submit(new) => match new.retry_from {

@@ -23,6 +23,7 @@ mod record;
 mod reply;
 #[cfg(test)]
 mod samples;
+mod shorten;
 mod state;
 mod version;
 pub mod wire;
@@ -30,16 +31,20 @@ pub mod wire;
 use stint_core::Level;
 use thiserror::Error;
 
-pub use audit::{decode_audit, encode_audit, with_origin};
+pub use audit::{decode_audit, describe_proposal, encode_audit, with_origin};
 pub use audited::{AuditRecord, Origin};
 #[cfg(test)]
 pub(crate) use command::decode_proposal;
 pub use command::{bytes_max, check_unstamped, decode_audited, encode_command, level_of, stamp};
 pub use job::{decode_job, decode_lines, encode_job, encode_lines, kind_of_job, status_of_kind};
-pub use limits::DECLARATIONS_BYTES_MAX;
+pub use limits::{
+    AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, DECLARATIONS_BYTES_MAX, HEADER_BYTES_MAX, JOB_BYTES_MAX,
+    PROPOSAL_BYTES_MAX, SECRET_NAMES_BYTES_MAX, STATS_BYTES_MAX,
+};
 pub use record::secret::{describe_secrets, secret_key_of};
 pub use record::stats::{decode_stats, encode_stats};
 pub use reply::{decode_answer, encode_answer};
+pub use shorten::{shorten, shorten_answer};
 pub use state::{
     Restored, decode_header, encode_chunks, encode_header, level_of_header, rebase_header,
 };

@@ -1,4 +1,7 @@
 //! Encodes checkpoints: a header with the small fields, and chunks with jobs and other collections.
+//!
+//! Both fit their size limits for every state: workers that are too large for the header move to the chunks, and a
+//! chunk that is too large is cut into fragments. A state that needs neither is encoded as in earlier releases.
 
 use std::sync::Arc;
 
@@ -9,7 +12,7 @@ use stint_core::{
 use stint_proto::log::v1 as pb;
 
 use crate::convert::{Convert, from_wire};
-use crate::limits::CHUNK_BYTES;
+use crate::limits::{CHUNK_BYTES, CHUNK_BYTES_MAX, HEADER_WORKERS_BYTES_MAX};
 use crate::{DecodeError, Decoded, decode_strict, missing};
 
 /// Defines which fields of `Parts` the header stores. The collections are in [`encode_chunks`].
@@ -70,16 +73,24 @@ pub fn encode_header(
     applied: Option<pb::LogId>,
     membership: pb::StoredMembership,
 ) -> Vec<u8> {
-    let local_workers = parts.workers.iter().filter(|worker| worker.remote.is_none());
-    let (workers, membership) = (local_workers.map(Convert::to_wire).collect(), Some(membership));
+    let (workers, membership) = (header_workers(parts).unwrap_or_default(), Some(membership));
     pb::Checkpoint { workers, applied, membership, ..header_of(parts) }.encode_to_vec()
+}
+
+/// Returns the workers of the replicas, or `None` if they do not fit the header.
+fn header_workers(parts: &Parts) -> Option<Vec<pb::Worker>> {
+    let local = parts.workers.iter().filter(|worker| worker.remote.is_none());
+    let workers = local.map(Convert::to_wire).collect();
+    let header = pb::Checkpoint { workers, ..pb::Checkpoint::default() };
+    (header.encoded_len() <= HEADER_WORKERS_BYTES_MAX).then_some(header.workers)
 }
 
 /// Decodes a header into a partial state without its chunks, the last applied log ID and the membership.
 pub fn decode_header(bytes: &[u8]) -> Decoded<(Restored, Option<pb::LogId>, pb::StoredMembership)> {
     let mut header = decode_header_strict(bytes)?;
     let (applied, membership) = (header.applied, header.membership.take().unwrap_or_default());
-    Ok((Restored { parts: parts_of(header)?, shared: Shared::default() }, applied, membership))
+    let (parts, shared) = (parts_of(header)?, Shared::default());
+    Ok((Restored { parts, shared, fragments: Vec::new() }, applied, membership))
 }
 
 fn decode_header_strict(bytes: &[u8]) -> Decoded<pb::Checkpoint> {
@@ -107,6 +118,8 @@ pub fn rebase_header(
 pub struct Restored {
     parts: Parts,
     shared: Shared,
+    /// The start of a chunk whose last fragment has not been added yet.
+    fragments: Vec<u8>,
 }
 
 impl Restored {
@@ -117,7 +130,16 @@ impl Restored {
 
     /// Decodes and adds the next chunk.
     pub fn add(&mut self, chunk: &[u8]) -> Decoded<()> {
-        let chunk: pb::CheckpointChunk = decode_strict("checkpoint chunk", chunk, |_| 0)?;
+        let decode =
+            |bytes: &[u8]| decode_strict("checkpoint chunk", bytes, |_: &pb::CheckpointChunk| 0);
+        let mut chunk = decode(chunk)?;
+        if let Some(pb::Fragment { bytes, is_last }) = chunk.fragment.take() {
+            self.fragments.extend(bytes);
+            if !is_last {
+                return Ok(());
+            }
+            chunk = decode(&std::mem::take(&mut self.fragments))?;
+        }
         let parts = &mut self.parts;
         for job in chunk.jobs {
             let mut job = from_wire(job)?;
@@ -156,6 +178,20 @@ impl Restored {
         Ok(())
     }
 
+    /// Like [`Self::add`], for a chunk that was encoded from `original`. Large records that are unchanged share their
+    /// memory with it, so that verifying a checkpoint does not copy the state.
+    pub fn add_sharing(&mut self, chunk: &[u8], original: &Parts) -> Decoded<()> {
+        let Parts { jobs, crons, action_configs, declared, .. } = &self.parts;
+        let [jobs, crons, configs, declared] =
+            [jobs.len(), crons.len(), action_configs.len(), declared.len()];
+        self.add(chunk)?;
+        share(&mut self.parts.jobs, &original.jobs, jobs);
+        share(&mut self.parts.crons, &original.crons, crons);
+        share(&mut self.parts.action_configs, &original.action_configs, configs);
+        share(&mut self.parts.declared, &original.declared, declared);
+        Ok(())
+    }
+
     #[cfg(test)]
     pub(crate) fn parts(&self) -> Parts {
         self.parts.clone()
@@ -163,7 +199,19 @@ impl Restored {
 
     /// Builds the state, and fails if it violates an invariant.
     pub fn finish(self) -> Decoded<State> {
+        if !self.fragments.is_empty() {
+            return Err(missing("last fragment of a checkpoint chunk"));
+        }
         State::from_parts(self.parts).map_err(|violation| DecodeError::new("checkpoint", violation))
+    }
+}
+
+/// Replaces the decoded records from index `from` on with the originals that they equal.
+fn share<T: PartialEq>(decoded: &mut [Arc<T>], originals: &[Arc<T>], from: usize) {
+    for (decoded, original) in decoded.iter_mut().zip(originals).skip(from) {
+        if decoded == original {
+            *decoded = Arc::clone(original);
+        }
     }
 }
 
@@ -179,9 +227,11 @@ where
 
 /// Returns an iterator that encodes the chunks of a checkpoint lazily.
 pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
+    let has_header_workers = header_workers(&parts).is_some();
     let declared = parts.declared.into_iter().map(|action| (false, action));
     let leaving = parts.leaving.into_iter().map(|action| (true, action));
-    let remote_workers = parts.workers.clone().into_iter().filter(|worker| worker.remote.is_some());
+    let workers = parts.workers.clone().into_iter();
+    let workers = workers.filter(move |worker| worker.remote.is_some() || !has_header_workers);
     let offers = parts.workers.into_iter().filter_map(|one| Some((one.id, one.declared.clone()?)));
     let mut jobs = parts.jobs.into_iter();
     let mut sections = [
@@ -192,7 +242,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.paused, |chunk| &mut chunk.paused),
         section(declared.chain(leaving), |chunk| &mut chunk.declared),
         // Workers must precede the offers that refer to them.
-        section(remote_workers, |chunk| &mut chunk.machines),
+        section(workers, |chunk| &mut chunk.machines),
         section(offers, |chunk| &mut chunk.declared_offers),
         section(parts.calendars, |chunk| &mut chunk.calendars),
         section(parts.rules, |chunk| &mut chunk.rules),
@@ -208,7 +258,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.secrets, |chunk| &mut chunk.secrets),
         section(parts.teams, |chunk| &mut chunk.teams),
     ];
-    std::iter::from_fn(move || {
+    let chunks = std::iter::from_fn(move || {
         let mut encoded = encode_jobs(&mut jobs);
         let (mut chunk, mut bytes) = (pb::CheckpointChunk::default(), encoded.len());
         for fill in &mut sections {
@@ -216,7 +266,21 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         }
         encoded.extend(chunk.encode_to_vec());
         (bytes > 0).then_some(encoded)
-    })
+    });
+    chunks.flat_map(fragments)
+}
+
+/// Cuts a chunk that exceeds [`CHUNK_BYTES_MAX`] into several, and returns any other chunk unchanged.
+fn fragments(chunk: Vec<u8>) -> Vec<Vec<u8>> {
+    if chunk.len() <= CHUNK_BYTES_MAX {
+        return vec![chunk];
+    }
+    let count = chunk.len().div_ceil(CHUNK_BYTES);
+    let encode = |(bytes, number): (&[u8], usize)| {
+        let fragment = Some(pb::Fragment { bytes: bytes.to_vec(), is_last: number == count });
+        pb::CheckpointChunk { fragment, ..pb::CheckpointChunk::default() }.encode_to_vec()
+    };
+    chunk.chunks(CHUNK_BYTES).zip(1..).map(encode).collect()
 }
 
 /// Encodes the jobs of one chunk one by one, because their messages take ten times the memory of their encoding.
@@ -250,4 +314,60 @@ fn section<W: Message + 'static>(
             field(chunk).push(record);
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::{ActionOffer, TeamAccount};
+
+    use super::*;
+    use crate::{HEADER_BYTES_MAX, samples};
+
+    /// Decodes the checkpoint of `parts`, and checks the sizes of its header and chunks.
+    fn decoded(parts: &Parts) -> Restored {
+        let header = encode_header(parts, None, pb::StoredMembership::default());
+        assert!(header.len() <= HEADER_BYTES_MAX, "the header has {} bytes", header.len());
+        let (mut restored, _, _) = decode_header(&header).unwrap();
+        for chunk in encode_chunks(parts.clone()) {
+            assert!(chunk.len() <= CHUNK_BYTES_MAX, "a chunk has {} bytes", chunk.len());
+            restored.add_sharing(&chunk, parts).unwrap();
+        }
+        restored
+    }
+
+    fn with_large_team() -> Parts {
+        let actions = (0..40_000).map(|number| format!("{number:0128}").into()).collect();
+        let team = TeamAccount { name: "shop".into(), actions, ..TeamAccount::default() };
+        Parts { teams: vec![team], ..Parts::default() }
+    }
+
+    #[test]
+    fn large_workers_move_from_the_header_to_chunks() {
+        let mut parts = samples::parts();
+        for worker in &mut parts.workers {
+            let offer = ActionOffer { description: "x".repeat(400_000), ..ActionOffer::default() };
+            let offers = std::collections::BTreeMap::from([(ActionName::from("a"), offer)]);
+            Arc::make_mut(worker).actions = offers.into();
+        }
+        assert!(decoded(&parts).parts == parts);
+    }
+
+    #[test]
+    fn a_record_larger_than_a_chunk_round_trips() {
+        let parts = with_large_team();
+        assert!(decoded(&parts).parts == parts);
+    }
+
+    #[test]
+    fn a_checkpoint_without_its_last_fragment_is_invalid() {
+        let mut restored = decoded(&Parts::default());
+        restored.add(&encode_chunks(with_large_team()).next().unwrap()).unwrap();
+        assert!(restored.finish().unwrap_err().to_string().contains("last fragment"));
+    }
+
+    #[test]
+    fn a_verified_job_shares_its_memory() {
+        let parts = Parts { jobs: vec![Arc::new(samples::job())], ..Parts::default() };
+        assert!(Arc::ptr_eq(&decoded(&parts).parts.jobs[0], &parts.jobs[0]));
+    }
 }
