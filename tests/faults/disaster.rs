@@ -3,6 +3,7 @@
 mod backup;
 mod damaged;
 mod memory;
+mod oversized;
 mod repair;
 mod rollback;
 mod state;

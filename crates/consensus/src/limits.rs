@@ -1,5 +1,7 @@
 //! The limits, timeouts and intervals of this crate, each with its reason.
 
+mod stored;
+
 use std::time::Duration;
 
 /// The size of the cache of decoded entries. Replication and apply read recent entries from it instead of
@@ -28,6 +30,20 @@ pub(crate) const APPEND_TIMEOUT_FACTOR: u32 = 10;
 
 /// The size limit of a peer message. One entry can be 16 MiB, and may be batched with others.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 20 * 1024 * 1024;
+
+/// The total size of the answers to one batch of forwarded proposals, after which large answers are left out. It
+/// leaves room in a peer message for the small ones.
+pub(crate) const ANSWERS_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The size up to which an answer is never left out. Only commands that are safe to repeat have larger ones.
+pub(crate) const SMALL_ANSWER_BYTES_MAX: usize = 4 * 1024;
+
+/// The size limit of a membership, enough for a hundred replicas with the longest host names.
+pub(crate) const MEMBERSHIP_BYTES_MAX: usize = 64 * 1024;
+/// The size of a member in a membership, without its addresses.
+pub(crate) const MEMBER_BYTES: usize = 64;
+
+/// The memory that the indexes of one job take while a checkpoint is verified.
+pub(crate) const VERIFIED_JOB_BYTES: u64 = 512;
 
 /// The maximum number of entries applied under one lock, with their history written in one transaction.
 pub(crate) const APPLY_BATCH_MAX: usize = 256;
@@ -423,10 +439,6 @@ pub(crate) const WARNINGS_MAX: usize = 8;
 pub(crate) const WARNING_BYTES_MAX: usize = 2_048;
 /// The length limit of a time zone database version, such as `2026a`.
 pub(crate) const RULES_BYTES_MAX: usize = 16;
-
-// The largest command fits a log entry, together with its origin and log ID.
-const _: () =
-    assert!(stint_codec::DECLARATIONS_BYTES_MAX + 64 * 1024 < stint_storage::ENTRY_BYTES_MAX);
 
 /// The size after which a page of gathered results ends. One more result, even with every byte escaped, keeps the page
 /// under 1 MiB.

@@ -372,9 +372,7 @@ impl PeerService {
         let (sender, request) = (Sender::of(&request), request.into_inner());
         let group = self.authorize_member(sender, &request.cluster)?;
         let results = group.requests.propose_for_peer(request.proposals).await;
-        Ok(Response::new(pb::ProposeResponse {
-            results: results.into_iter().map(crate::requests::propose::to_wire).collect(),
-        }))
+        Ok(Response::new(crate::requests::answers::encode(results)))
     }
 
     async fn read_index(

@@ -90,7 +90,7 @@ impl Replica {
         let log = LogStore::new(store.log.clone(), store.level().clone(), failure.clone());
         let store_log = store.log.clone();
         let store = Arc::new(store);
-        let applied = restored(store, failure.clone(), observer).await?;
+        let applied = restored(store, failure.clone(), config.memory.clone(), observer).await?;
         let applied = Arc::new(applied);
         let network = config.peer_listener.network();
         let snapshot_rate = config.timing.snapshot_bytes_per_second;

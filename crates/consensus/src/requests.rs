@@ -1,5 +1,6 @@
 //! The requests that a replica serves: proposals, reads, job lists and backups.
 
+pub(crate) mod answers;
 pub(crate) mod backup;
 pub(crate) mod batcher;
 pub(crate) mod disk_space;

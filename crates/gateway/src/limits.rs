@@ -85,7 +85,11 @@ pub(crate) const DIFFERENCES_BYTES_MAX: usize = 1024 * 1024;
 /// clients accept 16 KiB of headers.
 pub(crate) const PROBLEMS_BYTES_MAX: usize = 4 * 1024;
 
-/// The maximum length of one problem in that error.
+/// The maximum size of a gRPC status in the headers. With the other headers, it stays within the 16 KiB that clients
+/// accept.
+pub(crate) const STATUS_BYTES_MAX: usize = 15 * 1024;
+
+/// The maximum length of one problem in the error for an invalid file.
 pub(crate) const PROBLEM_CHARS_MAX: usize = 500;
 
 /// The maximum size of the list in one gRPC response. The margin below [`GRPC_MESSAGE_BYTES_MAX`] covers the

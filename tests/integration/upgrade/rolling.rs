@@ -93,3 +93,27 @@ fn released_versions_create_a_cluster_with_this_one() {
         }
     }
 }
+
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn released_versions_back_up_a_newer_cluster() {
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
+    let done = cluster.run_job(0, r#"{"action":"noop"}"#);
+    for (number, released) in released_programs().iter().enumerate() {
+        let file = cluster.dir().join(format!("{number}.backup"));
+        let (address, name) = (cluster.addresses(), cluster::path(&file));
+        let run = run_program(released, &["--address", &address, "backup", name]);
+        // The first two releases refuse a backup of a newer feature level. The first prints no commit.
+        let version = run_program(released, &["--version"]).out;
+        if !version.contains('(') || version.contains("(1b047b37") {
+            continue;
+        }
+        run.assert_code(0);
+        let config = cluster.restore_config(&cluster.dir().join("refused"));
+        let refused = run_program(released, &["restore", "--config", cluster::path(&config), name]);
+        assert!(refused.err.contains("feature level"), "{refused:?}");
+        let restored = Cluster::start(&Options { backup: Some(file), ..Options::one_replica() });
+        assert_eq!(restored.job(0, &done)["status"], "done");
+    }
+}

@@ -19,6 +19,7 @@ use crate::apply::run_stats::StatsBuffer;
 use crate::blocking::in_place;
 use crate::failure::Failure;
 use crate::limits::{DISK_FULL_RETRY_DELAY, HISTORY_BUFFER_BYTES_MAX, HISTORY_BUFFER_MAX};
+use crate::memory::{Gauge, Memory};
 use crate::raft_types::{Entry, LogId, StoredMembership, log_id_of, stored_membership_of};
 
 /// The applied state, shared by the applier and all readers.
@@ -35,6 +36,9 @@ pub(crate) struct Applied {
     history_buffer: Mutex<HistoryBuffer>,
     /// Held while the checkpoint is replaced by a new one or by a received snapshot.
     pub(super) checkpointing: Mutex<()>,
+    /// The reason why the last checkpoint was discarded, if it was.
+    pub(crate) checkpoint_warning: Mutex<Option<String>>,
+    pub(super) memory: Gauge,
     /// Notified when a received snapshot replaces the state, after which output may be missing.
     pub(crate) snapshot_installed: Notify,
     /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
@@ -72,6 +76,7 @@ impl Applied {
     pub(crate) fn restore(
         store: Arc<Store>,
         failure: Failure,
+        memory: Memory,
         observer: Option<Arc<dyn ApplyObserver>>,
     ) -> Result<Self, io::Error> {
         let counting = store.state.count_by(kind_of_job);
@@ -86,6 +91,8 @@ impl Applied {
             progress,
             history_buffer: Mutex::default(),
             checkpointing: Mutex::new(()),
+            checkpoint_warning: Mutex::default(),
+            memory: Gauge::new(memory),
             snapshot_installed: Notify::new(),
             compacted: Notify::new(),
             bytes: AtomicU64::new(0),

@@ -7,9 +7,9 @@
 use std::io;
 
 use parking_lot::MutexGuard;
-use stint_codec::{decode_job, encode_job, encode_lines};
-use stint_core::{ActionName, Event, Job, JobId, Status};
-use stint_storage::Record;
+use stint_codec::{decode_job, encode_job, encode_lines, shorten};
+use stint_core::{ActionName, Event, Job, JobId, JobSpec, Status};
+use stint_storage::{ACTION_BYTES_MAX, RECORD_BYTES_MAX, Record};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
 use crate::limits::OUTPUT_BATCH_LINES_MAX;
@@ -78,7 +78,7 @@ impl Applied {
         for id in ids.iter().filter(|id| is_reusable_id(**id)) {
             let found = self.store().state.get(&id.to_bytes());
             let Some(body) = found.map_err(|error| self.fail("history", &error))? else { continue };
-            let job = decode_job(&body)?;
+            let Some(job) = decode(*id, &body) else { continue };
             if job.created_at.day() >= today {
                 self.delete_output(&job)?;
             }
@@ -100,7 +100,7 @@ impl Applied {
         }
         let found = self.store().state.get(&id.to_bytes());
         let found = found.map_err(|error| self.fail("history", &error))?;
-        Ok(found.map(|body| decode_job(&body)).transpose()?)
+        Ok(found.and_then(|body| decode(id, &body)))
     }
 
     /// Links a finished job to its retry. A job that was deleted in the meantime stays deleted.
@@ -172,6 +172,27 @@ fn is_reusable_id(id: JobId) -> bool {
     version >> 4 == 8
 }
 
+/// Decodes a history record. An invalid one counts as absent, because history must not stop a replica.
+fn decode(id: JobId, body: &[u8]) -> Option<Job> {
+    let warn = |error: &_| tracing::warn!(job = %id, %error, "ignoring an invalid history record");
+    decode_job(body).inspect_err(warn).ok()
+}
+
+/// Encodes the outcome of a job whose record of `bytes` is too large, with a note in place of its parameters.
+fn truncated(job: &Job, bytes: usize) -> Vec<u8> {
+    tracing::warn!(job = %job.id, bytes, "truncating a history record that is too large");
+    let note = format!(
+        "the record had {bytes} bytes, so its parameters, result, steps and earlier attempts were dropped"
+    );
+    let mut job = job.clone();
+    let parameters = Some([("stint_truncated".to_owned(), note)].into());
+    job.spec = JobSpec { parameters, ..JobSpec::of(job.spec.action.clone()) };
+    job.from_config = std::iter::empty().collect();
+    (job.result, job.flow) = (None, None);
+    job.attempts = job.attempts.last().cloned().into_iter().collect();
+    encode_job(&job)
+}
+
 /// Converts a job to a history record. A deleted job becomes a tombstone.
 fn record(job: &Job) -> Record {
     let is_deleted = job.status == Status::Deleted;
@@ -184,10 +205,13 @@ fn record(job: &Job) -> Record {
     } else {
         encode_job(job)
     };
+    let body = if body.len() > RECORD_BYTES_MAX { truncated(job, body.len()) } else { body };
+    let mut action = job.spec.action.to_string();
+    shorten(&mut action, ACTION_BYTES_MAX);
     Record {
         id: job.id.to_bytes(),
         scheduled_at: job.scheduled_at.as_ms(),
-        action: job.spec.action.to_string(),
+        action,
         worker: job.worker.map(stint_core::WorkerId::get),
         ended_at: job.last_updated.as_ms(),
         output: (!is_deleted && job.line_count > 0).then(|| job.created_at.day()),

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use parking_lot::MutexGuard;
 use stint_codec::{decode_stats, encode_stats};
 use stint_core::{CronKey, FinishedRun, Job, Level, State, Stats, Subject, Timestamp};
-use stint_storage::{Error, StatsRow};
+use stint_storage::{Error, RECORD_BYTES_MAX, StatsRow};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
 use crate::limits::{
@@ -70,7 +70,7 @@ impl Applied {
             if stats.hours.len() > STATS_CURRENT_HOURS_MAX {
                 rows.extend(self.archive(subject, &mut stats, now)?);
             }
-            rows.push(StatsRow { key: row.key, body: encode_stats(&stats) });
+            rows.push(StatsRow { key: row.key, body: encode(stats) });
         }
         self.store().state.put_stats(&rows)?;
         drop(view);
@@ -90,7 +90,7 @@ impl Applied {
             let mut archive = decode(row);
             stats.archive_into(&mut archive);
             archive.trim(now);
-            row.body = encode_stats(&archive);
+            row.body = encode(archive);
         }
         Ok(rows)
     }
@@ -160,6 +160,20 @@ fn fold(stats: &mut Stats, runs: &[(u64, FinishedRun)]) {
     }
 }
 
+/// Encodes a row. One that is too large for storage loses its oldest periods.
+fn encode(mut stats: Stats) -> Vec<u8> {
+    loop {
+        let body = encode_stats(&stats);
+        if body.len() <= RECORD_BYTES_MAX || (stats.hours.is_empty() && stats.days.is_empty()) {
+            return body;
+        }
+        tracing::warn!(bytes = body.len(), "truncating a row of statistics that is too large");
+        for periods in [&mut stats.hours, &mut stats.days] {
+            periods.drain(..periods.len().div_ceil(2));
+        }
+    }
+}
+
 /// Decodes a row. An absent or invalid one is empty, because statistics must not stop a replica.
 fn decode(row: &StatsRow) -> Stats {
     decode_stats(&row.body).unwrap_or_else(|error| {
@@ -214,7 +228,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), Identity { replica: 7, cluster: [1; 16] }).unwrap();
         let failure = Failure::new(WorkerId::new(7).unwrap());
-        (dir, Applied::restore(Arc::new(store), failure, None).unwrap())
+        (dir, Applied::restore(Arc::new(store), failure, crate::Memory::default(), None).unwrap())
     }
 
     fn advance_to(applied: &Applied, hour: u64) {
@@ -271,6 +285,17 @@ mod tests {
         assert_eq!(kept_at(last_of_old + 90 * 24 - 1).len(), 4);
         let of_new = [ARCHIVE, CURRENT].map(|part| key(part, &Subject::Action("new".into())));
         assert_eq!(kept_at(last_of_old + 90 * 24), of_new);
+    }
+
+    #[test]
+    fn an_oversized_row_keeps_its_newest_periods() {
+        let bins = (0..1_000).map(|bin| (bin, u64::MAX)).collect();
+        let duration_ms = stint_core::Histogram { bins, min: 0, max: 1 };
+        let period = stint_core::Period { duration_ms, ..stint_core::Period::default() };
+        let day = |ms| stint_core::Period { start: Timestamp::from_ms(ms), ..period.clone() };
+        let body = encode(Stats { days: (0..400).map(day).collect(), ..Stats::default() });
+        assert!(body.len() <= RECORD_BYTES_MAX);
+        assert_eq!(decode_stats(&body).unwrap().days.last(), Some(&day(399)));
     }
 
     #[test]

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,9 +11,9 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::{EntryPayload, OptionalSend};
 use stint_codec::{
-    AuditRecord, DecodeError, decode_audited, encode_audit, level_of_header, wire_level,
+    AuditRecord, Origin, decode_audited, encode_audit, level_of_header, shorten_answer, wire_level,
 };
-use stint_core::{ActionName, Event, State, TeamName};
+use stint_core::{ActionName, Command, Event, State, TeamName, Timestamp};
 use stint_failpoint::failpoint;
 use stint_storage::Audited;
 
@@ -22,19 +21,23 @@ use crate::apply::applied::{Applied, HistoryBuffer, View, restore_view};
 use crate::apply::persist::changes_history;
 use crate::apply::recent::Position;
 use crate::apply::state_machine::checkpoint::{Checkpointer, current};
+use crate::apply::state_machine::fatal::{decode_failed, guarded};
 use crate::blocking::{blocking, in_place};
-use crate::error::Error;
 use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX, APPLY_BATCH_TYPICAL};
 use crate::raft_types::{Answer, Entry, LogId, StoredMembership, Types};
 use crate::snapshot::SnapshotData;
 
 mod checkpoint;
+mod fatal;
+#[cfg(test)]
+mod tests;
 
 /// The state machine as openraft drives it. This is the only applier.
 pub(crate) struct StateMachine(pub(crate) Arc<Applied>);
 
 /// An applied entry whose answer and events have not been published yet.
 struct PendingResult {
+    entry: Entry,
     position: Position,
     answer: Answer,
     responder: Option<ApplyResponder<Types>>,
@@ -57,7 +60,7 @@ impl StateMachine {
                 EntryPayload::Normal(payload) => {
                     bytes += payload.0.len();
                     let decoded = decode_audited(&payload.0);
-                    Some(decoded.map_err(|error| self.decode_failed(&entry, &error))?)
+                    Some(decoded.map_err(|error| decode_failed(&self.0.failure, &entry, &error))?)
                 }
                 EntryPayload::Blank | EntryPayload::Membership(_) => None,
             };
@@ -69,34 +72,11 @@ impl StateMachine {
         {
             let mut view = self.0.write();
             for (entry, responder, command) in decoded {
-                let mut events = Vec::new();
-                let mut answer = None;
-                if let Some((at, command, origin)) = command {
-                    let index = entry.log_id.index;
-                    let audit =
-                        origin.map(|origin| AuditRecord::begin(index, at, origin, &command));
-                    let state = &mut view.state;
-                    // Every command yields a reply or a refusal, so a panic means that the state itself is
-                    // corrupt. The replica then stops.
-                    let outcome = catch_unwind(AssertUnwindSafe(|| state.apply(at, command)));
-                    let outcome =
-                        outcome.map_err(|panic| self.apply_panicked(&entry, panic.as_ref()))?;
-                    if let Some(mut audit) = audit {
-                        audit.refusal = outcome.reply.as_ref().err().cloned();
-                        audited.push(Audited { index, body: encode_audit(&audit) });
-                    }
-                    answer = Some(outcome.reply);
-                    events = outcome.events;
-                }
-                if let EntryPayload::Membership(membership) = &entry.payload {
-                    let id = Some(entry.log_id);
-                    view.membership = StoredMembership::new(id, membership.clone());
-                }
-                buffer_ended_jobs(&mut view, entry.log_id.index, &events);
-                view.applied = Some(entry.log_id);
-                self.0.notify_observer(&entry, &events, &view.state);
+                let apply = || self.apply_entry(&mut view, &entry, command, &mut audited);
+                let (answer, events) = guarded(&self.0.failure, &entry, apply)?;
                 let position = Position { index: entry.log_id.index, at: view.state.now() };
                 done.push(PendingResult {
+                    entry,
                     position,
                     answer,
                     responder,
@@ -116,6 +96,34 @@ impl StateMachine {
         Ok(())
     }
 
+    /// Applies one entry to the view, and adds its audit record to `audited`.
+    fn apply_entry(
+        &self,
+        view: &mut View,
+        entry: &Entry,
+        command: Option<(Timestamp, Command, Option<Origin>)>,
+        audited: &mut Vec<Audited>,
+    ) -> (Answer, Vec<Event>) {
+        let (index, mut answer, mut events) = (entry.log_id.index, None, Vec::new());
+        if let Some((at, command, origin)) = command {
+            let audit = origin.map(|origin| AuditRecord::begin(index, at, origin, &command));
+            let mut outcome = view.state.apply(at, command);
+            shorten_answer(&mut outcome.reply);
+            if let Some(mut audit) = audit {
+                audit.refusal = outcome.reply.as_ref().err().cloned();
+                audited.push(Audited { index, body: encode_audit(&audit) });
+            }
+            (answer, events) = (Some(outcome.reply), outcome.events);
+        }
+        if let EntryPayload::Membership(membership) = &entry.payload {
+            view.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
+        }
+        buffer_ended_jobs(view, index, &events);
+        view.applied = Some(entry.log_id);
+        self.0.notify_observer(entry, &events, &view.state);
+        (answer, events)
+    }
+
     /// Buffers the effects of a batch, and flushes if they must be visible now or the buffer is full. The
     /// thread blocks only for a flush or for output.
     fn persist(
@@ -128,8 +136,9 @@ impl StateMachine {
         let must_flush = any(changes_history);
         let has_lines = any(|event| matches!(event, Event::LinesAppended { .. }));
         let mut persist_all = |buffer: &mut HistoryBuffer| {
-            done.iter_mut().try_for_each(|entry| {
-                self.0.persist(&entry.events, buffer).map(|deleted| entry.deleted = deleted)
+            done.iter_mut().try_for_each(|PendingResult { entry, events, deleted, .. }| {
+                *deleted = guarded(&self.0.failure, entry, || self.0.persist(events, buffer))??;
+                Ok::<_, io::Error>(())
             })
         };
         if must_flush || has_lines {
@@ -144,20 +153,6 @@ impl StateMachine {
             in_place(|| self.0.retry_while_full("statistics", || self.0.try_flush_stats(buffer)))?;
         }
         Ok(())
-    }
-
-    /// Stops the replica on an undecodable committed entry. Skipping it would diverge from the other
-    /// replicas.
-    fn decode_failed(&self, entry: &Entry, error: &DecodeError) -> io::Error {
-        self.0.failure.unreadable(&format!("entry {}", entry.log_id.index), error)
-    }
-
-    fn apply_panicked(&self, entry: &Entry, panic: &(dyn std::any::Any + Send)) -> io::Error {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
-        let reason = format!("entry {}: the state is corrupt: {text}", entry.log_id.index);
-        self.0.failure.record(Error::Failed(reason.clone()));
-        io::Error::other(reason)
     }
 
     fn publish(&self, mut done: Vec<PendingResult>) {

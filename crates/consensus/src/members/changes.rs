@@ -20,7 +20,8 @@ use tokio::time::Instant;
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::{
-    CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBERSHIP_CHECK_INTERVAL, PROMOTION_LAG_MAX, REMOVED_GRACE,
+    CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBER_BYTES, MEMBERSHIP_BYTES_MAX,
+    MEMBERSHIP_CHECK_INTERVAL, PROMOTION_LAG_MAX, REMOVED_GRACE,
 };
 use crate::members::authority;
 use crate::members::group::Group;
@@ -154,6 +155,13 @@ impl Group {
         };
         if let Some(reason) = known.iter().find_map(is_taken) {
             return ChangeOutcome::Refused(reason);
+        }
+        let all = known.values().map(|(member, _)| member).chain([&node]);
+        let sizes = all.map(|it| MEMBER_BYTES + it.peer_address.len() + it.client_address.len());
+        if sizes.sum::<usize>() > MEMBERSHIP_BYTES_MAX {
+            return ChangeOutcome::Refused(format!(
+                "the addresses of all replicas would exceed {MEMBERSHIP_BYTES_MAX} bytes; use shorter ones"
+            ));
         }
         if let Err(reason) = failpoint!("consensus::members::add") {
             return ChangeOutcome::Unknown(reason.to_string());

@@ -201,6 +201,8 @@ pub(crate) fn own_warnings(group: &Group, disk: Option<Usage>) -> Vec<Warning> {
         let text = format!("output of day {} was lost: {}", loss.period, loss.reason);
         warnings.push(WarningKind::Other.with(text));
     }
+    let checkpoint = node.applied.checkpoint_warning.lock().clone();
+    warnings.extend(checkpoint.map(|text| WarningKind::Other.with(text)));
     warnings.extend(node.notices.lock().iter().cloned());
     warnings
 }

@@ -5,6 +5,8 @@
 //! They recognize each other by the lineage, a hash of everything that they must have in common, and reject a
 //! replica that was prepared differently.
 
+mod contents;
+
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::BufReader;
@@ -32,6 +34,7 @@ use crate::raft_types::{
     Entry, LeaderId, LogId, Membership, Payload, StoredMembership, Vote, encode_entry, log_id_of,
     log_id_to_wire, stored_membership_to_wire, vote_to_wire,
 };
+use crate::recovery::restore::contents::Contents;
 use crate::requests::backup::{ABOUT, OUTPUT, SNAPSHOT, SUMMARY};
 use crate::secret_keys::SecretKeys;
 use crate::secret_keys::cipher::{Key, RecoveryKey};
@@ -102,7 +105,7 @@ impl BackupInfo {
     }
 }
 
-/// Reads a whole backup and verifies its checksums.
+/// Reads a whole backup, and verifies everything that a restore and the following start check.
 ///
 /// # Errors
 /// [`Error::Storage`] names the corrupt part.
@@ -115,18 +118,26 @@ pub fn read_backup(file: &Path) -> Result<BackupInfo, Error> {
     Ok(info)
 }
 
-/// Like [`read_backup`], but accepts any feature level: checksums do not depend on it.
+/// Like [`read_backup`], but accepts any feature level. Of a newer cluster's backup, only the checksums can be
+/// verified.
 pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
     let mut digest = Sha256::new();
-    let (mut about, mut summary) = (None, None);
+    let (mut about, mut summary, mut contents) = (None, None, None);
     let mut reader = open(file)?;
     while let Some((kind, content)) = reader.next_block()? {
         match (kind, &about) {
             (ABOUT, None) => {
                 digest.update(&content);
-                about = Some(decode::<pb::BackupAbout>(&content)?);
+                let decoded = decode::<pb::BackupAbout>(&content)?;
+                contents = (Level::new(decoded.level) <= Level::NEWEST).then(Contents::default);
+                about = Some(decoded);
             }
-            (SNAPSHOT | OUTPUT, Some(_)) if summary.is_none() => {}
+            (SNAPSHOT, Some(_)) if summary.is_none() => {
+                contents.iter_mut().try_for_each(|contents| contents.add_frame(&content))?;
+            }
+            (OUTPUT, Some(_)) if summary.is_none() => {
+                contents.iter_mut().try_for_each(|contents| contents.add_output(&content))?;
+            }
             (SUMMARY, Some(_)) if summary.is_none() => {
                 digest.update(&content);
                 summary = Some(decode::<pb::BackupSummary>(&content)?);
@@ -138,6 +149,7 @@ pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
     digest.update(bytes.to_le_bytes());
     let (about, summary) =
         about.zip(summary).ok_or_else(|| invalid("the backup has no header or no summary"))?;
+    contents.map_or(Ok(()), Contents::finish)?;
     let level = Level::new(about.level);
     let secret_key = secret_key_of(&about)?;
     let applied = about.applied.as_ref().map(log_id_of);

@@ -102,6 +102,8 @@ struct Lines {
 impl BackupPoint {
     fn of(applied: &Applied, requests: &Requests) -> Result<Self, Error> {
         let buffer = applied.flushed()?;
+        // A failed applier may have left the state half changed.
+        applied.failure.current_error().map_or(Ok(()), Err)?;
         applied.try_flush_stats(&buffer)?;
         let view = applied.read();
         let (parts, index) = (view.state.parts(), view.applied.as_ref().map_or(0, |id| id.index));
@@ -272,15 +274,17 @@ struct Output {
 
 impl Output {
     fn add(&mut self, of: &Lines, batch: Batch) {
-        self.bytes += batch.bytes.len();
         self.summary.lines += u64::from(batch.line_count);
-        self.batches.push(pb::BackupLines {
+        let lines = pb::BackupLines {
             period: of.period,
             job: of.job.to_vec(),
             first: batch.first_line,
             count: batch.line_count,
             batch: batch.bytes,
-        });
+        };
+        // The key of a batch with one short line is many times as large as the line.
+        self.bytes += prost::encoding::message::encoded_len(1, &lines);
+        self.batches.push(lines);
     }
 }
 
@@ -295,4 +299,23 @@ fn cut(batch: Batch, end: u64) -> Result<Option<Batch>, Error> {
     let mut lines = decode_lines(&batch.bytes).map_err(Error::failed)?;
     lines.truncate(usize::try_from(left).unwrap_or(usize::MAX));
     Ok(Some(Batch { line_count: left, bytes: encode_lines(&lines), ..batch }))
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::{Line, Stream};
+
+    use super::*;
+
+    #[test]
+    fn a_block_of_empty_lines_fits_its_limit() {
+        let of = Lines { period: 20_000, job: [1; 16], count: 0 };
+        let bytes = encode_lines(&[Line { stream: Stream::Out, text: String::new() }]);
+        let mut output = Output::default();
+        while output.bytes < BACKUP_STEP_BYTES {
+            output.add(&of, Batch { first_line: 500, line_count: 1, bytes: bytes.clone() });
+        }
+        let block = pb::BackupOutput { batches: output.batches }.encode_to_vec();
+        assert!(BackupEncoder::new().0.block(OUTPUT, &block).is_ok(), "{} bytes", block.len());
+    }
 }

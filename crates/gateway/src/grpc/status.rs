@@ -25,20 +25,44 @@ pub(super) fn for_submission(has_key: bool, error: &ApiError) -> Status {
     if has_key && is_unknown { with_code(Code::Unavailable, error) } else { status(error) }
 }
 
+/// Builds a status that fits the headers of a response, by truncating its texts as far as necessary.
 fn with_code(code: Code, error: &ApiError) -> Status {
+    let mut text_bytes_max = limits::STATUS_BYTES_MAX;
+    loop {
+        let status = with_texts_of(code, error, text_bytes_max);
+        if header_bytes(&status) <= limits::STATUS_BYTES_MAX || text_bytes_max == 0 {
+            return status;
+        }
+        text_bytes_max = text_bytes_max * 3 / 4;
+    }
+}
+
+/// Returns an upper bound for the size of a status: its message is percent-encoded, and its details are in base64.
+fn header_bytes(status: &Status) -> usize {
+    let message =
+        status.message().bytes().map(|byte| if byte.is_ascii_alphanumeric() { 1 } else { 3 });
+    message.sum::<usize>() + status.details().len().div_ceil(3) * 4
+}
+
+fn with_texts_of(code: Code, error: &ApiError, text_bytes_max: usize) -> Status {
+    let short = |mut text: String| {
+        stint_consensus::shorten(&mut text, text_bytes_max);
+        text
+    };
+    let message = short(error.to_string());
     let metadata: HashMap<String, String> =
-        error.detail().into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        error.detail().into_iter().map(|(name, value)| (name.to_owned(), short(value))).collect();
     let mut details = ErrorDetails::with_error_info(error.code(), DOMAIN, metadata);
     if let ApiError::InvalidField { field, .. } | ApiError::InvalidValue { field, .. } =
         error.cause()
     {
-        details.add_bad_request_violation(field, error.to_string());
+        details.add_bad_request_violation(short(field.clone()), &message);
     }
     // Only suggest a retry where it is safe.
     if error.is_retryable() && code != Code::DeadlineExceeded {
         details.set_retry_info(Some(limits::RETRY_AFTER));
     }
-    Status::with_error_details(code, error.to_string(), details)
+    Status::with_error_details(code, message, details)
 }
 
 impl From<ApiError> for Status {
@@ -53,6 +77,18 @@ mod tests {
     use stint_core::{JobId, Refusal};
 
     use super::*;
+
+    #[test]
+    fn a_long_error_fits_the_headers_of_a_response() {
+        for text in ["x", "é", " "].map(|text| text.repeat(100_000)) {
+            let status = status(&ApiError::invalid_value(&text, &text));
+            let mut headers = axum::http::HeaderMap::new();
+            status.add_header(&mut headers).unwrap();
+            let bytes: usize = headers.values().map(axum::http::HeaderValue::len).sum();
+            assert!((4_000..16 * 1024).contains(&bytes), "{bytes} bytes");
+            assert!(status.message().contains("(truncated from "), "{status}");
+        }
+    }
 
     #[test]
     fn only_safe_calls_get_a_retryable_status() {

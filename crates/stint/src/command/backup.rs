@@ -37,7 +37,8 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
         .with_context(|| format!("{}: cannot rename the backup into place", file.display()))?;
     if info.level > stint_core::Level::NEWEST {
         print::note(&format!(
-            "the cluster is newer than this program: restoring the backup needs feature level {}, as in stint {}",
+            "the cluster is newer than this program: restoring the backup needs feature level {}, as in stint {}. \
+             Only its checksums were verified",
             info.level.get(),
             info.version
         ));
