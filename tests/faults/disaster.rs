@@ -6,6 +6,7 @@ mod memory;
 mod oversized;
 mod repair;
 mod rollback;
+mod skip;
 mod state;
 
 use std::path::Path;

@@ -7,6 +7,7 @@ pub(crate) mod leader_contact;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod node;
+pub(crate) mod skipped;
 pub(crate) mod timers;
 
 use std::collections::BTreeMap;

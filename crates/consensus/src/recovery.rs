@@ -4,3 +4,4 @@ pub(crate) mod join;
 pub(crate) mod recover;
 pub(crate) mod repair;
 pub(crate) mod restore;
+pub(crate) mod skip;

@@ -87,7 +87,7 @@ impl Replica {
         let failure = Failure::new(config.id);
         let lineage = store.lineage().map_err(Error::failed)?;
         let cluster = Bytes::copy_from_slice(&lineage.unwrap_or(config.cluster));
-        let log = LogStore::new(store.log.clone(), store.level().clone(), failure.clone());
+        let log = LogStore::open(&store, failure.clone())?;
         let store_log = store.log.clone();
         let store = Arc::new(store);
         let applied = restored(store, failure.clone(), config.memory.clone(), observer).await?;

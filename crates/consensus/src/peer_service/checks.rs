@@ -29,7 +29,8 @@ pub(super) fn check_cluster(group: &Group, cluster: &[u8]) -> Result<(), Status>
     if cluster == group.node().cluster.as_ref() {
         return Ok(());
     }
-    let reason = "this replica belongs to another cluster, or one side was restored or repaired";
+    let reason = "this replica belongs to another cluster, or one side was restored or repaired, or skips an entry \
+                  that the other does not (stint repair --skip-entry)";
     log_foreign_peer(group, reason);
     Err(Status::failed_precondition(reason))
 }

@@ -17,13 +17,14 @@ use stint_codec::{DecodeError, level_of};
 use stint_core::Level;
 use stint_failpoint::failpoint;
 use stint_proto::log::v1 as pb;
-use stint_storage::{Durable, Log, StoredLevel};
+use stint_storage::{Durable, Log, Store, StoredLevel};
 use tokio::time::Instant;
 
 use crate::blocking::{blocking, in_place};
 use crate::error::Error;
 use crate::failure::Failure;
 use crate::limits::{APPLY_BATCH_MAX, CACHE_BYTES_MAX, COMMIT_INDEX_SAVE_INTERVAL, READ_BYTES_MAX};
+use crate::raft::skipped::Skipped;
 use crate::raft_types::{
     Entry, LogId, Types, Vote, decode_entry, encode_entry, log_id_of, log_id_to_wire, vote_of,
     vote_to_wire,
@@ -41,6 +42,8 @@ pub(crate) struct LogStore {
     /// When the commit index was last saved.
     commit_saved_at: Arc<Mutex<Option<Instant>>>,
     level: StoredLevel,
+    /// Only entries that were on disk at the start can be skipped, so the cache has none.
+    skipped: Arc<Skipped>,
     failure: Failure,
 }
 
@@ -109,9 +112,11 @@ enum Reader {
 }
 
 impl LogStore {
-    pub(crate) fn new(log: Log, level: StoredLevel, failure: Failure) -> Self {
+    pub(crate) fn open(store: &Store, failure: Failure) -> Result<Self, Error> {
+        let (log, level) = (store.log.clone(), store.level().clone());
+        let skipped = Arc::new(Skipped::read(store)?);
         let (cache, waiting, saved_at) = (Arc::default(), Arc::default(), Arc::default());
-        Self { log, cache, waiting, commit_saved_at: saved_at, level, failure }
+        Ok(Self { log, cache, waiting, commit_saved_at: saved_at, level, skipped, failure })
     }
 
     /// Checks that this version supports the entries' feature level, and records that level in the data
@@ -195,12 +200,14 @@ impl LogStore {
             return Ok(found);
         }
         let (log, failure) = (self.log.clone(), self.failure.clone());
+        let skipped = Arc::clone(&self.skipped);
         let read = blocking(move || {
             let found = match log.read(start, end, bytes_max) {
                 Err(stint_storage::Error::Purged { .. }) if reader == Reader::Peer => Vec::new(),
                 found => found.map_err(|error| failure.report("the log", &error))?,
             };
             let decoded = found.into_iter().map(|(_, bytes)| decode_entry(Bytes::from(bytes)));
+            let decoded = decoded.map(|entry| entry.map(|entry| skipped.void(entry)));
             decoded.collect::<Result<Vec<_>, DecodeError>>().map_err(io::Error::from)
         });
         read.await.map_err(io::Error::other)?
@@ -368,7 +375,7 @@ impl RaftLogStorage<Types> for LogStore {
 mod tests {
     use openraft::vote::RaftLeaderId as _;
     use stint_core::WorkerId;
-    use stint_storage::{Identity, Store};
+    use stint_storage::Identity;
 
     use super::*;
     use crate::raft_types::LeaderId;
@@ -377,7 +384,7 @@ mod tests {
 
     fn log_store(store: &Store) -> LogStore {
         let failure = Failure::new(WorkerId::new(7).unwrap());
-        LogStore::new(store.log.clone(), store.level().clone(), failure)
+        LogStore::open(store, failure).unwrap()
     }
 
     /// A replica that loses its vote in a crash could vote twice in one term.

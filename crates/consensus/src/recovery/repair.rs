@@ -23,6 +23,7 @@ use crate::limits::EXAMINE_BYTES;
 use crate::members::level::check_level;
 use crate::members::vote_floor::clear_vote_floor;
 use crate::raft::log_store::{COMMITTED, VOTE};
+use crate::raft::skipped::Skipped;
 use crate::raft_types::{
     Entry, LeaderId, LogId, Membership, StoredMembership, decode_entry, log_id_of,
     stored_membership_of, vote_of,
@@ -113,7 +114,7 @@ fn lineage(survivor: &SurvivorInfo, now: Timestamp) -> [u8; 16] {
     truncate_hash(hash)
 }
 
-fn open(dir: &Path) -> Result<Store, Error> {
+pub(super) fn open(dir: &Path) -> Result<Store, Error> {
     let identity = Store::identity_of(dir)?;
     check_level(dir)?;
     let no_identity = || invalid(format!("{}: not a replica's data directory", dir.display()));
@@ -136,13 +137,14 @@ fn inspect(store: &Store) -> Result<(SurvivorInfo, LogId), Error> {
         None => (None, StoredMembership::default(), None),
     };
     let applied = last.as_ref().map_or(0, |id| id.index);
+    let skipped = Skipped::read(store)?;
     let mut next = store.log.first_index().unwrap_or(u64::MAX);
     let end = store.log.last_index().map_or(0, |last| last + 1);
     while next < end {
         let entries = store.log.read(next, end, EXAMINE_BYTES).map_err(|error| damaged(&error))?;
         for (index, bytes) in entries {
             next = index + 1;
-            let entry = decode_entry(Bytes::from(bytes))?;
+            let entry = skipped.void(decode_entry(Bytes::from(bytes))?);
             match entry.payload {
                 EntryPayload::Membership(found) => {
                     membership = StoredMembership::new(Some(entry.log_id), found);
@@ -177,7 +179,7 @@ fn damaged(error: &stint_storage::Error) -> Error {
     ))
 }
 
-fn stored_id(store: &Store, key: &str) -> Result<Option<LogId>, Error> {
+pub(super) fn stored_id(store: &Store, key: &str) -> Result<Option<LogId>, Error> {
     let bytes = store.log.get(key)?.filter(|bytes| !bytes.is_empty());
     let id = bytes.map(|bytes| pb::LogId::decode(bytes.as_slice())).transpose();
     let id = id.map_err(|error| invalid(format!("the saved log id is corrupt: {error}")))?;

@@ -56,10 +56,15 @@ pub(crate) struct Repair {
     /// first. Only possible until the feature level is raised.
     #[arg(long, conflicts_with_all = ["look", "also", "confirm", "copy_to", "from_peers"])]
     pub(crate) downgrade: bool,
+    /// Void the log entry that all replicas fail on, and keep all others. Their error names the index. Stop all
+    /// replicas, and run this on each. With `--look`, only show the entry.
+    #[arg(long, value_name = "INDEX", conflicts_with_all = ["also", "from_peers", "downgrade"])]
+    pub(crate) skip_entry: Option<u64>,
     /// ID and peer address of another replica, if neither the configuration nor the log has one.
     #[arg(long, value_name = "ID=HOST:PORT", requires = "from_peers", value_parser = peer)]
     pub(crate) peer: Vec<(WorkerId, String)>,
-    /// Confirm without a prompt by giving the index of the last entry, as shown by `--look`.
+    /// Confirm without a prompt by giving the index of the last entry, as shown by `--look`. With `--skip-entry`,
+    /// repeat its index on a replica that has not received that entry.
     #[arg(long, value_name = "INDEX")]
     pub(crate) confirm: Option<u64>,
 }

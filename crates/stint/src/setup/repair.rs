@@ -1,5 +1,5 @@
 //! `stint repair`: makes a surviving replica the only member after a majority is lost, restores damaged state
-//! from a peer, or downgrades the storage format.
+//! from a peer, skips a log entry, or downgrades the storage format.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, bail};
-use stint_consensus::{Member, RecoverConfig, Recovered, SurvivorInfo};
+use stint_consensus::{EntryToSkip, Member, RecoverConfig, Recovered, SurvivorInfo};
 use stint_core::{Level, Timestamp};
-use stint_storage::Store;
+use stint_storage::{Identity, Store};
 
 use crate::args::recovery::Repair;
 use crate::config::Config;
@@ -32,16 +32,12 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     if args.downgrade {
         return downgrade(&config);
     }
+    if let Some(index) = args.skip_entry {
+        return skip_entry(args, &config, index);
+    }
     let own = stint_consensus::examine(dir)
         .with_context(|| format!("{}: cannot read the data to repair", dir.display()))?;
-    if own.identity != config.identity() {
-        bail!(
-            "{}: this is the data of {}, but the configuration is for {}",
-            dir.display(),
-            print::describe_replica(own.identity),
-            print::describe_replica(config.identity())
-        );
-    }
+    check_identity(&config, own.identity)?;
     print::text(&describe_survivor(dir, &own))?;
     let newer = compare(&own, &args.also)?;
     if args.look {
@@ -65,6 +61,57 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
         "replica {} is now the only member of its cluster; a copy of its previous data is in \
          {}. Start it with: stint serve --config {}. The lost replicas must not return with \
          their old data: wipe them and join new ones (stint cluster invite)",
+        config.id,
+        copy.display(),
+        args.layered.config.display()
+    ));
+    Ok(Exit::Done)
+}
+
+fn check_identity(config: &Config, found: Identity) -> anyhow::Result<()> {
+    if found != config.identity() {
+        bail!(
+            "{}: this is the data of {}, but the configuration is for {}",
+            config.data_dir.display(),
+            print::describe_replica(found),
+            print::describe_replica(config.identity())
+        );
+    }
+    Ok(())
+}
+
+/// Voids one log entry, after copying the data directory.
+fn skip_entry(args: &Repair, config: &Config, index: u64) -> anyhow::Result<Exit> {
+    let dir = config.data_dir.as_path();
+    Store::identity_of(dir)?.map_or(Ok(()), |found| check_identity(config, found))?;
+    if let Some(given) = args.confirm.filter(|given| *given != index) {
+        bail!("--confirm {given}: the entry to skip is {index}; nothing was changed");
+    }
+    let entry = stint_consensus::examine_entry(dir, index).with_context(|| {
+        format!("{}: cannot skip entry {index}; nothing was changed", dir.display())
+    })?;
+    let found = match &entry {
+        EntryToSkip::Command(description) => description,
+        EntryToSkip::Missing => "not in the log of this replica",
+        EntryToSkip::Skipped => "already skipped",
+    };
+    print::line(&format!("entry {index}: {found}"))?;
+    if args.look || entry == EntryToSkip::Skipped {
+        return Ok(Exit::Done);
+    }
+    if entry == EntryToSkip::Missing && args.confirm.is_none() {
+        bail!(
+            "replica {} does not have entry {index}; nothing was changed. Check the index. If the other replicas \
+             fail on it and this one was behind, add --confirm {index}",
+            config.id
+        );
+    }
+    let copy = copy_data_dir(dir, args.copy_to.as_deref())?;
+    stint_consensus::skip_entry(dir, index)
+        .with_context(|| format!("{}: repair failed", dir.display()))?;
+    print::note(&format!(
+        "replica {} now skips entry {index}, and rejects the replicas that do not; a copy of its previous data is \
+         in {}. Run the same command on every other replica, then start each with: stint serve --config {}",
         config.id,
         copy.display(),
         args.layered.config.display()
