@@ -147,6 +147,7 @@ impl Restored {
             parts.jobs.push(Arc::new(job));
         }
         extend(&mut parts.recently_ended, chunk.recently_ended)?;
+        extend(&mut parts.consequences, chunk.consequences)?;
         extend(&mut parts.crons, chunk.crons)?;
         extend(&mut parts.backfills, chunk.backfills)?;
         extend(&mut parts.action_configs, chunk.action_configs)?;
@@ -257,6 +258,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.backfills, |chunk| &mut chunk.backfills),
         section(parts.secrets, |chunk| &mut chunk.secrets),
         section(parts.teams, |chunk| &mut chunk.teams),
+        section(parts.consequences, |chunk| &mut chunk.consequences),
     ];
     let chunks = std::iter::from_fn(move || {
         let mut encoded = encode_jobs(&mut jobs);

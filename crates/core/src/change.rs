@@ -1,24 +1,34 @@
 //! Applies commands to the state, with one module for each kind of command.
+//!
+//! The modules never import each other in a cycle. A command changes its own job, and `consequence` then processes what
+//! follows for other jobs, with the handlers in `cancellation` and `workflow`. All of them end jobs through `ending` and
+//! `completion`, which only queue further consequences.
 
-use crate::record::{Answer, Command, Events, Outcome, Reply, Timestamp};
-use crate::state::State;
+use crate::record::{Answer, Budget, Command, Events, Level, Outcome, Reply, Timestamp};
+use crate::state::{Meter, State};
 
 mod action_config;
 mod advance;
 mod alarm;
+mod attempt;
 mod backfill;
 mod batch;
 mod bulk;
 mod calendar;
 mod cancel;
+mod cancellation;
 mod check;
 mod claim;
 mod compaction;
 mod completion;
 mod conditions;
+mod consequence;
 mod cron;
 mod declare;
+mod dependants;
 mod disconnect;
+mod ending;
+mod everywhere;
 mod expected;
 mod family;
 mod finish;
@@ -27,12 +37,14 @@ mod lease;
 mod level;
 mod lines;
 mod members;
+mod new_job;
 mod notify;
 mod offer;
 mod pause;
 mod progress;
 mod recovery;
 mod remote_workers;
+mod retry;
 mod rule;
 mod saturation;
 mod secret;
@@ -48,14 +60,20 @@ impl State {
     /// The clock never moves backwards. Every command produces a reply or a refusal. A refused command
     /// changes nothing, but time still advances.
     pub fn apply(&mut self, at: Timestamp, command: Command) -> Outcome {
+        self.apply_within(at, command, Budget::DEFAULT)
+    }
+
+    /// Like [`Self::apply`], with another budget. Tests use a small one to split the consequences of every command.
+    pub fn apply_within(&mut self, at: Timestamp, command: Command, budget: Budget) -> Outcome {
+        self.meter = Meter::new((self.level >= Level::SEVENTH).then_some(budget));
         let mut events = Events::new();
         let before = self.now;
         self.sequence += 1;
         advance::advance(self, at, &mut events);
         let mut reply = self.execute(command, &mut events);
-        workflow::settle(self, &mut events);
+        consequence::settle(self, &mut events);
         if backfill::start_jobs(self, &mut events) {
-            workflow::settle(self, &mut events);
+            consequence::settle(self, &mut events);
         }
         workflow::update_reply(self, &events, &mut reply);
         self.update_revision(&events);
@@ -65,6 +83,7 @@ impl State {
         // shared limit.
         declare::retain::release(self, &events);
         self.update_reservations(before, &mut events);
+        self.meter = Meter::default();
         Outcome { reply, events }
     }
 

@@ -36,6 +36,7 @@
 //! 10. Each notifier reports a job's final failure once, individually or in a [`Storm`] summary.
 //! 11. A job is only claimed by a worker that its own and its action's [`Placement`] allow.
 //! 12. Each step of a [`Workflow`] is released once, after its predecessors, or ends with a recorded reason.
+//! 13. An entry works on the consequences of changes only within its [`Budget`], and later entries do the rest.
 //!
 //! [`invariant::check`] verifies these in code.
 //!
@@ -46,7 +47,7 @@
 //! - `record`: plain data types (commands, jobs, crons, workers, replies, events) and the [`limits`]
 //!
 //! Each module imports only those listed after it. Start with [`Command`], then [`State::apply`] in
-//! `change.rs`, then `change/claim.rs`, `lease.rs` and `finish.rs`.
+//! `change.rs`, then `change/claim.rs`, `lease.rs`, `finish.rs` and `consequence.rs`.
 
 mod change;
 mod record;

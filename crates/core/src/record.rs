@@ -12,6 +12,7 @@ mod calendar;
 mod capacity;
 mod command;
 mod compaction;
+mod consequence;
 mod cron;
 mod declaration;
 mod declared;
@@ -71,23 +72,27 @@ pub use calendar::{AllowedDays, Calendar, Day};
 pub use capacity::CapacityMap;
 pub use command::{Bulk, Command, Exit, ExitCause, Finished, NewJob, Offer, Registration};
 pub use compaction::{COMPACTION_ACTION, Compaction, Retention};
+pub use consequence::{Budget, Consequence, ConsequenceKind};
 pub use cron::{
     Cron, CronKey, CronPolicy, Firing, Missed, NewCron, Overlap, Passed, Pause, Skip, SkipReason,
     TickCounts, TickHistory, TickOutcome, TickRecord, Ticked,
 };
 pub use declaration::{Declaration, Declarations, Mismatch};
+pub(crate) use declaration::{InvalidParameter, ParameterProblem};
 pub use declared::{Declare, DeclaredAction, DeclaredChange, DeclaredOffer};
 pub use defaulted::{DefaultedField, DefaultedFields};
 pub use disconnect::{
     Claims, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect, DisconnectedRun,
     Previous,
 };
+pub(crate) use environment::unpassable_parameter;
 pub use environment::{check_environment, variable_name};
 pub use event::{Event, Topic};
 pub use family::{Children, Ending, Parent};
 pub use flow::{
     After, Approval, Conclusion, Decision, EndKind, EndReason, FanOut, Flow, Item, ItemCounts,
-    JobRole, Predecessor, Run, Start, StepFailure, StepLink, StepRecord, StepState,
+    Items, JobRole, PendingItems, Predecessor, Run, Start, StepFailure, StepLink, StepRecord,
+    StepState,
 };
 pub use health::{Alarm, CheckRun, Failing, Health, LastRun, Report};
 pub use id::{
@@ -131,4 +136,4 @@ pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use usage::{Progress, ReportedProgress, Usage};
 pub use worker::{Draining, Profile, Worker, WorkerStatus};
 pub use workflow::{Adopted, ForEach, Step, StepError, StepKind, Template, When, Workflow};
-pub(crate) use workflow::{BoundTemplate, Scope, items_of};
+pub(crate) use workflow::{BoundTemplate, JsonReader, Scope, items_of};

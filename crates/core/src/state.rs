@@ -12,6 +12,7 @@ use crate::record::{
 mod alarms;
 mod backfills;
 mod calendars;
+mod consequences;
 mod crons;
 mod declared;
 mod disconnected;
@@ -42,6 +43,8 @@ mod wait;
 
 use alarms::Alarms;
 use backfills::Backfills;
+use consequences::Consequences;
+pub(crate) use consequences::Meter;
 use crons::Crons;
 use declared::Declared;
 pub(crate) use declared::Entries;
@@ -99,6 +102,8 @@ pub struct State {
     pub(crate) recent: Recent,
     pub(crate) family: Family,
     pub(crate) flows: Flows,
+    pub(crate) consequences: Consequences,
+    pub(crate) meter: Meter,
     pub(crate) crons: Crons,
     pub(crate) backfills: Backfills,
     pub(crate) last_generation: Generation,
@@ -139,7 +144,8 @@ impl State {
             [due, expires, overdue, missing, self.storms.first_end(), self.limiters.next_opening()];
         let of_workers = [self.next_reservation_check(), self.next_forgotten().map(|(at, _)| at)];
         let times_out = self.flows.timeouts.first().map(|(at, _)| *at);
-        let of_flows = [times_out, self.next_run_to_start().map(|_| self.now)];
+        let has_work = self.has_pending_work() || self.next_run_to_start().is_some();
+        let of_flows = [times_out, has_work.then_some(self.now)];
         let backfill = self.running_backfills().any(|one| one.has_work()).then_some(self.now);
         all.into_iter().chain(of_workers).chain(of_flows).chain([backfill]).flatten().min()
     }
@@ -179,10 +185,6 @@ impl State {
         assert!(was_in, "job {} is claimable ({}) but not queued", job.id, job.status);
     }
 
-    pub(crate) fn expect_job(&self, id: JobId) -> &Arc<Job> {
-        self.jobs.get(&id).expect("the caller checked that the job is live")
-    }
-
     /// Returns the job if this worker holds this lease on it in this epoch.
     pub(crate) fn job_under_lease(
         &self,
@@ -220,6 +222,11 @@ impl State {
     pub(crate) fn change_worker<T>(&mut self, id: WorkerId, f: impl FnOnce(&mut Worker) -> T) -> T {
         let worker = self.workers.get_mut(&id).expect("the caller checked that the worker exists");
         f(Arc::make_mut(worker))
+    }
+
+    /// Emits the current record of a worker.
+    pub(crate) fn announce(&self, events: &mut Events, id: WorkerId) {
+        events.extend(self.workers.get(&id).map(Arc::clone).map(Event::WorkerChanged));
     }
 
     /// Inserts a new job and assigns its sequence number.
@@ -285,8 +292,12 @@ impl State {
 
     /// Like [`Self::change`], for a change to the parameters or results that a job holds.
     pub(crate) fn resize(&mut self, id: JobId, f: impl FnOnce(&mut Job)) {
-        let before = self.expect_job(id).parameter_bytes();
-        let after = self.change(id, f).parameter_bytes();
+        let mut before = 0;
+        let job = self.change(id, |job| {
+            before = job.parameter_bytes();
+            f(job);
+        });
+        let after = job.parameter_bytes();
         self.parameter_bytes = self.parameter_bytes + after - before;
     }
 
@@ -312,6 +323,7 @@ impl State {
         self.index.remove(&job);
         self.teams.count(&job.spec.action, Some(job.run().is_some()), None);
         self.flows.remove(&job);
+        self.consequences.remove(id, job.retried_by);
         self.jobs.remove(&id);
         if let Some(parent) = job.parent {
             self.family.remove(root, parent, id);

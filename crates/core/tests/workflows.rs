@@ -2,9 +2,11 @@
 
 mod workflows {
     mod after;
+    mod budget;
     mod cancel;
     mod cluster;
     mod declare;
+    mod memory;
     mod random;
     mod results;
     mod resume;

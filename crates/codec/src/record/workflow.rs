@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Adopted, After, Approval, Conclusion, Decision, EndKind, EndReason, FanOut, Flow, ForEach,
-    Item, ItemCounts, JobRole, Predecessor, Run, Start, Step, StepError, StepFailure, StepKind,
-    StepLink, StepRecord, StepState, Template, When, Workflow,
+    Adopted, After, Approval, Conclusion, Consequence, ConsequenceKind, Decision, EndKind,
+    EndReason, FanOut, Flow, ForEach, Item, ItemCounts, Items, JobRole, PendingItems, Predecessor,
+    Run, Start, Step, StepError, StepFailure, StepKind, StepLink, StepRecord, StepState, Template,
+    When, Workflow,
 };
 use stint_proto::log::v1 as pb;
 
@@ -49,6 +50,7 @@ record! {
     EndReason => EndReason { kind, detail }
     After => After { jobs, when }
     Predecessor => Predecessor { job, conclusion }
+    Consequence => Consequence { kind, job }
     Adopted => Adopted { step, record, items, steps }
 }
 
@@ -63,6 +65,15 @@ numbered! {
         Failed = 4,
         Canceled = 5,
         Skipped = 6,
+    }
+    ConsequenceKind, "consequence" {
+        Cancel = 0,
+        CancelTree = 1,
+        CancelChildren = 2,
+        CancelDescendants = 3,
+        Review = 4,
+        AwaitListMemory = 5,
+        AwaitStepMemory = 6,
     }
     EndKind, "end reason" {
         UpstreamFailed = 0,
@@ -127,6 +138,14 @@ convert! {
     StepKind => Option<pb::StepKind> { |kind| Some(kind.to_wire()), |wire| or_default(wire) }
     ItemCounts => Option<pb::ItemCounts> { |counts| Some(counts.to_wire()), |wire| or_default(wire) }
     Decision => Option<pb::Decision> { |own| Some(own.to_wire()), |wire| required(wire, "decision") }
+    Items => Vec<pb::Item> {
+        |items| items.iter().map(Convert::to_wire).collect(),
+        |wire| wire.into_iter().map(from_wire::<Item, _>).collect(),
+    }
+    PendingItems => Vec<pb::PendingItem> {
+        |items| items.iter().map(|(index, text)| (index, text.to_owned()).to_wire()).collect(),
+        |wire| wire.into_iter().map(from_wire::<(usize, String), _>).collect(),
+    }
     Arc<str> => String { |text| text.to_string(), |text| Ok(text.into()) }
     /// The arguments of a refusal.
     StepError => Vec<String> {

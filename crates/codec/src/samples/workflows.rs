@@ -106,8 +106,12 @@ pub(crate) fn parts() -> Parts {
         is_resumed: true,
         is_past_deadline: true,
     };
-    let fan_out =
-        FanOut { items: items(), pending: [(3, "7".to_owned())].into(), counts: COUNTS, failure };
+    let fan_out = FanOut {
+        items: items().into_iter().collect(),
+        pending: [(3, "7")].into_iter().collect(),
+        counts: COUNTS,
+        failure,
+    };
     let times_out_at = Some(Timestamp::from_ms(9));
     let approval =
         Approval { message: "go on?".to_owned(), times_out_at, decision: Some(decision()) };

@@ -1,12 +1,10 @@
 //! Handles action configs: extra parameters for every job of an action. An action has at most one config.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::change::offer;
-use crate::change::submit::action_is_open;
+use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{parameters_within_limits, truncated};
-use crate::record::{ActionConfig, Answer, Event, Events, JobSpec, Refusal, Reply, limits};
+use crate::record::{ActionConfig, Answer, Event, Events, Refusal, Reply, limits};
 use crate::state::State;
 
 /// Creates or replaces the config of an action. Existing jobs keep their parameters.
@@ -32,18 +30,4 @@ pub(crate) fn delete(state: &mut State, events: &mut Events, action: &str) -> An
     let config = config.ok_or_else(|| Refusal::NoSuchActionConfig(truncated(action)))?;
     events.push(Event::ActionConfigDeleted(config));
     Ok(Reply::Ok)
-}
-
-/// Adds the config's parameters to `spec` where it does not set them, and returns the names that were added.
-pub(crate) fn complete(state: &State, spec: &mut JobSpec) -> BTreeSet<String> {
-    let mut given = BTreeSet::new();
-    let Some(config) = state.action_configs.get(&spec.action) else { return given };
-    for (name, value) in config.parameters.iter().flatten() {
-        if spec.parameters.as_ref().is_none_or(|own| !own.contains_key(name)) {
-            given.insert(name.to_owned());
-            let parameters = spec.parameters.get_or_insert_default();
-            parameters.insert(name.to_owned(), value.to_owned());
-        }
-    }
-    given
 }

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, family, notify, remote_workers, workflow};
-use crate::record::{Event, Events, JobId, Status, Timestamp, limits};
+use crate::change::{alarm, consequence, ending, notify, remote_workers, workflow};
+use crate::record::{Event, Events, Timestamp, limits};
 use crate::state::{ListKey, State};
 
 /// Processes everything that is due by `at`. The clock never moves backwards.
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     state.now = state.now.max(at);
     expire_due(state, events);
-    workflow::time_out_due(state, events);
+    time_out_due(state, events);
     remote_workers::forget_absent(state, events);
     promote_due(state, events);
     notify::end_storms(state, events);
@@ -22,12 +22,12 @@ pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
 
 /// Moves scheduled jobs that are now due into the queue.
 fn promote_due(state: &mut State, events: &mut Events) {
-    for _ in 0..limits::PROMOTIONS_PER_ENTRY_MAX {
+    for _ in 0..state.meter.timers_max(limits::PROMOTIONS_PER_ENTRY_MAX) {
         match state.later.first().copied() {
             Some(key) if key.scheduled_at <= state.now => {
                 state.later.remove(&key);
                 state.due_cursor = key;
-                let job = Arc::clone(state.expect_job(key.id));
+                let Some(job) = state.jobs.get(&key.id).map(Arc::clone) else { continue };
                 state.queue.insert(&job);
                 state.start_reservation(&job);
                 events.push(Event::Due(job));
@@ -42,16 +42,22 @@ fn promote_due(state: &mut State, events: &mut Events) {
 
 /// Cancels jobs that were not claimed before their `expires_at`.
 fn expire_due(state: &mut State, events: &mut Events) {
-    for _ in 0..limits::EXPIRIES_PER_ENTRY_MAX {
+    for _ in 0..state.meter.timers_max(limits::EXPIRIES_PER_ENTRY_MAX) {
         match state.expiring.first().copied() {
-            Some((at, id)) if at <= state.now => expire(state, events, id),
+            Some((at, id)) if at <= state.now => ending::expire(state, events, id),
             Some(_) | None => return,
         }
+        consequence::follow(state, events);
     }
 }
 
-/// Cancels a claimable or blocked job and marks it as expired.
-pub(crate) fn expire(state: &mut State, events: &mut Events, id: JobId) {
-    state.change(id, |job| job.is_expired = true);
-    family::end(state, events, id, Status::Cancel);
+/// Handles the blocked jobs that expire, the approvals that time out and the runs that reach their deadline.
+fn time_out_due(state: &mut State, events: &mut Events) {
+    for _ in 0..state.meter.timers_max(limits::TIMEOUTS_PER_ENTRY_MAX) {
+        match state.flows.timeouts.first().copied() {
+            Some((at, id)) if at <= state.now => workflow::time_out(state, events, id),
+            Some(_) | None => return,
+        }
+        consequence::follow(state, events);
+    }
 }

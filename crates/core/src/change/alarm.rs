@@ -3,41 +3,13 @@
 //! The deadlines are part of the state, so each alarm is raised once, by the first entry that reaches its
 //! deadline.
 
-use std::sync::Arc;
-
+use crate::change::new_job::due_at;
 use crate::change::{expected, notify};
 use crate::record::{
-    Alarm, Events, FinishedRun, Job, JobId, Notification, Occasion, Slow, Span, Status, Subject,
+    Alarm, Events, FinishedRun, Job, JobId, Notification, Occasion, Slow, Status, Subject,
     Timestamp, limits,
 };
 use crate::state::State;
-
-/// Sets the `late` and `slow` alarms of a new job from its schedule or action. A blocked job gets them at its release.
-pub(crate) fn set(state: &State, job: &mut Job) {
-    if let Some(alarms) = alarms_of(state, job) {
-        (job.alarm, job.slow) = alarms;
-    }
-}
-
-/// Sets the alarms of a job that has just been released, and returns the job.
-pub(crate) fn start(state: &mut State, id: JobId) -> Arc<Job> {
-    match alarms_of(state, state.expect_job(id)) {
-        Some(alarms) => state.change(id, |job| (job.alarm, job.slow) = alarms),
-        None => Arc::clone(state.expect_job(id)),
-    }
-}
-
-/// Returns the `late` alarm and the `slow` duration, if the job needs either.
-fn alarms_of(state: &State, job: &Job) -> Option<(Alarm, Option<Span>)> {
-    if state.has_no_rules() || job.is_blocked() {
-        return None;
-    }
-    let subject = state.subject_of(job);
-    // A backfill is meant to wait for other jobs.
-    let late = state.alert_setting(&subject, |alerts| alerts.late).filter(|_| !job.is_backfill());
-    let slow = state.slow_after(&subject);
-    (late.is_some() || slow.is_some()).then(|| (Alarm::after(due_at(job), late), slow))
-}
 
 /// Remembers the duration of a successful job whose subject has `slow = "auto"`. A backfill's jobs are not typical.
 pub(crate) fn record_duration(state: &mut State, job: &Job) {
@@ -57,20 +29,10 @@ pub(crate) fn record_duration(state: &mut State, job: &Job) {
     }
 }
 
-/// Returns the time from which lateness is measured: the tick for a cron job, even when catching up. A job
-/// that a client backdates is only due from its creation.
-fn due_at(job: &Job) -> Timestamp {
-    if job.cron.is_some() && !job.is_for_past_tick() {
-        job.scheduled_at
-    } else {
-        job.due_since().max(job.created_at)
-    }
-}
-
 /// Raises the alarms that are due.
 pub(crate) fn raise_due(state: &mut State, events: &mut Events) {
     let now = state.now;
-    for _ in 0..limits::ALARMS_PER_ENTRY_MAX {
+    for _ in 0..state.meter.timers_max(limits::ALARMS_PER_ENTRY_MAX) {
         if let Some((at, subject)) = state.healths.first_due().filter(|(at, _)| *at <= now).cloned()
         {
             raise_of_subject(state, events, subject, at);

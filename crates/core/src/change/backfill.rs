@@ -5,12 +5,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::change::{cancel, submit};
+use crate::change::{cancel, new_job, submit};
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Backfill, BackfillChange, BackfillCounts, BackfillStatus, BackfillTicks, Cron, CronKey,
-    CronLink, Event, Events, Job, JobId, NewBackfill, NewJob, Origin, Policy, Priority, Refusal,
-    Reply, ScheduledTime, SkipReason, Status, limits,
+    CronLink, Event, Events, JobId, NewBackfill, NewJob, Origin, Policy, Priority, Refusal, Reply,
+    ScheduledTime, SkipReason, limits,
 };
 use crate::state::State;
 
@@ -97,28 +97,6 @@ fn end(state: &mut State, cron: &CronKey, status: BackfillStatus) {
     state.backfills.change(cron, |backfill| backfill.end(status, now));
 }
 
-/// Counts a finished job for its backfill, or lets its retry take its place.
-pub(crate) fn job_ended(state: &mut State, job: &Job) {
-    let link = job.cron.filter(|_| job.is_backfill());
-    let Some(cron) = link.and_then(|link| state.crons.key_of(&job.spec.action, link.id)) else {
-        return;
-    };
-    state.backfills.change(&cron, |backfill| {
-        if !backfill.jobs.remove(&job.id) {
-            return;
-        }
-        if let Some(retry) = job.retried_by {
-            backfill.jobs.insert(retry);
-        } else if job.status == Status::Done {
-            backfill.counts.succeeded += 1;
-        } else if job.has_failed_permanently() {
-            backfill.counts.failed += 1;
-        } else {
-            backfill.counts.canceled += 1;
-        }
-    });
-}
-
 /// Creates the jobs for which backfills have free slots, and ends the backfills that cannot go on. It runs after
 /// every command, and returns whether it created a job.
 pub(crate) fn start_jobs(state: &mut State, events: &mut Events) -> bool {
@@ -155,7 +133,7 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
     } else if backfill.is_complete() {
         BackfillStatus::Done
     } else if let Some(time) = backfill.startable() {
-        let new = new_job(state, cron, backfill, time);
+        let new = job_for_tick(state, cron, backfill, time);
         let id = new.id;
         let Err(refusal) = submit::admit(state, events, new) else {
             state.backfills.change(key, |backfill| {
@@ -173,9 +151,9 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
 }
 
 /// Builds the job for a tick. Its `scheduled_at` is the tick, by which a later backfill finds it in history.
-fn new_job(state: &State, cron: &Cron, backfill: &Backfill, time: ScheduledTime) -> NewJob {
+fn job_for_tick(state: &State, cron: &Cron, backfill: &Backfill, time: ScheduledTime) -> NewJob {
     let base = JobId::from_bytes(backfill.request.id.to_bytes());
-    let id = submit::free_id(state, base, state.now, format!("backfill of {}", time.at.as_ms()));
+    let id = new_job::free_id(state, base, state.now, format!("backfill of {}", time.at.as_ms()));
     let link = CronLink { id: cron.id, tick: Some(time.at) };
     let time = ScheduledTime { is_backfill: true, ..time };
     NewJob {

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::change::{submit, workflow};
+use crate::change::{new_job, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
-    Accepted, ActionName, Answer, Events, Job, JobId, NewJob, Refusal, Reply, TeamName, limits,
+    Accepted, ActionName, Answer, Events, Job, JobId, Level, NewJob, Refusal, Reply, TeamName,
+    limits,
 };
 use crate::state::{Shape, State};
 
@@ -50,6 +51,8 @@ struct Batch {
     parameter_bytes: u64,
     /// The number of jobs that its runs create for their steps.
     steps: usize,
+    /// The number of unfinished jobs that its jobs wait for.
+    dependencies: usize,
     /// The number of new jobs and steps of each team.
     of_teams: BTreeMap<TeamName, usize>,
 }
@@ -78,7 +81,7 @@ impl Batch {
         match self.places.get(&new.id).and_then(|place| self.jobs.get(*place)) {
             Some(job) if is_same(job) => Ok(true),
             Some(_) => Err(Refusal::IdTaken(new.id)),
-            None => Ok(submit::find_duplicate(state, new.id, new.id_sequence, is_same)?.is_some()),
+            None => Ok(new_job::find_duplicate(state, new.id, new.id_sequence, is_same)?.is_some()),
         }
     }
 
@@ -95,7 +98,12 @@ impl Batch {
             *added += 1 + steps;
             state.check_team_has_space(&job.spec.action, *added)?;
         }
-        self.parameter_bytes += job.parameter_bytes();
+        if let Some(after) = job.after().filter(|_| state.level >= Level::SEVENTH) {
+            self.dependencies += after.unfinished().count();
+            let all = state.flows.dependencies.len() + self.dependencies;
+            at_most("number of dependencies on unfinished jobs", all, limits::DEPENDENCIES_MAX)?;
+        }
+        self.parameter_bytes += submit::bytes_needed(state, job);
         submit::has_free_space(state, self.parameter_bytes)?;
         let (action, shape) = (&job.spec.action, Shape::unpinned(job));
         if !self.shapes.get(action).is_some_and(|new| new.contains(&shape))

@@ -1,8 +1,9 @@
 //! Handles claims: a worker asks for jobs, and the state machine chooses them.
 
-use crate::change::{advance, disconnect};
+use crate::change::{consequence, disconnect, ending};
 use crate::record::{
-    Answer, Attempt, Epoch, Event, Events, LeaseId, Level, Refusal, Reply, Status, WorkerId, limits,
+    Answer, Attempt, Epoch, Event, Events, JobId, LeaseId, Level, Refusal, Reply, Status, WorkerId,
+    limits,
 };
 use crate::state::State;
 
@@ -24,12 +25,12 @@ pub(crate) fn claim(
     let picked: Vec<_> = state
         .pick(worker, max)
         .into_iter()
-        .map(|job| {
-            let record = state.expect_job(job);
+        .filter_map(|job| state.jobs.get(&job))
+        .map(|record| {
             let offer = state.offer_by(worker, &record.spec.action);
             let mut traits = offer.map(|offer| offer.traits).unwrap_or_default();
             traits.disconnect_timeout = disconnect::timeout_for(state, worker, record);
-            (job, traits)
+            (record.id, traits)
         })
         .collect();
     let host = worker.host().filter(|_| state.level >= Level::SIXTH).unwrap_or_default().to_owned();
@@ -37,8 +38,7 @@ pub(crate) fn claim(
     disconnect::count_claim(state, id, has_timeout);
     let mut count = 0;
     for (job, traits) in &picked {
-        if state.expect_job(*job).has_expired(state.now) {
-            advance::expire(state, events, *job);
+        if !may_start(state, events, *job) {
             continue;
         }
         count += 1;
@@ -68,4 +68,16 @@ pub(crate) fn claim(
         events.push(Event::Claimed(job));
     }
     Ok(Reply::Claimed { count })
+}
+
+/// Checks whether a selected job can start, and cancels it if it has expired. The expiry of an earlier job of the same
+/// claim may have canceled it.
+fn may_start(state: &mut State, events: &mut Events, id: JobId) -> bool {
+    let Some(job) = state.jobs.get(&id) else { return false };
+    if job.has_expired(state.now) && (job.is_claimable() || state.level < Level::SEVENTH) {
+        ending::expire(state, events, id);
+        consequence::follow(state, events);
+        return false;
+    }
+    job.is_claimable() && !state.may_be_canceled(id)
 }

@@ -6,17 +6,32 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, backfill, family, finish, health, workflow};
-use crate::record::{Conclusion, Ending, Events, Job, JobId, Status};
+use crate::change::{alarm, dependants, health, retry};
+use crate::record::{Conclusion, Ending, Events, Job, JobId, JobRole, PendingItems, Status};
 use crate::state::State;
 
-/// Finishes a job that has no run and no unfinished children.
+/// Finishes a job that has no run and no unfinished children, and the ancestors that were waiting only for it.
 pub(crate) fn complete(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
-    workflow::before_end(state, id);
-    let job = state.expect_job(id);
+    let mut next = Some((id, ending));
+    while let Some((id, ending)) = next {
+        next = complete_one(state, events, id, ending);
+    }
+}
+
+/// Finishes one job. Returns its parent with that parent's outcome, if the parent can finish now.
+fn complete_one(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    ending: Ending,
+) -> Option<(JobId, Ending)> {
+    if !state.jobs.get(&id)?.has_process() {
+        state.resize(id, drop_working_data);
+    }
+    let job = state.jobs.get(&id)?;
     let status = final_status(job, ending);
     let is_failure = status == Status::Error && !matches!(ending, Ending::Final(_));
-    let retry = if is_failure { finish::retry_of(state, job) } else { None };
+    let retry = if is_failure { retry::id_for(state, job) } else { None };
     // Holding the record makes the changes below copy it, so hold it only for a retry.
     let failed = retry.map(|retry| (Arc::clone(job), retry));
     if retry.is_some() {
@@ -24,17 +39,27 @@ pub(crate) fn complete(state: &mut State, events: &mut Events, id: JobId, ending
     }
     let ended = state.leave(events, id, status);
     match failed {
-        Some((job, retry)) => finish::retry(state, events, &job, retry),
+        Some((job, retry)) => retry::create(state, events, &job, retry),
         None => health::job_ended(state, events, &ended),
     }
     alarm::record_duration(state, &ended);
-    workflow::job_ended(state, &ended);
-    backfill::job_ended(state, &ended);
-    if let Some(parent) = ended.parent {
-        // `status` is from before a requested deletion, which does not undo a success.
-        let is_skipped = ended.conclusion() == Conclusion::Skipped;
-        let has_failed = status != Status::Done && !is_skipped && retry.is_none();
-        family::child_ended(state, events, parent, has_failed);
+    dependants::job_ended(state, &ended);
+    // `status` is from before a requested deletion, which does not undo a success.
+    let is_skipped = ended.conclusion() == Conclusion::Skipped;
+    let has_failed = status != Status::Done && !is_skipped && retry.is_none();
+    let parent = state.change(ended.parent?, |parent| {
+        parent.children.left -= 1;
+        parent.children.failed += u32::from(has_failed);
+    });
+    Some((parent.id, parent.ending.filter(|_| parent.children.left == 0)?))
+}
+
+/// Drops the data that a job needed only while it was unfinished, so that history does not store it.
+fn drop_working_data(job: &mut Job) {
+    match &mut job.flow_mut().role {
+        JobRole::Run(run) => run.steps.iter_mut().for_each(|record| record.result = None),
+        JobRole::FanOut(fan_out) => fan_out.pending = PendingItems::default(),
+        JobRole::Process | JobRole::Approval(_) => {}
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::change::submit::action_is_open;
-use crate::change::{calendar, offer};
+use crate::change::calendar;
+use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
     Answer, Cron, CronKey, CronPolicy, Event, Events, Firing, Level, NewCron, Refusal, Reply,
@@ -12,7 +12,6 @@ use crate::record::{
 use crate::state::State;
 
 mod control;
-pub(super) mod everywhere;
 mod fire;
 mod undecided;
 

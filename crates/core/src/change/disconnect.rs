@@ -9,12 +9,11 @@
 //! - The leader has seen it disconnected for longer than its timeout, so its guardian has killed it.
 //! - An administrator states that the host is off.
 
-use crate::change::lease::{self, Loss};
-use crate::change::{notify, remote_workers};
+use crate::change::attempt::{self, Loss};
+use crate::change::remote_workers;
 use crate::record::{
     Answer, Attempt, DISCONNECT_TIMEOUT_PINNED, Disconnect, Epoch, Events, Job, JobId, Level,
-    Notification, Occasion, Placement, Refusal, Registration, Reply, Span, Worker, WorkerId,
-    WorkerStatus,
+    Placement, Refusal, Registration, Reply, Span, Worker, WorkerId, WorkerStatus,
 };
 use crate::state::State;
 
@@ -22,10 +21,10 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, command: Disconnect)
     match command {
         Disconnect::Reconnect { worker, epoch } => reconnect(state, events, worker, epoch),
         Disconnect::Expire(seen) => {
-            if state.disconnected_run(seen.job).is_none_or(|(run, _)| run != seen) {
-                return Err(Refusal::StaleLease { job: seen.job, lease: seen.lease });
-            }
-            let worker = state.expect_job(seen.job).worker.expect("a running job has a worker");
+            let is_current = state.disconnected_run(seen.job).is_some_and(|(run, _)| run == seen);
+            let worker =
+                state.jobs.get(&seen.job).filter(|_| is_current).and_then(|job| job.worker);
+            let worker = worker.ok_or(Refusal::StaleLease { job: seen.job, lease: seen.lease })?;
             release(state, events, worker, [seen.job]);
             Ok(Reply::Ok)
         }
@@ -55,7 +54,7 @@ fn reconnect(state: &mut State, events: &mut Events, id: WorkerId, epoch: Epoch)
         worker.renew(now);
     });
     if was_dead {
-        lease::announce(state, events, id);
+        state.announce(events, id);
     }
     Ok(Reply::Reconnected { last_lease: state.last_lease })
 }
@@ -68,11 +67,11 @@ fn release(
     jobs: impl IntoIterator<Item = JobId>,
 ) {
     for job in jobs {
-        lease::lose(state, events, job, Loss::Death);
+        attempt::lose(state, events, job, Loss::Death);
     }
     // The roster lists a worker as gone once it has no runs.
     state.relist_worker(id, |_| {});
-    lease::announce(state, events, id);
+    state.announce(events, id);
     remote_workers::forget_if_revoked(state, events, id);
 }
 
@@ -126,21 +125,4 @@ pub(crate) fn has_ended(previous: &Worker, new: &Registration, run: &Attempt) ->
         || run.traits.disconnect_timeout.is_none()
         || run.epoch == new.previous.epoch
         || is_recorded
-}
-
-/// Notifies the `failure` notifiers that a run was lost in spite of its timeout, unless `worker_lost` is set.
-pub(crate) fn notify_lost(state: &mut State, events: &mut Events, job: &Job, detail: String) {
-    let had_timeout =
-        job.attempts.last().is_some_and(|run| run.traits.disconnect_timeout.is_some());
-    if !had_timeout || state.notification_of(job).is_some() {
-        return;
-    }
-    let subject = state.subject_of(job);
-    if !state.alerts_in_effect(&subject).notify.contains_key(&Occasion::WorkerLost) {
-        let names = state.notifiers_of(&subject, Occasion::Failure);
-        let what = Notification::new(Occasion::WorkerLost, subject, state.now);
-        let host = notify::host_of(state, job);
-        let what = Notification { job: Some(job.id), detail, host, ..what };
-        notify::notify_via(state, events, &names, &what);
-    }
 }

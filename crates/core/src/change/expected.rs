@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::change::{cron, notify};
+use crate::change::{everywhere, notify};
 use crate::record::{Alarm, Job, Level, Span, Subject, Timestamp, WorkerId, limits};
 use crate::state::State;
 
@@ -14,7 +14,7 @@ use crate::state::State;
 pub(crate) fn update_workers(state: &mut State, subject: &Subject) {
     let Some(every) = every(state, subject) else { return };
     let action = subject.action().filter(|_| is_everywhere(state, subject));
-    let meant = action.into_iter().flat_map(|action| cron::everywhere::workers(state, action));
+    let meant = action.into_iter().flat_map(|action| everywhere::workers(state, action));
     let is_expected = |id: &WorkerId| state.workers.get(id).is_some_and(|it| it.draining.is_none());
     let expected: BTreeSet<_> = meant.map(|(id, _)| id).filter(is_expected).collect();
     let first = Alarm::Set(state.now.plus(every));

@@ -88,7 +88,7 @@ fn may_fail_elsewhere(state: &State, subject: &Subject, job: &Job) -> bool {
     };
     let others = state.index.of_cron(&job.spec.action, link.id).into_iter().flatten();
     let is_open = |other: &JobId| {
-        let other = state.expect_job(*other);
+        let Some(other) = state.jobs.get(other) else { return false };
         let worker = other.policy.pinned_to().and_then(|id| state.workers.get(&id));
         other.cron == job.cron && worker.is_some_and(|worker| worker.is_ready())
     };
@@ -190,19 +190,20 @@ pub(crate) fn cause(job: &Job) -> String {
 pub(crate) fn forget_gone(state: &mut State, events: &[Event]) {
     let mut gone = BTreeSet::new();
     let all = || state.healths().map(|health| &health.subject);
+    let (mut has_rules, mut has_actions) = (false, false);
     for event in events {
         if let Event::CronDeleted(cron) = event {
             gone.extend(Some(Subject::Schedule(cron.key())).filter(|one| is_gone(state, one)));
-        } else if let Event::RulesDeclared = event {
-            gone.extend(all().filter(|one| is_gone(state, one)).cloned());
-        } else if let Event::ActionsDeclared { .. }
-        | Event::WorkerChanged(_)
-        | Event::WorkerRemoved(_) = event
-        {
-            let actions = all().take_while(|one| matches!(one, Subject::Action(_)));
-            gone.extend(actions.filter(|one| is_gone(state, one)).cloned());
         }
+        has_rules |= matches!(event, Event::RulesDeclared);
+        has_actions |= matches!(
+            event,
+            Event::ActionsDeclared { .. } | Event::WorkerChanged(_) | Event::WorkerRemoved(_)
+        );
     }
+    let is_affected =
+        |one: &&Subject| has_rules || has_actions && matches!(one, Subject::Action(_));
+    gone.extend(all().take_while(is_affected).filter(|one| is_gone(state, one)).cloned());
     for subject in gone {
         state.healths.remove(&subject);
     }

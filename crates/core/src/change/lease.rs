@@ -9,42 +9,15 @@
 
 use std::sync::Arc;
 
-use crate::change::{disconnect, family, finish, notify, remote_workers};
+use crate::change::attempt::{self, Loss};
+use crate::change::{consequence, disconnect, ending, remote_workers};
 use crate::record::bounds::{at_most, capacity_within_limits, truncate_profile};
 use crate::record::{
-    Answer, Attempt, AttemptEnd, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId,
-    LeaseId, Occasion, OnWorkerLoss, Refusal, Registration, Reply, Span, Status, Worker, WorkerId,
-    WorkerStatus, limits, offers_within_limits,
+    Answer, Attempt, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId, LeaseId, Refusal,
+    Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
+    offers_within_limits,
 };
 use crate::state::State;
-
-/// The reason why a job lost its worker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Loss {
-    /// The worker's lease expired, or the worker restarted.
-    Death,
-    /// The worker survived and killed the run itself, because the cluster did not renew its lease in time.
-    /// The job is not to blame, so this does not count toward [`limits::RECLAIMS_MAX`].
-    Outage,
-    /// The worker was stopped gracefully.
-    Shutdown,
-}
-
-impl Loss {
-    const fn status(self) -> Status {
-        match self {
-            Self::Death | Self::Outage => Status::WorkerDead,
-            Self::Shutdown => Status::WorkerShutdown,
-        }
-    }
-
-    const fn attempt_end(self) -> AttemptEnd {
-        match self {
-            Self::Death | Self::Outage => AttemptEnd::WorkerDead,
-            Self::Shutdown => AttemptEnd::WorkerShutdown,
-        }
-    }
-}
 
 /// Starts a new epoch of a worker. The runs of its previous epoch are lost, and those that no other worker
 /// has claimed yet wait for [`confirm`].
@@ -110,7 +83,7 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         let job = state.change(job, |job| job.set_status(Status::WorkerResurrection, now));
         events.push(Event::WorkerReturned(job));
     }
-    announce(state, events, new.worker);
+    state.announce(events, new.worker);
     Ok(Reply::Registered { epoch })
 }
 
@@ -147,7 +120,7 @@ pub(crate) fn confirm(
     }
     settle_resurrected(state, events, id);
     state.change_worker(id, |worker| worker.is_confirmed = true);
-    announce(state, events, id);
+    state.announce(events, id);
     Ok(Reply::Ok)
 }
 
@@ -202,7 +175,7 @@ pub(crate) fn set_capacity(
     }
     capacity_within_limits(&capacity)?;
     state.change_worker(id, |worker| worker.capacity_set = Some(capacity));
-    announce(state, events, id);
+    state.announce(events, id);
     Ok(Reply::Ok)
 }
 
@@ -220,7 +193,7 @@ pub(crate) fn drain(
     let since = previous.map_or(state.now, |draining| draining.since);
     let stops_at = limit.map(|limit| state.now.plus(limit));
     state.change_worker(id, |worker| worker.draining = Some(Draining { since, stops_at }));
-    announce(state, events, id);
+    state.announce(events, id);
     Ok(Reply::Ok)
 }
 
@@ -229,7 +202,7 @@ pub(crate) fn resume(state: &mut State, events: &mut Events, id: WorkerId) -> An
     let previous = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?.draining;
     if previous.is_some() {
         state.change_worker(id, |worker| worker.draining = None);
-        announce(state, events, id);
+        state.announce(events, id);
     }
     Ok(Reply::Ok)
 }
@@ -266,11 +239,11 @@ fn end_epoch(state: &mut State, events: &mut Events, id: WorkerId, status: Worke
             worker.heartbeat_expiration = now;
         }
     });
-    announce(state, events, id);
+    state.announce(events, id);
     remote_workers::forget_if_revoked(state, events, id);
 }
 
-/// Applies [`lose`] to each run of the worker for which `has_ended` is true.
+/// Applies [`attempt::lose`] to each run of the worker for which `has_ended` is true.
 fn lose_runs(
     state: &mut State,
     events: &mut Events,
@@ -280,43 +253,8 @@ fn lose_runs(
 ) {
     let runs = state.workers.get(&id).map(|worker| worker.runs.clone()).unwrap_or_default();
     for job in runs.into_keys() {
-        if state.expect_job(job).run().is_some_and(&has_ended) {
-            lose(state, events, job, loss);
-        }
-    }
-}
-
-/// Removes one run from its worker. The job either ends or becomes claimable again.
-pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
-    let job = finish::end_run(state, id, loss.attempt_end());
-    let worker = job.worker.filter(|_| loss != Loss::Shutdown);
-    let what = if loss == Loss::Outage { "lost its lease" } else { "died" };
-    let worker = worker.map(|id| notify::worker_name(state, id));
-    let detail = worker.map(|worker| format!("worker {worker} {what} while it ran the job"));
-    if let Some(detail) = &detail {
-        notify::notify_job(state, events, &job, Occasion::WorkerLost, detail.clone());
-    }
-    let on_loss = job.attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
-    let (status, now) = (loss.status(), state.now);
-    if job.status == Status::CancelRequest {
-        state.change(id, |job| job.set_status(status, now));
-        family::end(state, events, id, Status::Cancel);
-    } else if on_loss == OnWorkerLoss::Abandon {
-        family::end(state, events, id, status);
-    } else if job.attempt_count >= limits::ATTEMPTS_MAX
-        || loss == Loss::Death && job.reclaims >= limits::RECLAIMS_MAX
-    {
-        finish::fail(state, events, id);
-    } else {
-        let job = state.change(id, |job| {
-            job.set_status(status, now);
-            job.reclaims += u32::from(loss == Loss::Death);
-        });
-        events.push(Event::WorkerLost(Arc::clone(&job)));
-        events.push(Event::Due(Arc::clone(&job)));
-        // In the other cases the job was canceled, or its failure is reported anyway.
-        if let Some(detail) = detail {
-            disconnect::notify_lost(state, events, &job, detail);
+        if state.jobs.get(&job).and_then(|job| job.run()).is_some_and(&has_ended) {
+            attempt::lose(state, events, job, loss);
         }
     }
 }
@@ -326,8 +264,10 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
 fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
     for job in jobs_of(state, id, Status::WorkerResurrection) {
         let now = state.now;
-        if state.expect_job(job).cancel_requested {
-            family::end(state, events, job, Status::Cancel);
+        let Some(record) = state.jobs.get(&job) else { continue };
+        if record.cancel_requested {
+            ending::end(state, events, job, Status::Cancel);
+            consequence::follow(state, events);
             continue;
         }
         let job = state.change(job, |job| {
@@ -343,14 +283,8 @@ fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
 /// children.
 fn jobs_of(state: &State, worker: WorkerId, status: Status) -> Vec<JobId> {
     let keys = state.index.keys(None, Some(worker)).into_iter().flatten();
-    keys.map(|key| state.expect_job(key.id))
+    keys.filter_map(|key| state.jobs.get(&key.id))
         .filter(|job| job.status == status && job.ending.is_none())
         .map(|job| job.id)
         .collect()
-}
-
-pub(super) fn announce(state: &State, events: &mut Events, id: WorkerId) {
-    if let Some(worker) = state.workers.get(&id) {
-        events.push(Event::WorkerChanged(Arc::clone(worker)));
-    }
 }

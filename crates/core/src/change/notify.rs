@@ -9,12 +9,13 @@
 //! subject always gives its current state.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use crate::change::submit;
+use crate::change::{new_job, offer};
 use crate::record::bounds::truncated;
 use crate::record::{
-    Answer, Events, Job, JobId, JobSpec, Level, Notification, Notifier, Occasion, Refusal, Reply,
-    RuleKey, Storm, Subject, WorkerId, limits,
+    Answer, Events, Job, JobId, JobSpec, Level, Notification, Notifier, Occasion, Policy, Priority,
+    Refusal, Reply, RuleKey, Storm, Subject, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -158,7 +159,7 @@ fn send_in_order(state: &mut State, events: &mut Events, notifier: &Notifier, wh
 
 /// Sends a summary for each storm window that has ended. An ongoing storm produces one message per window.
 pub(crate) fn end_storms(state: &mut State, events: &mut Events) {
-    for _ in 0..limits::ALARMS_PER_ENTRY_MAX {
+    for _ in 0..state.meter.timers_max(limits::ALARMS_PER_ENTRY_MAX) {
         let Some(Storm { mut last, is_of_changes, .. }) = state.storms.take_ended(state.now) else {
             return;
         };
@@ -187,7 +188,7 @@ pub(crate) fn test(
 ) -> Answer {
     let is_same =
         |job: &Job| state.notification_of(job).is_some_and(|queued| queued.notifier == name);
-    if let Some(reply) = submit::find_duplicate(state, id, id_sequence, is_same)? {
+    if let Some(reply) = new_job::find_duplicate(state, id, id_sequence, is_same)? {
         return Ok(reply);
     }
     let unknown = || Refusal::Undeclared(RuleKey::Notifier(truncated(name)));
@@ -198,7 +199,7 @@ pub(crate) fn test(
     let what =
         Notification::new(Occasion::Test, Subject::Action(notifier.action.clone()), state.now);
     let spec = spec_of(notifier, &Notification { notifier: name.to_owned(), ..what });
-    Ok(Reply::Submitted(submit::notification(state, events, id, spec, Some(0))))
+    Ok(Reply::Submitted(create_job(state, events, id, spec, Some(0))))
 }
 
 fn has_free_space(state: &State, notifier: &Notifier) -> bool {
@@ -210,8 +211,8 @@ fn send(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Noti
     let is_failing = state.health(&what.subject).is_some_and(|health| health.is_failing());
     let spec = spec_of(notifier, &Notification { is_failing, ..what.clone() });
     let of = what.job.unwrap_or(JobId::from_bytes([0; 16]));
-    let id = submit::free_id(state, of, state.now, format!("notification {}", state.last_job));
-    submit::notification(state, events, id, spec, None);
+    let id = new_job::free_id(state, of, state.now, format!("notification {}", state.last_job));
+    create_job(state, events, id, spec, None);
 }
 
 fn spec_of(notifier: &Notifier, what: &Notification) -> JobSpec {
@@ -222,4 +223,20 @@ fn spec_of(notifier: &Notifier, what: &Notification) -> JobSpec {
         }
     }
     JobSpec { parameters: Some(parameters), ..JobSpec::of(&notifier.action) }
+}
+
+/// Creates a notification job with the highest priority. It is not validated, so any problem shows when it
+/// runs.
+fn create_job(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    mut spec: JobSpec,
+    retries: Option<u32>,
+) -> Arc<Job> {
+    let (retries, given) = offer::complete(state, &mut spec, retries);
+    let policy = Policy { priority: Priority::MAX, ..Policy::default() };
+    let mut job = new_job::waiting_job(state, id, spec, policy, retries, given);
+    new_job::set_alarms(state, &mut job);
+    state.insert(events, job)
 }

@@ -6,12 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::change::{action_config, lease};
-use crate::record::bounds::{refused_within_limits, truncate_profile};
+use crate::record::bounds::{count, refused_within_limits, truncate_profile, truncated};
 use crate::record::{
     ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, JobOptions,
-    JobSpec, Level, Mismatch, Offer, Parameters, Refusal, Reply, check_environment,
-    offers_within_limits,
+    JobSpec, Level, Mismatch, Offer, Parameters, Refusal, Reply, SENDER_PREFIX, check_environment,
+    limits, offers_within_limits,
 };
 use crate::state::State;
 
@@ -31,7 +30,7 @@ pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answe
         worker.capacity_declared = new.capacity;
         worker.profile = profile;
     });
-    lease::announce(state, events, id);
+    state.announce(events, id);
     Ok(Reply::Ok)
 }
 
@@ -51,15 +50,15 @@ pub(crate) fn complete(
     spec: &mut JobSpec,
     mut retries: Option<u32>,
 ) -> (u32, AppliedDefaults) {
-    let parameters = action_config::complete(state, spec);
-    let mut given = AppliedDefaults { parameters, defaulted: DefaultedFields::default() };
+    let mut given = AppliedDefaults::default();
+    add_missing(spec, configured_parameters(state, &spec.action), &mut given.parameters);
     // A retained notifier creates jobs of a removed action, and they need its retries and deadline.
     let removed = || {
         let action = state.declared.for_jobs(&spec.action).map(|action| &action.offer);
         action.filter(|_| state.retained.sends_with(&spec.action))
     };
     if let Some(offer) = state.offer(&spec.action).or_else(removed) {
-        default_parameters(offer, spec, &mut given.parameters);
+        add_missing(spec, default_parameters(offer), &mut given.parameters);
         let JobOptions { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
         let defaulted = &mut given.defaulted;
         fill(&mut spec.deadline, deadline.as_ref(), DefaultedField::Deadline, defaulted);
@@ -68,6 +67,64 @@ pub(crate) fn complete(
         fill(&mut retries, default.as_ref(), DefaultedField::Retries, defaulted);
     }
     (retries.unwrap_or(0), given)
+}
+
+/// Returns the memory of the parameters that a job of this action gets if it sets none.
+pub(crate) fn default_bytes(state: &State, action: &str) -> u64 {
+    let defaults = state.offer(action).into_iter().flat_map(default_parameters);
+    let all = configured_parameters(state, action).chain(defaults);
+    all.map(|(name, value)| count(name.len() + value.len()) + limits::PARAMETER_OVERHEAD_BYTES)
+        .sum()
+}
+
+fn configured_parameters<'a>(
+    state: &'a State,
+    action: &str,
+) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
+    state.action_configs.get(action).into_iter().flat_map(|config| &config.parameters).flatten()
+}
+
+fn default_parameters(offer: &ActionOffer) -> impl Iterator<Item = (&str, &str)> {
+    let declared = offer.declarations.parameters.iter();
+    declared.filter_map(|(name, declared)| Some((name.as_str(), declared.default.as_deref()?)))
+}
+
+/// Adds the defaults that `spec` does not set, and records their names in `given`.
+fn add_missing<'a>(
+    spec: &mut JobSpec,
+    defaults: impl Iterator<Item = (&'a str, &'a str)>,
+    given: &mut BTreeSet<String>,
+) {
+    let is_missing =
+        |name: &str| spec.parameters.as_ref().is_none_or(|own| !own.contains_key(name));
+    let missing: Vec<_> = defaults.filter(|(name, _)| is_missing(name)).collect();
+    if !missing.is_empty() {
+        given.extend(missing.iter().map(|(name, _)| (*name).to_owned()));
+        spec.parameters.get_or_insert_default().add_new(&missing);
+    }
+}
+
+/// Checks that the action is built in, declared, or offered by a live or dead worker.
+pub(crate) fn action_is_known(state: &State, action: &str) -> Result<(), Refusal> {
+    if BUILT_IN_ACTIONS.contains(&action) || state.offers(action) {
+        Ok(())
+    } else {
+        Err(Refusal::NoSuchAction(truncated(action)))
+    }
+}
+
+/// Checks that clients may create jobs of this action. Only the cluster creates jobs of a sender action, and
+/// only a run creates those of a step's own command.
+pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal> {
+    if action.starts_with(SENDER_PREFIX) {
+        return Err(Refusal::NoSuchAction(truncated(action)));
+    }
+    if let Some(workflow) = state.workflow_of_step(action) {
+        let problem =
+            format!("it is a step of the workflow \"{workflow}\"; use that action instead");
+        return Err(Refusal::BadRun { action: action.to_owned(), problem });
+    }
+    action_is_known(state, action)
 }
 
 /// Validates a job's parameters against its action's declarations.
@@ -94,16 +151,6 @@ pub(crate) fn check_process_parameters(
 
 fn to_refusal(action: &str, Mismatch { parameter, problem }: Mismatch) -> Refusal {
     Refusal::BadParameter { action: action.to_owned(), parameter, problem }
-}
-
-fn default_parameters(offer: &ActionOffer, spec: &mut JobSpec, given: &mut BTreeSet<String>) {
-    for (name, declared) in &offer.declarations.parameters {
-        let Some(default) = &declared.default else { continue };
-        if spec.parameters.as_ref().is_none_or(|own| !own.contains_key(name)) {
-            given.insert(name.clone());
-            spec.parameters.get_or_insert_default().insert(name.clone(), default.clone());
-        }
-    }
 }
 
 fn fill<T: Clone>(

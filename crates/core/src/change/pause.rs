@@ -1,6 +1,6 @@
 //! Pauses and resumes the queue of an action.
 
-use crate::change::submit::action_is_known;
+use crate::change::offer::action_is_known;
 use crate::record::bounds::at_most;
 use crate::record::{ActionName, Answer, Event, Events, QueuePause, Refusal, Reply, limits};
 use crate::state::State;

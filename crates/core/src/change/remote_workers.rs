@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
-use crate::change::{cancel, lease};
+use crate::change::consequence;
 use crate::record::{
-    Answer, Event, Events, Refusal, RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange,
-    RemovedWorker, Reply, Timestamp, TokenHash, Worker, WorkerId, WorkerInvitation, WorkerStatus,
-    check_labels, limits,
+    Answer, ConsequenceKind, Event, Events, Refusal, RemoteIdentity, RemoteWorkerRefusal,
+    RemoteWorkersChange, RemovedWorker, Reply, Timestamp, TokenHash, Worker, WorkerId,
+    WorkerInvitation, WorkerStatus, check_labels, limits,
 };
 use crate::state::State;
 
@@ -70,7 +70,7 @@ fn admit(state: &mut State, events: &mut Events, by: TokenHash, id: WorkerId, to
     };
     state.remote_workers.removed.retain(|previous| previous.id != id);
     state.put_worker(Worker::admitted(id, remote));
-    lease::announce(state, events, id);
+    state.announce(events, id);
 }
 
 fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Refusal> {
@@ -82,7 +82,7 @@ fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Re
     if !remote.is_revoked {
         let remote = Arc::new(RemoteIdentity { is_revoked: true, ..remote.clone() });
         state.change_worker(id, |worker| worker.remote = Some(remote));
-        lease::announce(state, events, id);
+        state.announce(events, id);
         forget_if_revoked(state, events, id);
     }
     Ok(())
@@ -136,14 +136,16 @@ pub(crate) fn forget_absent(state: &mut State, events: &mut Events) {
     }
 }
 
-/// Removes a stopped or dead worker, and cancels the queued jobs that are pinned to it.
+/// Removes a stopped or dead worker, and cancels the queued jobs that are pinned to it. Blocked ones are canceled
+/// at their release.
 fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
     let worker = state.take_worker(id).expect("the caller checked that the worker exists");
     for job in state.index.pinned_to(id).collect::<Vec<_>>() {
         if state.jobs.get(&job).is_some_and(|job| job.is_claimable()) {
-            cancel::cancel_one(state, events, job);
+            state.consequences.push(ConsequenceKind::Cancel.of(job));
         }
     }
+    consequence::follow(state, events);
     if worker.remote.is_some() {
         let previous = &mut state.remote_workers.removed;
         if previous.len() >= limits::REMOVED_WORKERS_MAX {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::change::lease;
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Epoch, Events, Reply, SATURATED_ACTIONS_MAX, SATURATION_TTL, Saturated, Saturation,
@@ -31,7 +30,7 @@ pub(crate) fn report(
     let saturated = report.map(|report| Arc::new(Saturated { report, since, until }));
     state.change_worker(id, |worker| worker.saturated = saturated);
     if !is_repeat {
-        lease::announce(state, events, id);
+        state.announce(events, id);
     }
     Ok(Reply::Ok)
 }

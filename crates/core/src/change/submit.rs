@@ -1,13 +1,14 @@
-//! Creates jobs: submissions, retries and notifications.
+//! Validates and creates the jobs that clients, crons and backfills submit.
 
 use std::sync::Arc;
 
-use crate::change::{alarm, family, offer, workflow};
-use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
+use crate::change::new_job::{self, find_duplicate, waiting_job};
+use crate::change::offer::{self, action_is_known, action_is_open};
+use crate::change::{family, workflow};
+use crate::record::bounds::{at_most, completed_within_limits, count, run_within_limits};
 use crate::record::{
-    Adopted, Answer, BUILT_IN_ACTIONS, Event, Events, Flow, Job, JobExtra, JobId, JobSpec, Level,
-    NewJob, Origin, Policy, Priority, Refusal, Reply, SENDER_PREFIX, ScheduledTime, Span, Start,
-    Status, Timestamp, limits,
+    Adopted, Answer, ConsequenceKind, Event, Events, Job, JobExtra, JobId, Level, NewJob, Origin,
+    Refusal, Reply, ScheduledTime, Start, limits,
 };
 use crate::state::{Shape, State};
 
@@ -21,23 +22,6 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Ans
         return Ok(Reply::Submitted(Arc::clone(twin)));
     }
     admit(state, events, new).map(Reply::Submitted)
-}
-
-/// Detects a repeated submission, and returns `None` if the job is new. `id_sequence` is the state's sequence
-/// number when the id was generated. `is_same` checks whether a live job with this id matches the request.
-pub(crate) fn find_duplicate(
-    state: &State,
-    id: JobId,
-    id_sequence: u64,
-    is_same: impl FnOnce(&Job) -> bool,
-) -> Result<Option<Reply>, Refusal> {
-    match state.jobs.get(&id) {
-        Some(job) if is_same(job) => Ok(Some(Reply::Submitted(Arc::clone(job)))),
-        Some(_) => Err(Refusal::IdTaken(id)),
-        None if state.recent.contains(id) => Ok(Some(Reply::SubmittedBefore(id))),
-        None if state.recent.remembers_since(id_sequence) => Ok(None),
-        None => Err(Refusal::SubmitTooLate(id)),
-    }
 }
 
 /// Validates and creates a job from a client or cron. The caller has already checked for duplicates.
@@ -58,7 +42,7 @@ pub(crate) fn admit(
     if !state.index.has_shape(&job.spec.action, &Shape::unpinned(&job)) {
         fits_shapes(state, &job.spec.action, 1)?;
     }
-    has_free_space(state, job.parameter_bytes())?;
+    has_free_space(state, bytes_needed(state, &job))?;
     Ok(insert_job(state, events, job, retried, &adopted))
 }
 
@@ -76,7 +60,7 @@ pub(crate) fn insert_job(
         events.push(Event::Retried { job, by: new.id });
     }
     if new.after().is_some() {
-        state.flows.to_review.insert(new.id);
+        state.consequences.defer(ConsequenceKind::Review.of(new.id));
     }
     if new.workflow_run().is_some() {
         workflow::create::insert_run(state, events, new, adopted)
@@ -98,7 +82,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
     };
     let parent = new.parent.map(|parent| parent.job);
     let Origin { cron, time } = new.origin.as_deref().copied().unwrap_or_default();
-    let scheduled = time.or_else(|| inherited_time(state, state.expect_job(parent?)));
+    let scheduled = time.or_else(|| new_job::inherited_time(state, state.jobs.get(&parent?)?));
     let is_expanded = expand_placeholders(state, &mut new, scheduled, &given);
     if is_expanded || !given.parameters.is_empty() {
         completed_within_limits(new.spec.parameters.as_ref())?;
@@ -120,13 +104,8 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
         }
         None => {}
     }
-    alarm::set(state, &mut job);
+    new_job::set_alarms(state, &mut job);
     Ok(job)
-}
-
-/// Returns the scheduled time that a job passes on to its retry or child.
-fn inherited_time(state: &State, job: &Job) -> Option<ScheduledTime> {
-    (state.level >= Level::SIXTH).then(|| job.scheduled_time())
 }
 
 /// Fills the scheduled time into the parameters that come from a cron or from defaults, and returns whether any had
@@ -150,97 +129,7 @@ fn expand_placeholders(
 /// Returns the live job that holds the new job's unique key.
 fn job_with_same_key<'a>(state: &'a State, new: &NewJob) -> Option<&'a Arc<Job>> {
     let key = new.policy.unique_key.as_ref()?;
-    let id = state.index.unique(&new.spec.action, key)?;
-    Some(state.expect_job(id))
-}
-
-/// Creates the retry of a failed job, due after `wait`. It copies the failed job's spec, ignoring later
-/// changes to the action and its config. The failed job has finished, so its unique key is free.
-pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: JobId, wait: Span) {
-    let retry_chain = (state.level() >= Level::SECOND).then(|| failed.chain_for_retry());
-    let mut spec = failed.spec.clone();
-    if state.level >= Level::SIXTH
-        && spec.action.starts_with(SENDER_PREFIX)
-        && let (Some(parameters), Some(run)) = (&mut spec.parameters, failed.attempts.last())
-    {
-        parameters.insert(State::FAILED_ON.to_owned(), run.worker.to_string());
-    }
-    let (policy, given) = (failed.policy.clone(), offer::AppliedDefaults::default());
-    let mut job = waiting_job(state, id, spec, policy, failed.retries_total, given);
-    job.retry_from = failed.id;
-    job.scheduled_at = state.now.plus(wait);
-    job.retries_left = failed.retries_left - 1;
-    job.more = JobExtra {
-        retry_chain,
-        parent: failed.parent,
-        cron: failed.cron,
-        scheduled: inherited_time(state, failed),
-        ..JobExtra::default()
-    }
-    .into();
-    if let Some(flow) = failed.flow.as_ref().filter(|flow| flow.step.is_some()) {
-        *job.flow_mut() =
-            Flow { step: flow.step.clone(), inputs: flow.inputs.clone(), ..Flow::default() };
-    }
-    alarm::set(state, &mut job);
-    state.insert(events, job);
-}
-
-/// Creates a notification job with the highest priority. It is not validated, so any problem shows when it
-/// runs.
-pub(crate) fn notification(
-    state: &mut State,
-    events: &mut Events,
-    id: JobId,
-    mut spec: JobSpec,
-    retries: Option<u32>,
-) -> Arc<Job> {
-    let (retries, given) = offer::complete(state, &mut spec, retries);
-    let policy = Policy { priority: Priority::MAX, ..Policy::default() };
-    let mut job = waiting_job(state, id, spec, policy, retries, given);
-    alarm::set(state, &mut job);
-    state.insert(events, job)
-}
-
-/// Derives an unused job id from another id, a timestamp and a label.
-///
-/// The first candidate is taken only if a client guessed it, or if the same job already failed at the same
-/// instant. Neither case may stop the cluster.
-pub(crate) fn free_id(state: &State, of: JobId, at: Timestamp, mut why: String) -> JobId {
-    loop {
-        let id = of.derive(at, &why);
-        if !state.jobs.contains_key(&id) && !state.recent.contains(id) {
-            return id;
-        }
-        why.push('+');
-    }
-}
-
-/// Builds a job that is due now and has no alarm yet. Its `sequence` is assigned on insertion.
-pub(crate) fn waiting_job(
-    state: &State,
-    id: JobId,
-    spec: JobSpec,
-    policy: Policy,
-    retries: u32,
-    given: offer::AppliedDefaults,
-) -> Job {
-    Job {
-        id,
-        retry_from: id,
-        spec,
-        policy,
-        status: Status::Waiting,
-        sequence: 0,
-        created_at: state.now,
-        scheduled_at: state.now,
-        last_updated: state.now,
-        retries_left: retries,
-        retries_total: retries,
-        from_config: given.parameters.into_iter().collect(),
-        defaulted: given.defaulted,
-        more: JobExtra::default().into(),
-    }
+    state.jobs.get(&state.index.unique(&new.spec.action, key)?)
 }
 
 fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
@@ -284,27 +173,17 @@ fn policy_within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     }
 }
 
-/// Checks that the action is built in, declared, or offered by a live or dead worker.
-pub(crate) fn action_is_known(state: &State, action: &str) -> Result<(), Refusal> {
-    if BUILT_IN_ACTIONS.contains(&action) || state.offers(action) {
-        Ok(())
-    } else {
-        Err(Refusal::NoSuchAction(truncated(action)))
+/// Returns the space that a new job needs. From level 7 this includes the memory of all defaults that the job and its
+/// steps get, because the size of the request does not limit those.
+pub(crate) fn bytes_needed(state: &State, job: &Job) -> u64 {
+    if state.level < Level::SEVENTH {
+        return job.parameter_bytes();
     }
-}
-
-/// Checks that clients may create jobs of this action. Only the cluster creates jobs of a sender action, and
-/// only a run creates those of a step's own command.
-pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal> {
-    if action.starts_with(SENDER_PREFIX) {
-        return Err(Refusal::NoSuchAction(truncated(action)));
-    }
-    if let Some(workflow) = state.workflow_of_step(action) {
-        let problem =
-            format!("it is a step of the workflow \"{workflow}\"; use that action instead");
-        return Err(Refusal::BadRun { action: action.to_owned(), problem });
-    }
-    action_is_known(state, action)
+    let of_steps =
+        job.workflow_run().map(|run| workflow::create::default_bytes(state, &run.workflow));
+    job.parameter_bytes()
+        + count(job.from_config.len()) * limits::PARAMETER_OVERHEAD_BYTES
+        + of_steps.unwrap_or(0)
 }
 
 /// Checks that `bytes` more bytes of parameters fit within the limit for all live jobs.

@@ -208,5 +208,5 @@ pub(crate) fn check_grants(state: &State, grants: &Grants) -> Result<(), Refusal
     if let Some(team) = grants.teams.keys().find(|team| state.team(team).is_none()) {
         return Err(Refusal::NoSuchTeam(truncated(team)));
     }
-    grants.actions.iter().try_for_each(|action| super::submit::action_is_open(state, action))
+    grants.actions.iter().try_for_each(|action| super::offer::action_is_open(state, action))
 }

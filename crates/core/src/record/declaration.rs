@@ -1,6 +1,9 @@
 //! Parameter declarations of an action, and their validation.
 
-use crate::record::Parameters;
+use derive_more::Display;
+
+use crate::record::bounds::count;
+use crate::record::{Parameters, limits};
 
 /// The rules for one parameter of an action.
 ///
@@ -32,26 +35,27 @@ impl Declaration {
     /// # Errors
     /// Returns the violated rule, as a phrase to follow the parameter's name.
     pub fn check(&self, value: &str) -> Result<(), String> {
-        if let Some(bytes_max) = self.bytes_max
-            && u64::try_from(value.len()).unwrap_or(u64::MAX) > bytes_max
-        {
-            return Err(format!("has {} bytes, more than {bytes_max}", value.len()));
+        self.problem_with(value).map_or(Ok(()), |problem| Err(problem.to_string()))
+    }
+
+    fn problem_with(&self, value: &str) -> Option<ParameterProblem<'_>> {
+        let bytes = count(value.len());
+        if let Some(most) = self.bytes_max.filter(|most| bytes > *most) {
+            return Some(ParameterProblem::TooLong { bytes, most });
         }
         if self.minimum.is_some() || self.maximum.is_some() {
             let Ok(number) = value.parse::<i64>() else {
-                return Err("is not an integer".to_owned());
+                return Some(ParameterProblem::NotInteger);
             };
             if let Some(minimum) = self.minimum.filter(|minimum| number < *minimum) {
-                return Err(format!("is {number}, less than {minimum}"));
+                return Some(ParameterProblem::TooSmall { number, minimum });
             }
             if let Some(maximum) = self.maximum.filter(|maximum| number > *maximum) {
-                return Err(format!("is {number}, more than {maximum}"));
+                return Some(ParameterProblem::TooLarge { number, maximum });
             }
         }
-        if !self.values.is_empty() && !self.values.iter().any(|one| one == value) {
-            return Err(format!("must be one of {}", self.values.join(", ")));
-        }
-        Ok(())
+        let is_allowed = self.values.is_empty() || self.values.iter().any(|one| one == value);
+        (!is_allowed).then_some(ParameterProblem::NotAllowed { values: &self.values })
     }
 
     /// Returns the total size of its strings.
@@ -63,7 +67,63 @@ impl Declaration {
     }
 }
 
-/// A parameter that violates its declaration.
+/// A parameter that violates a rule.
+pub(crate) struct InvalidParameter<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) problem: ParameterProblem<'a>,
+}
+
+/// A rule that a parameter violates. It is displayed as a phrase to follow the parameter's name.
+#[derive(Display)]
+pub(crate) enum ParameterProblem<'a> {
+    #[display("is missing")]
+    Missing,
+    #[display("is not declared by this action")]
+    Undeclared,
+    #[display("has {bytes} bytes, more than {most}")]
+    TooLong { bytes: u64, most: u64 },
+    #[display("is not an integer")]
+    NotInteger,
+    #[display("is {number}, less than {minimum}")]
+    TooSmall { number: i64, minimum: i64 },
+    #[display("is {number}, more than {maximum}")]
+    TooLarge { number: i64, maximum: i64 },
+    #[display("must be one of {}", first_values(values))]
+    NotAllowed { values: &'a [String] },
+    #[display("contains a NUL byte, which cannot be passed to a process")]
+    HasNul,
+    #[display(
+        "has {bytes} bytes, but at most {most} can be passed to a process: store it in a file or another \
+         place that the process can read"
+    )]
+    TooLongForProcess { bytes: usize, most: usize },
+    #[display("and {other:?} would both be the variable {variable}: rename one of them")]
+    SameVariable { other: &'a str, variable: String },
+}
+
+/// Lists as many of the allowed values as a person would read.
+fn first_values(values: &[String]) -> String {
+    let mut bytes = 0;
+    let fits = |value: &&String| {
+        bytes += value.len() + ", ".len();
+        bytes <= limits::LISTED_VALUES_BYTES_MAX
+    };
+    let listed: Vec<_> = values.iter().take_while(fits).map(String::as_str).collect();
+    let (all, list) = (values.len(), listed.join(", "));
+    match listed.len() {
+        0 => format!("the {all} values that its action declares"),
+        count if count < all => format!("the {all} values that its action declares: {list}, ..."),
+        _ => list,
+    }
+}
+
+impl From<InvalidParameter<'_>> for Mismatch {
+    fn from(InvalidParameter { name, problem }: InvalidParameter<'_>) -> Self {
+        Self { parameter: name.to_owned(), problem: problem.to_string() }
+    }
+}
+
+/// The description of a parameter that violates its declaration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mismatch {
     /// The name of the parameter.
@@ -87,24 +147,25 @@ impl Declarations {
     /// # Errors
     /// Returns the first invalid parameter in name order.
     pub fn check(&self, parameters: &Parameters) -> Result<(), Mismatch> {
+        self.invalid_parameter(parameters).map_or(Ok(()), |invalid| Err(invalid.into()))
+    }
+
+    pub(crate) fn invalid_parameter<'a>(
+        &'a self,
+        parameters: &'a Parameters,
+    ) -> Option<InvalidParameter<'a>> {
         for (name, declared) in &self.parameters {
             let problem = match parameters.get(name) {
-                Some(value) => declared.check(value).err(),
-                None if declared.is_required => Some("is missing".to_owned()),
-                None => None,
+                Some(value) => declared.problem_with(value),
+                None => declared.is_required.then_some(ParameterProblem::Missing),
             };
             if let Some(problem) = problem {
-                return Err(Mismatch { parameter: name.clone(), problem });
+                return Some(InvalidParameter { name, problem });
             }
         }
         let unknown = |name: &&str| self.is_closed && !self.parameters.contains_key(*name);
-        match parameters.keys().find(unknown) {
-            Some(name) => {
-                let problem = "is not declared by this action".to_owned();
-                Err(Mismatch { parameter: name.to_owned(), problem })
-            }
-            None => Ok(()),
-        }
+        let name = parameters.keys().find(unknown)?;
+        Some(InvalidParameter { name, problem: ParameterProblem::Undeclared })
     }
 
     /// Returns the name, pattern and value of each given parameter that has a pattern.
@@ -146,6 +207,15 @@ mod tests {
             let found = declared.check(value).err();
             assert_eq!(found.as_deref(), problem, "{value}");
         }
+    }
+
+    #[test]
+    fn a_refusal_lists_only_the_first_allowed_values() {
+        let values = (0..800).map(|number| format!("web-{number:03}.example.org")).collect();
+        let problem = Declaration { values, ..Declaration::default() }.check("wbe").unwrap_err();
+        let start = "must be one of the 800 values that its action declares: web-000.example.org, ";
+        assert!(problem.starts_with(start) && problem.ends_with(".org, ..."), "{problem}");
+        assert!(problem.len() < 2 * limits::LISTED_VALUES_BYTES_MAX, "{problem}");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::record::limits::VARIABLE_BYTES_MAX;
-use crate::record::{Mismatch, Parameters};
+use crate::record::{InvalidParameter, Mismatch, ParameterProblem, Parameters};
 
 /// Returns the name of the environment variable for a parameter.
 pub fn variable_name(parameter: &str) -> String {
@@ -19,8 +19,12 @@ pub fn variable_name(parameter: &str) -> String {
 /// # Errors
 /// Returns the first parameter that contains NUL, is too long, or collides with another.
 pub fn check_environment(parameters: &Parameters) -> Result<(), Mismatch> {
+    unpassable_parameter(parameters).map_or(Ok(()), |invalid| Err(invalid.into()))
+}
+
+pub(crate) fn unpassable_parameter(parameters: &Parameters) -> Option<InvalidParameter<'_>> {
     if parameters.iter().all(is_plain) {
-        return Ok(());
+        return None;
     }
     let mut variables = BTreeMap::new();
     for (name, value) in parameters {
@@ -28,21 +32,17 @@ pub fn check_environment(parameters: &Parameters) -> Result<(), Mismatch> {
         // Allow for the `=` and the terminating NUL.
         let most = VARIABLE_BYTES_MAX.saturating_sub(variable.len() + 2);
         let problem = if value.contains('\0') {
-            "contains a NUL byte, which cannot be passed to a process".to_owned()
+            ParameterProblem::HasNul
         } else if value.len() > most {
-            format!(
-                "has {} bytes, but at most {most} can be passed to a process: store it in a file or \
-                 another place that the process can read",
-                value.len()
-            )
+            ParameterProblem::TooLongForProcess { bytes: value.len(), most }
         } else if let Some(other) = variables.insert(variable.clone(), name) {
-            format!("and {other:?} would both be the variable {variable}: rename one of them")
+            ParameterProblem::SameVariable { other, variable }
         } else {
             continue;
         };
-        return Err(Mismatch { parameter: name.to_owned(), problem });
+        return Some(InvalidParameter { name, problem });
     }
-    Ok(())
+    None
 }
 
 /// Recognizes the common case without allocating. Two such names never map to the same variable.

@@ -4,7 +4,7 @@
 //! its predecessors is *blocked*: its status is `waiting`, but it is in no queue. Finished steps leave the state like
 //! any job, so the run keeps a [`StepRecord`] of each.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::bounds::count;
@@ -12,8 +12,10 @@ use crate::record::{
     Adopted, Job, JobId, JobResult, Span, Status, Step, Timestamp, When, Workflow, limits,
 };
 
+mod items;
 mod outcome;
 
+pub use items::{Items, PendingItems};
 pub use outcome::{Conclusion, EndKind, EndReason, StepFailure, StepState};
 
 /// The workflow and dependency fields of a job. An independent job has none.
@@ -103,9 +105,8 @@ pub struct StepRecord {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FanOut {
     /// The items in input order. Before the release it holds only what a resumed run adopts.
-    pub items: Vec<Item>,
-    /// The index and JSON text of each item that has no job yet.
-    pub pending: VecDeque<(usize, String)>,
+    pub items: Items,
+    pub pending: PendingItems,
     pub counts: ItemCounts,
     /// The first failure of an item.
     pub failure: Option<StepFailure>,
@@ -297,10 +298,7 @@ impl Flow {
         let role = match &self.role {
             JobRole::Process => 0,
             JobRole::Run(run) => size_of_val(run.steps.as_slice()) + run.result_bytes(),
-            JobRole::FanOut(own) => {
-                let pending = own.pending.iter().map(|item| size_of_val(item) + item.1.len());
-                size_of_val(own.items.as_slice()) + pending.sum::<usize>()
-            }
+            JobRole::FanOut(own) => own.bytes(),
             JobRole::Approval(own) => own.message.len(),
         };
         size_of::<Self>() + after + role
@@ -313,10 +311,12 @@ impl Run {
         self.workflow.steps().iter().zip(&self.steps)
     }
 
-    /// Drops the result that a step has just been given, unless a later step reads it and the run has space for it.
-    pub(crate) fn limit_results(&mut self, step: usize) {
+    /// Drops the result that a step has just been given, unless a later step reads it and both the run and the cluster
+    /// have space for it.
+    pub(crate) fn limit_results(&mut self, step: usize, cluster_has_space: bool) {
         let is_read = self.workflow.is_result_read(step);
-        let fits = is_read && self.result_bytes() <= limits::RUN_RESULTS_BYTES_MAX;
+        let fits =
+            is_read && cluster_has_space && self.result_bytes() <= limits::RUN_RESULTS_BYTES_MAX;
         if let Some(record) = self.steps.get_mut(step).filter(|_| !fits) {
             record.result = None;
             record.result_bytes *= u64::from(is_read);
@@ -326,6 +326,13 @@ impl Run {
     /// Returns the total size of the results that it keeps.
     pub(crate) fn result_bytes(&self) -> usize {
         self.steps.iter().filter_map(|record| record.result.as_deref()).map(str::len).sum()
+    }
+}
+
+impl FanOut {
+    /// Returns the memory of its lists, including what the items will use once they have a job.
+    pub(crate) fn bytes(&self) -> usize {
+        self.items.len() * size_of::<Item>() + self.pending.bytes()
     }
 }
 

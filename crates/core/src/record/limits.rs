@@ -63,8 +63,8 @@ pub const WAIT_NAMES_MAX: usize = 8;
 /// The deepest nesting of child jobs, so that a job that submits itself eventually stops.
 pub const GENERATIONS_MAX: usize = 8;
 
-/// The most live descendants of one job. Canceling the job cancels all of them in one entry, so this is no
-/// more than [`PROMOTIONS_PER_ENTRY_MAX`].
+/// The most live descendants of one job. Below feature level 7, canceling the job cancels all of them in one entry, so
+/// this is no more than [`PROMOTIONS_PER_ENTRY_MAX`].
 pub const DESCENDANTS_MAX: usize = 4_096;
 
 /// The longest drain timeout: one week.
@@ -418,8 +418,37 @@ pub const ITEMS_AT_ONCE_DEFAULT: u32 = 1_024;
 pub const ITEMS_AT_ONCE_MAX: u32 = 2_048;
 
 /// The number of items and of steps of started runs after which an entry starts no further run, and gives each fan-out
-/// only one item. Later entries continue.
+/// only one item. From feature level 7, [`CONSEQUENCE_JOBS_MAX`] applies instead.
 pub const RELEASES_PER_ENTRY_MAX: usize = 16_384;
+
+/// The jobs in [`crate::Budget::DEFAULT`]: twice [`DESCENDANTS_MAX`], so that one entry can cancel a whole family.
+pub const CONSEQUENCE_JOBS_MAX: u32 = 8_192;
+
+/// The bytes in [`crate::Budget::DEFAULT`], which take about as long to process as its jobs.
+pub const CONSEQUENCE_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// The memory of all lists of running fan-outs, as a multiple of [`CONSEQUENCE_BYTES_MAX`]: 64 MiB. Released steps and
+/// items have as much again. Beyond that they wait, because a small request can expand to gigabytes of them.
+pub const WORKFLOW_MEMORY_BUDGETS: u64 = 8;
+
+/// The size up to which a list, or the parameters of a step, never wait for that memory. A few large workflows must not
+/// hold up the ordinary ones, which [`LIVE_JOBS_MAX`] bounds.
+pub const SMALL_STEP_BYTES: u64 = 4 * 1024;
+
+/// The approximate memory of an item's job without its parameters.
+pub const ITEM_JOB_BYTES: u64 = 1_024;
+
+/// The approximate memory of a parameter besides its name and value.
+pub const PARAMETER_OVERHEAD_BYTES: u64 = 64;
+
+/// The most fields in a placeholder such as `{item.a.b}`. Reading a field parses the value that contains it.
+pub const PLACEHOLDER_FIELDS_MAX: usize = 128;
+
+/// The number of new jobs after which a bulk retry refuses its other jobs. Only nested workflows can reach it.
+pub const BULK_CREATED_MAX: usize = BULK_MAX * (1 + STEPS_MAX);
+
+/// The most allowed values of a parameter that a refusal lists, in bytes.
+pub const LISTED_VALUES_BYTES_MAX: usize = 1_024;
 
 /// The most steps that the runs of one batch may have together, because the entry creates a job for each.
 pub const BATCH_STEPS_MAX: usize = 50_000;
@@ -434,8 +463,8 @@ pub const APPROVAL_TEXT_BYTES_MAX: usize = 1_024;
 /// The most jobs that one submission can wait for.
 pub const PREDECESSORS_MAX: usize = 256;
 
-/// The most dependencies of submitted jobs on unfinished jobs. The end of one job can release or skip all their
-/// dependants, and does so in one entry.
+/// The most dependencies of submitted jobs on unfinished jobs. The entry in which a job ends records that in all its
+/// dependants.
 pub const DEPENDENCIES_MAX: usize = 65_536;
 
 /// The most running backfills. Every entry checks each of them for a free slot.

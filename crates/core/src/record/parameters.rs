@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::record::bounds::count;
+use crate::record::limits;
 
 /// A job's parameters, sorted by name.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -33,6 +34,11 @@ impl Parameters {
         count(self.iter().map(|(name, value)| name.len() + value.len()).sum())
     }
 
+    /// Returns their approximate memory, which for many short parameters is far more than their size.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.bytes() + count(self.len()) * limits::PARAMETER_OVERHEAD_BYTES
+    }
+
     pub fn contains_key(&self, name: &str) -> bool {
         self.find(name).is_ok()
     }
@@ -54,6 +60,14 @@ impl Parameters {
             Ok(at) => all.splice(at..=at, [(name, value)]).for_each(drop),
             Err(at) => all.insert(at, (name, value)),
         }
+        self.0 = all.into_boxed_slice();
+    }
+
+    /// Adds parameters whose names are all new. Unlike repeated inserts, this moves the existing ones only once.
+    pub(crate) fn add_new(&mut self, new: &[(&str, &str)]) {
+        let mut all = std::mem::take(&mut self.0).into_vec();
+        all.extend(new.iter().map(|(name, value)| ((*name).into(), (*value).into())));
+        all.sort();
         self.0 = all.into_boxed_slice();
     }
 

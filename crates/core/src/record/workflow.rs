@@ -15,7 +15,7 @@ mod json;
 mod template;
 
 pub use adopt::Adopted;
-pub(crate) use json::items_of;
+pub(crate) use json::{JsonReader, items_of};
 pub use template::Template;
 pub(crate) use template::{BoundTemplate, Scope};
 
@@ -196,13 +196,17 @@ impl Step {
         items.chain(self.parameters.values().map(|template| ("parameters", template)))
     }
 
+    pub(crate) fn reads_results(&self) -> bool {
+        self.templates().any(|(_, template)| template.results().next().is_some())
+    }
+
     /// Returns the names of its predecessors, each with the key that names it.
     fn references(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let read = self.templates().flat_map(|(key, it)| it.results().map(move |name| (key, name)));
         self.after.iter().map(|name| ("after", name.as_str())).chain(read)
     }
 
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let message =
             if let StepKind::Approval { message, .. } = &self.kind { message.len() } else { 0 };
         let names = self.after.iter().chain(self.parameters.keys()).map(|name| name.len() + 2);

@@ -34,7 +34,11 @@ impl Alarms {
 
 impl State {
     /// Returns the late and slow jobs, longest overdue first.
-    pub fn overdue(&self) -> impl ExactSizeIterator<Item = &Arc<Job>> {
-        self.alarms.raised.iter().map(|(_, id)| self.expect_job(*id))
+    pub fn overdue(&self) -> impl Iterator<Item = &Arc<Job>> {
+        self.alarms.raised.iter().filter_map(|(_, id)| self.jobs.get(id))
+    }
+
+    pub fn overdue_count(&self) -> usize {
+        self.alarms.raised.len()
     }
 }

@@ -62,7 +62,7 @@ impl State {
             .of_cron(&cron.spec.action, cron.id)
             .into_iter()
             .flatten()
-            .map(|id| self.expect_job(*id))
+            .filter_map(|id| self.jobs.get(id))
     }
 
     /// Checks that each backfill has a cron, is within its limits, and lists only live jobs of backfills.

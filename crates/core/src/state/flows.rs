@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::record::bounds::count;
 use crate::record::{
-    After, Job, JobId, JobRole, Run, StepKind, StepRecord, StepState, Timestamp, Workflow, limits,
+    After, ConsequenceKind, FanOut, Job, JobId, JobRole, Parameters, Run, StepKind, StepRecord,
+    StepState, Timestamp, Workflow, limits,
 };
 use crate::state::{State, WaitReason};
 
@@ -17,8 +19,13 @@ pub(crate) struct Flows {
     pub(crate) running: BTreeSet<JobId>,
     /// The unfinished predecessors in [`After`], each with the job that waits for it.
     pub(crate) dependencies: BTreeSet<(JobId, JobId)>,
-    /// The jobs that the current entry has yet to review. It is empty between entries.
-    pub(crate) to_review: BTreeSet<JobId>,
+    /// The runs that resume another one, each after the run that it resumes.
+    resumed: BTreeSet<(JobId, JobId)>,
+    /// The memory of the lists of all running fan-outs.
+    pub(crate) list_bytes: u64,
+    /// The memory of all items, and of the parameters of all released steps with a process. Runs are not counted
+    /// here, because they free their memory only after the steps that wait for it.
+    pub(crate) step_bytes: u64,
 }
 
 /// The values of a job that [`Flows::update`] needs from before a change.
@@ -26,24 +33,38 @@ pub(crate) struct Flows {
 pub(crate) struct FlowKeys {
     timeout: Option<Timestamp>,
     is_running: bool,
+    list_bytes: u64,
+    step_bytes: u64,
 }
 
 impl FlowKeys {
     pub(crate) fn of(job: &Job) -> Self {
+        let Some(flow) = &job.flow else { return Self::default() };
         let is_running = !job.has_process() && job.status.is_running() && job.ending.is_none();
-        Self { timeout: job.times_out_at(), is_running }
+        let list_bytes = count(job.fan_out().filter(|_| is_running).map_or(0, FanOut::bytes));
+        let released = job.step().filter(|_| job.has_process() && !flow.is_blocked);
+        let step_bytes = released.map_or(0, |link| {
+            let own = if link.item.is_some() { limits::ITEM_JOB_BYTES } else { 0 };
+            own + job.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes)
+        });
+        Self { timeout: job.times_out_at(), is_running, list_bytes, step_bytes }
     }
 }
 
 impl Flows {
     pub(crate) fn insert(&mut self, job: &Job) {
         self.update(FlowKeys::default(), job);
+        if job.workflow_run().is_some_and(|run| run.is_resumed) {
+            self.resumed.insert((job.retry_from, job.id));
+        }
         let predecessors = job.after().into_iter().flat_map(After::unfinished);
         self.dependencies.extend(predecessors.map(|predecessor| (predecessor, job.id)));
     }
 
     /// Removes a job that has its final status, and therefore no timeout.
     pub(crate) fn remove(&mut self, job: &Job) {
+        self.step_bytes -= FlowKeys::of(job).step_bytes;
+        self.resumed.remove(&(job.retry_from, job.id));
         for predecessor in job.after().into_iter().flat_map(After::unfinished) {
             self.dependencies.remove(&(predecessor, job.id));
         }
@@ -54,6 +75,8 @@ impl Flows {
         if before == after {
             return;
         }
+        self.list_bytes = self.list_bytes + after.list_bytes - before.list_bytes;
+        self.step_bytes = self.step_bytes + after.step_bytes - before.step_bytes;
         if let Some(at) = before.timeout {
             self.timeouts.remove(&(at, job.id));
         }
@@ -65,15 +88,24 @@ impl Flows {
         }
     }
 
+    /// Returns the unfinished runs that resume this one.
+    pub(crate) fn resumptions(&self, id: JobId) -> impl Iterator<Item = JobId> {
+        paired_with(&self.resumed, id)
+    }
+
     /// Removes and returns the jobs that wait for this one.
     pub(crate) fn take_dependants(&mut self, id: JobId) -> Vec<JobId> {
-        let edge = |byte| (id, JobId::from_bytes([byte; 16]));
-        let all: Vec<_> = self.dependencies.range(edge(0)..=edge(u8::MAX)).map(|it| it.1).collect();
+        let all: Vec<_> = paired_with(&self.dependencies, id).collect();
         for dependant in &all {
             self.dependencies.remove(&(id, *dependant));
         }
         all
     }
+}
+
+fn paired_with(pairs: &BTreeSet<(JobId, JobId)>, id: JobId) -> impl Iterator<Item = JobId> {
+    let edge = |byte| (id, JobId::from_bytes([byte; 16]));
+    pairs.range(edge(0)..=edge(u8::MAX)).map(|(_, other)| *other)
 }
 
 impl State {
@@ -109,9 +141,9 @@ impl State {
         run.workflow_run().into_iter().flat_map(|run| &run.steps).map(with_progress).collect()
     }
 
-    /// Returns the progress of a job that is known to be a live run.
-    pub(crate) fn expect_run(&self, id: JobId) -> &Run {
-        self.expect_job(id).workflow_run().expect("the caller checked that the job is a run")
+    /// Returns the progress of a live run.
+    pub(crate) fn workflow_run(&self, id: JobId) -> Option<&Run> {
+        self.jobs.get(&id)?.workflow_run()
     }
 
     /// Returns the wait reason of a job that is in no queue: a blocked job or an approval.
@@ -132,6 +164,10 @@ impl State {
             run.workflow.predecessors(link.index).iter().filter_map(|at| run.steps.get(*at));
         let unfinished = records.filter(|record| !record.state.is_final()).map(|record| record.job);
         let mut jobs: Vec<_> = unfinished.take(limits::WAIT_NAMES_MAX).collect();
+        let of_memory = [ConsequenceKind::AwaitListMemory, ConsequenceKind::AwaitStepMemory];
+        if jobs.is_empty() && self.consequences.has_any(&of_memory, parent.id) {
+            return Some(WaitReason::Memory);
+        }
         if jobs.is_empty() {
             jobs.push(parent.id);
         }
@@ -147,7 +183,9 @@ impl State {
                 return Some(job.id);
             }
         }
-        (flows != self.flows).then(|| JobId::from_bytes([0; 16]))
+        let mut pending = self.consequences.pending.iter().map(|consequence| consequence.job);
+        let finished = pending.find(|id| !self.jobs.contains_key(id));
+        finished.or_else(|| (flows != self.flows).then(|| JobId::from_bytes([0; 16])))
     }
 
     /// Checks that the parent of a step or item knows the job, and agrees about its release.
@@ -160,7 +198,8 @@ impl State {
             return false;
         };
         let Some(index) = link.item else {
-            let state = if job.is_blocked() { StepState::Blocked } else { StepState::Waiting };
+            let is_blocked = job.flow.as_ref().is_some_and(|flow| flow.is_blocked);
+            let state = if is_blocked { StepState::Blocked } else { StepState::Waiting };
             return parent.id == link.run && record.job == job.id && record.state == state;
         };
         let item = parent.fan_out().and_then(|fan_out| fan_out.items.get(index));
@@ -168,11 +207,12 @@ impl State {
             && item.is_some_and(|it| it.job == Some(job.id) && it.conclusion.is_none())
     }
 
-    /// Checks that a job that waits has a live job to wait for.
+    /// Checks that a job that waits has a live job to wait for, or is yet to be reviewed.
     fn can_progress(&self, job: &Job) -> bool {
+        let awaits_review = self.consequences.has_any(&ConsequenceKind::REVIEWS, job.id);
         if let Some(after) = job.after().filter(|_| job.is_blocked()) {
             let are_live = after.unfinished().all(|id| self.jobs.contains_key(&id));
-            if !are_live || after.unfinished().next().is_none() {
+            if !are_live || after.unfinished().next().is_none() && !awaits_review {
                 return false;
             }
         }
@@ -181,13 +221,17 @@ impl State {
                 let mut unfinished = run.steps.iter().filter(|record| !record.state.is_final());
                 let has_active = run.steps.iter().any(|record| record.state == StepState::Waiting);
                 let is_own = |id| self.jobs.get(&id).is_some_and(|it| it.parent == Some(job.id));
+                // A nested run that was skipped stays blocked until its own steps have been canceled.
+                let is_ending = |id| self.family.ending.contains(&id);
+                let continues = has_active || awaits_review || self.children(job.id).any(is_ending);
                 run.steps.len() == run.workflow.steps().len()
                     && unfinished.all(|record| is_own(record.job))
-                    && has_active == job.is_started_run()
+                    && if job.is_started_run() { continues } else { !has_active }
             }
             Some(JobRole::FanOut(own)) => {
-                job.status.is_running() == (job.children.left > 0)
-                    && own.pending.iter().all(|(index, _)| *index < own.items.len())
+                let (has_items, is_running) = (job.children.left > 0, job.status.is_running());
+                own.pending.iter().all(|(index, _)| index < own.items.len())
+                    && if is_running { has_items || awaits_review } else { !has_items }
             }
             Some(JobRole::Process | JobRole::Approval(_)) | None => true,
         }

@@ -174,9 +174,12 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
         return Err(Violation::Queued(job.id, job.status));
     }
     check_policy(state, job)?;
+    // A job that was blocked when its worker was forgotten is canceled at its release, or not at all below level 7.
+    let needs_worker =
+        || job.ending.is_none() && job.after().is_none() && !state.may_be_canceled(job.id);
     if let Some(id) = job.policy.pinned_to()
         && (job.worker.is_some_and(|worker| worker != id)
-            || job.ending.is_none() && !state.workers.contains_key(&id))
+            || !state.workers.contains_key(&id) && needs_worker())
     {
         return Err(Violation::Pinned(job.id));
     }

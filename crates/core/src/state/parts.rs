@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Cron, DeclaredAction,
+    ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
     DeclaredRule, Generation, Health, Invitation, Job, JobId, LeaseId, Level, QueuePause,
     RemovedWorker, SecretKey, Settings, StoredSecret, Storm, TeamAccount, Timestamp, Token, Worker,
     WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::{
-    Declared, ListKey, Members, Preferences, Recent, RemoteWorkers, Retained, RetainedRule, Roster,
-    Secrets, State,
+    Consequences, Declared, ListKey, Members, Preferences, Recent, RemoteWorkers, Retained,
+    RetainedRule, Roster, Secrets, State,
 };
 
 /// The part of a [`State`] that a checkpoint stores. Everything else is derived from it.
@@ -28,6 +28,8 @@ pub struct Parts {
     pub due_cursor: ListKey,
     /// The live jobs.
     pub jobs: Vec<Arc<Job>>,
+    /// The work that entries have left to later ones.
+    pub consequences: Vec<Consequence>,
     pub workers: Vec<Arc<Worker>>,
     /// The paused queues, by action.
     pub paused: Vec<(ActionName, QueuePause)>,
@@ -93,6 +95,7 @@ impl State {
             last_job: self.last_job,
             due_cursor: self.due_cursor,
             jobs: self.jobs.values().map(Arc::clone).collect(),
+            consequences: self.consequences.pending.iter().copied().collect(),
             workers: self.workers.values().map(Arc::clone).collect(),
             paused: self
                 .paused
@@ -142,6 +145,7 @@ impl State {
             last_lease: parts.last_lease,
             last_job: parts.last_job,
             due_cursor: parts.due_cursor,
+            consequences: Consequences::from_parts(parts.consequences),
             roster: Roster::of(parts.workers.iter()),
             remote_workers: RemoteWorkers::from_parts(
                 parts.worker_invitations,

@@ -34,13 +34,13 @@ impl State {
         shape: &Shape,
         job: JobId,
     ) -> bool {
-        if shape.worker.is_some()
-            || !self.preferences.reserved.contains_key(action)
-            || reserved_until(self.expect_job(job)) <= self.now
-        {
+        if shape.worker.is_some() || !self.preferences.reserved.contains_key(action) {
             return false;
         }
-        if let Some(failed_on) = failed_on(self.expect_job(job)) {
+        let Some(job) = self.jobs.get(&job).filter(|job| reserved_until(job) > self.now) else {
+            return false;
+        };
+        if let Some(failed_on) = failed_on(job) {
             // Workers take turns: one may reach a server that the others cannot. Full workers send too.
             let can_send = |other: &&Arc<Worker>| {
                 other.is_ready() && other.draining.is_none() && self.may_run(other, action)

@@ -398,8 +398,7 @@ impl State {
                 break;
             }
             (last, looked_at) = (Some(key), looked_at + 1);
-            let job = self.expect_job(key.id);
-            if filter.matches(job) {
+            if let Some(job) = self.jobs.get(&key.id).filter(|job| filter.matches(job)) {
                 scan.jobs.push(Arc::clone(job));
             }
         }
@@ -429,7 +428,7 @@ impl State {
             .flat_map(|worker| worker.runs.keys())
             .chain(&self.family.ending)
             .chain(&self.flows.running)
-            .map(|id| self.expect_job(*id))
+            .filter_map(|id| self.jobs.get(id))
             .filter(|job| filter.matches(job))
             .filter(|job| {
                 after.is_none_or(|after| order.compare(&ListKey::of(job), &after).is_gt())

@@ -214,7 +214,7 @@ impl State {
         // Without due jobs, the search below would scan all scheduled jobs in vain.
         let jobs = keys.into_iter().filter(|_| due > 0).flatten();
         let mut oldest_due = None;
-        for job in jobs.map(|key| self.expect_job(key.id)).filter(|job| job.is_claimable()) {
+        for job in jobs.filter_map(|key| self.jobs.get(&key.id)).filter(|job| job.is_claimable()) {
             let since = if job.is_for_past_tick() { job.created_at } else { job.due_since() };
             oldest_due = Some(oldest_due.map_or(since, |oldest| since.min(oldest)));
             if !job.is_for_past_tick() {

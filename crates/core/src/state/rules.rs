@@ -205,8 +205,8 @@ impl State {
         });
         let mut limiters = Limiters::new(pools, limits, buckets);
         let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
-        let started = self.flows.running.iter().filter(|id| self.expect_job(**id).holds_slot());
-        for job in runs.chain(started).filter_map(|id| self.jobs.get(id)) {
+        let running = runs.chain(&self.flows.running).filter_map(|id| self.jobs.get(id));
+        for job in running.filter(|job| job.holds_slot()) {
             limiters.count_run(&job.spec.action, true);
         }
         limiters

@@ -20,6 +20,8 @@ pub enum WaitReason {
         /// The time at which it fails without a decision.
         until: Option<Timestamp>,
     },
+    /// It is a step whose list or parameters wait for other workflows to free memory.
+    Memory,
     /// It is scheduled for later.
     NotDue(Timestamp),
     /// Its action's queue is paused.
@@ -98,6 +100,9 @@ impl fmt::Display for WaitReason {
                 _ => f.write_str("it waits for other jobs to finish"),
             },
             Self::Approval { .. } => f.write_str("it waits for an approval"),
+            Self::Memory => f.write_str(
+                "the steps and lists of other workflow runs use all memory for workflows; it starts when some finish",
+            ),
             Self::NotDue(_) => f.write_str("it is scheduled for later"),
             Self::Paused(action) => write!(f, "the queue of the action \"{action}\" is paused"),
             Self::NoWorkerOffers(action) => {
@@ -406,7 +411,7 @@ impl State {
             return self.all_saturated(&fitting).unwrap_or(WaitReason::Soon);
         }
         let takes = |job: &JobId| {
-            let held = self.expect_job(*job).need();
+            let held = self.jobs.get(job).map(|job| job.need()).unwrap_or_default();
             need.iter().any(|(name, amount)| amount > 0 && held.amount(name) > 0)
         };
         let holders = open.iter().flat_map(|worker| worker.runs.keys().copied()).filter(takes);

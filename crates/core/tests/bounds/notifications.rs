@@ -172,11 +172,11 @@ fn late_and_slow_jobs_are_reported_once() {
     assert_eq!(cluster.notifications_after(1), ["ops late not started within 1h"]);
     assert_eq!(cluster.notifications_after(HOUR_MS), NOTHING);
     let job = cluster.start_next();
-    assert_eq!(cluster.state.overdue().len(), 0);
+    assert_eq!(cluster.state.overdue_count(), 0);
     assert_eq!(cluster.notifications_after(HOUR_MS), ["ops slow still running after 1h"]);
-    assert_eq!(cluster.state.overdue().len(), 1);
+    assert_eq!(cluster.state.overdue_count(), 1);
     cluster.finish(&job, exit(0));
-    assert_eq!(cluster.state.overdue().len(), 0);
+    assert_eq!(cluster.state.overdue_count(), 0);
 }
 
 #[test]

@@ -103,13 +103,15 @@ fn a_run_can_wait_for_another_run() {
 }
 
 #[test]
-fn one_entry_skips_a_long_chain() {
+fn a_long_chain_is_skipped_to_its_end() {
     let mut cluster = Cluster::new();
     cluster.is_checked = false;
     let first = cluster.start(WORK);
     let last =
         (0..10_000).fold(first, |last, _| submit_after(&mut cluster, When::Success, &[last]));
     cluster.ok(Command::Cancel { job: first });
+    assert!(cluster.state.has_pending_work());
+    cluster.drain();
     let last = cluster.job(last);
     assert_eq!(
         (last.status, last.end_reason().unwrap().kind),

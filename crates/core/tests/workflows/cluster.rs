@@ -5,11 +5,12 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionLimits, ActionOffer, Alerts, CapacityMap, Command, Decision, Declare, DeclaredChange,
-    DeclaredOffer, EndKind, Epoch, Event, Exit, ExitCause, Finished, ForEach, Incarnation, Job,
-    JobId, JobResult, JobSpec, Level, Limit, NewJob, Notification, Notifier, Occasion, Offer,
-    Outcome, Parameters, Previous, Profile, Refusal, Registration, Reply, Rule, Span, Start, State,
-    Step, StepKind, Subject, Template, Timestamp, When, WorkerId, Workflow, invariant,
+    ActionLimits, ActionOffer, Alerts, Budget, CapacityMap, Command, Decision, Declare,
+    DeclaredChange, DeclaredOffer, EndKind, Epoch, Event, Exit, ExitCause, Finished, ForEach,
+    Incarnation, Job, JobId, JobResult, JobSpec, Level, Limit, NewJob, Notification, Notifier,
+    Occasion, Offer, Outcome, Parameters, Previous, Profile, Refusal, Registration, Reply, Rule,
+    Span, Start, State, Step, StepKind, Subject, Template, Timestamp, When, WorkerId, Workflow,
+    invariant,
 };
 
 /// The action that ordinary steps run.
@@ -27,6 +28,7 @@ pub(crate) struct Cluster {
     pub(crate) events: Vec<Event>,
     /// Whether each command is followed by a check of the whole state.
     pub(crate) is_checked: bool,
+    pub(crate) budget: Budget,
     submitted: u128,
 }
 
@@ -106,6 +108,10 @@ impl Cluster {
     }
 
     pub(crate) fn new() -> Self {
+        Self::at_level(Level::SEVENTH)
+    }
+
+    pub(crate) fn at_level(level: Level) -> Self {
         let mut cluster = Self {
             state: State::default(),
             now_ms: 1_000_000,
@@ -113,9 +119,10 @@ impl Cluster {
             history: BTreeMap::new(),
             events: Vec::new(),
             is_checked: true,
+            budget: Budget::DEFAULT,
             submitted: 0,
         };
-        cluster.ok(Command::RaiseLevel { to: Level::SIXTH });
+        cluster.ok(Command::RaiseLevel { to: level });
         cluster.restart_worker(true);
         cluster.declare(vec![put(WORK, ActionOffer::default())]);
         cluster
@@ -149,7 +156,8 @@ impl Cluster {
 
     /// Applies a command, and checks the invariants and that a checkpoint restores the same state.
     pub(crate) fn apply(&mut self, command: Command) -> Result<Reply, Refusal> {
-        let Outcome { reply, events } = self.state.apply(Timestamp::from_ms(self.now_ms), command);
+        let Outcome { reply, events } =
+            self.state.apply_within(Timestamp::from_ms(self.now_ms), command, self.budget);
         for event in &events {
             if let Event::Ended(job) = event {
                 assert!(

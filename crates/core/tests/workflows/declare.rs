@@ -3,8 +3,8 @@
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, ActionOffer, Command, DeclaredChange, Limit, NewJob, Refusal, Rule, Status, Step,
-    StepKind, When, Workflow, limits,
+    ActionLimits, ActionOffer, Command, DeclaredChange, Level, Limit, NewJob, Refusal, Rule,
+    Status, Step, StepKind, When, Workflow, limits,
 };
 
 use super::cluster::{
@@ -141,8 +141,9 @@ fn submissions_that_bypass_the_steps_are_refused() {
 }
 
 #[test]
-fn one_entry_starts_a_bounded_number_of_steps() {
-    let mut cluster = Cluster::with(independent(limits::STEPS_MAX));
+fn an_entry_of_level_six_starts_a_bounded_number_of_steps() {
+    let mut cluster = Cluster::at_level(Level::SIXTH);
+    cluster.declare(vec![put_workflow(FLOW, independent(limits::STEPS_MAX))]);
     cluster.is_checked = false;
     let batch = |cluster: &mut Cluster, steps: usize| {
         Command::SubmitAll((0..=steps / limits::STEPS_MAX).map(|_| cluster.new_job(FLOW)).collect())

@@ -47,7 +47,7 @@ impl Overdue {
         let mut all = Self::default();
         let counts = actions.iter().flat_map(|action| state.count_by_status_of(action));
         let live: usize = counts.map(|(_, count)| count).sum();
-        if state.overdue().len() <= live.min(OVERDUE_SCANNED_MAX) {
+        if state.overdue_count() <= live.min(OVERDUE_SCANNED_MAX) {
             for job in state.overdue().filter(|job| actions.contains(&job.spec.action)) {
                 all.add(job);
             }

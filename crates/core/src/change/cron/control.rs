@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::everywhere;
-use crate::change::{batch, submit};
+use crate::change::{batch, everywhere, new_job, submit};
 use crate::record::{
     Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, Origin, Refusal, Reply,
     RunOptions,
@@ -40,13 +39,15 @@ pub(crate) fn run(
     let is_same = |job: &Job| {
         job.spec.action == key.action && job.cron.is_some_and(|link| link.tick.is_none())
     };
-    if let Some(reply) = submit::find_duplicate(state, id, id_sequence, is_same)? {
+    if let Some(reply) = new_job::find_duplicate(state, id, id_sequence, is_same)? {
         return Ok(reply);
     }
     let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     let mut spec = cron.spec.clone();
-    for (name, value) in options.into_iter().flat_map(|options| &options.parameters) {
-        spec.parameters.get_or_insert_default().insert(name.to_owned(), value.to_owned());
+    if let Some(given) = options.map(|options| &options.parameters).filter(|it| !it.is_empty()) {
+        let all = spec.parameters.iter().flatten().chain(given);
+        spec.parameters =
+            Some(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
     }
     let time = options.map(|options| options.time);
     let origin = Origin { cron: Some(CronLink { id: cron.id, tick: None }), time };
@@ -67,11 +68,14 @@ pub(crate) fn run(
 fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob) -> Answer {
     let workers = everywhere::workers(state, &new.spec.action).into_iter();
     let jobs = workers.filter(|(_, reason)| reason.is_none()).map(|(worker, _)| {
-        let id = submit::free_id(state, new.id, state.now, format!("on {worker}"));
+        let id = new_job::free_id(state, new.id, state.now, format!("on {worker}"));
         NewJob { id, policy: everywhere::policy(Some(worker)), ..new.clone() }
     });
     let mut jobs: Vec<_> = jobs.collect();
     jobs.first_mut().ok_or_else(|| Refusal::NoWorkerFor(new.spec.action.to_string()))?.id = new.id;
     batch::admit_all(state, events, jobs).map_err(|(_, refusal)| refusal)?;
-    Ok(Reply::Submitted(Arc::clone(state.expect_job(new.id))))
+    Ok(state
+        .jobs
+        .get(&new.id)
+        .map_or(Reply::SubmittedBefore(new.id), |job| Reply::Submitted(Arc::clone(job))))
 }

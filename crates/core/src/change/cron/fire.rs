@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::everywhere::{self, Budget};
-use crate::change::{cancel, expected, notify, submit};
+use crate::change::{cancel, everywhere, expected, new_job, notify, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Cron, CronLink, Events, Firing, JobId, Level, Missed, NewJob, Notification, Occasion,
@@ -25,7 +24,7 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     at_most("crons per log entry", firings.len(), limits::FIRINGS_PER_ENTRY_MAX)?;
     let ticks = firings.iter().map(|firing| firing.ticks.len()).sum();
     at_most("ticks per log entry", ticks, limits::TICKS_PER_ENTRY_MAX)?;
-    let mut budget = Budget::FULL;
+    let mut budget = JobsLeft::FULL;
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
         if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
@@ -170,7 +169,7 @@ fn start(
     // The id is derived from the cron, its generation and the tick, so each tick maps to one job.
     let base = JobId::from_bytes(cron.id.to_bytes());
     let on = worker.map(|id| format!(" on {id}")).unwrap_or_default();
-    let id = submit::free_id(state, base, tick.at, format!("tick of {}{on}", cron.generation));
+    let id = new_job::free_id(state, base, tick.at, format!("tick of {}{on}", cron.generation));
     let link = CronLink { id: cron.id, tick: Some(tick.at) };
     let new = NewJob {
         scheduled_at: Some(cron.with_jitter(tick.at)),
@@ -200,7 +199,7 @@ fn apply_overlap_policy(
     let pinned =
         worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
     let previous = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
-    let overlaps = |id: &&JobId| !state.expect_job(**id).is_backfill();
+    let overlaps = |id: &&JobId| state.jobs.get(id).is_some_and(|job| !job.is_backfill());
     let job = previous.iter().filter_map(|jobs| jobs.iter().find(overlaps)).min().copied()?;
     let overlap = TickOutcome::Skipped(Skip { reason: SkipReason::Overlap, job: Some(job) });
     if cron.policy.overlap == Overlap::Skip {
@@ -231,4 +230,31 @@ fn jobs_of<'a>(state: &'a State, cron: &Cron) -> Vec<&'a BTreeSet<JobId>> {
     let named: BTreeSet<_> = named.map(|other| other.id).collect();
     let all = state.index.of_crons(action).filter(|(id, _)| *id == cron.id || !named.contains(id));
     all.map(|(_, jobs)| jobs).collect()
+}
+
+/// The remaining part of [`limits::EVERYWHERE_PER_ENTRY_MAX`] in the current entry.
+struct JobsLeft(usize);
+
+impl JobsLeft {
+    const FULL: Self = Self(limits::EVERYWHERE_PER_ENTRY_MAX);
+
+    /// Truncates a firing to the ticks that fit the budget, and returns false if none fit. The other ticks
+    /// stay due, and the leader proposes them again. A tick that creates a single job is free.
+    fn admits(&mut self, state: &State, cron: &Cron, firing: &mut Firing) -> bool {
+        let jobs = if cron.policy.everywhere {
+            state.workers.len().max(1)
+        } else {
+            workflow::check::step_count(state, &cron.spec.action, 0).unwrap_or(0)
+        };
+        if jobs == 0 {
+            return true;
+        }
+        let ticks = self.0.div_ceil(jobs);
+        if let Some(next) = firing.ticks.get(ticks).copied() {
+            firing.ticks.truncate(ticks);
+            (firing.next_run, firing.has_more) = (Some(next), true);
+        }
+        self.0 = self.0.saturating_sub(firing.ticks.len() * jobs);
+        ticks > 0
+    }
 }

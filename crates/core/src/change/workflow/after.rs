@@ -3,9 +3,12 @@
 //! A job can wait only for jobs that already exist, and a child only for its siblings, because its parent waits for
 //! it. So jobs never wait for each other.
 
-use crate::change::workflow;
+use crate::change::ending;
+use crate::change::workflow::release::{release, skip_reason};
 use crate::record::bounds::at_most;
-use crate::record::{After, Conclusion, EndKind, Events, Job, JobId, Refusal, limits};
+use crate::record::{
+    After, Conclusion, EndKind, Events, Job, JobId, Level, Refusal, Status, limits,
+};
 use crate::state::State;
 
 /// Validates the predecessors of a new job, and blocks it.
@@ -30,34 +33,23 @@ pub(crate) fn block(state: &State, job: &mut Job, mut after: After) -> Result<()
     Ok(())
 }
 
-/// Passes the end of a job on to the jobs that wait for it. If it is retried, they wait for the retry.
-pub(super) fn predecessor_ended(state: &mut State, ended: &Job) {
-    for id in state.flows.take_dependants(ended.id) {
-        state.change(id, |job| {
-            let all = job.flow_mut().after.iter_mut().flat_map(|after| &mut after.jobs);
-            for predecessor in all.filter(|one| one.job == ended.id) {
-                match ended.retried_by {
-                    Some(retry) => predecessor.job = retry,
-                    None => predecessor.conclusion = Some(ended.conclusion()),
-                }
-            }
-        });
-        state.flows.dependencies.extend(ended.retried_by.map(|retry| (retry, id)));
-        state.flows.to_review.insert(id);
-    }
-}
-
-/// Releases or skips a blocked job if all its predecessors have finished.
+/// Releases or skips a blocked job if all its predecessors have finished. A job whose worker has been forgotten is
+/// canceled, like those that were queued at the time.
 pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
-    let Some(after) = state.expect_job(id).after() else { return };
+    let Some(job) = state.jobs.get(&id) else { return };
+    let Some(after) = job.after() else { return };
     let conclusions: Option<Vec<_>> = after.jobs.iter().map(|one| one.conclusion).collect();
     let Some(conclusions) = conclusions else { return };
     let Some(kind) = after.when.obstacle(&conclusions) else {
-        return workflow::release(state, events, id);
+        let is_orphan = job.policy.pinned_to().is_some_and(|id| !state.workers.contains_key(&id));
+        if is_orphan && state.level >= Level::SEVENTH {
+            return ending::end(state, events, id, Status::Cancel);
+        }
+        return release(state, events, id);
     };
     let decisive =
         if kind == EndKind::UpstreamFailed { Conclusion::Failed } else { Conclusion::Skipped };
     let cause = after.jobs.iter().find(|one| one.conclusion == Some(decisive));
     let cause = cause.map(|one| format!("job {}", one.job)).unwrap_or_default();
-    workflow::skip(state, events, id, workflow::skip_reason(kind, &cause));
+    ending::skip(state, events, id, skip_reason(kind, &cause));
 }

@@ -1,6 +1,7 @@
 //! Handles steps that wait for a person.
 
-use crate::change::{notify, workflow};
+use crate::change::workflow::release;
+use crate::change::{ending, notify};
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Decision, EndKind, Events, JobId, JobRole, Notification, Occasion, Refusal, Reply,
@@ -16,14 +17,14 @@ pub(super) fn release(state: &mut State, events: &mut Events, id: JobId, timeout
             approval.times_out_at = times_out_at;
         }
     });
-    workflow::release(state, events, id);
-    let job = state.expect_job(id);
+    release::release(state, events, id);
+    let Some(job) = state.jobs.get(&id) else { return };
     let Some((link, approval)) = job.step().zip(job.approval()) else { return };
     let within = timeout.map(|timeout| format!(" within {timeout}")).unwrap_or_default();
     let separator = if approval.message.is_empty() { "" } else { ": " };
     let detail =
         format!("step \"{}\" needs approval{within}{separator}{}", link.name, approval.message);
-    let subject = state.subject_of(state.expect_job(link.root));
+    let subject = state.subject_of(state.jobs.get(&link.root).unwrap_or(job));
     let what = Notification::new(Occasion::Approval, subject, state.now);
     notify::notify(state, events, &Notification { job: Some(id), detail, ..what });
 }
@@ -44,17 +45,17 @@ pub(crate) fn decide(
     let by = if by.is_empty() { String::new() } else { format!(" by {by}") };
     let separator = if comment.is_empty() { "" } else { ": " };
     let detail = format!("rejected{by}{separator}{comment}");
-    let failure = (!is_approved).then(|| workflow::reason(EndKind::Rejected, &detail));
+    let failure = (!is_approved).then(|| ending::reason(EndKind::Rejected, &detail));
     state.change(id, |job| {
         if let JobRole::Approval(approval) = &mut job.flow_mut().role {
             approval.decision = Some(decision);
         }
     });
-    workflow::conclude(state, events, id, failure);
+    ending::without_process(state, events, id, failure);
     Ok(Reply::Ok)
 }
 
 pub(super) fn time_out(state: &mut State, events: &mut Events, id: JobId) {
-    let reason = workflow::reason(EndKind::ApprovalTimeout, "it was not approved in time");
-    workflow::conclude(state, events, id, Some(reason));
+    let reason = ending::reason(EndKind::ApprovalTimeout, "it was not approved in time");
+    ending::without_process(state, events, id, Some(reason));
 }

@@ -1,12 +1,12 @@
 //! Checks workflows against the other declarations: their actions must exist, their nesting must be bounded, and a run
 //! must not hold a limit that its own steps need.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::change::submit;
+use crate::change::offer;
 use crate::record::{
-    BUILT_IN_ACTIONS, DeclaredAction, Refusal, Rule, RuleKey, SENDER_PREFIX, Step, StepError,
-    StepKind, Workflow, limits,
+    BUILT_IN_ACTIONS, DeclaredAction, Level, Refusal, Rule, RuleKey, SENDER_PREFIX, Step,
+    StepError, StepKind, Workflow, limits,
 };
 use crate::state::State;
 
@@ -17,11 +17,12 @@ pub(crate) fn declarations(
     number: u64,
     removed: &BTreeSet<String>,
 ) -> Result<(), Refusal> {
+    let mut visited = Visited::new();
     for action in state.declared.values() {
         let Some(workflow) = &action.offer.workflow else { continue };
         // An action disappears with the last worker that offers it, which must not block unrelated changes.
-        let must_exist = |name: &str| action.number == number || removed.contains(name);
-        Walk::new(state, &must_exist).measure(&action.name, workflow, 0)?;
+        let required = if action.number == number { None } else { Some(removed) };
+        Walk::new(state, required, &mut visited).measure(&action.name, workflow, 0)?;
     }
     for declared in state.rules() {
         let Rule::Notifier(name, notifier) = &declared.rule else { break };
@@ -33,8 +34,12 @@ pub(crate) fn declarations(
     Ok(())
 }
 
-/// Refuses to turn an action into a workflow while it has jobs, which no worker could run afterwards.
+/// Checks a new or changed action. It must not become a workflow while it has jobs, which no worker could run afterwards.
 pub(crate) fn replacement(state: &State, new: &DeclaredAction) -> Result<(), Refusal> {
+    if state.level >= Level::SEVENTH {
+        let mut steps = new.offer.workflow.iter().flat_map(|workflow| workflow.steps());
+        steps.try_for_each(check_placeholders).map_err(|error| refusal(&new.name, error))?;
+    }
     let was_workflow =
         state.declared.for_jobs(&new.name).is_some_and(|old| old.offer.workflow.is_some());
     if new.offer.workflow.is_some() && !was_workflow && state.index.has_jobs_of(&new.name) {
@@ -49,25 +54,53 @@ pub(crate) fn replacement(state: &State, new: &DeclaredAction) -> Result<(), Ref
 /// workflow. `ancestors` is the number of jobs above the submitted one.
 pub(crate) fn step_count(state: &State, action: &str, ancestors: usize) -> Result<usize, Refusal> {
     let Some(workflow) = state.workflow(action) else { return Ok(0) };
-    Walk::new(state, &|_| true).measure(action, workflow, ancestors)
+    Walk::new(state, None, &mut Visited::new()).measure(action, workflow, ancestors)
+}
+
+fn check_placeholders(step: &Step) -> Result<(), StepError> {
+    let most = limits::PLACEHOLDER_FIELDS_MAX;
+    match step.templates().find(|(_, template)| template.fields_max() > most) {
+        Some((key, _)) => {
+            Err(step.error(key, format!("a placeholder can have at most {most} fields")))
+        }
+        None => Ok(()),
+    }
 }
 
 fn refusal(workflow: &str, error: StepError) -> Refusal {
     Refusal::BadStep { workflow: workflow.to_owned(), error: Box::new(error) }
 }
 
+/// The number of steps of the nested workflows that passed a visit. Thousands of workflows can include the same one.
+type Visited<'a> = BTreeMap<Visit<'a>, usize>;
+
+/// A nested workflow, with everything about the enclosing ones that can make its visit fail.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Visit<'a> {
+    action: &'a str,
+    ancestors: usize,
+    requires_all: bool,
+    held_limits: Vec<&'a String>,
+}
+
 /// A visit to all steps of a workflow, including those of nested workflows.
-struct Walk<'a> {
+struct Walk<'a, 'b> {
     state: &'a State,
-    must_exist: &'a dyn Fn(&str) -> bool,
+    /// The actions that must exist if a step has them. `None` means all.
+    required: Option<&'a BTreeSet<String>>,
+    visited: &'b mut Visited<'a>,
     /// The workflows that enclose the current step, outermost first.
     path: Vec<&'a str>,
     steps: usize,
 }
 
-impl<'a> Walk<'a> {
-    fn new(state: &'a State, must_exist: &'a dyn Fn(&str) -> bool) -> Self {
-        Self { state, must_exist, path: Vec::new(), steps: 0 }
+impl<'a, 'b> Walk<'a, 'b> {
+    fn new(
+        state: &'a State,
+        required: Option<&'a BTreeSet<String>>,
+        visited: &'b mut Visited<'a>,
+    ) -> Self {
+        Self { state, required, visited, path: Vec::new(), steps: 0 }
     }
 
     /// Returns the number of steps. A problem in a nested workflow is reported at the step that includes it.
@@ -115,8 +148,8 @@ impl<'a> Walk<'a> {
             return Ok(());
         }
         let exists = !action.starts_with(SENDER_PREFIX)
-            && submit::action_is_known(self.state, action).is_ok();
-        if !exists && (self.must_exist)(action) {
+            && offer::action_is_known(self.state, action).is_ok();
+        if !exists && self.required.is_none_or(|names| names.contains(action)) {
             return Err(format!("the action {action:?} is not declared, and no worker offers it"));
         }
         self.check_shared_limits(action)?;
@@ -140,9 +173,27 @@ impl<'a> Walk<'a> {
                 "gathered results are a file on one worker, so the workflow \"{action}\" cannot take them"
             ));
         }
+        self.visit_nested(action, nested, ancestors)
+    }
+
+    fn visit_nested(
+        &mut self,
+        action: &'a str,
+        nested: &'a Workflow,
+        ancestors: usize,
+    ) -> Result<(), String> {
+        let held_limits = self.path.iter().flat_map(|run| self.shared_limits(run)).collect();
+        let visit = Visit { action, ancestors, requires_all: self.required.is_none(), held_limits };
+        let before = self.steps;
+        let known = self.visited.get(&visit).map(|steps| before + steps);
+        if let Some(steps) = known.filter(|steps| *steps <= limits::DESCENDANTS_MAX) {
+            self.steps = steps;
+            return Ok(());
+        }
         self.path.push(action);
         nested.steps().iter().try_for_each(|step| self.visit(nested, step, ancestors + 1))?;
         self.path.pop();
+        self.visited.insert(visit, self.steps - before);
         Ok(())
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::change::workflow::check;
-use crate::change::{offer, submit};
+use crate::change::{new_job, offer};
 use crate::record::{
     Adopted, Approval, Events, FanOut, Flow, Item, Job, JobId, JobRole, JobSpec, Policy, Refusal,
     Run, Step, StepKind, StepLink, StepRecord, Workflow, limits,
@@ -61,15 +61,22 @@ pub(crate) fn mark_resumed(state: &State, job: &mut Job) -> Result<(), Refusal> 
             "it is no longer a workflow, so its run cannot be resumed; retry the job".to_owned();
         return Err(Refusal::BadRun { action: job.spec.action.to_string(), problem });
     }
-    let runs = state.index.keys(Some(&job.spec.action), None).into_iter().flatten();
-    let resumes_the_same = |other: &&Arc<Job>| {
-        other.retry_from == job.retry_from && other.workflow_run().is_some_and(|run| run.is_resumed)
-    };
-    if let Some(other) = runs.map(|key| state.expect_job(key.id)).find(resumes_the_same) {
+    let mut others = state.flows.resumptions(job.retry_from).filter_map(|id| state.jobs.get(&id));
+    if let Some(other) = others.find(|other| other.spec.action == job.spec.action) {
         return Err(Refusal::BeingResumed(other.id));
     }
     job.run_mut().is_resumed = true;
     Ok(())
+}
+
+/// Returns the memory of the default parameters of all steps of a prepared run.
+pub(crate) fn default_bytes(state: &State, workflow: &Workflow) -> u64 {
+    let of_step = |step: &Step| {
+        let nested = state.workflow(&step.action).map_or(0, |nested| default_bytes(state, nested));
+        offer::default_bytes(state, &step.action) + nested
+    };
+    let has_action = |step: &&Step| !matches!(step.kind, StepKind::Approval { .. });
+    workflow.steps().iter().filter(has_action).map(of_step).sum()
 }
 
 fn new_run(workflow: &Arc<Workflow>) -> JobRole {
@@ -100,7 +107,7 @@ pub(crate) fn insert_run(
         let whole = part.and_then(|part| part.record.as_ref()).filter(|it| it.state.is_final());
         let record = whole.map_or_else(
             || {
-                StepRecord::new(submit::free_id(
+                StepRecord::new(new_job::free_id(
                     state,
                     id,
                     state.now,
@@ -110,7 +117,7 @@ pub(crate) fn insert_run(
             |record| StepRecord { is_adopted: true, ..record.clone() },
         );
         run.steps.push(record);
-        run.limit_results(index);
+        run.limit_results(index, true);
         parts.push(part);
     }
     let run = state.insert(events, job);
@@ -122,7 +129,7 @@ pub(crate) fn insert_run(
             state.insert(events, job);
         }
     }
-    Arc::clone(state.expect_job(id))
+    state.jobs.get(&id).map_or(run, Arc::clone)
 }
 
 /// Builds the blocked job of a step, unless the step is adopted. It gets its own parameters when it is released.
@@ -140,7 +147,7 @@ fn step_job(state: &State, parent: &Job, index: usize, part: Option<&Adopted>) -
     let time = parent.scheduled_time();
     time.expand_parameters(&mut spec, |name| given.parameters.contains(name));
     let policy = Policy { priority: parent.policy.priority, ..Policy::default() };
-    let mut job = submit::waiting_job(state, record.job, spec, policy, retries, given);
+    let mut job = new_job::waiting_job(state, record.job, spec, policy, retries, given);
     let link = StepLink {
         run: parent.id,
         root: parent.step().map_or(parent.id, |link| link.root),

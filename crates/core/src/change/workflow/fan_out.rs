@@ -1,43 +1,40 @@
 //! Runs a `for_each` step: one child job for each item of a list, created as earlier items finish.
 
 use std::num::NonZeroU32;
-use std::sync::Arc;
 
 use crate::change::workflow::parameters::{self, StepParameters};
-use crate::change::workflow::{self, run};
-use crate::change::{alarm, family, offer, submit};
+use crate::change::{ending, new_job, offer};
+use crate::record::bounds::count;
 use crate::record::{
-    Conclusion, EndKind, Event, Events, FanOut, Flow, Item, ItemCounts, Job, JobId, Status, Step,
-    StepLink, items_of, limits,
+    ConsequenceKind, EndKind, Event, Events, FanOut, Flow, ForEach, Item, ItemCounts, Items, Job,
+    JobId, JsonReader, Parameters, Scope, Status, Step, StepLink, items_of, limits,
 };
 use crate::state::State;
 
-/// Reads the list of items of a step that is about to be released.
-pub(super) fn prepare(state: &mut State, id: JobId, run: JobId, step: &Step) -> Result<(), String> {
-    let Some(for_each) = &step.for_each else { return Ok(()) };
-    let (run, template) = (state.expect_job(run), &for_each.items);
-    let list = template.bind(parameters::scope(run)).and_then(|list| list.expand(""));
+/// Reads the list of a step that is about to be released. `adopted` has the items that a resumed run takes over.
+pub(super) fn prepare(
+    scope: Scope<'_>,
+    adopted: &FanOut,
+    step: &Step,
+    ForEach { items: template, .. }: &ForEach,
+) -> Result<FanOut, String> {
+    let list = template.bind(scope, &mut JsonReader::default());
+    let list = list.and_then(|list| list.expand("", &mut JsonReader::default()));
     let list = list.map_err(|problem| format!("for_each: {problem}"))?;
     let values =
         items_of(&list).map_err(|problem| format!("for_each: {} {problem}", template.text()))?;
     // A problem that all items share fails the step once.
-    StepParameters::bind(run, step)?;
-    state.change(id, |job| {
-        let own = job.fan_out_mut();
-        // Adopted items count only if they come from the same list.
-        if own.items.len() != values.len() {
-            own.items = vec![Item::default(); values.len()];
-        }
-        let total = u32::try_from(values.len()).unwrap_or(u32::MAX);
-        own.counts = ItemCounts { total, ..ItemCounts::default() };
-        for (entry, item) in values.into_iter().enumerate().zip(&own.items) {
-            match item.conclusion {
-                Some(conclusion) => own.counts.add(conclusion),
-                None => own.pending.push_back(entry),
-            }
-        }
-    });
-    Ok(())
+    StepParameters::bind(scope, step)?;
+    // Adopted items count only if they come from the same list.
+    let is_same = adopted.items.len() == values.len();
+    let items = if is_same { adopted.items.clone() } else { Items::new(values.len()) };
+    let total = u32::try_from(values.len()).unwrap_or(u32::MAX);
+    let mut counts = ItemCounts { total, ..ItemCounts::default() };
+    items.iter().filter_map(|item| item.conclusion).for_each(|conclusion| counts.add(conclusion));
+    let entries = values.into_iter().enumerate().zip(items.iter());
+    let pending =
+        entries.filter(|(_, item)| item.conclusion.is_none()).map(|(entry, _)| entry).collect();
+    Ok(FanOut { items, pending, counts, failure: None })
 }
 
 pub(super) fn start(state: &mut State, events: &mut Events, id: JobId) {
@@ -46,106 +43,126 @@ pub(super) fn start(state: &mut State, events: &mut Events, id: JobId) {
         job.set_status(Status::Running, now);
         job.flow_mut().started_at = Some(now);
     });
-    state.flows.to_review.insert(id);
+    state.consequences.defer(ConsequenceKind::Review.of(id));
     events.push(Event::Started(job));
 }
 
 /// Creates the items that have a free slot, and ends the fan-out after its last item.
-pub(super) fn review(state: &mut State, events: &mut Events, id: JobId, budget: &mut usize) {
-    let is_canceled = state.expect_job(id).status == Status::CancelRequest;
-    if !is_canceled && !progress(state, id).pending.is_empty() {
-        create_items(state, events, id, budget);
+pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
+    let is_canceled = state.jobs.get(&id).is_some_and(|job| job.status == Status::CancelRequest);
+    if !is_canceled && let Some(source) = ItemSource::of(state, id) {
+        state.meter.charge(0, source.bind_bytes);
+        create_items(state, events, id, &source);
     }
-    if state.expect_job(id).children.left > 0 {
-        return;
-    }
+    let idle = state.jobs.get(&id).filter(|job| job.children.left == 0);
+    let Some(own) = idle.and_then(|job| job.fan_out()) else { return };
     if is_canceled {
-        return family::end(state, events, id, Status::Cancel);
+        ending::end(state, events, id, Status::Cancel);
+    } else if own.pending.is_empty() {
+        let failure = own.failure.as_ref().map(|first| {
+            ending::reason(EndKind::StepFailed, &format!("{} failed: {}", first.step, first.detail))
+        });
+        ending::without_process(state, events, id, failure);
     }
-    let failure = progress(state, id).failure.as_ref().map(|first| {
-        workflow::reason(EndKind::StepFailed, &format!("{} failed: {}", first.step, first.detail))
-    });
-    workflow::conclude(state, events, id, failure);
 }
 
-fn progress(state: &State, id: JobId) -> &FanOut {
-    state.expect_job(id).fan_out().expect("the caller checked that the job is a fan-out")
+/// The values that all items of a fan-out share.
+struct ItemSource {
+    link: StepLink,
+    root: JobId,
+    at_once: u32,
+    parameters: Result<StepParameters, String>,
+    /// The size of the results that were read for `parameters`.
+    bind_bytes: u64,
+    /// The size of the definitions that are read for each item.
+    item_bytes: u64,
 }
 
-fn create_items(state: &mut State, events: &mut Events, id: JobId, budget: &mut usize) {
-    let link = state.expect_job(id).step().expect("a fan-out is a step").clone();
-    let graph = Arc::clone(&state.expect_run(link.run).workflow);
-    let step = graph.steps().get(link.index).expect("a step's index is valid in its run");
-    let at_once = step.for_each.as_ref().and_then(|for_each| for_each.max_running);
-    let at_once = at_once.map_or(limits::ITEMS_AT_ONCE_DEFAULT, NonZeroU32::get);
-    let parameters = StepParameters::bind(state.expect_job(link.run), step);
-    let root = state.root_of(id);
-    loop {
-        // One item is always allowed, because only the end of an item makes the fan-out continue.
-        let unfinished = state.expect_job(id).children.left;
-        if unfinished > 0 && (unfinished >= at_once || *budget == 0 || is_full(state, root, id)) {
+impl ItemSource {
+    /// Returns `None` if all items of the fan-out have a job.
+    fn of(state: &State, id: JobId) -> Option<Self> {
+        let job = state.jobs.get(&id)?;
+        job.fan_out().filter(|own| !own.pending.is_empty())?;
+        let link = job.step()?.clone();
+        let run = state.jobs.get(&link.run)?;
+        let scope = parameters::scope(state, run)?;
+        let step = scope.run.workflow.steps().get(link.index)?;
+        let at_once = step.for_each.as_ref()?.max_running;
+        Some(Self {
+            link,
+            root: state.root_of(id),
+            at_once: at_once.map_or(limits::ITEMS_AT_ONCE_DEFAULT, NonZeroU32::get),
+            parameters: StepParameters::bind(scope, step),
+            bind_bytes: count(if step.reads_results() { scope.run.result_bytes() } else { 0 }),
+            item_bytes: parameters::input_bytes(state, run, step),
+        })
+    }
+}
+
+fn create_items(state: &mut State, events: &mut Events, id: JobId, source: &ItemSource) {
+    while let Some(parent) = state.jobs.get(&id)
+        && let Some((index, value)) = parent.fan_out().and_then(|own| own.pending.iter().next())
+    {
+        // A fan-out with an unfinished item needs no other reason to be reviewed again. One without gets an item even
+        // if the queue is full, unless that item is large.
+        let (unfinished, has_memory) =
+            (parent.children.left, state.meter.has_memory(state.flows.step_bytes));
+        let may_add =
+            has_memory && state.meter.may_release() && !is_full(state, source.root, parent);
+        if unfinished > 0 && (unfinished >= source.at_once || !may_add) {
             return;
         }
-        let mut next = None;
-        state.change(id, |job| next = job.fan_out_mut().pending.pop_front());
-        let Some((index, value)) = next else { return };
-        *budget = budget.saturating_sub(1);
-        let mut item = item_job(state, id, StepLink { item: Some(index), ..link.clone() });
-        let filled = parameters.as_ref().map_err(String::clone);
-        let filled = filled.and_then(|all| all.fill(state, &item, &value));
-        let problem = filled.map(|filled| filled.apply_to(&mut item)).err();
-        state.change(id, |job| job.fan_out_mut().set(index, item.id, None));
+        let (item, problem) = item_job(state, parent, source, index, value);
+        let bytes = item.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes);
+        state.meter.charge(1, source.item_bytes + count(value.len()) + bytes);
+        if !has_memory && !state.meter.is_small(bytes) {
+            return state.consequences.defer(ConsequenceKind::AwaitStepMemory.of(id));
+        }
+        state.meter.releases += 1;
+        state.change(id, |job| {
+            let own = job.fan_out_mut();
+            own.pending.remove_first();
+            own.items.set(index, Item { job: Some(item.id), conclusion: None });
+        });
         let item = state.insert(events, item).id;
         if let Some(problem) = problem {
-            let reason = workflow::reason(EndKind::BadInput, &problem);
-            workflow::conclude(state, events, item, Some(reason));
+            let reason = ending::reason(EndKind::BadInput, &problem);
+            ending::without_process(state, events, item, Some(reason));
+        }
+        if state.meter.is_used_up() {
+            return state.consequences.defer(ConsequenceKind::Review.of(id));
         }
     }
 }
 
-fn is_full(state: &State, root: JobId, fan_out: JobId) -> bool {
-    state.check_team_has_space(&state.expect_job(fan_out).spec.action, 1).is_err()
+fn is_full(state: &State, root: JobId, fan_out: &Job) -> bool {
+    state.check_team_has_space(&fan_out.spec.action, 1).is_err()
         || state.jobs.len() >= limits::LIVE_JOBS_MAX
         || state.parameter_bytes >= limits::LIVE_PARAMETER_BYTES_MAX
         || state.family.descendants.get(&root).is_some_and(|all| *all >= limits::DESCENDANTS_MAX)
 }
 
-/// Builds the job of an item, with the defaults that the fan-out got from the action.
-fn item_job(state: &State, fan_out: JobId, link: StepLink) -> Job {
-    let parent = state.expect_job(fan_out);
-    let id = submit::free_id(state, fan_out, state.now, format!("item {}", link.item.unwrap_or(0)));
+/// Builds the job of an item, with the defaults that the fan-out got from the action. Also returns the problem if its
+/// parameters cannot be built.
+fn item_job(
+    state: &State,
+    parent: &Job,
+    source: &ItemSource,
+    index: usize,
+    value: &str,
+) -> (Job, Option<String>) {
+    let id = new_job::free_id(state, parent.id, state.now, format!("item {index}"));
     let (spec, policy) = (parent.spec.clone(), parent.policy.clone());
     let given = offer::AppliedDefaults::default();
-    let mut job = submit::waiting_job(state, id, spec, policy, parent.retries_total, given);
+    let mut job = new_job::waiting_job(state, id, spec, policy, parent.retries_total, given);
     (job.from_config, job.defaulted) = (parent.from_config.clone(), parent.defaulted);
-    (job.parent, job.scheduled) = (Some(fan_out), parent.scheduled);
+    (job.parent, job.scheduled) = (Some(parent.id), parent.scheduled);
     let inputs = parent.inputs().map(|(name, job)| (name.to_owned(), job)).collect();
+    let link = StepLink { item: Some(index), ..source.link.clone() };
     *job.flow_mut() = Flow { step: Some(link), inputs, ..Flow::default() };
-    alarm::set(state, &mut job);
-    job
-}
-
-/// Records the end of an item's job in its fan-out. If the job is retried, the item continues with the retry.
-pub(super) fn item_ended(state: &mut State, job: &Job, link: &StepLink, index: usize) {
-    let parent = job.parent.expect("an item is a child of its fan-out");
-    state.change(parent, |parent| {
-        let own = parent.fan_out_mut();
-        if let Some(retry) = job.retried_by {
-            return own.set(index, retry, None);
-        }
-        let conclusion = job.conclusion();
-        own.set(index, job.id, Some(conclusion));
-        own.counts.add(conclusion);
-        if conclusion == Conclusion::Failed && own.failure.is_none() {
-            own.failure = Some(run::failure_of(job, format!("{}[{index}]", link.name)));
-        }
-    });
-    state.flows.to_review.insert(parent);
-}
-
-impl FanOut {
-    fn set(&mut self, index: usize, job: JobId, conclusion: Option<Conclusion>) {
-        let item = self.items.get_mut(index).expect("an item's index is valid in its fan-out");
-        *item = Item { job: Some(job), conclusion };
-    }
+    new_job::set_alarms(state, &mut job);
+    let filled = source.parameters.as_ref().map_err(String::clone);
+    let filled = filled.and_then(|all| all.fill(state, &job, value));
+    let problem = filled.map(|filled| filled.apply_to(&mut job)).err();
+    (job, problem)
 }

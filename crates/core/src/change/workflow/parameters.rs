@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::change::offer;
-use crate::record::bounds::parameters_within_limits;
-use crate::record::{BoundTemplate, Job, JobSpec, Names, Scope, Step, StepKind, limits};
+use crate::change::workflow::description;
+use crate::record::bounds::count;
+use crate::record::{
+    BoundTemplate, Declaration, Job, JobSpec, JsonReader, Level, Names, Parameters, Scope, Step,
+    StepKind, limits,
+};
 use crate::state::State;
 
 /// The parameters of a step, in which only `{item}` is left to fill in.
@@ -17,14 +20,26 @@ pub(super) struct Filled {
 }
 
 /// Returns the values that the templates of a run refer to.
-pub(super) fn scope(run: &Job) -> Scope<'_> {
-    let progress = run.workflow_run().expect("the parent of a step is a run");
-    Scope { run: progress, parameters: run.spec.parameters.as_ref(), time: run.scheduled_time() }
+pub(super) fn scope<'a>(state: &State, run: &'a Job) -> Option<Scope<'a>> {
+    Some(Scope {
+        run: run.workflow_run()?,
+        parameters: run.spec.parameters.as_ref(),
+        time: run.scheduled_time(),
+        may_be_full: state.level >= Level::SEVENTH,
+    })
+}
+
+/// Returns the size of everything that building and validating the parameters of a step reads, besides results.
+pub(super) fn input_bytes(state: &State, run: &Job, step: &Step) -> u64 {
+    let declared =
+        state.offer(&step.action).into_iter().flat_map(|it| it.declarations.parameters.values());
+    count(step.bytes() + declared.map(Declaration::bytes).sum::<usize>())
+        + run.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes)
 }
 
 impl StepParameters {
-    pub(super) fn bind(run: &Job, step: &Step) -> Result<Self, String> {
-        let scope = scope(run);
+    pub(super) fn bind(scope: Scope<'_>, step: &Step) -> Result<Self, String> {
+        let mut reader = JsonReader::default();
         let inherited = scope.parameters.filter(|_| step.kind == StepKind::Command);
         let inherited = inherited.into_iter().flatten();
         let mut all: BTreeMap<_, _> = inherited
@@ -36,7 +51,7 @@ impl StepParameters {
             let bound = if scope.run.workflow.gathered_by(template).is_some() {
                 BoundTemplate::literal(template.text())
             } else {
-                template.bind(scope).map_err(|problem| in_parameter(name, &problem))?
+                template.bind(scope, &mut reader).map_err(|problem| in_parameter(name, &problem))?
             };
             bytes += bound.text_bytes();
             check_size(bytes)?;
@@ -51,27 +66,30 @@ impl StepParameters {
         let mut spec = job.spec.clone();
         if !self.0.is_empty() {
             let mut all = spec.parameters.as_ref().map(BTreeMap::from).unwrap_or_default();
-            let mut bytes = 0;
+            let (mut bytes, mut reader) = (0, JsonReader::default());
             for (name, template) in &self.0 {
-                let value =
-                    template.expand(item).map_err(|problem| in_parameter(name, &problem))?;
+                let value = template
+                    .expand(item, &mut reader)
+                    .map_err(|problem| in_parameter(name, &problem))?;
                 bytes += value.len();
                 check_size(bytes)?;
                 all.insert(name.clone(), value);
             }
             spec.parameters = Some(all.into());
         }
-        let parameters = spec.parameters.as_ref();
-        parameters_within_limits(parameters)
-            .and_then(|()| offer::check_declared_parameters(state, &spec))
-            .and_then(|()| offer::check_process_parameters(state, &spec.action, parameters))
-            .map_err(|refusal| refusal.to_string())?;
+        if let Some(problem) = description::of_invalid_parameters(state, &spec) {
+            return Err(problem);
+        }
         let defaulted = job.from_config.iter().filter(|name| !self.0.contains_key(*name));
         Ok(Filled { spec, from_config: defaulted.map(str::to_owned).collect() })
     }
 }
 
 impl Filled {
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes)
+    }
+
     pub(super) fn apply_to(self, job: &mut Job) {
         (job.spec, job.from_config) = (self.spec, self.from_config);
     }

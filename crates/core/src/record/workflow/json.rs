@@ -5,42 +5,63 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
 use serde_json::value::RawValue;
+use serde_json::{Value, from_str};
 
 use crate::record::{JobResult, limits};
 
 /// The number of characters of an unexpected text that a message shows.
 const EXCERPT_CHARS_MAX: usize = 40;
 
-/// Returns the value at a path of field names and array indexes. A string loses its quotes.
-pub(super) fn value_at(text: &str, path: &[String]) -> Result<String, String> {
-    let mut value: &RawValue =
-        serde_json::from_str(text).map_err(|_| format!("is not JSON: {}", excerpt(text)))?;
-    for name in path {
-        let missing = || format!("has no field {name:?} in {}", excerpt(value.get()));
-        value = member(value, name).ok_or_else(missing)?;
-    }
-    Ok(serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned()))
+/// Reads fields from JSON texts. It parses each text, array and object only once, because the templates of one step can
+/// have thousands of placeholders.
+#[derive(Default)]
+pub(crate) struct JsonReader<'a> {
+    /// The value of each text, or `None` if it is not JSON.
+    texts: BTreeMap<Location, Option<&'a RawValue>>,
+    arrays: BTreeMap<Location, Option<Vec<&'a RawValue>>>,
+    objects: BTreeMap<Location, Option<BTreeMap<String, &'a RawValue>>>,
 }
 
-fn member<'a>(value: &'a RawValue, name: &str) -> Option<&'a RawValue> {
-    if let Ok(index) = name.parse::<usize>()
-        && let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(value.get())
-    {
-        return items.get(index).copied();
+/// The address and length of a text. They only identify it in a cache, and so cannot influence the state.
+type Location = (usize, usize);
+
+fn location(text: &str) -> Location {
+    (text.as_ptr().addr(), text.len())
+}
+
+impl<'a> JsonReader<'a> {
+    /// Returns the value at a path of field names and array indexes. A string loses its quotes.
+    pub(super) fn value_at(&mut self, text: &'a str, path: &[String]) -> Result<String, String> {
+        let parsed = self.texts.entry(location(text)).or_insert_with(|| from_str(text).ok());
+        let mut value = parsed.ok_or_else(|| format!("is not JSON: {}", excerpt(text)))?;
+        for name in path {
+            let missing = || format!("has no field {name:?} in {}", excerpt(value.get()));
+            value = self.member(value.get(), name).ok_or_else(missing)?;
+        }
+        Ok(from_str(value.get()).unwrap_or_else(|_| value.get().to_owned()))
     }
-    serde_json::from_str::<BTreeMap<String, &RawValue>>(value.get()).ok()?.remove(name)
+
+    fn member(&mut self, text: &'a str, name: &str) -> Option<&'a RawValue> {
+        if let Ok(index) = name.parse::<usize>()
+            && let Some(items) =
+                self.arrays.entry(location(text)).or_insert_with(|| from_str(text).ok())
+        {
+            return items.get(index).copied();
+        }
+        let fields = self.objects.entry(location(text)).or_insert_with(|| from_str(text).ok());
+        fields.as_ref()?.get(name).copied()
+    }
 }
 
 /// Splits a JSON array into the JSON texts of its items.
-pub(crate) fn items_of(text: &str) -> Result<Vec<String>, String> {
-    let items: Vec<&RawValue> = serde_json::from_str(text)
-        .map_err(|_| format!("is not a JSON array: {}", excerpt(text)))?;
+pub(crate) fn items_of(text: &str) -> Result<Vec<&str>, String> {
+    let items: Vec<&RawValue> =
+        from_str(text).map_err(|_| format!("is not a JSON array: {}", excerpt(text)))?;
     if items.len() > limits::ITEMS_MAX {
         return Err(format!("has {} items; the limit is {}", items.len(), limits::ITEMS_MAX));
     }
-    Ok(items.into_iter().map(|item| item.get().to_owned()).collect())
+    Ok(items.into_iter().map(RawValue::get).collect())
 }
 
 /// Removes the line break that `echo` puts at the end of a result.
@@ -61,7 +82,7 @@ impl JobResult {
     /// otherwise as a string.
     pub fn to_json(&self) -> String {
         match self {
-            Self::Inline(text) => serde_json::from_str::<&RawValue>(text).map_or_else(
+            Self::Inline(text) => from_str::<&RawValue>(text).map_or_else(
                 |_| Value::from(without_last_newline(text)).to_string(),
                 |value| value.get().to_owned(),
             ),

@@ -2,8 +2,8 @@
 //!
 //! The log stores a template as text, so a change to this grammar needs a new feature level.
 
-use super::json;
-use crate::record::bounds::truncated;
+use super::json::{self, JsonReader};
+use crate::record::bounds::{count, truncated};
 use crate::record::{Parameters, Run, ScheduledTime, limits};
 
 /// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
@@ -31,6 +31,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) run: &'a Run,
     pub(crate) parameters: Option<&'a Parameters>,
     pub(crate) time: ScheduledTime,
+    /// Whether a result may have been dropped because the cluster was full, as from feature level 7.
+    pub(crate) may_be_full: bool,
 }
 
 /// A template in which only `{item}` is left, so that a fan-out reads a result once and not for each item.
@@ -96,10 +98,12 @@ impl Template {
     /// template that is only a reference also needs an array.
     pub(super) fn can_read(&self, step: &str, result: Option<&str>, is_list: bool) -> bool {
         let needs_array = is_list && self.parts.len() == 1;
+        let mut reader = JsonReader::default();
         self.parts.iter().all(|part| {
             let Part::Result { step: source, path } = part else { return true };
             let is_valid = |value: String| !needs_array || json::items_of(&value).is_ok();
-            source != step || result.is_some_and(|text| read(text, path).is_ok_and(is_valid))
+            source != step
+                || result.is_some_and(|text| read(&mut reader, text, path).is_ok_and(is_valid))
         })
     }
 
@@ -107,8 +111,21 @@ impl Template {
         self.parts.iter().any(|part| matches!(part, Part::Item { .. }))
     }
 
+    /// Returns the number of fields in its longest placeholder.
+    pub(crate) fn fields_max(&self) -> usize {
+        let fields = |part: &Part| match part {
+            Part::Result { path, .. } | Part::Item { path } => path.len(),
+            Part::Text(_) | Part::Parameter(_) | Part::ScheduledDate | Part::ScheduledTime => 0,
+        };
+        self.parts.iter().map(fields).max().unwrap_or(0)
+    }
+
     /// Fills in the parameters and results of a run.
-    pub(crate) fn bind(&self, scope: Scope<'_>) -> Result<BoundTemplate, String> {
+    pub(crate) fn bind<'a>(
+        &self,
+        scope: Scope<'a>,
+        reader: &mut JsonReader<'a>,
+    ) -> Result<BoundTemplate, String> {
         let (mut parts, mut bytes) = (Vec::new(), 0);
         for part in &self.parts {
             let text = match part {
@@ -116,7 +133,7 @@ impl Template {
                 Part::Parameter(name) => scope.parameter(name)?,
                 Part::ScheduledDate => scope.time.date(),
                 Part::ScheduledTime => scope.time.time(),
-                Part::Result { step, path } => scope.result(step, path)?,
+                Part::Result { step, path } => scope.result(reader, step, path)?,
                 Part::Item { path } => {
                     parts.push(BoundPart::Item { path: path.clone() });
                     continue;
@@ -164,20 +181,36 @@ impl Part {
     }
 }
 
-impl Scope<'_> {
+impl<'a> Scope<'a> {
     fn parameter(self, name: &str) -> Result<String, String> {
         let value = self.parameters.and_then(|all| all.get(name));
         value.map(str::to_owned).ok_or_else(|| format!("the run has no parameter \"{name}\""))
     }
 
-    fn result(self, step: &str, path: &[String]) -> Result<String, String> {
-        let record = self.run.workflow.position(step).and_then(|index| self.run.steps.get(index));
+    fn result(
+        self,
+        reader: &mut JsonReader<'a>,
+        step: &str,
+        path: &[String],
+    ) -> Result<String, String> {
+        let index = self.run.workflow.position(step);
+        let record = index.and_then(|index| self.run.steps.get(index));
         let record = record.expect("a workflow has the steps that its templates read");
+        let is_list = index.is_some_and(|index| self.run.workflow.lists_items(index));
+        let bytes_max =
+            if is_list { limits::ITEM_LIST_BYTES_MAX } else { limits::RESULT_BYTES_MAX };
         let value = match &record.result {
-            Some(text) => read(text, path),
+            Some(text) => read(reader, text, path),
             None if record.result_bytes == 0 => {
                 Err("is missing; the step must write it to the file $STINT_RESULT".to_owned())
             }
+            None if self.may_be_full && record.result_bytes <= count(bytes_max) => Err(format!(
+                "has {} bytes, too many to pass on: a whole run can keep {}, and all unfinished jobs can \
+                     hold {} of parameters and results",
+                record.result_bytes,
+                limits::RUN_RESULTS_BYTES_MAX,
+                limits::LIVE_PARAMETER_BYTES_MAX
+            )),
             None => Err(format!(
                 "has {} bytes, too many to pass on: the limits are {} for a result, {} for the list of a for_each, \
                  and {} for a whole run",
@@ -192,11 +225,15 @@ impl Scope<'_> {
 }
 
 /// Returns a field of a result, or the whole result, which need not be JSON.
-fn read(result: &str, path: &[String]) -> Result<String, String> {
+fn read<'a>(
+    reader: &mut JsonReader<'a>,
+    result: &'a str,
+    path: &[String],
+) -> Result<String, String> {
     if !path.is_empty() {
-        return json::value_at(result, path);
+        return reader.value_at(result, path);
     }
-    let string = result.starts_with('"').then(|| json::value_at(result, path).ok()).flatten();
+    let string = result.starts_with('"').then(|| reader.value_at(result, path).ok()).flatten();
     Ok(string.unwrap_or_else(|| json::without_last_newline(result).to_owned()))
 }
 
@@ -215,13 +252,19 @@ impl BoundTemplate {
     }
 
     /// Returns the final text. `item` is the JSON text of the current item, or empty outside a fan-out.
-    pub(crate) fn expand(&self, item: &str) -> Result<String, String> {
+    pub(crate) fn expand<'a>(
+        &self,
+        item: &'a str,
+        reader: &mut JsonReader<'a>,
+    ) -> Result<String, String> {
         let mut value = String::new();
         for part in &self.0 {
             match part {
                 BoundPart::Text(text) => value.push_str(text),
                 BoundPart::Item { path } => value.push_str(
-                    &json::value_at(item, path).map_err(|problem| format!("the item {problem}"))?,
+                    &reader
+                        .value_at(item, path)
+                        .map_err(|problem| format!("the item {problem}"))?,
                 ),
             }
             check_length(value.len())?;

@@ -8,6 +8,11 @@ use crate::state::limiters::Passed;
 use crate::state::{Runner, Shape, State};
 
 impl State {
+    /// Returns the number of workflows that have a due run.
+    pub(crate) fn waiting_workflow_count(&self) -> usize {
+        self.queue.workflows.len()
+    }
+
     /// Returns the first due run that its limits admit. Only the first run of each waiting workflow is examined.
     pub(crate) fn next_run_to_start(&self) -> Option<JobId> {
         let is_open = |action: &str| {

@@ -1,11 +1,8 @@
-//! Selects the target workers of an `everywhere` cron, and bounds the work per entry.
+//! Selects the target workers of an `everywhere` cron.
 
 use std::sync::Arc;
 
-use crate::change::workflow;
-use crate::record::{
-    Cron, Firing, Placement, Policy, SkipReason, Worker, WorkerId, WorkerStatus, limits,
-};
+use crate::record::{Placement, Policy, SkipReason, Worker, WorkerId, WorkerStatus};
 use crate::state::State;
 
 /// Returns the workers that should run the action, each with a skip reason if it cannot take a job now.
@@ -44,34 +41,7 @@ fn offers(state: &State, worker: &Worker, action: &str) -> Option<bool> {
 }
 
 /// Returns a job policy that pins the job to `worker`, if one is given.
-pub(super) fn policy(worker: Option<WorkerId>) -> Policy {
+pub(crate) fn policy(worker: Option<WorkerId>) -> Policy {
     let placement = worker.map(|_| Arc::new(Placement { worker, ..Placement::default() }));
     Policy { placement, ..Policy::default() }
-}
-
-/// The remaining part of [`limits::EVERYWHERE_PER_ENTRY_MAX`] in the current entry.
-pub(super) struct Budget(usize);
-
-impl Budget {
-    pub(super) const FULL: Self = Self(limits::EVERYWHERE_PER_ENTRY_MAX);
-
-    /// Truncates a firing to the ticks that fit the budget, and returns false if none fit. The other ticks
-    /// stay due, and the leader proposes them again. A tick that creates a single job is free.
-    pub(super) fn admits(&mut self, state: &State, cron: &Cron, firing: &mut Firing) -> bool {
-        let jobs = if cron.policy.everywhere {
-            state.workers.len().max(1)
-        } else {
-            workflow::check::step_count(state, &cron.spec.action, 0).unwrap_or(0)
-        };
-        if jobs == 0 {
-            return true;
-        }
-        let ticks = self.0.div_ceil(jobs);
-        if let Some(next) = firing.ticks.get(ticks).copied() {
-            firing.ticks.truncate(ticks);
-            (firing.next_run, firing.has_more) = (Some(next), true);
-        }
-        self.0 = self.0.saturating_sub(firing.ticks.len() * jobs);
-        ticks > 0
-    }
 }

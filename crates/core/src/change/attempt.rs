@@ -1,0 +1,105 @@
+//! Ends the attempt of a running job, and decides what follows if the job has lost its worker.
+
+use std::sync::Arc;
+
+use crate::change::{consequence, ending, notify};
+use crate::record::{
+    AttemptEnd, Ending, Event, Events, Job, JobId, Notification, Occasion, OnWorkerLoss, Status,
+    limits,
+};
+use crate::state::State;
+
+/// The reason why a job lost its worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    /// The worker's lease expired, or the worker restarted.
+    Death,
+    /// The worker survived and killed the run itself, because the cluster did not renew its lease in time.
+    /// The job is not to blame, so this does not count toward [`limits::RECLAIMS_MAX`].
+    Outage,
+    /// The worker was stopped gracefully.
+    Shutdown,
+}
+
+impl Loss {
+    const fn status(self) -> Status {
+        match self {
+            Self::Death | Self::Outage => Status::WorkerDead,
+            Self::Shutdown => Status::WorkerShutdown,
+        }
+    }
+
+    const fn attempt_end(self) -> AttemptEnd {
+        match self {
+            Self::Death | Self::Outage => AttemptEnd::WorkerDead,
+            Self::Shutdown => AttemptEnd::WorkerShutdown,
+        }
+    }
+}
+
+/// Ends the current attempt of a job and releases its capacity. Returns `None` if the job is not running.
+pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Option<Arc<Job>> {
+    let (now, job) = (state.now, state.jobs.get(&id)?);
+    let (holder, need) = (job.run()?.worker, job.need());
+    state.change_worker(holder, |worker| {
+        worker.runs.remove(&id);
+        worker.capacity_in_use.release(&need);
+    });
+    Some(state.change(id, |job| {
+        job.end_attempt(now, end);
+        job.token = None;
+    }))
+}
+
+/// Removes one run from its worker. The job either ends or becomes claimable again.
+pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
+    let Some(job) = end_run(state, id, loss.attempt_end()) else { return };
+    let worker = job.worker.filter(|_| loss != Loss::Shutdown);
+    let what = if loss == Loss::Outage { "lost its lease" } else { "died" };
+    let worker = worker.map(|id| notify::worker_name(state, id));
+    let detail = worker.map(|worker| format!("worker {worker} {what} while it ran the job"));
+    if let Some(detail) = &detail {
+        notify::notify_job(state, events, &job, Occasion::WorkerLost, detail.clone());
+    }
+    let on_loss = job.attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
+    let (status, now) = (loss.status(), state.now);
+    if job.status == Status::CancelRequest {
+        state.change(id, |job| job.set_status(status, now));
+        ending::end(state, events, id, Status::Cancel);
+    } else if on_loss == OnWorkerLoss::Abandon {
+        ending::end(state, events, id, status);
+    } else if job.attempt_count >= limits::ATTEMPTS_MAX
+        || loss == Loss::Death && job.reclaims >= limits::RECLAIMS_MAX
+    {
+        ending::conclude(state, events, id, Ending::Failure);
+    } else {
+        let job = state.change(id, |job| {
+            job.set_status(status, now);
+            job.reclaims += u32::from(loss == Loss::Death);
+        });
+        events.push(Event::WorkerLost(Arc::clone(&job)));
+        events.push(Event::Due(Arc::clone(&job)));
+        // In the other cases the job was canceled, or its failure is reported anyway.
+        if let Some(detail) = detail {
+            notify_lost(state, events, &job, detail);
+        }
+    }
+    consequence::follow(state, events);
+}
+
+/// Notifies the `failure` notifiers that a run was lost in spite of its timeout, unless `worker_lost` is set.
+fn notify_lost(state: &mut State, events: &mut Events, job: &Job, detail: String) {
+    let had_timeout =
+        job.attempts.last().is_some_and(|run| run.traits.disconnect_timeout.is_some());
+    if !had_timeout || state.notification_of(job).is_some() {
+        return;
+    }
+    let subject = state.subject_of(job);
+    if !state.alerts_in_effect(&subject).notify.contains_key(&Occasion::WorkerLost) {
+        let names = state.notifiers_of(&subject, Occasion::Failure);
+        let what = Notification::new(Occasion::WorkerLost, subject, state.now);
+        let host = notify::host_of(state, job);
+        let what = Notification { job: Some(job.id), detail, host, ..what };
+        notify::notify_via(state, events, &names, &what);
+    }
+}

@@ -1,0 +1,133 @@
+//! Records the end of a job in its run, fan-out or backfill, and in the jobs that wait for it.
+//!
+//! This happens in the entry in which the job ends, because the job then leaves the state. Nothing is released here:
+//! each dependant only gets a review, which may wait for a later entry.
+
+use crate::change::health;
+use crate::record::bounds::count;
+use crate::record::{
+    Conclusion, ConsequenceKind, EndKind, Item, Job, JobResult, Status, StepFailure, StepLink,
+    limits,
+};
+use crate::state::State;
+
+pub(crate) fn job_ended(state: &mut State, job: &Job) {
+    predecessor_ended(state, job);
+    if let Some(link) = job.step() {
+        match link.item {
+            None => step_ended(state, job, link),
+            Some(index) => item_ended(state, job, link, index),
+        }
+    }
+    backfill_job_ended(state, job);
+}
+
+/// Passes the end of a job on to the jobs that wait for it. If it is retried, they wait for the retry.
+fn predecessor_ended(state: &mut State, ended: &Job) {
+    for id in state.flows.take_dependants(ended.id) {
+        state.change(id, |job| {
+            let all = job.flow_mut().after.iter_mut().flat_map(|after| &mut after.jobs);
+            for predecessor in all.filter(|one| one.job == ended.id) {
+                match ended.retried_by {
+                    Some(retry) => predecessor.job = retry,
+                    None => predecessor.conclusion = Some(ended.conclusion()),
+                }
+            }
+        });
+        state.flows.dependencies.extend(ended.retried_by.map(|retry| (retry, id)));
+        state.consequences.defer(ConsequenceKind::Review.of(id));
+    }
+}
+
+/// Records the end of a step's job in its run. If the job is retried, the step continues with the retry.
+fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
+    let now = state.now;
+    let bytes = job.result.as_deref().map_or(0, JobResult::text_bytes);
+    let has_space = state.parameter_bytes <= limits::LIVE_PARAMETER_BYTES_MAX
+        || state.meter.is_small(count(bytes));
+    state.resize(link.run, |parent| {
+        let is_canceled = parent.is_unwanted();
+        let run = parent.run_mut();
+        let step = run.workflow.steps().get(link.index).zip(run.steps.get_mut(link.index));
+        let (step, record) = step.expect("a step's index is valid in its run");
+        record.started_at = record.started_at.or_else(|| job.started_at());
+        if let Some(retry) = job.retried_by {
+            record.job = retry;
+            return;
+        }
+        (record.state, record.ended_at) = (job.final_step_state(), Some(now));
+        record.reason = job.end_reason().map(|reason| reason.kind);
+        record.items = job.fan_out().filter(|_| job.started_at().is_some()).map(|own| own.counts);
+        record.set_result(job.result.as_deref());
+        if record.state.is_failure() && !step.may_fail && !is_canceled && run.failure.is_none() {
+            run.failure = Some(failure_of(job, link.name.clone()));
+        }
+        run.limit_results(link.index, has_space);
+    });
+    state.consequences.defer(ConsequenceKind::Review.of(link.run));
+}
+
+/// Records the end of an item's job in its fan-out. If the job is retried, the item continues with the retry.
+fn item_ended(state: &mut State, job: &Job, link: &StepLink, index: usize) {
+    let parent = job.parent.expect("an item is a child of its fan-out");
+    state.change(parent, |parent| {
+        let own = parent.fan_out_mut();
+        if let Some(retry) = job.retried_by {
+            return own.items.set(index, Item { job: Some(retry), conclusion: None });
+        }
+        let conclusion = job.conclusion();
+        own.items.set(index, Item { job: Some(job.id), conclusion: Some(conclusion) });
+        own.counts.add(conclusion);
+        if conclusion == Conclusion::Failed && own.failure.is_none() {
+            own.failure = Some(failure_of(job, format!("{}[{index}]", link.name)));
+        }
+    });
+    state.consequences.defer(ConsequenceKind::Review.of(parent));
+}
+
+/// Describes the failure of a step or item that is called `step`, down to the job that caused it.
+fn failure_of(job: &Job, step: String) -> StepFailure {
+    let is_from_below = job.end_reason().is_some_and(|reason| reason.kind == EndKind::StepFailed);
+    if let Some(inner) = job.workflow_run().and_then(|run| run.failure.as_ref())
+        && is_from_below
+    {
+        return StepFailure { step: format!("{step}/{}", inner.step), ..inner.clone() };
+    }
+    if let Some((own, item)) = job.fan_out().and_then(|own| Some((own, own.failure.as_ref()?)))
+        && is_from_below
+    {
+        let (detail, failed, total) = (&item.detail, own.counts.failed, own.counts.total);
+        let detail = format!("{detail} ({failed} of {total} items failed)");
+        return StepFailure { detail, ..item.clone() };
+    }
+    let detail = if job.is_expired {
+        "it expired before it started".to_owned()
+    } else if matches!(job.status, Status::Cancel | Status::Deleted) {
+        "it was canceled".to_owned()
+    } else {
+        health::cause(job)
+    };
+    StepFailure { step, job: job.id, detail, exit_code: job.exit_code() }
+}
+
+/// Counts a finished job for its backfill, or lets its retry take its place.
+fn backfill_job_ended(state: &mut State, job: &Job) {
+    let link = job.cron.filter(|_| job.is_backfill());
+    let Some(cron) = link.and_then(|link| state.crons.key_of(&job.spec.action, link.id)) else {
+        return;
+    };
+    state.backfills.change(&cron, |backfill| {
+        if !backfill.jobs.remove(&job.id) {
+            return;
+        }
+        if let Some(retry) = job.retried_by {
+            backfill.jobs.insert(retry);
+        } else if job.status == Status::Done {
+            backfill.counts.succeeded += 1;
+        } else if job.has_failed_permanently() {
+            backfill.counts.failed += 1;
+        } else {
+            backfill.counts.canceled += 1;
+        }
+    });
+}

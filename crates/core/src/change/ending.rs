@@ -1,0 +1,72 @@
+//! Decides the outcome of a job. A parent finishes only after its last child.
+//!
+//! Children belong to the job and not to one attempt, so they survive when the parent loses its worker and
+//! runs again. If a parent ends in any way other than success, its descendants are canceled. The parent stays
+//! live until they have finished, but holds no lease and no capacity.
+
+use crate::change::completion;
+use crate::record::{
+    ConsequenceKind, EndKind, EndReason, Ending, Event, Events, JobId, Status, limits,
+};
+use crate::state::State;
+
+/// Ends a job once all its children have finished. Unless the job succeeded, its children are canceled.
+pub(crate) fn conclude(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
+    let Some(job) = state.jobs.get(&id) else { return };
+    if job.children.left == 0 {
+        return completion::complete(state, events, id, ending);
+    }
+    let job = state.change(id, |job| job.ending = Some(ending));
+    if ending != Ending::Success || job.cancel_requested {
+        state.consequences.push(ConsequenceKind::CancelChildren.of(id));
+    }
+    events.push(Event::AwaitsChildren(job));
+}
+
+/// Ends a job with `status` once all its children have finished.
+pub(crate) fn end(state: &mut State, events: &mut Events, id: JobId, status: Status) {
+    conclude(state, events, id, Ending::Final(status));
+}
+
+/// Cancels a claimable or blocked job and marks it as expired.
+pub(crate) fn expire(state: &mut State, events: &mut Events, id: JobId) {
+    state.change(id, |job| job.is_expired = true);
+    end(state, events, id, Status::Cancel);
+}
+
+/// Ends a job as `cancel`, because it need not or must not run.
+pub(crate) fn skip(state: &mut State, events: &mut Events, id: JobId, reason: EndReason) {
+    let now = state.now;
+    state.change(id, |job| {
+        // The transition table has no direct way from `running` to `cancel`.
+        if job.status == Status::Running {
+            job.set_status(Status::CancelRequest, now);
+        }
+        job.flow_mut().end_reason = Some(reason);
+    });
+    end(state, events, id, Status::Cancel);
+}
+
+/// Ends a job that has no running process as `done`, or as `error` with a reason. It is not retried.
+pub(crate) fn without_process(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    failure: Option<EndReason>,
+) {
+    let (now, status) = (state.now, if failure.is_some() { Status::Error } else { Status::Done });
+    state.change(id, |job| {
+        if job.status == Status::Waiting {
+            job.set_status(Status::Running, now);
+        }
+        job.flow_mut().end_reason = failure;
+    });
+    end(state, events, id, status);
+}
+
+/// Builds an end reason. The description can become the parameter of a notification, which must not contain NUL.
+pub(crate) fn reason(kind: EndKind, detail: &str) -> EndReason {
+    let mut detail = detail.replace('\0', "");
+    detail.truncate(detail.floor_char_boundary(limits::REASON_BYTES_MAX));
+    EndReason { kind, detail }
+}

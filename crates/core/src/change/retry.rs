@@ -1,0 +1,58 @@
+//! Decides whether a failed job is retried, and creates the retry.
+
+use crate::change::{new_job, offer};
+use crate::record::{
+    AttemptEnd, Events, Flow, Job, JobExtra, JobId, Level, SENDER_EXIT_REFUSED, SENDER_PREFIX,
+    Span, Status,
+};
+use crate::state::State;
+
+/// Returns the id for the retry of a failing job, or `None` if it will not be retried.
+pub(crate) fn id_for(state: &State, failing: &Job) -> Option<JobId> {
+    let is_due = failing.retries_left > 0 && failing.status != Status::CancelRequest;
+    let has_worker = failing.policy.pinned_to().is_none_or(|id| state.workers.contains_key(&id));
+    let end = failing.attempts.last().and_then(|run| run.end.as_ref());
+    let is_refused = state.level >= Level::SIXTH
+        && failing.spec.action.starts_with(SENDER_PREFIX)
+        && matches!(end, Some((_, AttemptEnd::Exited(SENDER_EXIT_REFUSED))));
+    (is_due && has_worker && !is_refused)
+        .then(|| new_job::free_id(state, failing.id, state.now, "retry".to_owned()))
+}
+
+/// Creates the retry of a failed job, due after its backoff. It copies the failed job's spec, ignoring later
+/// changes to the action and its config. The failed job has finished, so its unique key is free.
+pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: JobId) {
+    let retry_chain = (state.level() >= Level::SECOND).then(|| failed.chain_for_retry());
+    let mut spec = failed.spec.clone();
+    if state.level >= Level::SIXTH
+        && spec.action.starts_with(SENDER_PREFIX)
+        && let (Some(parameters), Some(run)) = (&mut spec.parameters, failed.attempts.last())
+    {
+        parameters.insert(State::FAILED_ON.to_owned(), run.worker.to_string());
+    }
+    let (policy, given) = (failed.policy.clone(), offer::AppliedDefaults::default());
+    let mut job = new_job::waiting_job(state, id, spec, policy, failed.retries_total, given);
+    job.retry_from = failed.id;
+    job.scheduled_at = state.now.plus(backoff_of(failed));
+    job.retries_left = failed.retries_left - 1;
+    job.more = JobExtra {
+        retry_chain,
+        parent: failed.parent,
+        cron: failed.cron,
+        scheduled: new_job::inherited_time(state, failed),
+        ..JobExtra::default()
+    }
+    .into();
+    if let Some(flow) = failed.flow.as_ref().filter(|flow| flow.step.is_some()) {
+        *job.flow_mut() =
+            Flow { step: flow.step.clone(), inputs: flow.inputs.clone(), ..Flow::default() };
+    }
+    new_job::set_alarms(state, &mut job);
+    state.insert(events, job);
+}
+
+/// Returns the delay before this job's retry.
+pub(crate) fn backoff_of(failed: &Job) -> Span {
+    let backoff = failed.attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
+    backoff.wait(failed.retries_total.saturating_sub(failed.retries_left), failed.id)
+}

@@ -1,0 +1,43 @@
+//! Releases a blocked job, or words the reason for skipping it.
+
+use std::sync::Arc;
+
+use crate::change::{ending, new_job};
+use crate::record::{EndKind, EndReason, Event, Events, JobId};
+use crate::state::{ListKey, State};
+
+/// Unblocks a job. A job with a process, or a run, enters its queue.
+pub(super) fn release(state: &mut State, events: &mut Events, id: JobId) {
+    let now = state.now;
+    let job = state.change(id, |job| {
+        job.last_updated = now;
+        let flow = job.flow_mut();
+        (flow.is_blocked, flow.released_at) = (false, Some(now));
+    });
+    if !job.is_claimable() {
+        return events.push(Event::Released(job));
+    }
+    let job = match new_job::alarms_of(state, &job) {
+        Some(alarms) => {
+            drop(job);
+            state.change(id, |job| (job.alarm, job.slow) = alarms)
+        }
+        None => job,
+    };
+    events.push(Event::Released(Arc::clone(&job)));
+    if !state.later.contains(&ListKey::of(&job)) {
+        events.push(Event::Due(job));
+    }
+}
+
+/// Builds the reason for not running a job. `cause` names the predecessor that decided it.
+pub(super) fn skip_reason(kind: EndKind, cause: &str) -> EndReason {
+    let detail = if kind == EndKind::UpstreamFailed {
+        format!("{cause} did not succeed")
+    } else if kind == EndKind::UpstreamSkipped {
+        format!("{cause} was skipped")
+    } else {
+        "it runs only after a failure".to_owned()
+    };
+    ending::reason(kind, &detail)
+}

@@ -1,0 +1,88 @@
+//! Small requests that expand to large lists and parameters.
+
+use stint_core::{
+    ActionConfig, ActionConfigId, Budget, Command, JobId, Refusal, Status, Step, WaitReason, limits,
+};
+
+use super::cluster::{Cluster, FLOW, WORK, fan_out, put_workflow, reading, step};
+
+/// Allows 8,000 bytes of lists, and as many of steps.
+const LITTLE_MEMORY: Budget = Budget { bytes: 1_000, ..Budget::DEFAULT };
+
+/// Submits four runs of one step, of which each takes more than half of the memory.
+fn four_large_runs(step: Step) -> (Cluster, [JobId; 4]) {
+    let mut cluster = Cluster::with(vec![step]);
+    cluster.budget = LITTLE_MEMORY;
+    let runs = [(); 4].map(|()| {
+        let run = cluster.start(FLOW);
+        cluster.drain();
+        run
+    });
+    (cluster, runs)
+}
+
+fn large_steps() -> [Step; 3] {
+    let (text, list) = ("x".repeat(5_000), format!("{:?}", (0..200).collect::<Vec<_>>()));
+    [reading("a", &text), fan_out("a", &list, 1), fan_out("a", &format!("[{text:?}]"), 1)]
+}
+
+#[test]
+fn large_steps_wait_until_others_free_their_memory() {
+    for step in large_steps() {
+        let (mut cluster, runs) = four_large_runs(step);
+        cluster.is_checked = false;
+        assert_eq!(cluster.state.due_count_of(WORK), 2);
+        for _ in 0..500 {
+            for job in cluster.claim() {
+                cluster.exit(job.id, 0, "");
+            }
+            cluster.drain();
+        }
+        assert_eq!(runs.map(|run| cluster.job(run).status), [Status::Done; 4]);
+    }
+}
+
+#[test]
+fn a_step_that_waits_for_memory_says_so() {
+    let [step, ..] = large_steps();
+    let (cluster, runs) = four_large_runs(step);
+    assert_eq!(cluster.state.why_waiting(&cluster.step(runs[3], "a")), Some(WaitReason::Memory));
+}
+
+#[test]
+fn a_run_that_waits_for_memory_can_be_canceled() {
+    for step in large_steps() {
+        let (mut cluster, [.., last]) = four_large_runs(step);
+        cluster.ok(Command::Cancel { job: last });
+        cluster.drain();
+        assert_eq!(cluster.job(last).status, Status::Cancel);
+    }
+}
+
+#[test]
+fn an_ordinary_run_does_not_wait_behind_large_ones() {
+    let mut cluster = Cluster::new();
+    cluster.is_checked = false;
+    let list = format!("{:?}", (0..limits::ITEMS_MAX).collect::<Vec<_>>());
+    cluster.declare(vec![put_workflow(FLOW, vec![fan_out("a", &list, 1)])]);
+    let runs: Vec<_> = (0..250).map(|_| cluster.start(FLOW)).collect();
+    assert!(cluster.step(runs[249], "a").is_blocked());
+    cluster.declare(vec![put_workflow("small", vec![fan_out("a", "[1, 2]", 0)])]);
+    let small = cluster.start("small");
+    assert_eq!(cluster.step(small, "a").children.left, 2);
+}
+
+#[test]
+fn the_defaults_of_steps_count_against_the_queue_limit() {
+    let steps = (0..limits::STEPS_MAX).map(|number| step(&format!("s{number}"), &[]));
+    let mut cluster = Cluster::with(steps.collect());
+    let parameters = Some([("text".to_owned(), "x".repeat(100_000))].into());
+    let id = ActionConfigId::from_bytes([1; 16]);
+    cluster.ok(Command::PutActionConfig(ActionConfig { id, action: WORK.into(), parameters }));
+    let batch = (0..100).map(|_| cluster.new_job(FLOW)).collect();
+    let refusal = Box::new(Refusal::QueueTooLarge { limit: limits::LIVE_PARAMETER_BYTES_MAX });
+    assert_eq!(
+        cluster.apply(Command::SubmitAll(batch)),
+        Err(Refusal::InBatch { index: 10, refusal })
+    );
+}
