@@ -1,7 +1,7 @@
 //! The conversion trait, and its implementations for simple values and collections.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
@@ -119,7 +119,7 @@ macro_rules! pointers {
 copied!(bool, i32, i64, u32, u64);
 texts!(String, Cow<'static, str>, ActionName, ScheduleName, SetName, TeamName);
 newtypes!(Day => i32, Epoch => u64, Generation => u64, Incarnation => u64, LeaseId => u64);
-lists!(Vec, BTreeSet: Ord);
+lists!(Vec, VecDeque, BTreeSet: Ord);
 pointers!(Arc, Box);
 
 ids! {
