@@ -71,7 +71,7 @@ fn with_lost_secret() -> Cluster {
     cluster.ok(Command::RaiseLevel { to: Level::SEVENTH });
     cluster.ok(replace_key(1, 0, &[]));
     cluster.ok(put("db", 1, 40));
-    cluster.ok(replace_key(2, cluster.state.secrets_revision(), &[0]));
+    cluster.ok(Command::Secrets(Box::new(SecretsChange::DropKey { key: [1; 16] })));
     let (name, definition) = ("dump".into(), "{secret:db}".to_owned());
     let changes = vec![DeclaredChange::PutAction { name, definition, offer: Box::default() }];
     let revision = cluster.state.revision();
@@ -124,7 +124,8 @@ fn a_refusal_for_a_lost_secret_is_explained() {
 #[test]
 fn missing_secrets_count_towards_the_size_of_an_offer() {
     let mut cluster = with_lost_secret();
-    let name = "x".repeat(limits::REFUSED_ACTIONS_BYTES_MAX);
+    let others = 2 * "dump".len() + "why".len();
+    let name = "x".repeat(limits::REFUSED_ACTIONS_BYTES_MAX + 1 - others);
     let offer = refusing(&cluster, "why", &[("dump", &name)]);
     cluster.assert_over_limit("bytes of refused actions", offer);
 }
