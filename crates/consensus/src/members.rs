@@ -9,6 +9,7 @@ pub(crate) mod group;
 pub(crate) mod level;
 pub(crate) mod monitor;
 pub(crate) mod poll;
+mod promotion;
 pub(crate) mod rollback;
 pub(crate) mod secret_keys;
 pub(crate) mod status;

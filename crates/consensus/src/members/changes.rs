@@ -21,11 +21,12 @@ use crate::config::Member;
 use crate::error::Error;
 use crate::limits::{
     CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBER_BYTES, MEMBERSHIP_BYTES_MAX,
-    MEMBERSHIP_CHECK_INTERVAL, PROMOTION_LAG_MAX, REMOVED_GRACE,
+    MEMBERSHIP_CHECK_INTERVAL, REMOVED_GRACE,
 };
 use crate::members::authority;
 use crate::members::group::Group;
 use crate::members::poll::PeerStatus;
+use crate::members::promotion::Rounds;
 use crate::peers::Lane;
 use crate::peers::table::Report;
 
@@ -299,20 +300,12 @@ impl Group {
     }
 
     /// Returns a learner that has caught up, according to this leader.
-    fn next_to_promote(&self) -> Option<u64> {
-        let metrics = self.node().metrics();
-        let membership = metrics.membership_config.membership();
-        let voters: BTreeSet<u64> = membership.voter_ids().collect();
-        let last = metrics.last_log_index.unwrap_or(0);
-        let view = self.node().applied.read();
-        let progress = metrics.replication.as_ref()?;
-        let mut waiting = progress.iter().filter(|(id, matched)| {
-            let is_caught_up =
-                matched.as_ref().is_some_and(|at| at.index + PROMOTION_LAG_MAX >= last);
-            let is_wanted = WorkerId::new(**id).is_some_and(|id| !view.state.is_removed(id));
-            !voters.contains(id) && is_caught_up && is_wanted
-        });
-        waiting.find(|(id, _)| membership.get_node(id).is_some()).map(|(id, _)| *id)
+    fn next_to_promote(&self, rounds: &mut Rounds) -> Option<u64> {
+        let is_wanted = |id: u64| {
+            WorkerId::new(id).is_some_and(|id| !self.node().applied.read().state.is_removed(id))
+        };
+        let caught_up = rounds.caught_up(self.node());
+        caught_up.into_iter().find(|id| is_wanted(*id) && self.is_responsive(*id))
     }
 
     /// Records when this leader first saw each learner, and returns whether there are any. Followers track
@@ -352,7 +345,7 @@ pub(crate) async fn run(group: Arc<Group>) {
     let node = group.node();
     let mut progress = node.applied.progress();
     let mut server = node.raft.server_metrics();
-    let mut is_busy = true;
+    let (mut is_busy, mut rounds) = (true, Rounds::default());
     loop {
         tokio::time::sleep(MEMBERSHIP_CHECK_INTERVAL).await;
         let is_open = tokio::select! {
@@ -370,8 +363,7 @@ pub(crate) async fn run(group: Arc<Group>) {
         if !node.raft.is_leader() {
             continue;
         }
-        if let Some(replica) = group.next_to_promote()
-            && group.is_responsive(replica)
+        if let Some(replica) = group.next_to_promote(&mut rounds)
             && failpoint!("consensus::members::promote").is_ok()
         {
             let change = ChangeMembers::AddVoterIds(BTreeSet::from([replica]));
@@ -431,7 +423,7 @@ pub(crate) fn handle_status(group: &Arc<Group>, answer: &PeerStatus) {
 }
 
 /// Stops this replica because it was removed from the cluster.
-async fn stop_as_removed(group: &Group) {
+pub(super) async fn stop_as_removed(group: &Group) {
     tokio::time::sleep(REMOVED_GRACE).await;
     group.node().failure.record(Error::Removed(group.node().id));
 }

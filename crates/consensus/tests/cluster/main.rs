@@ -13,6 +13,7 @@ mod history;
 mod joint;
 mod leases;
 mod output;
+mod promotion;
 mod reads;
 mod recover;
 mod relay;
