@@ -5,15 +5,23 @@ mod bad_input;
 mod contexts;
 mod endurance;
 mod hosts;
+mod members;
 mod restore;
 mod site;
 
 use std::fs;
+use std::path::Path;
 use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
 
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier as _;
+use rustls::pki_types::UnixTime;
+use rustls::{CertificateError, Error, RootCertStore};
 use serde_json::Value;
 
-use crate::support::wait_for;
+use crate::support::{tls, wait_for};
 use site::Site;
 
 #[test]
@@ -90,7 +98,7 @@ fn interrupted_commands_can_be_repeated() {
         // Pauses between polls would miss the moment.
         while !fs::exists(site.path(host, after)).unwrap() {
             assert!(began.elapsed() < crate::support::TIMEOUT, "{after} never appeared");
-            std::thread::sleep(std::time::Duration::from_micros(200));
+            std::thread::sleep(Duration::from_micros(200));
         }
         child.kill().unwrap();
         child.wait().unwrap();
@@ -133,6 +141,41 @@ fn a_restored_cluster_keeps_its_clients() {
     site.serve(1);
     // This uses the first cluster's token and authority.
     site.admin(&["job", "get", &job]).succeeds();
+}
+
+#[test]
+fn a_certificate_of_an_old_authority_spans_under_398_days() {
+    const DAY: u64 = 86_400;
+    let mut site = Site::on_loopback();
+    site.create(&["--set", "tls.certificate_lifetime=366d"]);
+    let now = UnixTime::now().as_secs();
+    let mut keyring: Value = serde_json::from_str(&site.read(0, "data/authority.json")).unwrap();
+    keyring["generations"][0]["clients"]["valid_from"] = (now - 3_650 * DAY).into();
+    fs::write(site.path(0, "data/authority.json"), keyring.to_string()).unwrap();
+    site.serve(0);
+    site.wait_until_ready(0);
+
+    let (address, ca) = (format!("{}:7400", site.ip(0)), site.path(0, "data/ca.pem"));
+    let certificate = tls::server_certificate(&address, Path::new(&ca)).unwrap();
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(tls::certificates(Path::new(&ca)));
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
+    let (verifier, name) = (verifier.unwrap(), "stint".try_into().unwrap());
+    let verify = |day: u64| {
+        let at = UnixTime::since_unix_epoch(Duration::from_secs(day * DAY));
+        verifier.verify_server_cert(&certificate, &[], &name, &[], at).unwrap_err()
+    };
+    let (
+        Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }),
+        Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }),
+    ) = (verify(0), verify(100_000))
+    else {
+        panic!("unexpected errors: {:?}", (verify(0), verify(100_000)));
+    };
+    let (start, end) = (not_before.as_secs(), not_after.as_secs());
+    assert!(end - start < 398 * DAY, "{} days", (end - start) / DAY);
+    assert!(start < now - 30 * DAY && end >= now + 366 * DAY, "{start} to {end} at {now}");
 }
 
 fn same(found: String, expected: &str) -> Result<(), String> {

@@ -316,6 +316,8 @@ pub(crate) const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry interval for joining.
 pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// How often a replica checks its managed certificates against cluster time, removals and its peers' keys.
+pub(crate) const CERTIFICATES_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two steps of a rotation of the authority, which takes three or four.
 pub(crate) const KEYRING_EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for one exchange of keyrings, which includes a read barrier and a write to disk.

@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod authority;
+pub(crate) mod certificates;
 pub(crate) mod changes;
 pub(crate) mod confirmed;
 pub(crate) mod disks;

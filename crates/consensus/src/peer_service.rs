@@ -269,7 +269,7 @@ impl PeerService {
     ) -> RpcResult<FrameStream> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
         let group = self.authorize_raft(sender, &request.cluster, request.target)?;
-        if sender.0.is_some_and(|sender| sender != request.replica) {
+        if sender.replica.is_some_and(|sender| sender != request.replica) {
             return Err(denied(format!(
                 "replica {:012x} requested a snapshot with another replica's certificate",
                 request.replica
@@ -324,7 +324,7 @@ impl PeerService {
             return Err(Status::failed_precondition("this replica belongs to another cluster"));
         }
         check_not_self(&group, sender)?;
-        if sender.0.is_some_and(|sender| sender != request.replica) {
+        if sender.replica.is_some_and(|sender| sender != request.replica) {
             return Err(denied(format!(
                 "replica {:012x} tried to join with another replica's certificate",
                 request.replica

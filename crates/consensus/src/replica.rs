@@ -215,6 +215,12 @@ impl Replica {
         self.node().peers.managed()
     }
 
+    /// Returns whether this replica is being removed or has outdated keys. It may then lack a leader although
+    /// the cluster works.
+    pub fn is_shut_out(&self) -> bool {
+        members::certificates::is_shut_out(self.node())
+    }
+
     /// Returns the timestamp that a new entry would get: cluster time, but not before the last entry. Use it
     /// for values computed before proposing, such as a cron's first tick.
     pub fn now(&self) -> Timestamp {
@@ -343,9 +349,10 @@ fn spawn(
     // These two tasks keep running during shutdown, so that pending callers get an answer while Raft stops.
     running.spawn(Arc::clone(&group.requests).forward(forward_queue));
     running.spawn(Arc::clone(&group.requests).answer_barriers(barrier_queue));
-    let tasks: [BoxFuture<'static, ()>; 14] = [
+    let tasks: [BoxFuture<'static, ()>; _] = [
         Box::pin(members::changes::run(Arc::clone(group))),
         Box::pin(members::authority::run(Arc::clone(&group.requests))),
+        Box::pin(members::certificates::run(Arc::clone(group))),
         Box::pin(members::secret_keys::run(Arc::clone(&group.requests))),
         Box::pin(members::monitor::poll_peers(Arc::clone(group))),
         Box::pin(members::monitor::refresh_condition(Arc::clone(group))),

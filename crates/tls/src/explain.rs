@@ -6,11 +6,25 @@ use rustls::{AlertDescription, CertificateError, Error};
 
 /// Returns the error with a clearer message, if one is known.
 pub(crate) fn explain(error: io::Error) -> io::Error {
-    let text = error.get_ref().and_then(|inner| inner.downcast_ref()).and_then(clearer_message);
-    match text {
-        Some(text) => io::Error::new(error.kind(), text),
+    let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+    match cause.and_then(|cause| Some((clearer_message(cause)?, cause.clone()))) {
+        Some((text, cause)) => io::Error::new(error.kind(), Explained { text, cause }),
         None => error,
     }
+}
+
+/// Returns whether an explained error says that the remote end does not know the local CA.
+pub(crate) fn is_local_ca_untrusted(error: &io::Error) -> bool {
+    let explained = error.get_ref().and_then(|inner| inner.downcast_ref::<Explained>());
+    explained.is_some_and(|it| it.cause == Error::AlertReceived(AlertDescription::UnknownCA))
+}
+
+/// A handshake error with a clearer message.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+struct Explained {
+    text: String,
+    cause: Error,
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "other errors keep their own message")]

@@ -144,14 +144,6 @@ impl Keyring {
         self.signer().predecessors.iter().map(|one| &*one.certificate).collect()
     }
 
-    /// Returns the keyring for a new replica. It signs with the newest generation, because the other members
-    /// may delete the older ones before they know of this replica.
-    #[must_use]
-    pub fn for_new_replica(mut self) -> Self {
-        self.signing = self.newest().id();
-        self
-    }
-
     /// Returns the keyring for a restored cluster, which keeps its clients and rejects its previous replicas.
     pub fn for_restored_cluster(&self) -> Result<Self, Error> {
         let next = self.newest().successor(None)?;
@@ -165,6 +157,15 @@ impl Keyring {
     pub(crate) fn signer(&self) -> &Generation {
         let found = self.generations.iter().find(|one| one.id() == self.signing);
         found.expect("the signing generation is never deleted")
+    }
+
+    pub(crate) fn signing_number(&self) -> u64 {
+        self.signing.number
+    }
+
+    /// Returns the number of the oldest trusted generation.
+    pub(crate) fn oldest_number(&self) -> u64 {
+        self.generations.first().map_or(self.signing.number, |one| one.number)
     }
 
     /// Adds a generation. Repeating a rotation while it is in progress changes nothing.
@@ -207,7 +208,7 @@ impl Keyring {
         self.generations.iter().any(|one| one.id() == *id)
     }
 
-    fn newest(&self) -> &Generation {
+    pub(crate) fn newest(&self) -> &Generation {
         self.generations.last().expect("the signing generation is never deleted")
     }
 }

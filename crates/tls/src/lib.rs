@@ -36,6 +36,7 @@ pub use listener::{BoundListener, Carrier, Listener, Network, Socket};
 pub use name::PeerName;
 pub use outgoing::{ClientStream, Outgoing};
 pub use peers::Peers;
+pub use peers::announcement::KeyringMismatch;
 pub use peers::applicant::Applicant;
 pub use peers::managed::{CA_FILE, Managed, ManagedConfig};
 pub use server::Server;

@@ -20,11 +20,22 @@ pub(crate) const PLAIN_TEXT_DRAINED_BYTES_MAX: usize = 64 * 1024;
 /// The timeout for discarding the rest of a rejected plaintext request.
 pub(crate) const PLAIN_TEXT_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The lifetime of a managed authority. It is replaced by a rotation, and must never expire unnoticed.
-pub(crate) const AUTHORITY_LIFETIME: Duration = Duration::from_hours(50 * 365 * 24);
+/// The years at whose start a managed authority becomes valid and expires. They depend on no clock, so a replica
+/// with a wrong one cannot generate an authority that the others reject. A rotation replaces the authority.
+pub(crate) const AUTHORITY_YEARS: (i32, i32) = (2000, 2100);
 
-/// How long before its creation an authority becomes valid, for clients whose clocks are behind.
-pub(crate) const BACKDATING: Duration = Duration::from_hours(48);
+/// The validity period of a managed certificate. Browsers accept 398 days from public authorities, and Apple's
+/// systems 825 from any. The part that the lifetime does not need lies in the past, for clocks that are behind.
+pub(crate) const VALIDITY_PERIOD: Duration = Duration::from_hours(397 * 24);
+
+/// How long before an authority's creation the certificates start that older releases sign with it.
+pub(crate) const BACKDATING: Duration = Duration::from_hours(31 * 24);
+
+/// The number of removed replicas in an announcement. Each adds 28 bytes to a handshake between replicas.
+pub(crate) const ANNOUNCED_REMOVALS_MAX: usize = 64;
+
+/// How long a mismatch of keyrings is reported after the last handshake. Replicas retry every few seconds.
+pub(crate) const MISMATCH_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The lifetime of a joining replica's certificate, within which an interrupted join can be repeated.
 pub(crate) const APPLICANT_LIFETIME: Duration = Duration::from_hours(24);

@@ -1,8 +1,9 @@
 //! Mutual TLS between replicas. Each presents a certificate with its name, signed by the cluster's CA.
 
+pub(crate) mod announcement;
 pub(crate) mod applicant;
 pub(crate) mod managed;
-mod verify;
+pub(crate) mod verify;
 
 use std::io;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::Stream;
 use crate::accept::{self, Refused};
 use crate::error::Error;
 use crate::expiry::Notice;
-use crate::explain::explain;
+use crate::explain::{explain, is_local_ca_untrusted};
 use crate::files::{PeerFiles, Pem};
 use crate::name::PeerName;
 use crate::reloadable::Reloadable;
@@ -51,7 +52,8 @@ struct Configs {
     /// The CA certificates, in file order.
     authorities: Vec<CertificateDer<'static>>,
     server: Arc<ServerConfig>,
-    client: Arc<ClientConfig>,
+    client: ClientConfig,
+    verifier: Arc<Verifier>,
 }
 
 impl Peers {
@@ -122,7 +124,8 @@ impl Peers {
     ) -> Result<(Stream, PeerName), Refused> {
         let trust = self.trust.lock().clone();
         let config = Arc::clone(&self.live.current().server);
-        let stream = accept::accept(stream, config, timeout).await?;
+        let stream = accept::accept(stream, config, timeout).await;
+        let stream = stream.map_err(|refused| self.with_advice(refused))?;
         let (_, connection) = stream.get_ref();
         let presented = connection.peer_certificates().and_then(<[_]>::first);
         let name =
@@ -131,13 +134,34 @@ impl Peers {
         Ok((Stream::Right(Encrypted::revocable(stream, trust)), name))
     }
 
+    /// Adds the likely cause to a rejection of this replica's managed certificate. This is all that a replica
+    /// learns if it knows no current member to dial.
+    fn with_advice(&self, refused: Refused) -> Refused {
+        match (&self.managed, refused) {
+            (Some(managed), Refused::Handshake(error)) if is_local_ca_untrusted(&error) => {
+                Refused::Handshake(io::Error::other(format!(
+                    "{error}; if this replica has no leader, {} may be from before a rotation of the \
+                     authority: `stint cluster status` on another replica shows the fix",
+                    managed.keyring_file().display()
+                )))
+            }
+            (_, refused) => refused,
+        }
+    }
+
     /// Performs the handshake of an outbound connection, and verifies that the peer is replica `to`.
     pub async fn connect(&self, stream: TcpStream, to: u64) -> io::Result<Stream> {
         let trust = self.trust.lock().clone();
-        let config = Arc::clone(&self.live.current().client);
+        let configs = self.live.current();
+        let verifier = Arc::new(configs.verifier.for_one_handshake());
+        let mut config = configs.client.clone();
+        config.dangerous().set_certificate_verifier(Arc::<Verifier>::clone(&verifier));
         let name = PeerName { replica: to, cluster: self.me.cluster }.server_name();
-        let stream = TlsConnector::from(config).connect(name, stream).await.map_err(explain)?;
-        Ok(Stream::Right(Encrypted::revocable(stream, trust)))
+        let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
+        if let Some((managed, presented)) = self.managed.as_ref().zip(verifier.presented.get()) {
+            managed.compare_with(to, presented);
+        }
+        Ok(Stream::Right(Encrypted::revocable(stream.map_err(explain)?, trust)))
     }
 }
 
@@ -168,11 +192,11 @@ fn build_configs(me: PeerName, files: &[Pem]) -> Result<Configs, Error> {
         .with_protocol_versions(&[&TLS13])
         .expect("ring has the ciphers of TLS 1.3")
         .dangerous()
-        .with_custom_certificate_verifier(verifier)
+        .with_custom_certificate_verifier(Arc::<Verifier>::clone(&verifier))
         .with_client_auth_cert(chain, key.key()?)
         .map_err(key_mismatch)?;
     dialing.alpn_protocols = vec![PROTOCOL.to_vec()];
     dialing.resumption = Resumption::disabled();
     let authorities = ca.certificates()?;
-    Ok(Configs { authorities, server: Arc::new(listening), client: Arc::new(dialing) })
+    Ok(Configs { authorities, server: Arc::new(listening), client: dialing, verifier })
 }

@@ -9,6 +9,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
+use crate::peers::verify::{KEYRING_HOLDER, has_name};
+
 /// A TLS connection that fails once its trusted CAs have changed.
 pub struct Encrypted {
     stream: TlsStream<TcpStream>,
@@ -39,6 +41,13 @@ impl Encrypted {
     /// Returns whether the other side presented a certificate, which the handshake has verified.
     pub fn is_certified(&self) -> bool {
         self.stream.get_ref().1.peer_certificates().is_some()
+    }
+
+    /// Returns whether the other side has signed its own certificate with a managed authority. Only members
+    /// receive the key for that.
+    pub fn is_keyring_holder(&self) -> bool {
+        let presented = self.stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        presented.is_some_and(|certificate| has_name(certificate, KEYRING_HOLDER))
     }
 
     fn revoked_error() -> io::Error {

@@ -1,9 +1,10 @@
 //! Handshakes with managed certificates, through joins, renewals and rotations.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use stint_tls::{
-    Applicant, Keyring, Managed, ManagedConfig, Outgoing, PeerName, Peers, Rotation, Server,
+    Applicant, Keyring, KeyringMismatch, Managed, ManagedConfig, Outgoing, PeerName, Peers,
+    Rotation, Server,
 };
 use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
@@ -49,6 +50,12 @@ impl Replica {
         let (_connected, accepted) =
             tokio::join!(peer.connect(near, 1), self.peers.accept(far, HOUR));
         accepted.ok().map(|(_, name)| name.replica)
+    }
+
+    /// Dials `peer`, whose ID is 1, and returns the mismatch that this replica finds.
+    async fn mismatch_with(&self, peer: &Self) -> Option<KeyringMismatch> {
+        peer.accepts(&self.peers).await;
+        self.managed().mismatches().get(&1).copied()
     }
 }
 
@@ -106,4 +113,65 @@ async fn an_expired_certificate_is_renewed_without_peers() {
     tokio::time::timeout(Duration::from_secs(30), expired).await.unwrap();
     first.managed().renew_if_due().unwrap();
     assert!(first.is_trusted_by(&keyring.client_authorities()).await);
+}
+
+#[tokio::test]
+async fn replicas_accept_each_other_at_any_time() {
+    let keyring = Keyring::generate().unwrap();
+    let [first, second] = [1, 2].map(|id| Replica::start(id, &keyring, HOUR));
+    let (now, years) = (SystemTime::now(), HOUR * 24 * 1_000);
+    first.managed().follow_cluster(Some(now + years), Vec::new()).unwrap();
+    second.managed().follow_cluster(Some(now - years), Vec::new()).unwrap();
+    assert_eq!(first.accepts(&second.peers).await, Some(2));
+    assert!(!first.is_trusted_by(&keyring.client_authorities()).await);
+}
+
+#[test]
+fn an_applicants_certificate_expires() {
+    let first = Replica::start(1, &Keyring::generate().unwrap(), HOUR);
+    first.managed().follow_cluster(Some(SystemTime::now() - HOUR * 25), Vec::new()).unwrap();
+    let applicant = Applicant::generate().unwrap();
+    let signed = first.managed().sign_applicant(2, &applicant.public_key().unwrap()).unwrap();
+    let peers = applicant.peers(PeerName { replica: 2, cluster: CLUSTER }, &signed.0, &signed.1);
+    assert!(peers.unwrap_err().to_string().contains("expired"));
+}
+
+#[tokio::test]
+async fn an_applicant_outlasts_a_rotation_in_progress() {
+    let first = Replica::start(1, &Keyring::generate().unwrap(), HOUR);
+    first.managed().rotate(Rotation::Without(3)).unwrap();
+    let applicant = Applicant::generate().unwrap();
+    let signed = first.managed().sign_applicant(2, &applicant.public_key().unwrap()).unwrap();
+    first.managed().advance(&[]).unwrap();
+    let peers = applicant.peers(PeerName { replica: 2, cluster: CLUSTER }, &signed.0, &signed.1);
+    assert_eq!(first.accepts(&peers.unwrap()).await, Some(2));
+}
+
+#[tokio::test]
+async fn a_handshake_reveals_which_keys_are_outdated() {
+    let keyring = Keyring::generate().unwrap();
+    let [first, outdated, removed] = [1, 2, 3].map(|id| Replica::start(id, &keyring, HOUR));
+    first.managed().rotate(Rotation::All).unwrap();
+    let half_way = Replica::start(4, &first.managed().keyring(), HOUR);
+    assert_eq!(outdated.mismatch_with(&first).await, None);
+
+    first.managed().advance(&[]).unwrap();
+    first.managed().follow_cluster(None, vec![3]).unwrap();
+
+    assert_eq!(outdated.mismatch_with(&first).await, Some(KeyringMismatch::LocalOutdated));
+    assert_eq!(half_way.mismatch_with(&first).await, Some(KeyringMismatch::LocalOutdated));
+    assert_eq!(removed.mismatch_with(&first).await, Some(KeyringMismatch::Removed));
+    let current = Replica::start(2, &first.managed().keyring(), HOUR);
+    let rolled_back = Replica::start(1, &keyring, HOUR);
+    assert_eq!(current.mismatch_with(&rolled_back).await, Some(KeyringMismatch::RemoteOutdated));
+    assert_eq!(current.mismatch_with(&first).await, None);
+}
+
+#[tokio::test]
+async fn another_authority_cannot_announce_a_removal() {
+    let foreign = Replica::start(1, &Keyring::generate().unwrap(), HOUR);
+    foreign.rotate_alone(Rotation::Without(2));
+    foreign.managed().follow_cluster(None, vec![2]).unwrap();
+    let second = Replica::start(2, &Keyring::generate().unwrap(), HOUR);
+    assert_eq!(second.mismatch_with(&foreign).await, Some(KeyringMismatch::Unknown));
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use std::time::Instant;
 
 use super::bad_input::assert_refused;
-use super::site::Site;
+use super::site::{Site, finish};
 use crate::support::{print, wait_for};
 
 #[test]
@@ -34,7 +34,7 @@ fn a_host_with_a_skewed_clock_cannot_join() {
     let mut site = Site::in_namespaces();
     let invitations = site.start_cluster(1, &[]);
     // The certificates are valid for the first clock, expired for the second, and not yet valid for the third.
-    for seconds in [300, 100 * 86_400, -100 * 86_400] {
+    for seconds in [300, 100 * 86_400, -400 * 86_400] {
         site.namespaces.as_ref().unwrap().set_clock(1, seconds);
         for (kind, invitation) in
             [("cluster", &invitations.replicas[0]), ("worker", &invitations.worker)]
@@ -60,6 +60,30 @@ fn a_cluster_starts_after_its_certificates_expired() {
     site.wait_for_voters(2);
     site.apply("[actions.later]\nshell = 'true'\n");
     site.admin(&["job", "submit", "later", "--wait"]).succeeds();
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_rotation_survives_one_wrong_clock() {
+    let mut site = Site::in_namespaces();
+    site.start_cluster(3, &["--set", "tls.certificate_lifetime=1d"]);
+    let (address, ca) = (format!("{}:7400", site.ip(2)), site.path(0, "first-ca.pem"));
+    for days in [3, -3, 500] {
+        site.namespaces.as_ref().unwrap().set_clock(2, days * 86_400);
+        site.wait_until_ready(2);
+        let mut rotate = site.command(0);
+        rotate.args(["--address", &address, "--ca", &ca, "--timeout", "1m"]);
+        rotate.args(["--token-file", &site.path(0, "admin.token")]);
+        rotate.args(["cluster", "rotate-authority", "--wait"]);
+
+        finish(rotate).succeeds();
+
+        site.wait_for_rotation(&[0, 1, 2]);
+        for host in 0..3 {
+            site.restart(host);
+        }
+        (0..3).for_each(|host| site.wait_until_ready(host));
+    }
 }
 
 #[test]

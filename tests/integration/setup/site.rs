@@ -147,6 +147,36 @@ impl Site {
         self.serve(host);
     }
 
+    pub(super) fn wait_for_exit(&mut self, host: usize) {
+        let child = self.services.get_mut(&host).expect("the service is not running");
+        wait_for("the service to exit", || child.try_wait().expect("wait failed").ok_or(host));
+        self.services.remove(&host);
+    }
+
+    /// Waits until the host's replica has caught up with a leader.
+    pub(super) fn wait_until_ready(&self, host: usize) {
+        let (address, ca) = (format!("{}:7400", self.ip(host)), self.path(0, "first-ca.pem"));
+        wait_for("the replica to be ready", || {
+            let mut command = self.command(0);
+            command.args(["--address", &address, "--ca", &ca, "--timeout", "1s"]);
+            command.args(["--token-file", &self.path(0, "admin.token"), "job", "list"]);
+            let run = finish(command);
+            if run.code == Some(0) { Ok(()) } else { Err(run) }
+        });
+    }
+
+    /// Waits until the hosts' replicas have the same authorities, and no others.
+    pub(super) fn wait_for_rotation(&self, hosts: &[usize]) {
+        wait_for("the rotation to finish", || {
+            let read =
+                |host: &usize| serde_json::from_str(&self.read(*host, "data/authority.json"));
+            let all: Vec<Value> =
+                hosts.iter().map(|host| read(host).expect("invalid JSON")).collect();
+            let is_done = all.iter().all(|one| *one == all[0] && one["generations"][1].is_null());
+            is_done.then_some(()).ok_or("several authorities")
+        });
+    }
+
     /// Runs a command on host 0 with the first token and the first authority.
     pub(super) fn admin(&self, args: &[&str]) -> CommandOutput {
         let replicas =

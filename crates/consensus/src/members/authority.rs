@@ -51,14 +51,22 @@ async fn advance(requests: &Requests, managed: &Arc<Managed>) -> Result<(), Stri
         let silent = |_| format!("replica {id:012x} does not answer; start or remove it");
         others.push(answer.map_err(silent)?);
     }
-    if other_members(requests) != members {
-        return Ok(());
-    }
+    // A replica that has joined meanwhile may have received a keyring that is older than these answers.
+    requests.barrier().await.map_err(|error| error.to_string())?;
+    let may_advance = other_members(requests) == members && !is_removing(requests);
     change(managed, move |managed| {
         others.iter().try_for_each(|other| managed.merge(other))?;
-        managed.advance(&others)
+        if may_advance { managed.advance(&others) } else { Ok(()) }
     })
     .await
+}
+
+/// Returns whether a removed replica is still in the Raft membership. Its acknowledgement may be needed to take
+/// it out, so it must stay connected until then.
+fn is_removing(requests: &Requests) -> bool {
+    let view = requests.node.applied.read();
+    let mut removed = view.state.removed_replicas();
+    removed.any(|id| view.membership.membership().get_node(&id.get()).is_some())
 }
 
 /// Starts a rotation on this replica. It does nothing unless the cluster manages its certificates.
@@ -95,7 +103,7 @@ pub(crate) async fn answer(
     let unmanaged = || Status::failed_precondition("this replica does not have tls.managed");
     let managed = requests.node.peers.managed().ok_or_else(unmanaged)?;
     requests.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
-    if !sender.0.is_some_and(|id| other_members(requests).contains_key(&id)) {
+    if !sender.replica.is_some_and(|id| other_members(requests).contains_key(&id)) {
         return Err(Status::permission_denied("only members receive the keyring"));
     }
     if let Some(other) = Keyring::decode(&keyring) {
@@ -115,7 +123,7 @@ pub(super) fn other_members(requests: &Requests) -> BTreeMap<u64, String> {
 }
 
 /// Changes the keyring on a thread that may block on the disk.
-async fn change(
+pub(super) async fn change(
     managed: &Arc<Managed>,
     change: impl FnOnce(&Managed) -> Result<(), stint_tls::Error> + Send + 'static,
 ) -> Result<(), String> {

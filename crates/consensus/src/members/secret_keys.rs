@@ -141,7 +141,7 @@ pub(crate) async fn answer(
     }
     requests.barrier().await.map_err(unavailable)?;
     // Without TLS there is no sender, and any caller can act as a member anyway.
-    if sender.0.is_some_and(|id| !other_members(requests).contains_key(&id)) {
+    if sender.replica.is_some_and(|id| !other_members(requests).contains_key(&id)) {
         return Err(Status::permission_denied("only members receive the secret key"));
     }
     let key = request.wanted.try_into().ok().and_then(|id| requests.node.secret_keys.get(id));

@@ -8,6 +8,7 @@ use stint_storage::Usage;
 
 use crate::config::Member;
 use crate::limits::STANDSTILL_REPORT_MIN;
+use crate::members::certificates::remote_warning;
 use crate::members::group::Group;
 use crate::members::level::MemberVersion;
 use crate::peers::build::Build;
@@ -74,6 +75,8 @@ pub struct MemberStatus {
     pub learner_for: Option<Duration>,
     /// How many milliseconds its wall clock is ahead of cluster time, if the skew exceeds the tolerance.
     pub clock_ahead_ms: Option<i64>,
+    /// The cause and the fix, if it cannot connect because its keys are from before a rotation.
+    pub outdated_keys: Option<String>,
     /// Its version, if it has reported one since the reporting replica started.
     pub build: Option<Build>,
     /// Its self-reported health, if it has sent any since the reporting replica started.
@@ -159,6 +162,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
                 response_age: last_ack.map_or(report_age, |at| at.as_ref().map(|at| at.elapsed())),
                 learner_for: learners.get(id).map(tokio::time::Instant::elapsed),
                 clock_ahead_ms: skewed.get(id).copied(),
+                outdated_keys: remote_warning(node, *id, &member.peer_address, outage.is_none()),
                 build,
                 condition,
             })
@@ -166,14 +170,13 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
         .collect::<Vec<_>>();
     let (level, reached) = level_and_time(node);
     let known: Vec<_> = members.iter().map(MemberStatus::known).collect();
-    let level_warnings = crate::members::level::warnings(level, &known);
     ClusterStatus {
         id: node.id,
         leader: metrics.current_leader.and_then(WorkerId::new).filter(|_| outage.is_none()),
         outage,
         term: metrics.current_term,
         level,
-        level_warnings,
+        level_warnings: crate::members::level::warnings(level, &known),
         last_log_index,
         committed_index: index(metrics.local_committed.as_ref().map(|id| id.index)),
         applied_index: index(metrics.last_applied.as_ref().map(|id| id.index)),

@@ -1,12 +1,16 @@
 //! Decides whether a peer's request is accepted.
 
+use stint_core::WorkerId;
 use stint_proto::log::v1::Vote;
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::error::Error;
 use crate::limits::{APPEND_TIMEOUT_FACTOR, REFUSAL_LOG_INTERVAL};
+use crate::members::certificates::replacement;
 use crate::members::group::Group;
 use crate::peers::inbound::Sender;
+use crate::raft::node::Node;
 
 /// Rejects a request for another replica or cluster, which means that the sender has a wrong address.
 pub(super) fn check_target(
@@ -15,14 +19,46 @@ pub(super) fn check_target(
     cluster: &[u8],
     target: u64,
 ) -> Result<(), Status> {
-    check_member(group, sender, cluster)?;
-    if target == group.node().id.get() {
+    let node = group.node();
+    let newer_member = sender.replica.filter(|_| is_newer_member(node, sender));
+    match newer_member {
+        Some(_) => check_cluster(group, cluster)?,
+        None => check_member(group, sender, cluster)?,
+    }
+    if target != node.id.get() {
+        let reason = format!("this is replica {}, not {target:012x}", node.id);
+        return Err(Status::failed_precondition(reason));
+    }
+    newer_member.map_or(Ok(()), |member| check_not_sole_voter(node, member))
+}
+
+/// Returns whether a sender that this replica does not know counts as a member that has joined since.
+///
+/// A replica that is behind must accept a leader that its log does not list yet, and all the members that it could
+/// ask may be gone. With managed certificates, the sender's keys prove that it has joined. With other certificates,
+/// only a new replica takes that on trust, until its log reaches the entry that adds it.
+fn is_newer_member(node: &Node, sender: Sender) -> bool {
+    let Some(id) = sender.replica.and_then(WorkerId::new) else { return false };
+    if node.is_member(id.get()) || node.applied.read().state.is_removed(id) {
+        return false;
+    }
+    sender.is_keyring_holder || !node.members().0.contains(&node.id.get())
+}
+
+/// Stops a sole voter that a newer member has contacted. No replica can join without a sole voter, so its disk was
+/// rolled back. It has elected itself since, and its log may have other entries under the cluster's log IDs.
+fn check_not_sole_voter(node: &Node, member: u64) -> Result<(), Status> {
+    if !node.metrics().membership_config.membership().voter_ids().eq([node.id.get()]) {
         return Ok(());
     }
-    Err(Status::failed_precondition(format!(
-        "this is replica {}, not {target:012x}",
-        group.node().id
-    )))
+    let reason = format!(
+        "the data of replica {} was rolled back to when it was the only voter, before replica \
+         {member:012x} joined, so it cannot rejoin. {}",
+        node.id,
+        replacement(node.id.get())
+    );
+    node.failure.record(Error::Failed(reason.clone()));
+    Err(Status::failed_precondition(reason))
 }
 
 pub(super) fn check_cluster(group: &Group, cluster: &[u8]) -> Result<(), Status> {
@@ -52,7 +88,7 @@ pub(super) fn check_raft_request(
 
 pub(super) fn check_member(group: &Group, sender: Sender, cluster: &[u8]) -> Result<(), Status> {
     check_cluster(group, cluster)?;
-    match sender.0 {
+    match sender.replica {
         Some(id) if !group.node().is_member(id) => {
             Err(denied(format!("replica {id:012x} is not a member of this cluster")))
         }
@@ -63,7 +99,7 @@ pub(super) fn check_member(group: &Group, sender: Sender, cluster: &[u8]) -> Res
 /// Rejects a sender with this replica's own certificate. A duplicate of this replica may only poll the peer
 /// status.
 pub(super) fn check_not_self(group: &Group, sender: Sender) -> Result<(), Status> {
-    if sender.0 != Some(group.node().id.get()) {
+    if sender.replica != Some(group.node().id.get()) {
         return Ok(());
     }
     Err(denied(format!("the sender uses the certificate of this replica, {}", group.node().id)))
@@ -72,7 +108,7 @@ pub(super) fn check_not_self(group: &Group, sender: Sender) -> Result<(), Status
 /// Prevents impersonation: the replica named in a vote must match the certificate of the connection.
 pub(super) fn check_vote_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> {
     let claimed = vote.and_then(|vote| vote.leader.as_ref()).map(|leader| leader.replica);
-    match (sender.0, claimed) {
+    match (sender.replica, claimed) {
         (Some(sender), Some(claimed)) if sender != claimed => {
             Err(denied(format!("replica {sender:012x} claims to be replica {claimed:012x}")))
         }

@@ -24,7 +24,7 @@ pub(crate) async fn answer(
     let node = group.node();
     check_cluster(group, &request.cluster)?;
     let caller =
-        WorkerId::new(request.sender).filter(|id| sender.0.is_none_or(|by| by == id.get()));
+        WorkerId::new(request.sender).filter(|id| sender.replica.is_none_or(|by| by == id.get()));
     let is_removed = caller.is_some_and(|id| node.is_removed(id));
     if !is_removed {
         check_target(group, sender, &request.cluster, request.target)?;

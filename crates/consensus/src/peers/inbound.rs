@@ -26,14 +26,19 @@ pub(crate) struct Inbound {
     sender: Sender,
 }
 
-/// The replica ID from the peer's certificate; `None` for plaintext connections.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Sender(pub(crate) Option<u64>);
+/// The identity that a peer's certificate proves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Sender {
+    /// The replica ID; `None` for plaintext connections.
+    pub(crate) replica: Option<u64>,
+    /// Whether the peer has the keys of the cluster's managed authority, which only members receive.
+    pub(crate) is_keyring_holder: bool,
+}
 
 impl Sender {
     /// Returns the sender of a request.
     pub(crate) fn of<T>(request: &Request<T>) -> Self {
-        request.extensions().get().copied().unwrap_or(Self(None))
+        request.extensions().get().copied().unwrap_or_default()
     }
 }
 
@@ -112,15 +117,19 @@ async fn open(
                 Some(tls) => {
                     let accepted = tls.accept(stream, HANDSHAKE_TIMEOUT).await;
                     let (stream, name) = accepted.map_err(|reason| (peer, reason))?;
-                    Inbound { stream: Socket::Left(stream), sender: Sender(Some(name.replica)) }
+                    let is_keyring_holder =
+                        matches!(&stream, Stream::Right(stream) if stream.is_keyring_holder());
+                    let sender = Sender { replica: Some(name.replica), is_keyring_holder };
+                    Inbound { stream: Socket::Left(stream), sender }
                 }
-                None => {
-                    Inbound { stream: Socket::Left(Stream::Left(stream)), sender: Sender(None) }
-                }
+                None => Inbound {
+                    stream: Socket::Left(Stream::Left(stream)),
+                    sender: Sender::default(),
+                },
             }
         }
         (Either::Right(carrier), _) => {
-            Inbound { stream: Socket::Right(carrier), sender: Sender(None) }
+            Inbound { stream: Socket::Right(carrier), sender: Sender::default() }
         }
     };
     // The receiver is gone if the replica has just stopped.

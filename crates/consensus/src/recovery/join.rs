@@ -55,7 +55,7 @@ pub async fn join_managed(config: JoinConfig, store: &Store) -> Result<(u32, Key
     while Instant::now() < end {
         for (id, address) in &sources {
             match authority::exchange(&peers, &cluster, id.get(), address, None).await {
-                Ok(keyring) => return Ok((members, keyring.for_new_replica())),
+                Ok(keyring) => return Ok((members, keyring)),
                 Err(status) => failure = format!("{address}: {}", status.message()),
             }
         }

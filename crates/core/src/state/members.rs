@@ -42,6 +42,11 @@ impl State {
         self.members.removed.contains(&replica)
     }
 
+    /// Returns the removed replicas, oldest first.
+    pub fn removed_replicas(&self) -> impl Iterator<Item = WorkerId> {
+        self.members.removed.iter().copied()
+    }
+
     /// Refuses the worker of a removed replica.
     pub(crate) fn check_not_removed(&self, worker: WorkerId) -> Result<(), Refusal> {
         if self.is_removed(worker) {

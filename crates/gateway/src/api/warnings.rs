@@ -123,6 +123,9 @@ fn margin(status: &ClusterStatus) -> Option<String> {
 
 pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
     let is_silent = member.id != status.id && member.is_reachable == Some(false);
+    if let Some(why) = member.outdated_keys.as_ref().filter(|_| is_silent) {
+        return Some(format!("replica {} cannot connect: {why}", member.id));
+    }
     is_silent.then(|| match member.response_age {
         Some(ago) => {
             format!("replica {} has been unreachable for {}", member.id, in_one_unit(ago))

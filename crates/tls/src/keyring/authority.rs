@@ -9,7 +9,7 @@ use rcgen::{
 use serde::{Deserialize, Serialize};
 
 use crate::keyring::fingerprint::Fingerprint;
-use crate::limits::{AUTHORITY_LIFETIME, BACKDATING};
+use crate::limits::{AUTHORITY_YEARS, BACKDATING, VALIDITY_PERIOD};
 
 /// A self-signed certificate and its private key, both in PEM.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug)]
@@ -19,8 +19,7 @@ pub(crate) struct Authority {
     key: String,
     /// The subject's common name.
     name: String,
-    /// The start of its validity, in seconds since the Unix epoch. The certificates that it signs have the
-    /// same start, so that a signer whose clock is ahead does not produce certificates that are not valid yet.
+    /// The start of the certificates that older releases sign, in seconds since the Unix epoch.
     valid_from: u64,
 }
 
@@ -30,7 +29,7 @@ pub(crate) struct Subject {
     pub(crate) names: Vec<String>,
     /// Whether the certificate can also authenticate the side that connects.
     pub(crate) is_peer: bool,
-    pub(crate) lifetime: Duration,
+    pub(crate) expires_at: SystemTime,
 }
 
 impl Authority {
@@ -39,7 +38,7 @@ impl Authority {
         let key = KeyPair::generate()?;
         // Verifiers look up issuers by name, so each key needs its own.
         let name = format!("stint {purpose} {}", Fingerprint::of(key.public_key_raw()).short());
-        let valid_from = now().saturating_sub(BACKDATING).as_secs();
+        let valid_from = since_epoch(SystemTime::now()).saturating_sub(BACKDATING).as_secs();
         let mut new =
             Self { certificate: String::new(), key: key.serialize_pem(), name, valid_from };
         new.certificate = new.params().self_signed(&key)?.pem();
@@ -54,7 +53,10 @@ impl Authority {
     ) -> Result<String, rcgen::Error> {
         let mut params = CertificateParams::new(subject.names)?;
         params.distinguished_name = common_name("stint replica");
-        self.set_validity(&mut params, now() + subject.lifetime);
+        let end = Duration::from_secs(since_epoch(subject.expires_at).as_secs());
+        let epoch = rcgen::date_time_ymd(1970, 1, 1);
+        params.not_before = epoch + end.saturating_sub(VALIDITY_PERIOD);
+        params.not_after = epoch + end;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -80,17 +82,11 @@ impl Authority {
     fn params(&self) -> CertificateParams {
         let mut params = CertificateParams::default();
         params.distinguished_name = common_name(&self.name);
-        self.set_validity(&mut params, Duration::from_secs(self.valid_from) + AUTHORITY_LIFETIME);
+        params.not_before = rcgen::date_time_ymd(AUTHORITY_YEARS.0, 1, 1);
+        params.not_after = rcgen::date_time_ymd(AUTHORITY_YEARS.1, 1, 1);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params
-    }
-
-    /// Sets the validity period. `end` counts from the Unix epoch.
-    fn set_validity(&self, params: &mut CertificateParams, end: Duration) {
-        let epoch = rcgen::date_time_ymd(1970, 1, 1);
-        params.not_before = epoch + Duration::from_secs(self.valid_from);
-        params.not_after = epoch + Duration::from_secs(end.as_secs());
     }
 }
 
@@ -100,6 +96,6 @@ fn common_name(name: &str) -> DistinguishedName {
     all
 }
 
-fn now() -> Duration {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+fn since_epoch(time: SystemTime) -> Duration {
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }

@@ -3,9 +3,10 @@
 //! The replica's own keys and certificates exist only in memory. It generates them at every start and renewal,
 //! so a cluster that was switched off for longer than their lifetime starts as usual.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use rcgen::KeyPair;
@@ -16,10 +17,12 @@ use crate::files::{Pem, replace_file};
 use crate::keyring::authority::Subject;
 use crate::keyring::fingerprint::Fingerprint;
 use crate::keyring::{KEYRING_FILE, Keyring, Rotation};
-use crate::limits::{APPLICANT_LIFETIME, RENEWALS_PER_LIFETIME};
+use crate::limits::{APPLICANT_LIFETIME, MISMATCH_AGE_MAX, RENEWALS_PER_LIFETIME};
 use crate::name::PeerName;
 use crate::peers::Peers;
+use crate::peers::announcement::{self, KeyringMismatch};
 use crate::peers::applicant::PublicKey;
+use crate::peers::verify::{KEYRING_HOLDER, Presented};
 use crate::server::Server;
 
 /// The name of the file with the authorities that clients trust, in a replica's data directory.
@@ -42,15 +45,23 @@ pub struct ManagedConfig {
 pub struct Managed {
     me: PeerName,
     config: ManagedConfig,
-    state: Mutex<State>,
+    /// The lock that serializes changes. It is held during writes to the disk, and the others never are.
+    issued: Mutex<Issued>,
+    keyring: Mutex<Keyring>,
+    /// The last known cluster time, and when it was read.
+    cluster_time: Mutex<Option<(SystemTime, Instant)>>,
+    /// The mismatch in the last handshake with each dialed peer, and when it was found.
+    mismatches: Mutex<BTreeMap<u64, (KeyringMismatch, Instant)>>,
     peers: Peers,
     server: Server,
     changed: Notify,
 }
 
-struct State {
-    keyring: Keyring,
-    signed_at: SystemTime,
+/// The inputs of the current certificates, apart from the keyring.
+struct Issued {
+    at: SystemTime,
+    /// The removed replicas, oldest first.
+    removed: Vec<u64>,
 }
 
 impl Managed {
@@ -58,12 +69,16 @@ impl Managed {
     /// the handle for renewals and rotations.
     pub fn load(me: PeerName, config: ManagedConfig) -> Result<(Server, Peers), Error> {
         let keyring = Keyring::read(&config.dir.join(KEYRING_FILE))?;
-        let (for_clients, for_peers) = sign(me, &config, &keyring)?;
+        let issued = Issued { at: SystemTime::now(), removed: Vec::new() };
+        let (for_clients, for_peers) = sign(me, &config, &keyring, &issued)?;
         let (server, peers) = (Server::from_pems(&for_clients)?, Peers::from_pems(me, &for_peers)?);
         let managed = Self {
             me,
             config,
-            state: Mutex::new(State { keyring, signed_at: SystemTime::now() }),
+            issued: Mutex::new(issued),
+            keyring: Mutex::new(keyring),
+            cluster_time: Mutex::default(),
+            mismatches: Mutex::default(),
             peers: peers.clone(),
             server: server.clone(),
             changed: Notify::new(),
@@ -77,14 +92,29 @@ impl Managed {
         replace_file(&dir.join(KEYRING_FILE), &keyring.reveal(), 0o600)
     }
 
+    /// Rewrites the authorities for clients if they differ from the keyring, as after an operator has copied it.
+    pub fn repair_ca_file(&self) -> Result<(), Error> {
+        let _changing = self.issued.lock();
+        let (file, wanted) = (self.config.dir.join(CA_FILE), self.keyring().client_authorities());
+        if std::fs::read_to_string(&file).is_ok_and(|found| found == wanted) {
+            return Ok(());
+        }
+        replace_file(&file, wanted.as_bytes(), 0o644)
+    }
+
+    /// Returns the path of the keyring's file.
+    pub fn keyring_file(&self) -> PathBuf {
+        self.config.dir.join(KEYRING_FILE)
+    }
+
     /// Returns a copy of the keyring. All of its generations are on disk and in use.
     pub fn keyring(&self) -> Keyring {
-        self.state.lock().keyring.clone()
+        self.keyring.lock().clone()
     }
 
     /// Returns the fingerprint for invitations.
     pub fn fingerprint(&self) -> Option<Fingerprint> {
-        Fingerprint::of_first(&self.state.lock().keyring.client_authorities())
+        Fingerprint::of_first(&self.keyring.lock().client_authorities())
     }
 
     /// Returns how long each certificate is valid.
@@ -94,15 +124,41 @@ impl Managed {
 
     /// Issues new certificates if renewal is due, or if the clock was set back.
     pub fn renew_if_due(&self) -> Result<(), Error> {
-        let mut state = self.state.lock();
+        let mut issued = self.issued.lock();
         let due_after = self.config.lifetime / RENEWALS_PER_LIFETIME;
-        if state.signed_at.elapsed().is_ok_and(|age| age < due_after) {
+        if self.now().duration_since(issued.at).is_ok_and(|age| age < due_after) {
             return Ok(());
         }
-        self.install(&state.keyring)?;
-        state.signed_at = SystemTime::now();
+        *issued = self.install(&self.keyring(), issued.removed.clone())?;
         tracing::info!("renewed this replica's certificates");
         Ok(())
+    }
+
+    /// Dates certificates by cluster time, if that is known, and announces the `removed` replicas, which are
+    /// sorted from the oldest removal. Issues new certificates if either needs that.
+    pub fn follow_cluster(&self, now: Option<SystemTime>, removed: Vec<u64>) -> Result<(), Error> {
+        *self.cluster_time.lock() = now.map(|now| (now, Instant::now()));
+        let mut issued = self.issued.lock();
+        if issued.removed != removed {
+            *issued = self.install(&self.keyring(), removed)?;
+        }
+        drop(issued);
+        self.renew_if_due()
+    }
+
+    /// Returns the peers whose last handshake, if recent, has shown that the keyrings do not match.
+    pub fn mismatches(&self) -> BTreeMap<u64, KeyringMismatch> {
+        let mut all = self.mismatches.lock();
+        all.retain(|_, (_, at)| at.elapsed() < MISMATCH_AGE_MAX);
+        all.iter().map(|(peer, (mismatch, _))| (*peer, *mismatch)).collect()
+    }
+
+    /// Records whether the chain of a dialed peer matches the keyring.
+    pub(crate) fn compare_with(&self, peer: u64, presented: &Presented) {
+        match announcement::compare(self.me.replica, &self.keyring(), presented) {
+            Some(mismatch) => self.mismatches.lock().insert(peer, (mismatch, Instant::now())),
+            None => self.mismatches.lock().remove(&peer),
+        };
     }
 
     /// Starts a rotation, which [`Self::merge`] and [`Self::advance`] complete.
@@ -138,8 +194,9 @@ impl Managed {
     pub fn sign_applicant(&self, replica: u64, key: &[u8]) -> Result<(String, String), Error> {
         let keyring = self.keyring();
         let names = vec![PeerName { replica, ..self.me }.to_string()];
-        let subject = Subject { names, is_peer: true, lifetime: APPLICANT_LIFETIME };
-        Ok((keyring.signer().peers.sign(subject, &PublicKey(key))?, keyring.peer_authorities()))
+        let subject = Subject { names, is_peer: true, expires_at: self.now() + APPLICANT_LIFETIME };
+        // A rotation in progress may delete the other generations before the applicant connects.
+        Ok((keyring.newest().peers.sign(subject, &PublicKey(key))?, keyring.peer_authorities()))
     }
 
     /// Applies `change`. If the keyring differs afterwards, saves it and issues new certificates.
@@ -147,24 +204,31 @@ impl Managed {
         &self,
         change: impl FnOnce(&mut Keyring) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let mut state = self.state.lock();
-        let mut keyring = state.keyring.clone();
+        let mut issued = self.issued.lock();
+        let mut keyring = self.keyring();
         change(&mut keyring)?;
-        if keyring == state.keyring {
+        if keyring == *self.keyring.lock() {
             return Ok(());
         }
         Self::save(&self.config.dir, &keyring)?;
-        self.install(&keyring)?;
+        *issued = self.install(&keyring, issued.removed.clone())?;
         tracing::info!(is_rotating = keyring.is_rotating(), "the authorities have changed");
-        *state = State { keyring, signed_at: SystemTime::now() };
+        *self.keyring.lock() = keyring;
         self.changed.notify_one();
         Ok(())
     }
 
-    fn install(&self, keyring: &Keyring) -> Result<(), Error> {
-        let (for_clients, for_peers) = sign(self.me, &self.config, keyring)?;
+    fn install(&self, keyring: &Keyring, removed: Vec<u64>) -> Result<Issued, Error> {
+        let issued = Issued { at: self.now(), removed };
+        let (for_clients, for_peers) = sign(self.me, &self.config, keyring, &issued)?;
         self.peers.replace(&for_peers)?;
-        self.server.replace(&for_clients)
+        self.server.replace(&for_clients)?;
+        Ok(issued)
+    }
+
+    /// Returns cluster time, or the local time until that is known.
+    fn now(&self) -> SystemTime {
+        self.cluster_time.lock().map_or_else(SystemTime::now, |(time, at)| time + at.elapsed())
     }
 }
 
@@ -173,14 +237,20 @@ fn sign(
     me: PeerName,
     config: &ManagedConfig,
     keyring: &Keyring,
+    issued: &Issued,
 ) -> Result<([Pem; 2], [Pem; 3]), Error> {
-    let (signer, lifetime) = (keyring.signer(), config.lifetime);
+    let (signer, expires_at) = (keyring.signer(), issued.at + config.lifetime);
+    let chain_for_clients = |names, key: &KeyPair| {
+        let mut chain = signer.clients.sign(Subject { names, is_peer: false, expires_at }, key)?;
+        chain.extend(signer.predecessors.iter().map(|one| &*one.cross_signed));
+        Ok::<_, Error>(chain)
+    };
     let (client_key, peer_key) = (KeyPair::generate()?, KeyPair::generate()?);
-    let subject = Subject { names: config.names.clone(), is_peer: false, lifetime };
-    let mut chain = signer.clients.sign(subject, &client_key)?;
-    chain.extend(signer.predecessors.iter().map(|one| &*one.cross_signed));
-    let subject = Subject { names: vec![me.to_string()], is_peer: true, lifetime };
-    let peer = signer.peers.sign(subject, &peer_key)?;
+    let chain = chain_for_clients(config.names.clone(), &client_key)?;
+    let names = vec![me.to_string(), KEYRING_HOLDER.to_owned()];
+    let mut peer = signer.peers.sign(Subject { names, is_peer: true, expires_at }, &peer_key)?;
+    let announced = announcement::names(keyring, &issued.removed);
+    peer.push_str(&chain_for_clients(announced, &KeyPair::generate()?)?);
     let pem = |text| Pem::in_memory(config.dir.join(KEYRING_FILE), text);
     Ok((
         [chain, client_key.serialize_pem()].map(pem),

@@ -2,8 +2,11 @@
 //!
 //! The standard verifiers check the chain, the validity period and the name. This module also requires
 //! exactly one replica name, which must belong to this cluster and must not be a wildcard.
+//!
+//! The validity period is ignored for a certificate that a replica has signed for itself. That replica has the
+//! authority's key and could sign any period, so the check would only let a wrong clock split the cluster.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -16,8 +19,12 @@ use rustls::{
     SignatureScheme,
 };
 use thiserror::Error;
+use webpki::EndEntityCert;
 
 use crate::name::{NameError, PeerName};
+
+/// The additional name in a certificate that a replica has signed for itself. An applicant's lacks it.
+pub(crate) const KEYRING_HOLDER: &str = "keyring-holder.stint";
 
 /// Verifies replica certificates, as both client and server.
 #[derive(Debug)]
@@ -25,6 +32,15 @@ pub(crate) struct Verifier {
     me: PeerName,
     clients: Arc<dyn ClientCertVerifier>,
     servers: Arc<WebPkiServerVerifier>,
+    /// The first chain that a server has presented to this verifier.
+    pub(crate) presented: OnceLock<Presented>,
+}
+
+/// The part of a server's chain that follows its certificate, and whether that certificate was trusted.
+#[derive(Debug)]
+pub(crate) struct Presented {
+    pub(crate) intermediates: Vec<CertificateDer<'static>>,
+    pub(crate) is_issuer_unknown: bool,
 }
 
 /// The reason for rejecting a certificate that the CA has signed.
@@ -61,7 +77,14 @@ impl Verifier {
             me,
             clients: clients.build().map_err(|error| error.to_string())?,
             servers: servers.build().map_err(|error| error.to_string())?,
+            presented: OnceLock::new(),
         })
+    }
+
+    /// Returns a copy that has not been presented with a chain.
+    pub(crate) fn for_one_handshake(&self) -> Self {
+        let (clients, servers) = (Arc::clone(&self.clients), Arc::clone(&self.servers));
+        Self { me: self.me, clients, servers, presented: OnceLock::new() }
     }
 
     /// Verifies this replica's own certificate as its peers will.
@@ -76,11 +99,12 @@ impl Verifier {
                 self.me
             ));
         }
-        let now = UnixTime::now();
-        let as_client = self.clients.verify_client_cert(own, intermediates, now).map(|_| ());
         let server_name = self.me.server_name();
-        let as_server = self.servers.verify_server_cert(own, intermediates, &server_name, &[], now);
-        as_client.and(as_server.map(|_| ())).map_err(|error| {
+        let verified = verify_at(own, UnixTime::now(), |at| {
+            self.clients.verify_client_cert(own, intermediates, at)?;
+            self.servers.verify_server_cert(own, intermediates, &server_name, &[], at)
+        });
+        verified.map(|_| ()).map_err(|error| {
             format!("the other replicas would not accept it under peer_ca: {error}")
         })
     }
@@ -95,6 +119,35 @@ impl Verifier {
     }
 }
 
+/// Verifies a certificate at `now`, or at any time if its replica has signed it for itself.
+fn verify_at<T>(
+    certificate: &CertificateDer<'_>,
+    now: UnixTime,
+    verify: impl Fn(UnixTime) -> Result<T, Error>,
+) -> Result<T, Error> {
+    if has_name(certificate, KEYRING_HOLDER) { at_any_time(now, verify) } else { verify(now) }
+}
+
+/// Repeats a verification at the nearest time within the validity period, if `now` is outside it.
+pub(crate) fn at_any_time<T>(
+    now: UnixTime,
+    verify: impl Fn(UnixTime) -> Result<T, Error>,
+) -> Result<T, Error> {
+    match verify(now) {
+        Err(Error::InvalidCertificate(
+            CertificateError::NotValidYetContext { not_before: nearest, .. }
+            | CertificateError::ExpiredContext { not_after: nearest, .. },
+        )) => verify(nearest),
+        outcome => outcome,
+    }
+}
+
+/// Returns whether a certificate has exactly this DNS name. Wildcards never match.
+pub(crate) fn has_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
+    EndEntityCert::try_from(certificate)
+        .is_ok_and(|read| read.valid_dns_names().any(|one| one == name))
+}
+
 impl ClientCertVerifier for Verifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.clients.root_hint_subjects()
@@ -106,7 +159,8 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.clients.verify_client_cert(end_entity, intermediates, now)?;
+        let verify = |at| self.clients.verify_client_cert(end_entity, intermediates, at);
+        let verified = verify_at(end_entity, now, verify)?;
         self.peer(end_entity)?;
         Ok(verified)
     }
@@ -143,13 +197,22 @@ impl ServerCertVerifier for Verifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verified = self.servers.verify_server_cert(
-            end_entity,
-            intermediates,
-            server_name,
-            ocsp_response,
-            now,
-        );
+        let verified = verify_at(end_entity, now, |at| {
+            self.servers.verify_server_cert(
+                end_entity,
+                intermediates,
+                server_name,
+                ocsp_response,
+                at,
+            )
+        });
+        self.presented.get_or_init(|| Presented {
+            intermediates: intermediates.iter().map(|one| one.clone().into_owned()).collect(),
+            is_issuer_unknown: matches!(
+                verified,
+                Err(Error::InvalidCertificate(CertificateError::UnknownIssuer))
+            ),
+        });
         // Replace a name mismatch with a clearer error that names both replicas.
         let is_misnamed = |error: &Error| {
             matches!(

@@ -29,6 +29,7 @@ fn member(number: u64) -> MemberStatus {
         response_age: Some(Duration::from_millis(50)),
         learner_for: None,
         clock_ahead_ms: None,
+        outdated_keys: None,
         build: Some(build("0.1.0")),
         condition: None,
     }

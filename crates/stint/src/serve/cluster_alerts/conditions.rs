@@ -55,8 +55,9 @@ fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> 
     }
     if is_down {
         let address = &member.member.peer_address;
-        let detail =
-            format!("the leader cannot reach {address}; start it, or remove it from the cluster");
+        let detail = member.outdated_keys.clone().unwrap_or_else(|| {
+            format!("the leader cannot reach {address}; start it, or remove it from the cluster")
+        });
         all.push((unreachable, detail));
     }
     all

@@ -59,6 +59,10 @@ pub(super) async fn run(
             continue;
         };
         let outage = replica.status().outage.map(|outage| outage.to_string());
+        if outage.is_some() && replica.is_shut_out() {
+            since = Instant::now();
+            continue;
+        }
         let why = outage.or_else(|| commit_error.borrow().clone());
         if is_down != why.is_some() {
             (is_down, since) = (why.is_some(), Instant::now());
