@@ -37,6 +37,14 @@ impl Client {
 
     /// Like [`Client::submit_jobs`], with the details of an error.
     ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client, batch: stint_client::v0::SubmitJobsRequest) {
+    /// if let Err(failed) = client.submit_jobs_detailed(batch).await {
+    ///     eprintln!("job {:?}: {}", failed.detail.get("jobIndex"), failed.error);
+    /// }
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// An error about one job has its index in the detail `jobIndex`, counting from 0.
     pub async fn submit_jobs_detailed(

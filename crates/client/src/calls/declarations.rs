@@ -52,6 +52,14 @@ impl Client {
 
     /// Like [`Client::declare`], with the details of an error.
     ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client, request: stint_client::v0::DeclareRequest) {
+    /// if let Err(failed) = client.declare_detailed(request).await {
+    ///     eprintln!("at {:?}: {}", failed.detail.get("positions"), failed.error);
+    /// }
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// If the text is invalid, the detail `positions` has `LINE:COLUMN` for each line of the message, separated by
     /// commas. Line 0 means that the problem has no position.
