@@ -156,3 +156,30 @@ convert! {
         },
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use stint_core::{ConsequenceKind, JobId, Parts};
+
+    use crate::encode_chunks;
+
+    #[test]
+    fn consequences_keep_their_stored_form() {
+        for (number, kind) in (1..).zip([
+            ConsequenceKind::CancelTree,
+            ConsequenceKind::CancelChildren,
+            ConsequenceKind::CancelDescendants,
+            ConsequenceKind::Review,
+            ConsequenceKind::AwaitListMemory,
+            ConsequenceKind::AwaitStepMemory,
+        ]) {
+            let consequences = vec![kind.of(JobId::from_bytes([7; 16]))];
+            let chunks: Vec<_> =
+                encode_chunks(Parts { consequences, ..Parts::default() }).collect();
+            assert_eq!(
+                chunks,
+                [[[0xf2, 0x3e, 20, 0x08, number, 0x12, 16].as_slice(), &[7; 16]].concat()]
+            );
+        }
+    }
+}
