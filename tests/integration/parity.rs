@@ -108,7 +108,7 @@ fn mutating_examples(operation: &str, cluster: &Cluster) -> Vec<examples::Exampl
     examples
 }
 
-/// Operations that this cluster rejects. The `members`, `placement` and `setup` tests check their audit records.
+/// Operations that change nothing here. The `members`, `placement`, `setup` and `clocks` tests check their audit records.
 const NEED_SEVERAL_REPLICAS: &[&str] = &[
     "RemoveReplica",
     "TransferLeader",
@@ -116,6 +116,7 @@ const NEED_SEVERAL_REPLICAS: &[&str] = &[
     "ConfirmWorkerOff",
     "RevokeInvitation",
     "RotateAuthority",
+    "ResetTime",
 ];
 
 #[test]

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use stint_core::{
     BackfillChange, Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId,
-    MembersChange, NewJob, Refusal, RemoteWorkersChange, SecretId, SecretsChange, Start, Timestamp,
-    TokenId,
+    MembersChange, NewJob, Refusal, RemoteWorkersChange, ScheduledTime, SecretId, SecretsChange,
+    Start, Timestamp, TokenId,
 };
 
 /// The client that requested a change.
@@ -118,6 +118,11 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         Command::Close { hash } => ("Close", TokenId::of(*hash).to_string()),
         Command::ResetAdmin { hash } => ("ResetAdmin", TokenId::of(*hash).to_string()),
         Command::ResetAfterRecovery => ("Refound", String::new()),
+        Command::ResetTime(reset) => {
+            let [from, to] = [reset.from, reset.to].map(|at| ScheduledTime::utc(at).time());
+            ("ResetTime", format!("{from} to {to}"))
+        }
+        Command::RedateJobs(_) => ("RedateJobs", String::new()),
         Command::RaiseLevel { to } => ("RaiseLevel", to.to_string()),
         #[cfg(feature = "next-level")]
         Command::Notch => ("Notch", String::new()),

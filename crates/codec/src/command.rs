@@ -18,7 +18,11 @@ pub fn encode_command(command: &Command) -> Bytes {
 
 /// Returns the maximum encoded size of a command.
 pub const fn bytes_max(command: &Command) -> usize {
-    if let Command::Secrets(_) | Command::Declare(_) | Command::SubmitAll(_) = command {
+    if let Command::Secrets(_)
+    | Command::Declare(_)
+    | Command::SubmitAll(_)
+    | Command::ResetTime(_) = command
+    {
         DECLARATIONS_BYTES_MAX
     } else {
         PROPOSAL_BYTES_MAX
@@ -141,6 +145,8 @@ oneof! {
         PutSettings(change) => PutSettings,
         ResetAdmin { hash } => ResetAdmin(ResetAdmin),
         ResetAfterRecovery {} => Refound(Refound),
+        ResetTime(reset) => ResetTime,
+        RedateJobs(jobs) => RedateJobs(RedateJobs),
         Compact(step) => Compact,
         Close { hash } => Close(Close),
         CreateToken(new) => CreateToken,

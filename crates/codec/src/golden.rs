@@ -20,6 +20,7 @@ const MACHINES: &str = include_str!("../tests/golden/machines.hex");
 const WORKFLOWS: &str = include_str!("../tests/golden/workflows.hex");
 const BACKFILLS: &str = include_str!("../tests/golden/backfills.hex");
 const SECRETS: &str = include_str!("../tests/golden/secrets.hex");
+const TIME: &str = include_str!("../tests/golden/time.hex");
 const JOB: &str = include_str!("../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../tests/golden/checkpoint.hex");
 
@@ -175,6 +176,12 @@ fn backfills_match_the_golden_file() {
 fn secrets_match_the_golden_file() {
     let (commands, parts) = (samples::secrets::commands(), samples::secrets::parts());
     assert_golden(SECRETS, &of_level(Level::SIXTH, commands, &parts));
+}
+
+#[test]
+fn resets_of_log_time_match_the_golden_file() {
+    let (commands, parts) = (samples::time::commands(), samples::time::parts());
+    assert_golden(TIME, &of_level(Level::SEVENTH, commands, &parts));
 }
 
 /// Encodes commands that need `level` and the first chunk of `parts`, and checks that all round-trip.

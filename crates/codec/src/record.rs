@@ -13,6 +13,7 @@ mod placement;
 mod rule;
 pub(crate) mod secret;
 pub(crate) mod stats;
+mod time;
 mod token;
 mod work;
 mod workflow;

@@ -86,6 +86,7 @@ tagged! {
         81 => NotFinished(job),
         82 => TooManyPausedQueues { limit: a },
         90 => RetentionChanged {},
+        91 => LogTimeChanged {},
         250 => TicksChanged(cron: (text, texts)),
         270 => BadCronName(text),
         320 => DeclarationsChanged { revision: a },

@@ -11,6 +11,7 @@ mod refusals;
 mod replies;
 pub(crate) mod rules;
 pub(crate) mod secrets;
+pub(crate) mod time;
 pub(crate) mod workflows;
 
 use std::sync::Arc;
@@ -167,6 +168,8 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Close { .. } => "close",
         Command::ResetAdmin { .. } => "reset_admin",
         Command::ResetAfterRecovery => "refound",
+        Command::ResetTime(_) => "reset_time",
+        Command::RedateJobs(_) => "redate_jobs",
         Command::RaiseLevel { .. } => "raise_level",
         Command::CreateToken(_) => "create_token",
         Command::RevokeToken { .. } => "revoke_token",

@@ -35,6 +35,7 @@ macro_rules! header {
 
 header! {
     now: now_ms,
+    time_jump,
     sequence,
     last_lease,
     last_job,

@@ -1,10 +1,10 @@
 //! Cluster time: the median of the replicas' wall clocks.
 //!
 //! The leader's clock alone is not safe. If it were a day ahead, log time would jump a day too. Log time
-//! never goes back, so under the next leader every timer would fire a day late. Each replica therefore polls
-//! its peers' wall clocks and takes the median, and advances it with the monotonic clock between polls. It
-//! uses its own wall clock whenever that is close to the median, which is nearly always. A jump of the local
-//! clock is detected immediately, and accepted once a majority agrees.
+//! goes back only when an administrator resets it, so under the next leader every timer would fire a day late.
+//! Each replica therefore polls its peers' wall clocks and takes the median, and advances it with the monotonic
+//! clock between polls. It uses its own wall clock whenever that is close to the median, which is nearly always.
+//! A jump of the local clock is detected immediately, and accepted once a majority agrees.
 //!
 //! This is the only module that reads a wall clock.
 
@@ -17,7 +17,7 @@ use stint_core::Timestamp;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::limits::CLOCK_TOLERANCE;
+use crate::limits::{CLOCK_TOLERANCE, STANDSTILL_REPORT_MIN};
 
 /// A wall clock's reading at monotonic time zero, in milliseconds since the Unix epoch.
 pub(crate) type Offset = i64;
@@ -99,6 +99,11 @@ impl Clock {
         let (wall, monotonic) = (self.wall(), self.started.elapsed());
         let is_near = offset_of(wall, monotonic).abs_diff(agreed) <= tolerance();
         Some(if is_near { wall } else { time_of(agreed, monotonic) })
+    }
+
+    /// Returns how far `log_time` is ahead of cluster time, if significantly.
+    pub(crate) fn standstill(&self, log_time: Timestamp) -> Option<Duration> {
+        Some(Duration::from(log_time.since(self.now()?))).filter(|it| *it >= STANDSTILL_REPORT_MIN)
     }
 
     /// Waits up to `timeout` for cluster time to be known, and returns it.

@@ -349,6 +349,9 @@ pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 /// How far log time may be ahead of cluster time before the status reports it.
 pub(crate) const STANDSTILL_REPORT_MIN: Duration = Duration::from_secs(5);
 
+/// The pause between two entries that correct history after a reset of log time, which leaves the disk to other work.
+pub(crate) const REDATE_PAUSE: Duration = Duration::from_millis(20);
+
 /// How often the leader checks whether all members support a higher feature level.
 pub(crate) const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -19,7 +19,7 @@ use futures_util::future::BoxFuture;
 use openraft::Raft;
 use parking_lot::Mutex;
 use stint_codec::Origin;
-use stint_core::{Command, Refusal, Reply, State, Timestamp, WorkerId};
+use stint_core::{Command, Refusal, Reply, State, TimeReset, Timestamp, WorkerId};
 use stint_proto::peer::v1::peer_server::PeerServer;
 use stint_storage::{Counter, Store};
 use stint_tls::{BoundListener, Listener, Managed};
@@ -228,6 +228,12 @@ impl Replica {
         now.max(self.with_state(State::now))
     }
 
+    /// Returns the command that moves log time back to cluster time, or `None` if log time is not ahead. The read is
+    /// linearizable.
+    pub async fn plan_time_reset(&self) -> Result<Option<TimeReset>, Error> {
+        self.requests().plan_time_reset().await
+    }
+
     /// Calls a closure with the locally applied state, which may be stale. The closure must not block.
     pub fn with_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         read(&self.node().applied.read().state)
@@ -360,6 +366,7 @@ fn spawn(
         Box::pin(raft::timers::run(Arc::clone(group.node()))),
         Box::pin(raft::watch(Arc::clone(group.node()))),
         Box::pin(tasks::ticker::run(Arc::clone(&group.requests))),
+        Box::pin(tasks::log_time::run(Arc::clone(&group.requests))),
         Box::pin(tasks::backfills::run(Arc::clone(&group.requests))),
         Box::pin(tasks::maintenance::run(Arc::clone(&group.requests), retention)),
         Box::pin(tasks::disk_usage::run(Arc::clone(group.node()))),

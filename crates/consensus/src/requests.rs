@@ -11,3 +11,4 @@ pub(crate) mod page;
 mod past_ticks;
 pub(crate) mod propose;
 pub(crate) mod read;
+mod reset_time;

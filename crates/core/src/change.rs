@@ -51,14 +51,15 @@ mod secret;
 mod settings;
 mod submit;
 mod team;
+mod time;
 mod token;
 mod workflow;
 
 impl State {
     /// Applies one committed command at the timestamp of its log entry.
     ///
-    /// The clock never moves backwards. Every command produces a reply or a refusal. A refused command
-    /// changes nothing, but time still advances.
+    /// Only [`Command::ResetTime`] moves the clock back. Every command produces a reply or a refusal. A refused
+    /// command changes nothing, but time still advances.
     pub fn apply(&mut self, at: Timestamp, command: Command) -> Outcome {
         self.apply_within(at, command, Budget::DEFAULT)
     }
@@ -163,6 +164,8 @@ impl State {
             Command::Close { hash } => Ok(token::close(self, events, hash)),
             Command::ResetAdmin { hash } => token::reset_admin(self, events, hash),
             Command::ResetAfterRecovery => Ok(recovery::reset_after_recovery(self, events)),
+            Command::ResetTime(reset) => time::reset(self, events, &reset),
+            Command::RedateJobs(jobs) => time::redate(self, events, jobs),
             Command::CreateToken(new) => token::create(self, events, *new),
             Command::RevokeToken { id } => token::revoke(self, events, id),
             Command::Secrets(change) => secret::apply(self, events, *change),

@@ -24,7 +24,7 @@
 //!
 //! # Invariants
 //!
-//! 1. Log time never goes back ([`State::now`]).
+//! 1. Log time ([`State::now`]) goes back only with [`Command::ResetTime`].
 //! 2. A job has at most one live lease, and lease numbers only increase ([`LeaseId`]).
 //! 3. A result, an output line or a renewal under an older lease or epoch is refused.
 //! 4. A claim never exceeds the capacity that the worker has at that moment.

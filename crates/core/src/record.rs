@@ -42,6 +42,7 @@ mod placement;
 mod policy;
 mod remote;
 mod result;
+mod rewind;
 mod rule;
 mod saturation;
 mod scheduled;
@@ -117,6 +118,8 @@ pub use remote::{
     RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WorkerInvitation,
 };
 pub use result::JobResult;
+pub(crate) use rewind::Rewind;
+pub use rewind::{CronReset, TickRange, TimeJump, TimeReset};
 pub use rule::{DeclaredRule, Rule, RuleKey, SET_DEFAULT};
 pub use saturation::{Bottleneck, SATURATED_ACTIONS_MAX, SATURATION_TTL, Saturated, Saturation};
 pub use scheduled::{Origin, RunOptions, ScheduledTime};

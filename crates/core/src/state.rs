@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Calendar, Cron, Epoch, Event, Events, Generation, Job, JobId,
-    LeaseId, Level, QueuePause, Refusal, Settings, Status, Timestamp, Token, TokenId, Worker,
-    WorkerId,
+    LeaseId, Level, QueuePause, Refusal, Settings, Status, TimeJump, Timestamp, Token, TokenId,
+    Worker, WorkerId,
 };
 
 mod alarms;
@@ -31,6 +31,7 @@ mod queue;
 mod recent;
 mod remote_workers;
 mod retained;
+mod rewind;
 mod roster;
 mod rule_table;
 mod rules;
@@ -79,6 +80,7 @@ pub use wait::{Stuck, WaitReason, Waits};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State {
     pub(crate) now: Timestamp,
+    pub(crate) time_jump: Option<TimeJump>,
     pub(crate) sequence: u64,
     pub(crate) last_lease: LeaseId,
     pub(crate) last_job: u64,

@@ -31,5 +31,6 @@ mod bounds {
     mod secrets;
     mod teams;
     mod throttled;
+    mod time;
     mod tokens;
 }

@@ -38,6 +38,7 @@ mod sign_in;
 mod statistics;
 mod submission;
 mod teams;
+mod time;
 mod tokens;
 mod wait;
 mod waiters;

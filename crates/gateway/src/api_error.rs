@@ -326,6 +326,7 @@ impl ApiError {
             | Refusal::NotAwaitingApproval(_)
             | Refusal::BeingResumed(_)
             | Refusal::BackfillRunning(_)
+            | Refusal::LogTimeChanged
             | Refusal::NotFinished(_) => Self::Conflict(message),
             Refusal::Members(reason) => Self::from_members_refusal(&reason, message),
             Refusal::RemoteWorkers(reason) => Self::from_machines_refusal(&reason, message),

@@ -331,6 +331,15 @@ pub(crate) const PREVIEW_MAX: u64 = 1_000;
 /// How often deleting or replacing a cron is attempted while its undecided ticks keep changing. Each attempt
 /// already includes the ticks of the next minute.
 pub(crate) const UNDECIDED_TRIES_MAX: u32 = 4;
+
+/// How often a reset of log time is planned, if log time or a cron keeps changing before it is applied.
+pub(crate) const RESET_TIME_TRIES_MAX: usize = 6;
+
+/// The pause between those tries. Together they outlast the two seconds in which a leader notices corrected clocks.
+pub(crate) const RESET_TIME_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The most crons that the response to a reset of log time lists.
+pub(crate) const EARLY_CRONS_LISTED_MAX: usize = 1_000;
 /// The number of actions with their own metric label; the rest share `other`. Each adds about fifty series,
 /// which cost storage in Prometheus.
 pub(crate) const METRICS_ACTIONS_MAX: usize = 100;

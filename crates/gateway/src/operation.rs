@@ -107,6 +107,7 @@ operations! {
     RevokeInvitation: Cluster, DELETE "/meta/invitations/{id}", Admin;
     GetAuthority: Cluster, GET "/meta/authority", Viewer;
     RotateAuthority: Cluster, POST "/meta/authority/rotate", Admin;
+    ResetTime: Cluster, POST "/meta/time/reset", Admin;
     RemoveReplica: Cluster, DELETE "/meta/members/{id}", Admin;
     TransferLeader: Cluster, POST "/meta/members/{id}/lead", Admin;
     Watch: Events, GET "/watch", Viewer;

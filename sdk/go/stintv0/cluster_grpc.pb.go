@@ -46,6 +46,9 @@ type ClusterClient interface {
 	// Starts to replace the authority of a cluster that manages its own certificates.
 	// POST /api/v0/meta/authority/rotate
 	RotateAuthority(ctx context.Context, in *RotateAuthorityRequest, opts ...grpc.CallOption) (*Authority, error)
+	// Moves log time back to the clocks, after they were ahead and have been corrected. Needs feature level 7.
+	// POST /api/v0/meta/time/reset
+	ResetTime(ctx context.Context, in *ResetTimeRequest, opts ...grpc.CallOption) (*ResetTimeResponse, error)
 	// Removes a replica from the cluster, alive or dead. Its id is never reused.
 	// DELETE /api/v0/meta/members/{id}
 	RemoveReplica(ctx context.Context, in *RemoveReplicaRequest, opts ...grpc.CallOption) (*RemoveReplicaResponse, error)
@@ -166,6 +169,15 @@ func (c *clusterClient) RotateAuthority(ctx context.Context, in *RotateAuthority
 	return out, nil
 }
 
+func (c *clusterClient) ResetTime(ctx context.Context, in *ResetTimeRequest, opts ...grpc.CallOption) (*ResetTimeResponse, error) {
+	out := new(ResetTimeResponse)
+	err := c.cc.Invoke(ctx, "/stint.v0.Cluster/ResetTime", in, out, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) RemoveReplica(ctx context.Context, in *RemoveReplicaRequest, opts ...grpc.CallOption) (*RemoveReplicaResponse, error) {
 	out := new(RemoveReplicaResponse)
 	err := c.cc.Invoke(ctx, "/stint.v0.Cluster/RemoveReplica", in, out, opts...)
@@ -217,6 +229,9 @@ type ClusterServer interface {
 	// Starts to replace the authority of a cluster that manages its own certificates.
 	// POST /api/v0/meta/authority/rotate
 	RotateAuthority(context.Context, *RotateAuthorityRequest) (*Authority, error)
+	// Moves log time back to the clocks, after they were ahead and have been corrected. Needs feature level 7.
+	// POST /api/v0/meta/time/reset
+	ResetTime(context.Context, *ResetTimeRequest) (*ResetTimeResponse, error)
 	// Removes a replica from the cluster, alive or dead. Its id is never reused.
 	// DELETE /api/v0/meta/members/{id}
 	RemoveReplica(context.Context, *RemoveReplicaRequest) (*RemoveReplicaResponse, error)
@@ -256,6 +271,9 @@ func (UnimplementedClusterServer) GetAuthority(context.Context, *GetAuthorityReq
 }
 func (UnimplementedClusterServer) RotateAuthority(context.Context, *RotateAuthorityRequest) (*Authority, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method RotateAuthority not implemented")
+}
+func (UnimplementedClusterServer) ResetTime(context.Context, *ResetTimeRequest) (*ResetTimeResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method ResetTime not implemented")
 }
 func (UnimplementedClusterServer) RemoveReplica(context.Context, *RemoveReplicaRequest) (*RemoveReplicaResponse, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method RemoveReplica not implemented")
@@ -441,6 +459,24 @@ func _Cluster_RotateAuthority_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_ResetTime_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResetTimeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ResetTime(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: "/stint.v0.Cluster/ResetTime",
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ResetTime(ctx, req.(*ResetTimeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_RemoveReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RemoveReplicaRequest)
 	if err := dec(in); err != nil {
@@ -512,6 +548,10 @@ var _Cluster_serviceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RotateAuthority",
 			Handler:    _Cluster_RotateAuthority_Handler,
+		},
+		{
+			MethodName: "ResetTime",
+			Handler:    _Cluster_ResetTime_Handler,
 		},
 		{
 			MethodName: "RemoveReplica",

@@ -1,5 +1,5 @@
 //! When the clocks of a majority jump together, cluster time follows them, and every tick is still accounted
-//! for.
+//! for. After they come back, an administrator can reset log time.
 
 use serde_json::{Value, json};
 
@@ -7,6 +7,7 @@ use super::counters::{check_counters, ticks_of};
 use super::plan;
 use super::recorder::TickRecorder;
 use super::{checks, faults};
+use crate::support::program::stint;
 use crate::support::records::{now_ms, unix_ms};
 use crate::support::{Cluster, Options, wait_for};
 
@@ -71,6 +72,44 @@ fn each_tick_is_accounted_for_when_a_majority_of_clocks_jump() {
     assert!(summary.skipped.contains_key("missed"), "{:?}", summary.skipped);
     let was_logged = |message| (0..3).any(|i| cluster.log(i).contains(message));
     assert!(was_logged("differs from cluster time"), "no clock skew was detected");
+}
+
+#[test]
+#[ignore = "needs root, libfaketime and iproute2; run by .ci/run"]
+fn reset_time_restarts_schedules_after_a_year_ahead() {
+    let cluster = Cluster::start(&Options { simulate_hosts: true, ..Options::default() });
+    let addresses = cluster.addresses();
+    let run = |args: &[&str]| stint(&[&["--address", addresses.as_str()], args].concat());
+    let wait_for_output = |args: &[&str], text: &str| {
+        wait_for(text, || {
+            let output = run(args).out;
+            if output.contains(text) { Ok(()) } else { Err(output) }
+        });
+    };
+    let wait_for_log = |text: &str| {
+        wait_for(text, || {
+            if cluster.log(0).contains(text) { Ok(()) } else { Err(cluster.log_tail(0)) }
+        });
+    };
+    run(&["cron", "set", "noop", "0 0 3 * * *"]).assert_code(0);
+    (0..3).for_each(|i| cluster.hosts().set_clock(i, 365 * 86_400));
+    wait_for_log("log time has jumped ahead");
+    wait_for_output(&["job", "list"], "done");
+    (0..3).for_each(|i| cluster.hosts().set_clock(i, 0));
+    wait_for_log("log time is ahead of the clocks");
+    wait_for_output(&["status"], "stint cluster reset-time");
+    wait_for_output(&["cluster", "status"], "stint cluster reset-time");
+
+    wait_for_output(&["cluster", "reset-time", "--yes"], "noop: ");
+    assert!(run(&["cluster", "reset-time"]).assert_code(0).out.contains("nothing was changed"));
+    assert!(run(&["audit"]).out.contains("ResetTime"));
+    run(&["cron", "set", "noop", "* * * * * *", "--yes"]).assert_code(0);
+    wait_for("ticks", || {
+        cluster
+            .list(0, "")
+            .and_then(|jobs| if jobs.len() > 2 { Ok(()) } else { Err(format!("{jobs:?}")) })
+    });
+    wait_for_log("log time matches the clocks again");
 }
 
 fn cron(cluster: &Cluster, name: &str) -> Value {

@@ -150,7 +150,7 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
         "Watch" => watch(cluster),
         "GetClusterStatus" | "GetDiagnostics" | "GetStatistics" | "InviteReplica"
         | "RemoveReplica" | "TransferLeader" | "ListInvitations" | "RevokeInvitation"
-        | "GetAuthority" | "RotateAuthority" => member_examples(operation),
+        | "GetAuthority" | "RotateAuthority" | "ResetTime" => member_examples(operation),
         "GetSettings" => vec![both(empty_request())],
         "ChangeSettings" => vec![
             both(body(json!({}))),
@@ -272,6 +272,7 @@ fn member_examples(operation: &str) -> Vec<Example> {
         }
         "ListInvitations" | "GetAuthority" => vec![both(empty_request())],
         "RotateAuthority" => vec![both(empty_request()).fails_with("CONFLICT")],
+        "ResetTime" => vec![both(body(json!({"dryRun": false}))).ignoring(&["from", "to"])],
         "RevokeInvitation" => vec![both(with_id("x")).fails_with("NO_SUCH_INVITATION")],
         "InviteReplica" => vec![
             both(body(json!({"expiresIn": "2h"}))).ignoring(&["invitation", "expiresAt"]),

@@ -117,7 +117,7 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
         | "ConfirmWorkerOff" | "ReadmitWorkers" | "ChangeSettings" | "GetDiagnostics"
         | "Backup" | "InviteReplica" | "ListInvitations" | "RevokeInvitation"
         | "RotateAuthority" | "RemoveReplica" | "TransferLeader" | "ListTokens" | "CreateToken"
-        | "RevokeToken" | "ListAudit" | "RotateSecretKey" => Class::Cluster,
+        | "RevokeToken" | "ListAudit" | "RotateSecretKey" | "ResetTime" => Class::Cluster,
         _ => return None,
     })
 }

@@ -141,6 +141,22 @@ impl Client {
         .await
     }
 
+    /// Moves log time back to the replicas' clocks if it is ahead of them. A dry run only reports the change.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// println!("log time is ahead: {}", client.reset_time(true).await?.changed);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Conflict`](crate::Code::Conflict) if log time is still advancing, because most clocks are still ahead.
+    pub async fn reset_time(&self, dry_run: bool) -> Result<v0::ResetTimeResponse, Error> {
+        self.change(Retry::Safe, rpc!(ClusterClient.reset_time(v0::ResetTimeRequest { dry_run })))
+            .await
+    }
+
     /// Removes a live or dead replica from the cluster. Its ID is never reused.
     ///
     /// ```no_run

@@ -37,7 +37,7 @@ record! {
         last_tick: last_tick_ms,
         next_run: next_run_ms,
         pause,
-        history as TickHistory { records: ticks, counts as TickCounts { fired, skipped } },
+        history as TickHistory { records: ticks, counts as TickCounts { fired, skipped }, fired_early },
     }
     Firing => Firing {
         cron: (action, name),
@@ -76,6 +76,7 @@ numbered! {
         WorkerGone = 13,
         WorkerDraining = 14,
         NoWorker = 15,
+        FiredEarly = 16,
     }
 }
 

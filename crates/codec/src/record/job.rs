@@ -60,6 +60,7 @@ record! {
             result,
             flow,
             progress,
+            first_day,
         },
     }
     JobSpec => JobSpec { action, parameters, capacity_map, deadline, stop_timeout }

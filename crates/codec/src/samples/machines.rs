@@ -108,7 +108,7 @@ pub(crate) fn parts() -> Parts {
 }
 
 /// Returns a cron with one skipped tick for each worker-related reason.
-fn cron() -> stint_core::Cron {
+pub(super) fn cron() -> stint_core::Cron {
     let mut state = State::default();
     for (_, mut command) in commands() {
         if let Command::PutCron(new) = &mut command {

@@ -69,11 +69,12 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::TeamQueueFull { .. } => 76,
         Refusal::OutsideTeam { .. } => 77,
         Refusal::NoRole(_) => 78,
+        Refusal::LogTimeChanged => 84,
         Refusal::Secrets(refused) => 79 + super::secrets::refusal_number(refused),
     }
 }
 
-pub(crate) const REFUSALS: usize = 84;
+pub(crate) const REFUSALS: usize = 85;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());
@@ -141,6 +142,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
     all.extend(of_teams());
     all.push(Refusal::NoRole("ann".to_owned()));
     all.extend(super::secrets::refusals());
+    all.push(Refusal::LogTimeChanged);
     all
 }
 

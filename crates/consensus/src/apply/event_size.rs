@@ -45,7 +45,7 @@ fn of_event(event: &Event) -> usize {
         Event::LinesAppended { job, first: _, lines } => {
             of_job(job) + of_strings(lines.iter().map(|line| &line.text))
         }
-        Event::Compacted(ids) => size_of_val(ids.as_slice()),
+        Event::Compacted(ids) | Event::Redated { jobs: ids, to: _ } => size_of_val(ids.as_slice()),
         Event::QueuePaused(action) | Event::QueueResumed(action) => action.len(),
         Event::CalendarChanged(name) | Event::CalendarDeleted(name) => name.len(),
         Event::WorkerChanged(worker) | Event::WorkerRemoved(worker) => of_worker(worker),
@@ -125,6 +125,7 @@ fn of_job(job: &Job) -> usize {
         scheduled: _,
         alarm: _,
         slow: _,
+        first_day: _,
         result,
         flow,
         progress,
@@ -199,6 +200,7 @@ fn of_cron(cron: &Cron) -> usize {
         + of_strings(time_zone.iter().chain(except).chain(only))
         + of_timeouts([window, jitter])
         + history.records.len() * size_of::<TickRecord>()
+        + size_of_val(history.fired_early.as_slice())
 }
 
 fn of_worker(worker: &Worker) -> usize {

@@ -8,7 +8,7 @@ use std::io;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_job, encode_job, encode_lines, shorten};
-use stint_core::{ActionName, Event, Job, JobId, JobSpec, Status};
+use stint_core::{ActionName, Event, Job, JobId, JobSpec, Status, Timestamp};
 use stint_storage::{ACTION_BYTES_MAX, RECORD_BYTES_MAX, Record};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -20,7 +20,10 @@ pub(crate) fn changes_history(event: &Event) -> bool {
     if let Event::Ended(job) = event {
         return job.status == Status::Deleted;
     }
-    matches!(event, Event::Deleted(_) | Event::Retried { .. } | Event::Compacted(_))
+    matches!(
+        event,
+        Event::Deleted(_) | Event::Retried { .. } | Event::Compacted(_) | Event::Redated { .. }
+    )
 }
 
 impl Applied {
@@ -44,11 +47,12 @@ impl Applied {
                 Event::Deleted(id) => deleted.extend(self.delete_from_history(*id, buffer)?),
                 Event::Retried { job, by } => self.record_retry(*job, *by, buffer)?,
                 Event::Compacted(ids) => self.compact(ids, buffer)?,
+                Event::Redated { jobs, to } => self.redate(jobs, *to, buffer)?,
                 Event::LinesAppended { job, first, lines } => {
                     let mut first = *first;
                     for lines in lines.chunks(OUTPUT_BATCH_LINES_MAX) {
                         let count = u32::try_from(lines.len()).unwrap_or(u32::MAX);
-                        let (period, id) = (job.created_at.day(), job.id.to_bytes());
+                        let (period, id) = (job.output_day(), job.id.to_bytes());
                         let bytes = encode_lines(lines);
                         let output = &self.store().output;
                         self.retry_while_full("output", || {
@@ -67,19 +71,19 @@ impl Applied {
         if job.line_count == 0 {
             return Ok(());
         }
-        let (period, id) = (job.created_at.day(), job.id.to_bytes());
+        let (period, id) = (job.output_day(), job.id.to_bytes());
         self.retry_while_full("output", || self.store().output.delete(period, &id))
     }
 
     /// Removes history records. Their output is unreachable from then on, and is swept later.
     fn compact(&self, ids: &[JobId], buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
         self.put(buffer)?;
-        let today = self.read().state.now().day();
+        let today = self.read().state.cleanup_time().day();
         for id in ids.iter().filter(|id| is_reusable_id(**id)) {
             let found = self.store().state.get(&id.to_bytes());
             let Some(body) = found.map_err(|error| self.fail("history", &error))? else { continue };
             let Some(job) = decode(*id, &body) else { continue };
-            if job.created_at.day() >= today {
+            if job.output_day() >= today {
                 self.delete_output(&job)?;
             }
         }
@@ -113,6 +117,25 @@ impl Applied {
         let Some(mut job) = self.read_from_history(id, buffer)? else { return Ok(()) };
         job.retried_by = Some(by);
         buffer.push(record(&job));
+        Ok(())
+    }
+
+    /// Corrects the times of the jobs that finished after `to`.
+    fn redate(
+        &self,
+        ids: &[JobId],
+        to: Timestamp,
+        buffer: &mut HistoryBuffer,
+    ) -> Result<(), io::Error> {
+        for id in ids {
+            let Some(mut job) = self.read_from_history(*id, buffer)? else { continue };
+            if job.redate(to) {
+                buffer.push(record(&job));
+            }
+            if buffer.is_full() {
+                self.put(buffer)?;
+            }
+        }
         Ok(())
     }
 
@@ -214,7 +237,7 @@ fn record(job: &Job) -> Record {
         action,
         worker: job.worker.map(stint_core::WorkerId::get),
         ended_at: job.last_updated.as_ms(),
-        output: (!is_deleted && job.line_count > 0).then(|| job.created_at.day()),
+        output: (!is_deleted && job.line_count > 0).then(|| job.output_day()),
         listed: !is_deleted,
         body,
     }

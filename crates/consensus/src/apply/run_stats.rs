@@ -57,7 +57,7 @@ impl Applied {
     /// Writes the buffered jobs to their rows. The caller holds the history buffer, which pauses the applier.
     pub(crate) fn try_flush_stats(&self, _paused: &HistoryBuffer) -> Result<(), Error> {
         let view = self.read();
-        let (buffered, now) = (&view.stats.runs, view.state.now());
+        let (buffered, now) = (&view.stats.runs, view.state.cleanup_time());
         if buffered.is_empty() {
             return Ok(());
         }
@@ -135,7 +135,7 @@ impl Applied {
             let view = self.read();
             let obsolete = rows.iter().filter_map(|row| {
                 let subject = subject_of_key(&row.key)?;
-                (!exists(&view.state, &subject) && decode(row).is_idle(view.state.now()))
+                (!exists(&view.state, &subject) && decode(row).is_idle(view.state.cleanup_time()))
                     .then_some(subject)
             });
             let keys =

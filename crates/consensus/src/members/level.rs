@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
-use stint_core::{Command, Level, WorkerId};
+use stint_core::{Command, Joiner, Level, MembersChange, WorkerId};
 use stint_failpoint::failpoint;
 use stint_storage::Store;
 use tokio::time::Instant;
@@ -96,6 +96,35 @@ impl Group {
         Some(all)
     }
 
+    /// Records that the members that joined with an older version now support level `to`. A joiner normally stops
+    /// holding the level back after a minute, but while log time is ahead of the clocks that minute does not pass, and
+    /// resetting log time needs the newer level.
+    async fn refresh_joiners(&self, to: Level) {
+        let node = self.node();
+        let joins: Vec<_> = {
+            let view = node.applied.read();
+            let stands_still = node.clock.standstill(view.state.now()).is_some();
+            let invitations = view.state.invitations().filter(|_| stands_still);
+            let joiners = invitations.filter_map(|it| Some((it.hash, it.taken_by?)));
+            let members = view.membership.membership();
+            joiners
+                .filter(|(_, by)| {
+                    by.newest_level < to && members.get_node(&by.replica.get()).is_some()
+                })
+                .map(|(hash, Joiner { replica, disk, .. })| MembersChange::Join {
+                    hash,
+                    replica,
+                    disk,
+                    newest_level: to,
+                })
+                .collect()
+        };
+        for join in joins {
+            // A failure shows when the level is raised.
+            drop(self.requests.propose(Command::Members(Box::new(join)), None).await);
+        }
+    }
+
     /// Proposes feature level `to` if this replica is the leader and the cluster's level is lower.
     async fn raise_level(&self, to: Level) {
         if !self.node().raft.is_leader()
@@ -128,6 +157,7 @@ pub(crate) async fn run(group: Arc<Group>) {
             && group.requests.level() < Level::NEWEST
             && let Some(to) = group.shared_level().await
         {
+            group.refresh_joiners(to).await;
             group.raise_level(to).await;
         }
     }

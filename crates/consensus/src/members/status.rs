@@ -7,7 +7,6 @@ use stint_core::{Level, Timestamp, WorkerId};
 use stint_storage::Usage;
 
 use crate::config::Member;
-use crate::limits::STANDSTILL_REPORT_MIN;
 use crate::members::certificates::remote_warning;
 use crate::members::group::Group;
 use crate::members::level::MemberVersion;
@@ -96,13 +95,6 @@ impl MemberStatus {
     }
 }
 
-/// Computes [`ClusterStatus::standstill`] for the log time `reached`.
-fn standstill(node: &Node, reached: Timestamp) -> Option<Duration> {
-    let clocks = node.clock.now().unwrap_or(reached);
-    let ahead = Duration::from_millis(reached.as_ms().saturating_sub(clocks.as_ms()));
-    (ahead >= STANDSTILL_REPORT_MIN).then_some(ahead)
-}
-
 /// Returns the applied feature level and log time.
 fn level_and_time(node: &Node) -> (Level, Timestamp) {
     let view = node.applied.read();
@@ -180,7 +172,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
         last_log_index,
         committed_index: index(metrics.local_committed.as_ref().map(|id| id.index)),
         applied_index: index(metrics.last_applied.as_ref().map(|id| id.index)),
-        standstill: standstill(node, reached),
+        standstill: node.clock.standstill(reached),
         members,
         warnings,
         no_vote,

@@ -13,7 +13,7 @@ use openraft::vote::RaftLeaderId as _;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use stint_codec::{decode_audited, decode_header};
-use stint_core::{Timestamp, WorkerId};
+use stint_core::{Command, Timestamp, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Store};
 
@@ -150,8 +150,10 @@ fn inspect(store: &Store) -> Result<(SurvivorInfo, LogId), Error> {
                     membership = StoredMembership::new(Some(entry.log_id), found);
                 }
                 EntryPayload::Normal(payload) => {
-                    let (at, _, _) = decode_audited(&payload.0)?;
-                    last_at = last_at.max(Some(at));
+                    let (at, command, _) = decode_audited(&payload.0)?;
+                    // The time of an entry before a reset would make log time jump again.
+                    let is_reset = matches!(command, Command::ResetTime(_));
+                    last_at = last_at.filter(|_| !is_reset).max(Some(at));
                 }
                 EntryPayload::Blank => {}
             }

@@ -54,7 +54,7 @@ impl Replica {
             before = Some(last.index);
             for stored in &page {
                 let record = decode_audit(stored.index, &stored.body).map_err(Error::failed)?;
-                // Log time is monotonic, so all remaining records are older.
+                // All remaining records are older, even if a wrong clock gave them a later time.
                 if filter.since.is_some_and(|since| record.at < since) {
                     return Ok(AuditPage { records, rest: None });
                 }

@@ -34,7 +34,9 @@ impl Replica {
     pub async fn outdated(&self, by: Retention, limit: usize) -> Result<CompactionBatch, Error> {
         let requests = self.requests();
         requests.node.flush_history().await?;
-        let now = requests.node.applied.read().state.now();
+        let now = requests.node.applied.read().state.cleanup_time();
+        // While log time is ahead of the clocks, ages count by the clocks.
+        let now = now.min(requests.node.clock.now().unwrap_or(now));
         let state = requests.node.applied.store().state.clone();
         let found = self.read_local(move |applied| {
             let mut ids = select_jobs(applied, &by, now, limit)?;

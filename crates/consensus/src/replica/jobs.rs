@@ -126,7 +126,7 @@ impl Replica {
         lines_max: usize,
     ) -> Result<Vec<(u64, Line)>, Error> {
         let requests = self.requests();
-        let (period, id) = (job.created_at.day(), job.id.to_bytes());
+        let (period, id) = (job.output_day(), job.id.to_bytes());
         let mut first = first;
         for _ in 0..GAPS_PER_READ_MAX {
             if first >= job.line_count || lines_max == 0 {

@@ -126,7 +126,7 @@ impl BackupPoint {
         describe_secrets(&mut about, &parts);
         let live = parts.jobs.iter().filter(|job| job.line_count > 0);
         let live = live.map(|job| Lines {
-            period: job.created_at.day(),
+            period: job.output_day(),
             job: job.id.to_bytes(),
             count: job.line_count,
         });

@@ -94,6 +94,8 @@ impl SpaceClass {
             | Command::Close { .. }
             | Command::ResetAdmin { .. }
             | Command::ResetAfterRecovery
+            | Command::ResetTime(_)
+            | Command::RedateJobs(_)
             | Command::Members(_)
             | Command::RemoteWorkers(_)
             | Command::RevokeToken { .. }

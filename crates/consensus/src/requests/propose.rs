@@ -45,6 +45,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::ReportConditions(_)
         | Command::Disconnect(_)
         | Command::Decide { .. }
+        | Command::ResetTime(_)
         | Command::Compact(_) => false,
         Command::Tick
         | Command::Submit(_)
@@ -86,6 +87,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Close { .. }
         | Command::ResetAdmin { .. }
         | Command::ResetAfterRecovery
+        | Command::RedateJobs(_)
         | Command::RaiseLevel { .. } => true,
         #[cfg(feature = "next-level")]
         Command::Notch => false,

@@ -27,7 +27,7 @@ enum Scope {
 
 impl Scope {
     fn contains(&self, job: &Job) -> bool {
-        let period = job.created_at.day();
+        let period = job.output_day();
         job.line_count > 0
             && match self {
                 Self::All => true,
@@ -141,7 +141,7 @@ impl Requests {
 
     /// Fetches every missing line of a job.
     async fn refill_job(&self, job: &Job, incomplete: &mut BTreeSet<u32>) -> Result<(), Error> {
-        let (period, id) = (job.created_at.day(), job.id.to_bytes());
+        let (period, id) = (job.output_day(), job.id.to_bytes());
         let mut next = 0;
         while next < job.line_count {
             let output = self.node.applied.store().output.clone();

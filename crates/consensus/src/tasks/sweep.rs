@@ -67,7 +67,7 @@ impl Node {
 
 fn sweep_period(applied: &Applied, removed: Removed) -> Result<(), StorageError> {
     failpoint!("consensus::sweep::period")?;
-    let today = applied.read().state.now().day();
+    let today = applied.read().state.cleanup_time().day();
     let swept = applied.store().output.sweep(removed, removed.period < today, |jobs| {
         if applied.failure.is_stopping() { Ok(None) } else { are_kept(applied, jobs).map(Some) }
     })?;

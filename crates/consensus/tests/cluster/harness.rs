@@ -311,7 +311,7 @@ impl Cluster {
 
     /// Counts the job's consecutive lines, from the first, on the replica's own disk.
     pub(crate) fn local_lines(&self, number: usize, job: &Job) -> u64 {
-        let (day, id) = (job.created_at.day(), job.id.to_bytes());
+        let (day, id) = (job.output_day(), job.id.to_bytes());
         let batches = self.node(number).output.read(day, &id, 0, 1 << 20).expect("storage works");
         batches.iter().map(|batch| u64::from(batch.line_count)).sum()
     }

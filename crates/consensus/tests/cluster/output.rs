@@ -70,7 +70,7 @@ async fn an_unfinished_refill_resumes_after_a_restart() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let (absent, here, jobs) = lag(&mut cluster).await;
     let job = Arc::clone(&jobs[0]);
-    let (day, id) = (job.created_at.day(), job.id.to_bytes());
+    let (day, id) = (job.output_day(), job.id.to_bytes());
     // Make this job's output unavailable on every peer for now.
     let kept = cluster.node(here).output.read(day, &id, 0, 1 << 20).expect("storage works");
     for number in (0..3).filter(|number| *number != absent) {
@@ -102,7 +102,7 @@ async fn lost_output_is_reported_until_it_is_refilled() {
     }
     let damaged = 2;
     cluster.stop_all().await;
-    let day = jobs[0].created_at.day();
+    let day = jobs[0].output_day();
     let dir = cluster.dir(damaged).join("output").join(day.to_string());
     std::fs::remove_dir_all(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
     cluster.start_one(damaged).await;
@@ -115,7 +115,7 @@ async fn lost_output_is_reported_until_it_is_refilled() {
     cluster.leader().await;
     let warnings = || cluster.replica(damaged).status().warnings;
     until("the warning to go away", async || warnings().is_empty()).await;
-    for job in jobs.iter().filter(|job| job.created_at.day() == day) {
+    for job in jobs.iter().filter(|job| job.output_day() == day) {
         let here = cluster.local_lines(damaged, job);
         assert_eq!(here, job.line_count, "lines of {} are back", job.id);
         let found = cluster.replica(damaged).lines(job, 0, 1).await.expect("a line");
@@ -135,7 +135,7 @@ async fn job_with_gaps(cluster: &Cluster, kept: [&[u64]; 3]) -> Arc<Job> {
     }
     fake.finish(replica, job).await;
     let record = read(replica, id).await;
-    let (day, id) = (record.created_at.day(), id.to_bytes());
+    let (day, id) = (record.output_day(), id.to_bytes());
     for (number, kept) in kept.into_iter().enumerate() {
         until("the lines to be here", async || cluster.local_lines(number, &record) == 100).await;
         let output = &cluster.node(number).output;

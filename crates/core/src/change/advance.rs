@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, consequence, ending, notify, remote_workers, workflow};
+use crate::change::{alarm, consequence, ending, notify, remote_workers, time, workflow};
 use crate::record::{Event, Events, Timestamp, limits};
 use crate::state::{ListKey, State};
 
 /// Processes everything that is due by `at`. The clock never moves backwards.
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
+    time::track_jumps(state, at);
     state.now = state.now.max(at);
     expire_due(state, events);
     time_out_due(state, events);

@@ -8,7 +8,8 @@ use crate::record::{
     Decision, Declare, DeclaredOffer, Disconnect, Epoch, Firing, Incarnation, JobId, JobResult,
     JobSpec, LeaseId, Level, Line, MembersChange, NewCron, NewToken, Origin, Parent, Policy,
     Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain, RunOptions, Saturation,
-    SecretsChange, SettingsChange, Span, Start, Timestamp, TokenHash, TokenId, Usage, WorkerId,
+    SecretsChange, SettingsChange, Span, Start, TimeReset, Timestamp, TokenHash, TokenId, Usage,
+    WorkerId,
 };
 
 mod level;
@@ -188,6 +189,11 @@ pub enum Command {
     /// recovery tools write it as the first entry of the new cluster. The log format and the audit log call it
     /// `Refound`.
     ResetAfterRecovery,
+    /// Moves log time back, after the clocks were ahead and have been corrected.
+    ResetTime(Box<TimeReset>),
+    /// Corrects the times of up to [`crate::limits::COMPACTED_PER_ENTRY_MAX`] jobs in history that end after log time.
+    /// The leader proposes it after a reset.
+    RedateJobs(Vec<JobId>),
     /// Creates an API token.
     CreateToken(Box<NewToken>),
     /// Revokes an API token.

@@ -39,6 +39,8 @@ pub enum Event {
     Deleted(JobId),
     /// These finished jobs and their output should be removed from history, without tombstones.
     Compacted(Vec<JobId>),
+    /// [`Job::redate`] should be applied to these finished jobs in history.
+    Redated { jobs: Vec<JobId>, to: Timestamp },
     /// A finished job was retried manually, and its history record should link to the retry.
     Retried {
         /// The finished job.
@@ -150,6 +152,7 @@ impl Event {
             Self::Ended(job) => ("job_ended", Topic::Job(job)),
             Self::Deleted(id) => ("job_deleted", Topic::Deleted(*id)),
             Self::Compacted(_) => ("jobs_compacted", Topic::Internal),
+            Self::Redated { .. } => ("jobs_redated", Topic::Internal),
             Self::Retried { .. } => ("job_retried", Topic::Internal),
             Self::QueuePaused(action) => ("queue_paused", Topic::Queue(action)),
             Self::QueueResumed(action) => ("queue_resumed", Topic::Queue(action)),

@@ -48,7 +48,7 @@ pub struct Job {
     pub status: Status,
     /// The creation order, which breaks ties between jobs with the same `scheduled_at`.
     pub sequence: u64,
-    /// The log time of its creation. The job's output is stored under this day.
+    /// The log time of its creation.
     pub created_at: Timestamp,
     /// The earliest time at which it can be claimed.
     pub scheduled_at: Timestamp,
@@ -109,6 +109,8 @@ pub struct JobExtra {
     pub flow: Option<Box<Flow>>,
     /// The last report of the latest attempt.
     pub progress: Option<Arc<ReportedProgress>>,
+    /// The day of `created_at` before a reset of log time changed it. Read it with [`Job::output_day`].
+    pub first_day: Option<u32>,
 }
 
 /// A summary of the earlier jobs in a retry chain.
@@ -144,6 +146,7 @@ impl JobExtra {
         result: None,
         flow: None,
         progress: None,
+        first_day: None,
     };
 }
 

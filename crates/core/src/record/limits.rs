@@ -1,5 +1,9 @@
 //! The size limits of the state, each with its reason.
 
+mod time;
+
+pub use time::*;
+
 use crate::record::{Level, Span, Timestamp};
 
 /// The most unfinished jobs. Each uses less than 1 KiB of memory on every replica, plus its parameters.
@@ -366,15 +370,6 @@ pub const WORKER_INVITATION_MAX: Span = Span::from_ms(366 * 24 * 60 * 60 * 1_000
 
 /// The number of revoked or forgotten remote workers to remember. All workers may be removed at once.
 pub const REMOVED_WORKERS_MAX: usize = WORKERS_MAX;
-
-/// The default for how long a remote worker may be absent before it is forgotten.
-pub const FORGET_WORKERS_DEFAULT: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
-
-/// The lower bound for that setting. A worker needs a moment between joining and registering.
-pub const FORGET_WORKERS_MIN: Span = Span::from_ms(1_000);
-
-/// The most remote workers that one entry forgets. The next entry continues.
-pub const FORGOTTEN_PER_ENTRY_MAX: usize = 64;
 
 /// The most per-worker records that an `everywhere` cron keeps for its last tick. Records of skips are
 /// dropped last.

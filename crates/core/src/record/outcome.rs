@@ -300,6 +300,9 @@ pub enum Refusal {
     /// The retention settings changed after the jobs to remove were selected.
     #[error("the job history settings have changed, or compaction was disabled")]
     RetentionChanged,
+    /// A reset of log time was planned for another log time, or would not move it back.
+    #[error("log time is still advancing; correct the clocks of all replicas, and try again")]
+    LogTimeChanged,
     /// The token does not exist or was revoked.
     #[error("token {0}: no such token")]
     NoSuchToken(TokenId),

@@ -73,16 +73,20 @@ impl Stats {
     /// The number of successes below which there is no usual duration.
     const USUAL_RUNS_MIN: usize = 3;
 
-    /// Counts a run. Log time never decreases, so the run belongs to the last period or to a new one.
+    /// Counts a run. It finished last, so a later time comes from before a reset of log time, and is corrected.
     pub fn add(&mut self, run: &FinishedRun) {
         if self.runs.len() >= Self::RUNS_MAX {
             self.runs.pop_front();
         }
+        for earlier in self.runs.iter_mut().rev().take_while(|it| it.finished_at > run.finished_at)
+        {
+            earlier.finished_at = run.finished_at;
+        }
         self.runs.push_back(*run);
         for (periods, length_ms) in [(&mut self.hours, HOUR_MS), (&mut self.days, DAY_MS)] {
             let start = Timestamp::from_ms(run.finished_at.as_ms() / length_ms * length_ms);
-            if periods.last().is_none_or(|last| last.start < start) {
-                periods.push(Period { start, ..Period::default() });
+            if periods.last().is_none_or(|last| last.start != start) {
+                append(periods, [Period { start, ..Period::default() }]);
             }
             periods.last_mut().expect("a period was just added if there was none").add(run);
         }
@@ -90,14 +94,15 @@ impl Stats {
 
     /// Moves all periods except the last hour and the last day to the end of `archive`.
     pub fn archive_into(&mut self, archive: &mut Self) {
-        archive.hours.extend(self.hours.drain(..self.hours.len().saturating_sub(1)));
-        archive.days.extend(self.days.drain(..self.days.len().saturating_sub(1)));
+        append(&mut archive.hours, self.hours.drain(..self.hours.len().saturating_sub(1)));
+        append(&mut archive.days, self.days.drain(..self.days.len().saturating_sub(1)));
     }
 
     /// Undoes [`Self::archive_into`].
-    pub fn include(&mut self, archive: Self) {
-        self.hours.splice(..0, archive.hours);
-        self.days.splice(..0, archive.days);
+    pub fn include(&mut self, mut archive: Self) {
+        append(&mut archive.hours, self.hours.drain(..));
+        append(&mut archive.days, self.days.drain(..));
+        (self.hours, self.days) = (archive.hours, archive.days);
     }
 
     /// Drops the periods that are too old at `now`.
@@ -126,6 +131,19 @@ impl Stats {
         let durations = successes.filter_map(|run| Some(run.duration?.as_ms()));
         let durations: Vec<_> = durations.take(Self::SUMMARY_RUNS).collect();
         if durations.len() < Self::USUAL_RUNS_MIN { None } else { Percentiles::of(durations) }
+    }
+}
+
+/// Appends periods. Each absorbs those that do not start before it, which only a reset of log time leaves behind.
+fn append(periods: &mut Vec<Period>, new: impl IntoIterator<Item = Period>) {
+    for period in new {
+        let mut merged = periods.split_off(periods.partition_point(|it| it.start < period.start));
+        if merged.is_empty() {
+            periods.push(period);
+        } else {
+            merged.insert(0, period);
+            periods.extend(Period::sum(&merged));
+        }
     }
 }
 
@@ -244,5 +262,28 @@ mod tests {
         assert_eq!(stats.usual_duration_ms(), None);
         stats.add(&run(1, Status::Done, 20));
         assert_eq!(stats.usual_duration_ms(), Some(Percentiles { median: 20, p95: 30, max: 30 }));
+    }
+
+    #[test]
+    fn periods_from_before_a_reset_join_the_next_run() {
+        let run = |at_ms| FinishedRun {
+            job: JobId::from_bytes([0; 16]),
+            status: Status::Done,
+            finished_at: Timestamp::from_ms(at_ms),
+            duration: None,
+            wait: None,
+            usage: None,
+        };
+        let (mut stats, mut archive) = (Stats::default(), Stats::default());
+        for at in [0, 400 * DAY_MS, 401 * DAY_MS] {
+            stats.add(&run(at));
+        }
+        stats.archive_into(&mut archive);
+        stats.add(&run(HOUR_MS));
+        stats.include(archive);
+        let counts = |all: &[Period]| all.iter().map(|it| (it.start.as_ms(), it.runs)).collect();
+        let (hours, days): (Vec<_>, Vec<_>) = (counts(&stats.hours), counts(&stats.days));
+        assert_eq!((hours, days), (vec![(0, 1), (HOUR_MS, 3)], vec![(0, 4)]));
+        assert!(stats.runs.iter().all(|run| run.finished_at.as_ms() <= HOUR_MS));
     }
 }

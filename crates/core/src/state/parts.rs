@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
     DeclaredRule, Generation, Health, Invitation, Job, JobId, LeaseId, Level, QueuePause,
-    RemovedWorker, SecretKey, Settings, StoredSecret, Storm, TeamAccount, Timestamp, Token, Worker,
-    WorkerId, WorkerInvitation,
+    RemovedWorker, SecretKey, Settings, StoredSecret, Storm, TeamAccount, TimeJump, Timestamp,
+    Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::{
@@ -19,6 +19,8 @@ use crate::state::{
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Parts {
     pub now: Timestamp,
+    /// See [`State::time_jump`].
+    pub time_jump: Option<TimeJump>,
     pub sequence: u64,
     /// The last lease that was issued.
     pub last_lease: LeaseId,
@@ -90,6 +92,7 @@ impl State {
     pub fn parts(&self) -> Parts {
         Parts {
             now: self.now,
+            time_jump: self.time_jump,
             sequence: self.sequence,
             last_lease: self.last_lease,
             last_job: self.last_job,
@@ -141,6 +144,7 @@ impl State {
     pub fn from_parts(parts: Parts) -> Result<Self, Violation> {
         let mut state = Self {
             now: parts.now,
+            time_jump: parts.time_jump,
             sequence: parts.sequence,
             last_lease: parts.last_lease,
             last_job: parts.last_job,

@@ -99,7 +99,8 @@ impl State {
 
     /// Returns the next remote worker to be forgotten, and when.
     pub(crate) fn next_forgotten(&self) -> Option<(Timestamp, WorkerId)> {
-        self.roster.first_gone().map(|(since, id)| (since.plus(self.settings.absence_max()), id))
+        let (since, id) = self.roster.first_gone()?;
+        Some((self.cleanup_due(since.plus(self.settings.absence_max())), id))
     }
 
     /// Checks that the roster matches the workers, and that the remote worker records are valid.

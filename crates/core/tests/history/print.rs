@@ -167,6 +167,7 @@ impl Names {
             Event::ActionConfigDeleted(config) => format!("deleted config {}", configured(config)),
             Event::ActionsDeclared { number } => format!("actions declared, up to number {number}"),
             Event::CalendarChanged(name) => format!("calendar {name}"),
+            Event::Redated { jobs, .. } => format!("redated {} jobs", jobs.len()),
             Event::SecretsChanged => "changed secrets".to_owned(),
             Event::RulesDeclared => "declared rules".to_owned(),
             Event::LimitFreed => "freed a limit".to_owned(),

@@ -91,6 +91,7 @@ impl Model {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     pub(crate) fn apply(&mut self, at: u64, command: &Command) -> Outcome {
         self.sequence += 1;
         self.now = self.now.max(at);
@@ -110,6 +111,8 @@ impl Model {
             | Command::Report { .. }
             | Command::ReportConditions(_)
             | Command::SetCheckSecret { .. }
+            | Command::ResetTime(_)
+            | Command::RedateJobs(_)
             | Command::Backfill(_)
             | Command::Secrets(_)
             | Command::TestNotifier { .. } => unreachable!("tests/bounds covers these"),

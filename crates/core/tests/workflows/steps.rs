@@ -3,9 +3,9 @@
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, ActionOffer, ActionTraits, Alerts, Command, DeclaredChange, KeyPart, Limit,
-    Occasion, OnWorkerLoss, PerKey, Rate, Refusal, Reply, Rule, Span, Status, Step, Subject,
-    Timestamp, WaitReason, When,
+    ActionLimits, ActionOffer, ActionTraits, Alerts, Command, DeclaredChange, KeyPart, Level,
+    Limit, NewJob, Occasion, OnWorkerLoss, PerKey, Rate, Refusal, Reply, Rule, Span, Status, Step,
+    Subject, TimeReset, Timestamp, WaitReason, When,
 };
 
 use super::cluster::{
@@ -245,4 +245,20 @@ fn a_rejection_or_timeout_fails_an_approval() {
         cluster.describe(ignored),
         "error: ok=failed(approval_timeout) b=skipped(upstream_failed)"
     );
+}
+
+#[test]
+fn a_run_that_started_early_continues_after_a_reset() {
+    let mut cluster = Cluster::with(vec![step("a", &[]), approval("ok", &[], 60_000)]);
+    cluster.ok(Command::RaiseLevel { to: Level::SEVENTH });
+    let to = Timestamp::from_ms(cluster.now_ms);
+    let scheduled_at = Some(to.plus(Span::from_ms(3_600_000)));
+    let new = NewJob { scheduled_at, ..cluster.new_job(FLOW) };
+    let run = cluster.submit(new);
+    cluster.wait(7_200_000);
+    cluster.now_ms = to.as_ms();
+    let reset = TimeReset { from: cluster.state.now(), to, crons: Vec::new() };
+    cluster.ok(Command::ResetTime(Box::new(reset)));
+    cluster.run(run, "a", 0, "");
+    assert_eq!(cluster.state.next_deadline(), Some(to.plus(Span::from_ms(60_000))));
 }

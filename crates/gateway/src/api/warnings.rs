@@ -199,7 +199,8 @@ fn clock(member: &MemberStatus) -> Option<String> {
 fn standstill(ahead: Duration) -> String {
     format!(
         "the clocks of most replicas were set back: crons and scheduled jobs stand still for {}, until \
-         the clocks catch up; check their NTP setup",
+         the clocks catch up; check their NTP setup. If the clocks are right now, return log time to them \
+         with: stint cluster reset-time",
         in_one_unit(ahead)
     )
 }

@@ -142,6 +142,7 @@ services! {
         revoke_invitation(RevokeInvitationRequest) -> v0::RevokeInvitationResponse;
         get_authority(GetAuthorityRequest) -> v0::Authority;
         rotate_authority(RotateAuthorityRequest) -> v0::Authority;
+        reset_time(ResetTimeRequest) -> v0::ResetTimeResponse;
         remove_replica(RemoveReplicaRequest) -> v0::RemoveReplicaResponse;
         transfer_leader(TransferLeaderRequest) -> v0::TransferLeaderResponse;
     }

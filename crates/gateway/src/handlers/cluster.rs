@@ -108,6 +108,14 @@ impl Call {
         Ok(shape::authority(&api.rotate_authority(caller).await?))
     }
 
+    pub(crate) async fn reset_time(
+        &self,
+        request: v0::ResetTimeRequest,
+    ) -> Result<v0::ResetTimeResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        api.reset_time(caller, request.dry_run).await
+    }
+
     pub(crate) async fn remove_replica(
         &self,
         request: v0::RemoveReplicaRequest,

@@ -113,6 +113,7 @@ pub(super) async fn dispatch(
         Operation::RevokeInvitation => respond!(empty, revoke_invitation),
         Operation::GetAuthority => respond!(json, get_authority),
         Operation::RotateAuthority => respond!(json, rotate_authority),
+        Operation::ResetTime => respond!(json, reset_time, body),
         Operation::RemoveReplica => respond!(empty, remove_replica),
         Operation::TransferLeader => respond!(empty, transfer_leader),
         Operation::Watch => watch::get(call, input.watch()?, kind, headers).await?,

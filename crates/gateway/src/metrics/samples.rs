@@ -69,6 +69,8 @@ struct Series {
 
 impl Series {
     fn close(&mut self, at: Timestamp) {
+        // A reset of log time leaves later samples behind, and searches need them in order.
+        self.all.truncate(self.all.partition_point(|sample| sample.at <= at));
         self.all.push_back(Sample { at, ..std::mem::take(&mut self.current) });
         if self.all.len() > SAMPLES_MAX {
             self.all.pop_front();

@@ -104,7 +104,7 @@ impl TestCluster {
     /// lines.
     pub(crate) async fn lose_output_except(&self, job: JobId, kept: &[u64]) {
         let record = self.replica.job(job).await.expect("a response").expect("a job");
-        let (period, id) = (record.created_at.day(), job.to_bytes());
+        let (period, id) = (record.output_day(), job.to_bytes());
         let batches = self.output.read(period, &id, 0, usize::MAX).expect("batches");
         self.output.delete(period, &id).expect("a deletion");
         for batch in batches.iter().filter(|batch| kept.contains(&batch.first_line)) {

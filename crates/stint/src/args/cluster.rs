@@ -54,6 +54,15 @@ pub(crate) enum Command {
         #[arg(long)]
         wait: bool,
     },
+    /// Return log time to the clocks, after they were ahead and have been corrected. Requires an admin token.
+    ///
+    /// Until then schedules stall, delayed jobs run at once and tokens do not expire. All data is kept, and no tick
+    /// fires twice. Does nothing if log time is not ahead.
+    ResetTime {
+        /// Do not ask for confirmation on a terminal.
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// Join a NEW replica on this machine to a running cluster. Start it afterwards with `stint serve`.
     ///
     /// Initializes the data directory, and writes the configuration if the cluster was made by `stint cluster

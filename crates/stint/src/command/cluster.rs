@@ -1,5 +1,7 @@
 //! `stint cluster`.
 
+mod reset_time;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -50,6 +52,7 @@ pub(crate) async fn run(
             caller.printer.authority(&authority)?;
         }
         Command::RotateAuthority { wait } => return rotate_authority(caller, wait).await,
+        Command::ResetTime { yes } => return reset_time::run(caller, yes).await,
         Command::Remove { id } => {
             let id = ids::worker(&id);
             caller.client.remove_replica(&id).await?;

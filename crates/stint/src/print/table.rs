@@ -282,6 +282,6 @@ fn amounts(map: &BTreeMap<String, i64>) -> String {
     or_dash(&shown.join(","))
 }
 
-pub(super) fn at(time: Option<&Timestamp>) -> String {
+pub(crate) fn at(time: Option<&Timestamp>) -> String {
     time.map_or("-".to_owned(), local::full)
 }

@@ -67,7 +67,13 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
 /// Returns the notification for skipped ticks, or `None` if the operator asked for the skip.
 fn skip_notification(state: &State, cron: &Cron, record: &TickRecord) -> Option<Notification> {
     let TickOutcome::Skipped(Skip { reason, job }) = record.fate else { return None };
-    if matches!(reason, SkipReason::Calendar | SkipReason::Paused | SkipReason::WorkerDraining) {
+    if matches!(
+        reason,
+        SkipReason::Calendar
+            | SkipReason::Paused
+            | SkipReason::WorkerDraining
+            | SkipReason::FiredEarly
+    ) {
         return None;
     }
     let ticks = if record.count == 1 { "tick" } else { "ticks" };
@@ -109,6 +115,9 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
         };
         let tick = Tick { at: *tick, time: firing.time_of(*tick) };
         let fates = match (fires, cron.policy.everywhere) {
+            _ if cron.has_fired_early(tick.at) => {
+                vec![(None, TickOutcome::skip(SkipReason::FiredEarly))]
+            }
             (true, true) => start_everywhere(state, events, cron, tick),
             (true, false) => vec![(None, start(state, events, cron, tick, None))],
             (false, _) => vec![(None, TickOutcome::skip(cron.why_missed(tick.at)))],

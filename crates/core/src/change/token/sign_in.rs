@@ -26,7 +26,7 @@ pub(super) fn admit(state: &mut State, events: &mut Events, new: &NewToken) -> R
     for token in earlier {
         let is_of_user = token.user == new.user;
         let fits = kept < SIGN_INS_MAX && (!is_of_user || kept_of_user < SIGN_INS_PER_USER_MAX);
-        if fits && token.is_valid_at(state.now) {
+        if fits && token.is_valid_at(state.cleanup_time()) {
             kept += 1;
             kept_of_user += usize::from(is_of_user);
         } else {

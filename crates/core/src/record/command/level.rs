@@ -24,6 +24,7 @@ impl Command {
             | Self::ReportConditions(_)
             | Self::Report { run: Some(_), .. } => Level::SIXTH,
             Self::Declare(new) if new.changes.iter().any(is_of_sixth) => Level::SIXTH,
+            Self::ResetTime(_) | Self::RedateJobs(_) => Level::SEVENTH,
             Self::CreateToken(new) => new.needs_level(),
             Self::SubmitAll(all) => newest_of(all).max(Level::FIFTH),
             Self::Register(new) if new.previous != Previous::default() => Level::SIXTH,

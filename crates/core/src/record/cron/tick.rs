@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
-use crate::record::{CronId, CronKey, Generation, JobId, Refusal, Timestamp, WorkerId, limits};
+use crate::record::{
+    CronId, CronKey, Generation, JobId, Refusal, TickRange, Timestamp, WorkerId, limits,
+};
 
 /// The outcome of one tick, or of consecutive ticks that were skipped for the same reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +79,8 @@ named_enum! {
         WorkerDraining = "worker_draining",
         /// No worker both offers the action and matches its selector.
         NoWorker = "no_worker",
+        /// The tick has already fired while log time was ahead of the clocks.
+        FiredEarly = "fired_early",
     }
 }
 
@@ -130,6 +134,7 @@ impl fmt::Display for Skip {
             (SkipReason::Deleted, _) => f.write_str("the cron was deleted"),
             (SkipReason::WorkerGone, _) => f.write_str("the worker was dead or stopped"),
             (SkipReason::WorkerDraining, _) => f.write_str("the worker was draining"),
+            (SkipReason::FiredEarly, _) => f.write_str("it had fired before log time was reset"),
             (SkipReason::NoWorker, _) => {
                 f.write_str("no worker offered the action and matched its `where`")
             }
@@ -163,6 +168,8 @@ pub struct TickHistory {
     pub records: VecDeque<TickRecord>,
     /// Totals over all ticks, including those whose records were dropped.
     pub counts: TickCounts,
+    /// The ticks that had already fired when log time was reset to before them.
+    pub fired_early: Vec<TickRange>,
 }
 
 impl TickHistory {

@@ -39,7 +39,7 @@ pub(super) fn history(ticks: &[TickRecord]) -> TickHistory {
             }
         }
     }
-    TickHistory { records: records.into(), counts }
+    TickHistory { records: records.into(), counts, fired_early: Vec::new() }
 }
 
 fn nothing(reason: SkipReason) -> TickOutcome {

@@ -138,6 +138,7 @@ fn warns_when_cluster_time_is_frozen() {
         warning.contains("set back") && warning.contains("stand still for 59 min"),
         "{warning}"
     );
+    assert!(warning.ends_with("stint cluster reset-time"), "{warning}");
 }
 
 #[test]

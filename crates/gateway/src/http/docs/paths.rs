@@ -77,6 +77,7 @@ pub(super) const fn response_spec(operation: Operation) -> (u16, &'static str, &
         Operation::RevokeInvitation => (204, "The invitation was revoked.", &[409]),
         Operation::GetAuthority => (200, "The authority's certificates.", &[]),
         Operation::RotateAuthority => (202, "The rotation has started.", &[409]),
+        Operation::ResetTime => (200, "The change of log time, if it was ahead of the clocks.", &[409]),
         Operation::RemoveReplica => (204, "The replica was removed.", &[409]),
         Operation::TransferLeader => (204, "The replica is now the leader.", &[409]),
         Operation::Watch => (200, "A stream of events.", &[410]),

@@ -110,7 +110,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
         GetAttentionResponse Check ListChecksResponse CreateCheckUrlResponse ListNotifiersResponse
         ListJobNotificationsResponse SubmitJobsResponse InviteWorkerResponse
         GetClusterStatusResponse GetStatisticsResponse DiagnosticsResponse InviteReplicaResponse
-        ListInvitationsResponse Authority
+        ListInvitationsResponse Authority ResetTimeResponse
         ListSecretsResponse SetSecretResponse RotateSecretKeyResponse
         CreateTokenResponse ListTokensResponse Caller ListAuditResponse WatchResponse WaitJobsResponse
     )

@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/cluster.proto.
  */
 export const file_stint_v0_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChZzdGludC92MC9jbHVzdGVyLnByb3RvEghzdGludC52MCIZChdHZXRDbHVzdGVyU3RhdHVzUmVxdWVzdCKpBQoYR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlEl0KDnJlcGxpY2FfaGVhbHRoGAEgAygLMjUuc3RpbnQudjAuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlLlJlcGxpY2FIZWFsdGhFbnRyeVIOcmVwbGljYV9oZWFsdGgSNwoOY3VycmVudF9pc3N1ZXMYISADKAsyDy5zdGludC52MC5Jc3N1ZVIOY3VycmVudF9pc3N1ZXMSKwoHcmVwbGljYRgUIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSLQoGbGVhZGVyGBUgASgJQhOiqCYPGg1Kb2Iud29ya2VyX2lkUghsZWFkZXJJRBIMCgR0ZXJtGBYgASgEEiEKB21lbWJlcnMYFyADKAsyEC5zdGludC52MC5NZW1iZXISFgoObGFzdF9sb2dfaW5kZXgYGCABKAQSFwoPY29tbWl0dGVkX2luZGV4GBkgASgEEhUKDWFwcGxpZWRfaW5kZXgYGiABKAQSDwoHdmVyc2lvbhgbIAEoCRIhCgRkaXNrGBwgASgLMg4uc3RpbnQudjAuRGlza0gAiAEBEhAKCHdhcm5pbmdzGB0gAygJEhgKEGNsdXN0ZXJfd2FybmluZ3MYHiADKAkSHwoNZmVhdHVyZV9sZXZlbBgfIAEoDUIIoqgmBEgBcgASJgoUbmV3ZXN0X2ZlYXR1cmVfbGV2ZWwYICABKA1CCKKoJgRIAXIAEjgKD3dhcm5pbmdfZGV0YWlscxgsIAMoCzIXLnN0aW50LnYwLldhcm5pbmdEZXRhaWxCBqKoJgIIARo0ChJSZXBsaWNhSGVhbHRoRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfZGlzayKFAQoNV2FybmluZ0RldGFpbBJXCgRraW5kGAEgASgJQkmiqCZFMgRkaXNrMgZtZW1vcnkyC2NlcnRpZmljYXRlMg5yZWZ1c2VkX3dvcmtlcjIHcmVwbGljYTIGYWN0aW9uMgdjbHVzdGVyEgwKBHRleHQYAiABKAkSDQoFY291bnQYAyABKAQiLgoFSXNzdWUSEAoIY3JpdGljYWwYASABKAgSEwoLZGVzY3JpcHRpb24YAiABKAkibQoERGlzaxISCgpmcmVlX2J5dGVzGAEgASgEEhMKC3RvdGFsX2J5dGVzGAIgASgEEhEKCWxvZ19ieXRlcxgDIAEoBBITCgtzdGF0ZV9ieXRlcxgEIAEoBBIUCgxvdXRwdXRfYnl0ZXMYBSABKAQivgMKBk1lbWJlchIbCgJpZBgBIAEoCUIPoqgmCxoJV29ya2VyLmlkEhQKDHBlZXJfYWRkcmVzcxgCIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgDIAEoCRIQCghpc192b3RlchgEIAEoCBIRCglpc19sZWFkZXIYBSABKAgSEAoDbGFnGAYgASgESACIAQESFAoHdmVyc2lvbhgHIAEoCUgBiAEBEisKFG5ld2VzdF9mZWF0dXJlX2xldmVsGAggASgNQgiiqCYESAFyAEgCiAEBEhwKD2Rpc2tfZnJlZV9ieXRlcxgJIAEoBEgDiAEBEh0KEGRpc2tfdG90YWxfYnl0ZXMYCiABKARIBIgBARIcCg90aW1lX3pvbmVfcnVsZXMYCyABKAlIBYgBARIZCgxpc19yZWFjaGFibGUYFiABKAhIBogBAUIGCgRfbGFnQgoKCF92ZXJzaW9uQhcKFV9uZXdlc3RfZmVhdHVyZV9sZXZlbEISChBfZGlza19mcmVlX2J5dGVzQhMKEV9kaXNrX3RvdGFsX2J5dGVzQhIKEF90aW1lX3pvbmVfcnVsZXNCDwoNX2lzX3JlYWNoYWJsZSIXChVHZXREaWFnbm9zdGljc1JlcXVlc3QiygIKE0RpYWdub3N0aWNzUmVzcG9uc2USKwoHcmVwbGljYRgBIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSDwoHdmVyc2lvbhgCIAEoCRImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJcmVhZGluZXNzGAQgASgJEhUKDWNvbmZpZ3VyYXRpb24YBSABKAkSCwoDbG9nGAYgAygJEhgKEGxvZ19saW5lc19iZWZvcmUYByABKAQSDwoHbWV0cmljcxgIIAEoCRI7CgdtYWNoaW5lGAkgAygLMiouc3RpbnQudjAuRGlhZ25vc3RpY3NSZXNwb25zZS5NYWNoaW5lRW50cnkaLgoMTWFjaGluZUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiDwoNQmFja3VwUmVxdWVzdCIeCg5CYWNrdXBSZXNwb25zZRIMCgRkYXRhGAEgASgMIjIKFEludml0ZVJlcGxpY2FSZXF1ZXN0EhoKCmV4cGlyZXNfaW4YASABKAlCBqKoJgIgASKWAQoVSW52aXRlUmVwbGljYVJlc3BvbnNlEk0KCmludml0YXRpb24YASABKAlCOaKoJjUqM15zdGludF9bQS1aYS16MC05Xy1dezQzfS9bMC05YS1mXXszMn0vWzAtOWEtZl17MTJ9PRIuCgpleHBpcmVzX2F0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCIYChZMaXN0SW52aXRhdGlvbnNSZXF1ZXN0IkgKF0xpc3RJbnZpdGF0aW9uc1Jlc3BvbnNlEi0KC2ludml0YXRpb25zGAEgAygLMhguc3RpbnQudjAuT3Blbkludml0YXRpb24i8gEKDk9wZW5JbnZpdGF0aW9uEgoKAmlkGAEgASgJEiMKBGtpbmQYAiABKAlCFaKoJhEyB3JlcGxpY2EyBndvcmtlchIuCgpleHBpcmVzX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgR1c2VzGAQgASgNEgwKBHVzZWQYBSABKA0SNAoGbGFiZWxzGAYgAygLMiQuc3RpbnQudjAuT3Blbkludml0YXRpb24uTGFiZWxzRW50cnkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIlChdSZXZva2VJbnZpdGF0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCSIaChhSZXZva2VJbnZpdGF0aW9uUmVzcG9uc2UiFQoTR2V0QXV0aG9yaXR5UmVxdWVzdCIYChZSb3RhdGVBdXRob3JpdHlSZXF1ZXN0IksKCUF1dGhvcml0eRIUCgxjZXJ0aWZpY2F0ZXMYASABKAkSEwoLZmluZ2VycHJpbnQYAiABKAkSEwoLaXNfcm90YXRpbmcYAyABKAgiIgoUUmVtb3ZlUmVwbGljYVJlcXVlc3QSCgoCaWQYASABKAkiFwoVUmVtb3ZlUmVwbGljYVJlc3BvbnNlIiMKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBIKCgJpZBgBIAEoCSIYChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlIkEKFEdldFN0YXRpc3RpY3NSZXF1ZXN0EikKBXNpbmNlGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCL3AQoVR2V0U3RhdGlzdGljc1Jlc3BvbnNlEisKB3JlcGxpY2EYASABKAlCD6KoJgsaCVdvcmtlci5pZFIJcmVwbGljYUlEEiAKEGludGVydmFsX3NlY29uZHMYAiABKARCBqKoJgJIARIhCgdzYW1wbGVzGAMgAygLMhAuc3RpbnQudjAuU2FtcGxlEj8KBGpvYnMYBCADKAsyKS5zdGludC52MC5HZXRTdGF0aXN0aWNzUmVzcG9uc2UuSm9ic0VudHJ5QgaiqCYCCAEaKwoJSm9ic0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAEi5QEKBlNhbXBsZRImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VibWl0dGVkGAIgASgEEioKBWVuZGVkGAMgAygLMhsuc3RpbnQudjAuU2FtcGxlLkVuZGVkRW50cnkSCwoDZHVlGAQgASgEEg8KB3J1bm5pbmcYBSABKAQSEQoJc2NoZWR1bGVkGAYgASgEEhUKDW9sZGVzdF9kdWVfbXMYByABKAQaLAoKRW5kZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAQ6AjgBMoEHCgdDbHVzdGVyElkKEEdldENsdXN0ZXJTdGF0dXMSIS5zdGludC52MC5HZXRDbHVzdGVyU3RhdHVzUmVxdWVzdBoiLnN0aW50LnYwLkdldENsdXN0ZXJTdGF0dXNSZXNwb25zZRI9CgZCYWNrdXASFy5zdGludC52MC5CYWNrdXBSZXF1ZXN0Ghguc3RpbnQudjAuQmFja3VwUmVzcG9uc2UwARJQCg1HZXRTdGF0aXN0aWNzEh4uc3RpbnQudjAuR2V0U3RhdGlzdGljc1JlcXVlc3QaHy5zdGludC52MC5HZXRTdGF0aXN0aWNzUmVzcG9uc2USUAoOR2V0RGlhZ25vc3RpY3MSHy5zdGludC52MC5HZXREaWFnbm9zdGljc1JlcXVlc3QaHS5zdGludC52MC5EaWFnbm9zdGljc1Jlc3BvbnNlElAKDUludml0ZVJlcGxpY2ESHi5zdGludC52MC5JbnZpdGVSZXBsaWNhUmVxdWVzdBofLnN0aW50LnYwLkludml0ZVJlcGxpY2FSZXNwb25zZRJWCg9MaXN0SW52aXRhdGlvbnMSIC5zdGludC52MC5MaXN0SW52aXRhdGlvbnNSZXF1ZXN0GiEuc3RpbnQudjAuTGlzdEludml0YXRpb25zUmVzcG9uc2USWQoQUmV2b2tlSW52aXRhdGlvbhIhLnN0aW50LnYwLlJldm9rZUludml0YXRpb25SZXF1ZXN0GiIuc3RpbnQudjAuUmV2b2tlSW52aXRhdGlvblJlc3BvbnNlEkIKDEdldEF1dGhvcml0eRIdLnN0aW50LnYwLkdldEF1dGhvcml0eVJlcXVlc3QaEy5zdGludC52MC5BdXRob3JpdHkSSAoPUm90YXRlQXV0aG9yaXR5EiAuc3RpbnQudjAuUm90YXRlQXV0aG9yaXR5UmVxdWVzdBoTLnN0aW50LnYwLkF1dGhvcml0eRJQCg1SZW1vdmVSZXBsaWNhEh4uc3RpbnQudjAuUmVtb3ZlUmVwbGljYVJlcXVlc3QaHy5zdGludC52MC5SZW1vdmVSZXBsaWNhUmVzcG9uc2USUwoOVHJhbnNmZXJMZWFkZXISHy5zdGludC52MC5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIC5zdGludC52MC5UcmFuc2ZlckxlYWRlclJlc3BvbnNlQkJCEUNsdXN0ZXJPdXRlckNsYXNzWi1naXRodWIuY29tL3N0aW50L3N0aW50L3Byb3RvL3N0aW50L3YwO3N0aW50djBiBnByb3RvMw", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
+  fileDesc("ChZzdGludC92MC9jbHVzdGVyLnByb3RvEghzdGludC52MCIZChdHZXRDbHVzdGVyU3RhdHVzUmVxdWVzdCKpBQoYR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlEl0KDnJlcGxpY2FfaGVhbHRoGAEgAygLMjUuc3RpbnQudjAuR2V0Q2x1c3RlclN0YXR1c1Jlc3BvbnNlLlJlcGxpY2FIZWFsdGhFbnRyeVIOcmVwbGljYV9oZWFsdGgSNwoOY3VycmVudF9pc3N1ZXMYISADKAsyDy5zdGludC52MC5Jc3N1ZVIOY3VycmVudF9pc3N1ZXMSKwoHcmVwbGljYRgUIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSLQoGbGVhZGVyGBUgASgJQhOiqCYPGg1Kb2Iud29ya2VyX2lkUghsZWFkZXJJRBIMCgR0ZXJtGBYgASgEEiEKB21lbWJlcnMYFyADKAsyEC5zdGludC52MC5NZW1iZXISFgoObGFzdF9sb2dfaW5kZXgYGCABKAQSFwoPY29tbWl0dGVkX2luZGV4GBkgASgEEhUKDWFwcGxpZWRfaW5kZXgYGiABKAQSDwoHdmVyc2lvbhgbIAEoCRIhCgRkaXNrGBwgASgLMg4uc3RpbnQudjAuRGlza0gAiAEBEhAKCHdhcm5pbmdzGB0gAygJEhgKEGNsdXN0ZXJfd2FybmluZ3MYHiADKAkSHwoNZmVhdHVyZV9sZXZlbBgfIAEoDUIIoqgmBEgBcgASJgoUbmV3ZXN0X2ZlYXR1cmVfbGV2ZWwYICABKA1CCKKoJgRIAXIAEjgKD3dhcm5pbmdfZGV0YWlscxgsIAMoCzIXLnN0aW50LnYwLldhcm5pbmdEZXRhaWxCBqKoJgIIARo0ChJSZXBsaWNhSGVhbHRoRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUIHCgVfZGlzayKFAQoNV2FybmluZ0RldGFpbBJXCgRraW5kGAEgASgJQkmiqCZFMgRkaXNrMgZtZW1vcnkyC2NlcnRpZmljYXRlMg5yZWZ1c2VkX3dvcmtlcjIHcmVwbGljYTIGYWN0aW9uMgdjbHVzdGVyEgwKBHRleHQYAiABKAkSDQoFY291bnQYAyABKAQiLgoFSXNzdWUSEAoIY3JpdGljYWwYASABKAgSEwoLZGVzY3JpcHRpb24YAiABKAkibQoERGlzaxISCgpmcmVlX2J5dGVzGAEgASgEEhMKC3RvdGFsX2J5dGVzGAIgASgEEhEKCWxvZ19ieXRlcxgDIAEoBBITCgtzdGF0ZV9ieXRlcxgEIAEoBBIUCgxvdXRwdXRfYnl0ZXMYBSABKAQivgMKBk1lbWJlchIbCgJpZBgBIAEoCUIPoqgmCxoJV29ya2VyLmlkEhQKDHBlZXJfYWRkcmVzcxgCIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgDIAEoCRIQCghpc192b3RlchgEIAEoCBIRCglpc19sZWFkZXIYBSABKAgSEAoDbGFnGAYgASgESACIAQESFAoHdmVyc2lvbhgHIAEoCUgBiAEBEisKFG5ld2VzdF9mZWF0dXJlX2xldmVsGAggASgNQgiiqCYESAFyAEgCiAEBEhwKD2Rpc2tfZnJlZV9ieXRlcxgJIAEoBEgDiAEBEh0KEGRpc2tfdG90YWxfYnl0ZXMYCiABKARIBIgBARIcCg90aW1lX3pvbmVfcnVsZXMYCyABKAlIBYgBARIZCgxpc19yZWFjaGFibGUYFiABKAhIBogBAUIGCgRfbGFnQgoKCF92ZXJzaW9uQhcKFV9uZXdlc3RfZmVhdHVyZV9sZXZlbEISChBfZGlza19mcmVlX2J5dGVzQhMKEV9kaXNrX3RvdGFsX2J5dGVzQhIKEF90aW1lX3pvbmVfcnVsZXNCDwoNX2lzX3JlYWNoYWJsZSIXChVHZXREaWFnbm9zdGljc1JlcXVlc3QiygIKE0RpYWdub3N0aWNzUmVzcG9uc2USKwoHcmVwbGljYRgBIAEoCUIPoqgmCxoJV29ya2VyLmlkUglyZXBsaWNhSUQSDwoHdmVyc2lvbhgCIAEoCRImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJcmVhZGluZXNzGAQgASgJEhUKDWNvbmZpZ3VyYXRpb24YBSABKAkSCwoDbG9nGAYgAygJEhgKEGxvZ19saW5lc19iZWZvcmUYByABKAQSDwoHbWV0cmljcxgIIAEoCRI7CgdtYWNoaW5lGAkgAygLMiouc3RpbnQudjAuRGlhZ25vc3RpY3NSZXNwb25zZS5NYWNoaW5lRW50cnkaLgoMTWFjaGluZUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiDwoNQmFja3VwUmVxdWVzdCIeCg5CYWNrdXBSZXNwb25zZRIMCgRkYXRhGAEgASgMIjIKFEludml0ZVJlcGxpY2FSZXF1ZXN0EhoKCmV4cGlyZXNfaW4YASABKAlCBqKoJgIgASKWAQoVSW52aXRlUmVwbGljYVJlc3BvbnNlEk0KCmludml0YXRpb24YASABKAlCOaKoJjUqM15zdGludF9bQS1aYS16MC05Xy1dezQzfS9bMC05YS1mXXszMn0vWzAtOWEtZl17MTJ9PRIuCgpleHBpcmVzX2F0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCIYChZMaXN0SW52aXRhdGlvbnNSZXF1ZXN0IkgKF0xpc3RJbnZpdGF0aW9uc1Jlc3BvbnNlEi0KC2ludml0YXRpb25zGAEgAygLMhguc3RpbnQudjAuT3Blbkludml0YXRpb24i8gEKDk9wZW5JbnZpdGF0aW9uEgoKAmlkGAEgASgJEiMKBGtpbmQYAiABKAlCFaKoJhEyB3JlcGxpY2EyBndvcmtlchIuCgpleHBpcmVzX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgR1c2VzGAQgASgNEgwKBHVzZWQYBSABKA0SNAoGbGFiZWxzGAYgAygLMiQuc3RpbnQudjAuT3Blbkludml0YXRpb24uTGFiZWxzRW50cnkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIlChdSZXZva2VJbnZpdGF0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCSIaChhSZXZva2VJbnZpdGF0aW9uUmVzcG9uc2UiFQoTR2V0QXV0aG9yaXR5UmVxdWVzdCIYChZSb3RhdGVBdXRob3JpdHlSZXF1ZXN0IksKCUF1dGhvcml0eRIUCgxjZXJ0aWZpY2F0ZXMYASABKAkSEwoLZmluZ2VycHJpbnQYAiABKAkSEwoLaXNfcm90YXRpbmcYAyABKAgiIwoQUmVzZXRUaW1lUmVxdWVzdBIPCgdkcnlfcnVuGAEgASgIIqEBChFSZXNldFRpbWVSZXNwb25zZRIPCgdjaGFuZ2VkGAEgASgIEigKBGZyb20YAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKAnRvGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgtmaXJlZF9lYXJseRgEIAMoCzIULnN0aW50LnYwLkVhcmx5VGlja3MifwoKRWFybHlUaWNrcxIOCgZhY3Rpb24YASABKAkSDAoEbmFtZRgCIAEoCRIpCgVmaXJzdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoEbGFzdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiIgoUUmVtb3ZlUmVwbGljYVJlcXVlc3QSCgoCaWQYASABKAkiFwoVUmVtb3ZlUmVwbGljYVJlc3BvbnNlIiMKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBIKCgJpZBgBIAEoCSIYChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlIkEKFEdldFN0YXRpc3RpY3NSZXF1ZXN0EikKBXNpbmNlGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCL3AQoVR2V0U3RhdGlzdGljc1Jlc3BvbnNlEisKB3JlcGxpY2EYASABKAlCD6KoJgsaCVdvcmtlci5pZFIJcmVwbGljYUlEEiAKEGludGVydmFsX3NlY29uZHMYAiABKARCBqKoJgJIARIhCgdzYW1wbGVzGAMgAygLMhAuc3RpbnQudjAuU2FtcGxlEj8KBGpvYnMYBCADKAsyKS5zdGludC52MC5HZXRTdGF0aXN0aWNzUmVzcG9uc2UuSm9ic0VudHJ5QgaiqCYCCAEaKwoJSm9ic0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAEi5QEKBlNhbXBsZRImCgJhdBgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VibWl0dGVkGAIgASgEEioKBWVuZGVkGAMgAygLMhsuc3RpbnQudjAuU2FtcGxlLkVuZGVkRW50cnkSCwoDZHVlGAQgASgEEg8KB3J1bm5pbmcYBSABKAQSEQoJc2NoZWR1bGVkGAYgASgEEhUKDW9sZGVzdF9kdWVfbXMYByABKAQaLAoKRW5kZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAQ6AjgBMscHCgdDbHVzdGVyElkKEEdldENsdXN0ZXJTdGF0dXMSIS5zdGludC52MC5HZXRDbHVzdGVyU3RhdHVzUmVxdWVzdBoiLnN0aW50LnYwLkdldENsdXN0ZXJTdGF0dXNSZXNwb25zZRI9CgZCYWNrdXASFy5zdGludC52MC5CYWNrdXBSZXF1ZXN0Ghguc3RpbnQudjAuQmFja3VwUmVzcG9uc2UwARJQCg1HZXRTdGF0aXN0aWNzEh4uc3RpbnQudjAuR2V0U3RhdGlzdGljc1JlcXVlc3QaHy5zdGludC52MC5HZXRTdGF0aXN0aWNzUmVzcG9uc2USUAoOR2V0RGlhZ25vc3RpY3MSHy5zdGludC52MC5HZXREaWFnbm9zdGljc1JlcXVlc3QaHS5zdGludC52MC5EaWFnbm9zdGljc1Jlc3BvbnNlElAKDUludml0ZVJlcGxpY2ESHi5zdGludC52MC5JbnZpdGVSZXBsaWNhUmVxdWVzdBofLnN0aW50LnYwLkludml0ZVJlcGxpY2FSZXNwb25zZRJWCg9MaXN0SW52aXRhdGlvbnMSIC5zdGludC52MC5MaXN0SW52aXRhdGlvbnNSZXF1ZXN0GiEuc3RpbnQudjAuTGlzdEludml0YXRpb25zUmVzcG9uc2USWQoQUmV2b2tlSW52aXRhdGlvbhIhLnN0aW50LnYwLlJldm9rZUludml0YXRpb25SZXF1ZXN0GiIuc3RpbnQudjAuUmV2b2tlSW52aXRhdGlvblJlc3BvbnNlEkIKDEdldEF1dGhvcml0eRIdLnN0aW50LnYwLkdldEF1dGhvcml0eVJlcXVlc3QaEy5zdGludC52MC5BdXRob3JpdHkSSAoPUm90YXRlQXV0aG9yaXR5EiAuc3RpbnQudjAuUm90YXRlQXV0aG9yaXR5UmVxdWVzdBoTLnN0aW50LnYwLkF1dGhvcml0eRJECglSZXNldFRpbWUSGi5zdGludC52MC5SZXNldFRpbWVSZXF1ZXN0Ghsuc3RpbnQudjAuUmVzZXRUaW1lUmVzcG9uc2USUAoNUmVtb3ZlUmVwbGljYRIeLnN0aW50LnYwLlJlbW92ZVJlcGxpY2FSZXF1ZXN0Gh8uc3RpbnQudjAuUmVtb3ZlUmVwbGljYVJlc3BvbnNlElMKDlRyYW5zZmVyTGVhZGVyEh8uc3RpbnQudjAuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiAuc3RpbnQudjAuVHJhbnNmZXJMZWFkZXJSZXNwb25zZUJCQhFDbHVzdGVyT3V0ZXJDbGFzc1otZ2l0aHViLmNvbS9zdGludC9zdGludC9wcm90by9zdGludC92MDtzdGludHYwYgZwcm90bzM", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
 
 /**
  * @generated from message stint.v0.GetClusterStatusRequest
@@ -710,6 +710,107 @@ export const AuthoritySchema: GenMessage<Authority> = /*@__PURE__*/
   messageDesc(file_stint_v0_cluster, 19);
 
 /**
+ * @generated from message stint.v0.ResetTimeRequest
+ */
+export type ResetTimeRequest = Message<"stint.v0.ResetTimeRequest"> & {
+  /**
+   * Whether to only report what would change.
+   *
+   * @generated from field: bool dry_run = 1;
+   */
+  dryRun: boolean;
+};
+
+/**
+ * Describes the message stint.v0.ResetTimeRequest.
+ * Use `create(ResetTimeRequestSchema)` to create a new message.
+ */
+export const ResetTimeRequestSchema: GenMessage<ResetTimeRequest> = /*@__PURE__*/
+  messageDesc(file_stint_v0_cluster, 20);
+
+/**
+ * @generated from message stint.v0.ResetTimeResponse
+ */
+export type ResetTimeResponse = Message<"stint.v0.ResetTimeResponse"> & {
+  /**
+   * Whether log time was moved back, or would be. False if it is not ahead of the clocks.
+   *
+   * @generated from field: bool changed = 1;
+   */
+  changed: boolean;
+
+  /**
+   * The log time before the reset.
+   *
+   * @generated from field: google.protobuf.Timestamp from = 2;
+   */
+  from?: Timestamp | undefined;
+
+  /**
+   * The log time after the reset.
+   *
+   * @generated from field: google.protobuf.Timestamp to = 3;
+   */
+  to?: Timestamp | undefined;
+
+  /**
+   * Up to 1,000 crons that have already fired ticks after `to`, earliest first. They will skip those ticks.
+   *
+   * @generated from field: repeated stint.v0.EarlyTicks fired_early = 4;
+   */
+  firedEarly: EarlyTicks[];
+};
+
+/**
+ * Describes the message stint.v0.ResetTimeResponse.
+ * Use `create(ResetTimeResponseSchema)` to create a new message.
+ */
+export const ResetTimeResponseSchema: GenMessage<ResetTimeResponse> = /*@__PURE__*/
+  messageDesc(file_stint_v0_cluster, 21);
+
+/**
+ * The ticks that a cron fired while log time was ahead of the clocks.
+ *
+ * @generated from message stint.v0.EarlyTicks
+ */
+export type EarlyTicks = Message<"stint.v0.EarlyTicks"> & {
+  /**
+   * The cron's action.
+   *
+   * @generated from field: string action = 1;
+   */
+  action: string;
+
+  /**
+   * The cron's name. Empty for the action's unnamed cron.
+   *
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * The first of these ticks.
+   *
+   * @generated from field: google.protobuf.Timestamp first = 3;
+   */
+  first?: Timestamp | undefined;
+
+  /**
+   * The last of these ticks.
+   *
+   * @generated from field: google.protobuf.Timestamp last = 4;
+   */
+  last?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message stint.v0.EarlyTicks.
+ * Use `create(EarlyTicksSchema)` to create a new message.
+ */
+export const EarlyTicksSchema: GenMessage<EarlyTicks> = /*@__PURE__*/
+  messageDesc(file_stint_v0_cluster, 22);
+
+/**
  * @generated from message stint.v0.RemoveReplicaRequest
  */
 export type RemoveReplicaRequest = Message<"stint.v0.RemoveReplicaRequest"> & {
@@ -724,7 +825,7 @@ export type RemoveReplicaRequest = Message<"stint.v0.RemoveReplicaRequest"> & {
  * Use `create(RemoveReplicaRequestSchema)` to create a new message.
  */
 export const RemoveReplicaRequestSchema: GenMessage<RemoveReplicaRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 20);
+  messageDesc(file_stint_v0_cluster, 23);
 
 /**
  * @generated from message stint.v0.RemoveReplicaResponse
@@ -737,7 +838,7 @@ export type RemoveReplicaResponse = Message<"stint.v0.RemoveReplicaResponse"> & 
  * Use `create(RemoveReplicaResponseSchema)` to create a new message.
  */
 export const RemoveReplicaResponseSchema: GenMessage<RemoveReplicaResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 21);
+  messageDesc(file_stint_v0_cluster, 24);
 
 /**
  * @generated from message stint.v0.TransferLeaderRequest
@@ -754,7 +855,7 @@ export type TransferLeaderRequest = Message<"stint.v0.TransferLeaderRequest"> & 
  * Use `create(TransferLeaderRequestSchema)` to create a new message.
  */
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 22);
+  messageDesc(file_stint_v0_cluster, 25);
 
 /**
  * @generated from message stint.v0.TransferLeaderResponse
@@ -767,7 +868,7 @@ export type TransferLeaderResponse = Message<"stint.v0.TransferLeaderResponse"> 
  * Use `create(TransferLeaderResponseSchema)` to create a new message.
  */
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 23);
+  messageDesc(file_stint_v0_cluster, 26);
 
 /**
  * @generated from message stint.v0.GetStatisticsRequest
@@ -786,7 +887,7 @@ export type GetStatisticsRequest = Message<"stint.v0.GetStatisticsRequest"> & {
  * Use `create(GetStatisticsRequestSchema)` to create a new message.
  */
 export const GetStatisticsRequestSchema: GenMessage<GetStatisticsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 24);
+  messageDesc(file_stint_v0_cluster, 27);
 
 /**
  * @generated from message stint.v0.GetStatisticsResponse
@@ -827,7 +928,7 @@ export type GetStatisticsResponse = Message<"stint.v0.GetStatisticsResponse"> & 
  * Use `create(GetStatisticsResponseSchema)` to create a new message.
  */
 export const GetStatisticsResponseSchema: GenMessage<GetStatisticsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 25);
+  messageDesc(file_stint_v0_cluster, 28);
 
 /**
  * The statistics of one interval.
@@ -890,7 +991,7 @@ export type Sample = Message<"stint.v0.Sample"> & {
  * Use `create(SampleSchema)` to create a new message.
  */
 export const SampleSchema: GenMessage<Sample> = /*@__PURE__*/
-  messageDesc(file_stint_v0_cluster, 26);
+  messageDesc(file_stint_v0_cluster, 29);
 
 /**
  * @generated from service stint.v0.Cluster
@@ -996,6 +1097,17 @@ export const Cluster: GenService<{
     methodKind: "unary";
     input: typeof RotateAuthorityRequestSchema;
     output: typeof AuthoritySchema;
+  },
+  /**
+   * Moves log time back to the clocks, after they were ahead and have been corrected. Needs feature level 7.
+   * POST /api/v0/meta/time/reset
+   *
+   * @generated from rpc stint.v0.Cluster.ResetTime
+   */
+  resetTime: {
+    methodKind: "unary";
+    input: typeof ResetTimeRequestSchema;
+    output: typeof ResetTimeResponseSchema;
   },
   /**
    * Removes a replica from the cluster, alive or dead. Its id is never reused.

@@ -1,0 +1,24 @@
+//! The limits of cleanup by age, and of jumps and resets of log time.
+
+use crate::record::Span;
+
+/// The default for how long a remote worker may be absent before it is forgotten.
+pub const FORGET_WORKERS_DEFAULT: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
+
+/// The lower bound for that setting. A worker needs a moment between joining and registering.
+pub const FORGET_WORKERS_MIN: Span = Span::from_ms(1_000);
+
+/// The most remote workers that one entry forgets. The next entry continues.
+pub const FORGOTTEN_PER_ENTRY_MAX: usize = 64;
+
+/// The advance of log time in one entry above which cleanup waits. It is longer than a holiday weekend.
+pub const TIME_JUMP_MIN: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
+
+/// How long cleanup waits after such a jump, which gives an operator time to notice wrong clocks.
+pub const CLEANUP_DELAY: Span = Span::from_ms(24 * 60 * 60 * 1_000);
+
+/// The most ranges in which a cron remembers the ticks that fired early. Each jump of the clocks causes one.
+pub const EARLY_RANGES_MAX: usize = 8;
+
+/// The longest time from a client's "now" to the creation of its job.
+pub const SUBMIT_DELAY_MAX: Span = Span::from_ms(60_000);
