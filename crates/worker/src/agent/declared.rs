@@ -296,9 +296,9 @@ impl Agent {
             (self.config.containers.clone(), self.config.default_user.clone());
         let rules = Rules { accepts, containers, default_user, policy };
         let mut checker = RequirementChecker::new(&self.config, &self.context.program);
-        // Simulated runs start no process and need nothing.
-        let local =
-            if self.config.runner.is_some() { BTreeMap::new() } else { self.actions.clone() };
+        // Simulated runs start no process and need nothing. Another thread would make them nondeterministic.
+        let is_simulated = self.config.runner.is_some();
+        let local = if is_simulated { BTreeMap::new() } else { self.actions.clone() };
         let rechecked: BTreeMap<_, _> = (self.declared.rechecked.iter())
             .filter_map(|name| Some((name.clone(), Arc::clone(self.declared.get(name)?))))
             .collect();
@@ -319,7 +319,7 @@ impl Agent {
                 ..Refreshed::new(number, all, senders, &rules, &scopes)
                     .check_requirements(checker, rechecked, &scopes)
             };
-            if needs_no_io {
+            if needs_no_io || is_simulated {
                 Some(refresh())
             } else {
                 tokio::task::spawn_blocking(refresh).await.ok()

@@ -19,6 +19,7 @@ use crate::executors::notify::{self, SendPolicy};
 use crate::executors::{self, builtin, compaction, simulated, webhook};
 use crate::host::proc::RunId;
 use crate::output::pump::OutputSink;
+use crate::requirements::secret_names;
 use crate::run::orders::Orders;
 use crate::run::{self, ClaimedJob};
 
@@ -175,7 +176,8 @@ impl Agent {
             let context = self.context.clone();
             if let Some(runner) = context.runner.clone() {
                 let limits = OutputLimits::default();
-                self.runs.spawn(simulated::command(context, claimed(), limits, runner, orders))
+                let run = simulated::command(context, claimed(), limits, vec![], runner, orders);
+                self.runs.spawn(run)
             } else {
                 let policy = SendPolicy::of(&self.config).within(self.declared.scopes().of(name));
                 let sender = Arc::clone(sender);
@@ -227,7 +229,8 @@ impl Agent {
         let notification =
             is_notification.then(|| notify::parse_notification(&claimed.job)).flatten();
         if let Some(runner) = context.runner.clone() {
-            self.runs.spawn(simulated::command(context, claimed, action.output, runner, orders))
+            let (limits, names) = (action.output, secret_names(&action));
+            self.runs.spawn(simulated::command(context, claimed, limits, names, runner, orders))
         } else if let Some(notification) = notification {
             let page_url = self.config.page_url.clone();
             self.runs.spawn(notify::command(

@@ -1,5 +1,6 @@
 //! The hook with which simulations and benchmarks replace processes.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io::{self, PipeWriter, Write as _};
 use std::pin::Pin;
@@ -13,6 +14,9 @@ pub(crate) type Running = Pin<Box<dyn Future<Output = i32> + Send>>;
 pub trait Runner: Debug + Send + Sync {
     /// Starts a run.
     fn run(&self, job: &Job, attempt: &Attempt, output: RunOutput) -> Running;
+
+    /// Receives the stored secrets of a run that is about to start, if its action names any.
+    fn receive_secrets(&self, _job: &Job, _attempt: &Attempt, _values: BTreeMap<String, String>) {}
 
     /// Returns whether the machine is overloaded, so that all runs wait for a CPU.
     fn is_overloaded(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Simulated runs, which replace processes when whole replicas are simulated.
 //!
-//! Only the process and its guardian are replaced. The lease, orders, deadlines and output path, including
-//! its pipe, are the real ones.
+//! Only the process and its guardian are replaced. The lease, orders, deadlines, stored secrets and output
+//! path, including its pipe, are the real ones.
 
 use std::io;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::output::{Output, Pipes};
 use crate::run::handle::OrderSink;
 use crate::run::orders::{self, Orders};
 use crate::run::stop::{Due, Stop};
-use crate::run::{self, ClaimedJob, Context, Lines, could_not_start};
+use crate::run::{self, ClaimedJob, Context, Lines, could_not_start, secrets};
 
 #[derive(Debug)]
 struct Link(mpsc::UnboundedSender<Order>);
@@ -37,6 +37,7 @@ pub(crate) async fn command(
     context: Context,
     ClaimedJob { job, attempt }: ClaimedJob,
     limits: OutputLimits,
+    secret_names: Vec<String>,
     runner: Arc<dyn Runner>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
@@ -44,6 +45,16 @@ pub(crate) async fn command(
     let current = *orders.borrow_and_update();
     if current != Orders::default() {
         return current.exit_before_start();
+    }
+    if !secret_names.is_empty() {
+        tokio::select! {
+            biased;
+            fetched = secrets::fetch(&context.cluster, job.id, attempt.lease, secret_names) => match fetched {
+                Ok(values) => runner.receive_secrets(&job, &attempt, values),
+                Err(reason) => return Some(could_not_start(reason)),
+            },
+            new = orders::next(&mut orders) => return new.exit_before_start(),
+        }
     }
     let sink = OutputSink::of(&context.cluster, job.id, &attempt);
     let (sender, inbox) = mpsc::unbounded_channel();
