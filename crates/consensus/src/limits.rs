@@ -169,8 +169,8 @@ pub(crate) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_mins(1);
 /// connections in each [`REFUSAL_LOG_INTERVAL`].
 pub(crate) const REASONS_MAX: usize = 8;
 
-/// The keepalive interval and timeout of outbound connections. Together they last about one election, so that
-/// silent packet loss is noticed.
+/// The keepalive interval of outbound connections, which detects silent packet loss. It is also the shortest
+/// keepalive timeout.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The keepalive interval and timeout of inbound connections. The peer pings much more often, so this only

@@ -11,6 +11,7 @@ pub(crate) mod warning;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
@@ -46,6 +47,7 @@ pub(crate) struct Peers {
     /// A simulated network, or `None` for TCP.
     network: Option<Arc<dyn Network>>,
     clients: Mutex<BTreeMap<(u64, String, Lane), Client>>,
+    ping_timeout: Duration,
     pub(crate) failures: FailureLog,
     /// Outgoing snapshot transfers, including interrupted ones.
     pub(crate) outgoing: Arc<Outgoing>,
@@ -66,11 +68,18 @@ impl Peers {
             tls,
             network,
             clients: Mutex::default(),
+            ping_timeout: PING_INTERVAL,
             failures: FailureLog::default(),
             outgoing: Arc::new(Outgoing::new(snapshot_bytes_per_second)),
             incoming: Incoming::new(),
             retention: RetainedLogs::default(),
         }
+    }
+
+    /// Keeps connections through any stall that the leader's lease survives. Closing one would abort its transfers,
+    /// and leave the outcome of its proposals unknown.
+    pub(crate) fn with_leader_lease(self, lease: Duration) -> Self {
+        Self { ping_timeout: lease.max(PING_INTERVAL), ..self }
     }
 
     /// Returns the source of this replica's certificates, if the cluster manages them.
@@ -100,7 +109,7 @@ impl Peers {
         let channel = endpoint
             .connect_timeout(CONNECT_TIMEOUT)
             .http2_keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_INTERVAL)
+            .keep_alive_timeout(self.ping_timeout)
             // Replication and heartbeats keep a stream open. Other connections are pinged only while in use.
             .keep_alive_while_idle(false)
             .initial_stream_window_size(4 * 1024 * 1024)

@@ -56,7 +56,11 @@ pub(crate) fn config(timing: &Timing, retention: &LogRetention) -> Result<openra
         enable_elect: false,
         ..openraft::Config::default()
     };
-    config.validate().map_err(|error| Error::Failed(format!("[raft]: {error}")))
+    let config = config.validate().map_err(|error| Error::Failed(format!("[raft]: {error}")))?;
+    // `timers.rs` sends the heartbeats. openraft also uses their interval as their timeout, and discards later
+    // answers. A leader whose followers are merely slow would then serve no reads and lose its lease, however long
+    // the election timeouts are. So give it the longest interval that it allows.
+    Ok(openraft::Config { heartbeat_interval: config.election_timeout_min - 1, ..config })
 }
 
 /// Bootstraps the cluster from an empty log. All initial members may do this concurrently, because they write

@@ -94,7 +94,8 @@ impl Replica {
         let applied = Arc::new(applied);
         let network = config.peer_listener.network();
         let snapshot_rate = config.timing.snapshot_bytes_per_second;
-        let peers = Arc::new(Peers::new(config.peer_tls.clone(), network, snapshot_rate));
+        let peers = Peers::new(config.peer_tls.clone(), network, snapshot_rate);
+        let peers = Arc::new(peers.with_leader_lease(config.timing.election_max));
         let timeout = config.timing.election_max * limits::APPEND_TIMEOUT_FACTOR;
         let network = Network {
             cluster: cluster.clone(),

@@ -2,6 +2,7 @@
 
 use openraft::async_runtime::WatchReceiver as _;
 use stint_failpoint::failpoint;
+use tokio::time::MissedTickBehavior;
 
 use crate::limits::HANDOVER_TIMEOUT;
 use crate::raft::node::Node;
@@ -23,18 +24,21 @@ impl Node {
     pub(crate) async fn hand_over_to(&self, next: u64) -> Option<u64> {
         let us = self.id.get();
         failpoint!("consensus::members::hand_over").ok()?;
-        if self.raft.trigger().transfer_leader(next).await.is_err() {
-            return None;
-        }
         let mut metrics = self.raft.metrics();
+        // openraft sends the transfer once, and gives up after `election_min` if the message is lost or `next` is
+        // still syncing its log. The leader accepts no more writes by then, so repeat it.
+        let mut repeats = tokio::time::interval(self.timing.election_min.min(HANDOVER_TIMEOUT / 4));
+        repeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let handed_over = async {
             loop {
                 let leader = metrics.borrow_watched().current_leader;
                 if leader.is_some_and(|leader| leader != us) {
                     return leader;
                 }
-                if metrics.changed().await.is_err() {
-                    return None;
+                tokio::select! {
+                    biased;
+                    _ = repeats.tick() => self.raft.trigger().transfer_leader(next).await.ok()?,
+                    changed = metrics.changed() => changed.ok()?,
                 }
             }
         };

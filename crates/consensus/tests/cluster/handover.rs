@@ -13,19 +13,47 @@ fn long_election_timing() -> Timing {
     Timing { election_min, election_max, ..timing() }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stopping_leader_transfers_without_an_election_timeout() {
-    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+/// Restarts the followers with long election timeouts, so that only a transfer can change the leader. Returns the
+/// leader and the followers.
+async fn disable_elections(cluster: &mut Cluster) -> (usize, Vec<usize>) {
     FakeWorker::register(cluster.replica(0), LONG).await;
-    let first = cluster.leader().await;
-    // Restart the followers with long election timeouts. Heartbeats keep them followers.
     cluster.timing = long_election_timing();
+    let first = cluster.leader().await;
     let others: Vec<_> = (0..3).filter(|number| *number != first).collect();
     for number in &others {
         cluster.stop(*number).await;
         cluster.start_one(*number).await;
         assert_eq!(cluster.leader().await, first, "the leader is unchanged");
     }
+    (first, others)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_transfer_is_repeated() {
+    let mut cluster = Cluster::with_relays(timing(), LogRetention::default()).await;
+    let (first, others) = disable_elections(&mut cluster).await;
+    submit(cluster.replica(first)).await;
+
+    cluster.cut_off(first);
+    let lose_messages = async {
+        // The test is about elapsed time: the first transfer must have timed out.
+        tokio::time::sleep(timing().election_min).await;
+        for number in &others {
+            cluster.reset_connections(*number);
+        }
+        tokio::time::sleep(timing().heartbeat).await;
+        cluster.heal(first);
+    };
+    let (stopped, ()) = tokio::join!(cluster.replica(first).shutdown(), lose_messages);
+
+    stopped.expect("a clean shutdown");
+    assert_ne!(cluster.leader_among(&others).await, first);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopping_leader_transfers_without_an_election_timeout() {
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+    let (first, others) = disable_elections(&mut cluster).await;
     let id = submit(cluster.replica(others[0])).await;
 
     let started = Instant::now();

@@ -289,6 +289,11 @@ impl Cluster {
         self.relays_of(number).for_each(Relay::heal);
     }
 
+    /// Delays all requests between a replica and the others.
+    pub(crate) fn slow_down(&self, number: usize, delay: Duration) {
+        self.relays_of(number).for_each(|relay| relay.set_delay(delay));
+    }
+
     /// Closes a replica's inbound connections. Peers may reconnect immediately.
     pub(crate) fn reset_connections(&self, number: usize) {
         self.relays_to(number).for_each(Relay::reset_connections);

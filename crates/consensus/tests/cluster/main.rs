@@ -20,6 +20,7 @@ mod relay;
 mod restart;
 mod rollback;
 mod run_stats;
+mod slow_peers;
 mod snapshot_resume;
 mod stalled_follower;
 mod workflows;

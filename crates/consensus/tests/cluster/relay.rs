@@ -1,8 +1,9 @@
-//! A TCP proxy between two replicas that can simulate a partition.
+//! A TCP proxy between two replicas that can simulate a partition or latency.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -25,6 +26,8 @@ struct Route {
     is_open: Arc<watch::Sender<bool>>,
     /// Incremented to close all connections.
     breaks: Arc<watch::Sender<u64>>,
+    /// The delay of each chunk that is sent to the target.
+    delay: Arc<watch::Sender<Duration>>,
     /// The number of bytes forwarded to the target.
     passed: Arc<AtomicU64>,
 }
@@ -37,6 +40,7 @@ impl Relay {
             target,
             is_open: Arc::new(watch::Sender::new(true)),
             breaks: Arc::new(watch::Sender::new(0)),
+            delay: Arc::default(),
             passed: Arc::default(),
         };
         let mut serving = JoinSet::new();
@@ -50,6 +54,10 @@ impl Relay {
 
     pub(crate) fn heal(&self) {
         self.route.is_open.send_replace(true);
+    }
+
+    pub(crate) fn set_delay(&self, delay: Duration) {
+        self.route.delay.send_replace(delay);
     }
 
     /// Closes all current connections.
@@ -83,20 +91,20 @@ async fn connect(near: TcpStream, route: Route) {
     }
     let Ok(far) = TcpStream::connect(route.target).await else { return };
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-    let there = pass(near_in, far_out, is_open.clone(), &route.passed);
-    let uncounted = AtomicU64::new(0);
-    let back = pass(far_in, near_out, is_open, &uncounted);
+    let there = pass(near_in, far_out, is_open.clone(), Some(&route));
+    let back = pass(far_in, near_out, is_open, None);
     tokio::select! {
         _ = async { tokio::join!(there, back) } => {}
         _ = breaks.changed() => {}
     }
 }
 
+/// Forwards one direction of a connection. `route` is given for the direction that is delayed and counted.
 async fn pass(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     mut is_open: watch::Receiver<bool>,
-    passed: &AtomicU64,
+    route: Option<&Route>,
 ) {
     let mut bytes = vec![0; 16 * 1024];
     loop {
@@ -104,9 +112,14 @@ async fn pass(
         if count == 0 || is_open.wait_for(|is_open| *is_open).await.is_err() {
             return;
         }
+        if let Some(delay) = route.map(|route| *route.delay.borrow()).filter(|it| !it.is_zero()) {
+            tokio::time::sleep(delay).await;
+        }
         if to.write_all(&bytes[..count]).await.is_err() {
             return;
         }
-        passed.fetch_add(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
+        if let Some(route) = route {
+            route.passed.fetch_add(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
+        }
     }
 }
