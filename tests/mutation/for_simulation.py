@@ -37,6 +37,23 @@ BUGS = [
          "is_settled.get(*at) == Some(&true));",
          "is_settled.get(*at) == Some(&true))\n            || (SABOTAGED && step.when == When::Always);"),
     ]),
+    ("a refused batch keeps its first jobs", [
+        ("core/src/change/batch.rs",
+         "        answers.push(batch.add(state, new).map_err(|refusal| (index, refusal))?);\n",
+         "        let added = batch.add(state, new).map_err(|refusal| (index, refusal));\n"
+         "        answers.push(if SABOTAGED { added.unwrap_or(Accepted { id: JobId::from_bytes([0; 16]), is_new: true }) }"
+         " else { added? });\n"),
+    ]),
+    ("a team's jobs run on any worker", [
+        ("core/src/record/team.rs",
+         "is_none_or(|it| worker.is_invited_as(it))",
+         "is_none_or(|it| SABOTAGED || worker.is_invited_as(it))"),
+    ]),
+    ("a team gets the cluster's secrets", [
+        ("core/src/state/secrets.rs",
+         "self.usable_secret(action.team.as_ref(), name",
+         "self.usable_secret(action.team.as_ref().filter(|_| !SABOTAGED), name"),
+    ]),
     ("claims ignore limits", [
         ("core/src/state/limiters.rs",
          "        self.of_action.get(action).map_or(",
@@ -115,7 +132,17 @@ BUGS = [
          "        state.agreed = Some(if is_skewed { median } else { own });\n",
          "        state.agreed = Some(if is_skewed && !SABOTAGED { median } else { own });\n"),
     ]),
+    ("a backfill ignores finished ticks", [
+        ("consensus/src/requests/past_ticks.rs",
+         "if rerun == Rerun::All {",
+         "if rerun == Rerun::All || SABOTAGED {"),
+    ]),
     # Workers and the gateway.
+    ("a finished predecessor always counts as a success", [
+        ("gateway/src/api/after.rs",
+         "then(|| job.conclusion())",
+         "then(|| if SABOTAGED { stint_core::Conclusion::Succeeded } else { job.conclusion() })"),
+    ]),
     ("a worker measures its lease from the response", [
         ("worker/src/agent/phase.rs",
          "        let until = self.lease_end(",

@@ -158,9 +158,9 @@ fn check_causes(history: &History, violations: &mut Vec<String>) {
     let deletions = history.calls.iter().filter(|call| call.kind == CallKind::Delete);
     let successful = deletions.filter(|call| matches!(call.result, CallResult::Success(_)));
     let deleted: BTreeSet<_> = successful.filter_map(|call| call.job).collect();
-    let steps = history.steps();
+    let exempt = history.indirectly_cancelable();
     for final_job in &history.final_jobs {
-        if !steps.contains(&final_job.job) {
+        if !exempt.contains(&final_job.job) {
             check_final_status(history, final_job, violations);
         }
         if deleted.contains(&final_job.job)

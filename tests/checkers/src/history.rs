@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{
-    CapacityMap, DeclaredRule, Epoch, Event, Job, JobId, LeaseId, State, Status, Storm, Timestamp,
-    Worker, WorkerId, WorkerStatus, Workflow,
+    Backfill, CapacityMap, DeclaredRule, Epoch, Event, Job, JobId, LeaseId, State, Status, Storm,
+    Timestamp, Worker, WorkerId, WorkerStatus, Workflow,
 };
+
+use crate::{SecretRead, SecretWrite};
 
 /// The job parameter that identifies the submission which created the job.
 pub const KEY: &str = "key";
@@ -21,6 +23,10 @@ pub struct History {
     pub lease: Duration,
     pub entries: BTreeMap<u64, Entry>,
     pub calls: Vec<Call>,
+    /// The submission keys of each batch. Each job of a batch also has its own call.
+    pub batches: Vec<Vec<String>>,
+    pub secret_writes: Vec<SecretWrite>,
+    pub secret_reads: Vec<SecretRead>,
     pub runs: Vec<Run>,
     pub final_jobs: Vec<FinalJob>,
     /// The graph of each workflow run, if the entries came from a watch, whose events do not include it.
@@ -64,10 +70,13 @@ impl History {
             .flat_map(|(index, entry)| entry.events.iter().map(move |event| (*index, entry, event)))
     }
 
-    /// Returns the steps and items of workflow runs. Their run can cancel them without a client's request.
-    pub fn steps(&self) -> BTreeSet<JobId> {
+    /// Returns the jobs that can be canceled without a request that names them: steps and items, skipped dependants,
+    /// and the jobs of backfills. Their own checkers verify the cause.
+    pub(crate) fn indirectly_cancelable(&self) -> BTreeSet<JobId> {
         let jobs = self.events().filter_map(|(_, _, event)| event.job());
-        jobs.filter(|job| job.step().is_some()).map(|job| job.id).collect()
+        let is_skipped = |job: &Job| job.after().is_some() && job.end_reason().is_some();
+        let jobs = jobs.filter(|job| job.step().is_some() || is_skipped(job) || job.is_backfill());
+        jobs.map(|job| job.id).collect()
     }
 
     /// Returns whether some entries were not observed.
@@ -183,6 +192,10 @@ pub struct Entry {
     /// The declared rules after this entry, if the state was observed.
     pub rules: Vec<Arc<DeclaredRule>>,
     pub storms: Vec<Storm>,
+    /// The running or most recent backfill of each cron.
+    pub backfills: Vec<Arc<Backfill>>,
+    /// Whether the entry used up its budget, so that releases and cancellations continue in the next one.
+    pub has_pending_work: bool,
     pub sizes: Sizes,
 }
 
@@ -196,6 +209,12 @@ impl Entry {
             workers: state.workers().map(|worker| WorkerSnapshot::of(worker)).collect(),
             rules: state.rules().cloned().collect(),
             storms: state.storms().cloned().collect(),
+            has_pending_work: state.has_pending_work(),
+            backfills: state
+                .crons()
+                .filter_map(|cron| state.backfill(&cron.key()))
+                .cloned()
+                .collect(),
             ..Self::default()
         }
     }

@@ -6,8 +6,11 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "each checker handles only a few event types")]
 
+mod backfills;
+mod batches;
 mod bounds;
 mod capacity;
+mod dependants;
 mod durability;
 mod fencing;
 mod graphs;
@@ -20,12 +23,15 @@ mod observed_cron;
 mod output;
 mod reads;
 mod results;
+mod secrets;
+mod teams;
 #[cfg(test)]
 mod tests;
 mod ticks;
 pub mod transitions;
 mod workflows;
 
+pub use backfills::BACKFILL_SCHEDULE;
 pub use capacity::Capacities;
 pub use fencing::check_heartbeats;
 pub use graphs::{NO_WORKFLOWS, SKIP_CODE, STEP_ACTION, WORKFLOW, random_workflows};
@@ -35,6 +41,8 @@ pub use limits::Limits;
 pub use log_consistency::{check_order, difference};
 pub use notifications::PendingNotifications;
 pub use observed_cron::{ObservedCron, TickJob};
+pub use secrets::{SecretRead, SecretWrite};
+pub use teams::team_of;
 pub use ticks::{TickSequence, check_count, check_jobs};
 
 /// Returns the violations in a history.
@@ -52,6 +60,11 @@ pub const CAPACITY: Guarantee = ("capacity is never exceeded", capacity::check);
 pub const LIMITS: Guarantee = ("limits hold for the whole cluster", limits::check);
 pub const NOTIFICATIONS: Guarantee = ("each failure is notified once", notifications::check);
 pub const STEPS: Guarantee = ("each step is released once", workflows::check);
+pub const DEPENDANTS: Guarantee = ("each dependant is released once", dependants::check);
+pub const BATCHES: Guarantee = ("batches are atomic", batches::check);
+pub const BACKFILLS: Guarantee = ("a backfill runs each tick once", backfills::check);
+pub const TEAMS: Guarantee = ("teams keep to their workers and quotas", teams::check);
+pub const SECRETS: Guarantee = ("a run gets its team's current secret", secrets::check);
 pub const READS: Guarantee = ("reads by id are linearizable", reads::check);
 pub const BOUNDS: Guarantee = ("bounded", bounds::check);
 pub const LOG_CONSISTENCY: Guarantee = ("one log", log_consistency::check);
@@ -59,7 +72,7 @@ pub const TRANSITIONS: Guarantee = ("status transitions are valid", transitions:
 pub const OUTPUT: Guarantee = ("output is complete and unchanged", output::check);
 
 /// All guarantees. Checking them requires a history with every entry and every run.
-pub const ALL: [Guarantee; 14] = [
+pub const ALL: [Guarantee; 19] = [
     DURABILITY,
     LEASE,
     FENCING,
@@ -69,6 +82,11 @@ pub const ALL: [Guarantee; 14] = [
     LIMITS,
     NOTIFICATIONS,
     STEPS,
+    DEPENDANTS,
+    BATCHES,
+    BACKFILLS,
+    TEAMS,
+    SECRETS,
     READS,
     BOUNDS,
     LOG_CONSISTENCY,

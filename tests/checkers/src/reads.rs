@@ -133,8 +133,8 @@ fn check_causes(
     versions: &BTreeMap<JobId, Vec<Version>>,
     violations: &mut Vec<String>,
 ) {
-    let steps = history.steps();
-    for (job, job_versions) in versions.iter().filter(|(job, _)| !steps.contains(job)) {
+    let exempt = history.indirectly_cancelable();
+    for (job, job_versions) in versions.iter().filter(|(job, _)| !exempt.contains(job)) {
         for version in job_versions {
             let is_requested = |call: &Call| {
                 let is_cause = match call.kind {

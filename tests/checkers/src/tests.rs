@@ -2,6 +2,7 @@
 
 mod corruptions;
 mod crons;
+mod features;
 mod rules;
 mod stale_reads;
 mod steps;
@@ -11,12 +12,15 @@ mod watch;
 use std::sync::Arc;
 
 use super::*;
-use corruptions::CORRUPTIONS;
 use stale_reads::set_cancel_flag;
 use valid::valid_history;
 
 /// Modifies an entry.
 type Change = fn(&mut Entry);
+
+fn corruptions() -> impl Iterator<Item = &'static corruptions::Corruption> {
+    corruptions::CORRUPTIONS.iter().chain(features::CORRUPTIONS)
+}
 
 #[test]
 fn valid_history_passes() {
@@ -27,7 +31,7 @@ fn valid_history_passes() {
 
 #[test]
 fn each_corruption_is_detected() {
-    for (description, (_, check), corrupt, expected) in CORRUPTIONS {
+    for (description, (_, check), corrupt, expected) in corruptions() {
         let mut history = valid_history();
         corrupt(&mut history);
         let violations = check(&history);
@@ -44,6 +48,16 @@ fn cancel_flag_counts_for_resurrected_job() {
 }
 
 #[test]
+fn a_release_may_wait_while_work_is_pending() {
+    let mut history = valid_history();
+    steps::drop_release(&mut history);
+    features::drop_release(&mut history);
+    history.entries.values_mut().for_each(|entry| entry.has_pending_work = true);
+    let violations = check_history(&history, &[STEPS, DEPENDANTS]);
+    assert!(!violations.iter().any(|it| it.contains("still blocked")), "{violations:?}");
+}
+
+#[test]
 fn job_submitted_after_audit_is_ignored() {
     let mut history = valid_history();
     history.final_jobs.retain(|final_job| final_job.job != valid::id(2));
@@ -56,7 +70,7 @@ fn job_submitted_after_audit_is_ignored() {
 #[test]
 fn every_checker_has_a_corruption() {
     for (name, _) in ALL {
-        let is_covered = CORRUPTIONS.iter().any(|(_, guarantee, ..)| guarantee.0 == name);
+        let is_covered = corruptions().any(|(_, guarantee, ..)| guarantee.0 == name);
         assert!(is_covered, "no corruption exercises the checker {name:?}");
     }
 }

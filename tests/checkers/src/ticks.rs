@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{Cron, CronKey, Event, Generation, JobId, TickOutcome, TickRecord, Timestamp};
 
+use crate::backfills::{BACKFILL_PERIOD_MS, BACKFILL_SCHEDULE};
 use crate::{Entry, History, Reporter, entries};
 
 /// The expected ticks of one cron and the position reached by its records.
@@ -40,6 +41,7 @@ pub fn check_jobs(events: &[Event], report: Reporter<'_>) {
     for event in events {
         if let Event::Submitted(job) = event
             && job.retry_from == job.id
+            && !job.is_backfill()
             && let Some(tick) = job.cron.and_then(|cron| cron.tick)
         {
             jobs.insert(job.id, tick);
@@ -140,6 +142,7 @@ fn period_ms_of(schedule: &str) -> Option<u64> {
         "*/2 * * * * *" => Some(2_000),
         "@every 5s" => Some(5_000),
         "@every 1m" => Some(60_000),
+        BACKFILL_SCHEDULE => Some(BACKFILL_PERIOD_MS),
         _ => None,
     }
 }

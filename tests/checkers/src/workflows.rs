@@ -81,7 +81,7 @@ fn check_entry(
         }
     }
     // A watch that is interrupted may have received only a part of an entry.
-    if !history.is_from_watch {
+    if !history.is_from_watch && !entry.has_pending_work {
         for (id, run) in runs.iter().filter(|(_, run)| run.has_started) {
             for step in run.graph.steps().iter().filter(|step| run.is_overdue(step)) {
                 report(format!(

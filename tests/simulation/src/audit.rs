@@ -1,14 +1,15 @@
 //! The final audit. After all faults are healed, it deletes the crons, waits for the cluster to become idle,
-//! reads every job from every member, and checks that all members are voters.
+//! reads every job from every member, and checks that all members are voters and can decrypt the secrets.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 use stint_checkers::{FinalJob, KEY};
 use stint_core::JobId;
 
+use crate::client::admin::{BACKFILL_ACTION, ROTATE_KEY};
 use crate::client::{parse_time, send};
 use crate::replica::{CRONS, HostResult};
 use crate::trace::{Trace, now};
@@ -27,7 +28,7 @@ pub(crate) async fn audit(trace: Trace) -> HostResult {
     // A delayed request may still create a cron, so repeat until a pass finds none.
     loop {
         let mut found_cron = false;
-        for (action, _) in CRONS {
+        for action in CRONS.map(|(action, _)| action).into_iter().chain([BACKFILL_ACTION]) {
             found_cron |= delete_cron(&trace, &hosts(&trace), action).await;
         }
         {
@@ -60,6 +61,7 @@ pub(crate) async fn audit(trace: Trace) -> HostResult {
     }
     for host in hosts(&trace) {
         check_all_voters(&trace, &host).await;
+        check_secret_key(&trace, &host).await;
     }
     trace.observations().audited_at = Some(now());
     Ok(())
@@ -82,7 +84,15 @@ async fn check_all_voters(trace: &Trace, host: &str) {
     }
 }
 
-/// Waits for a cron to catch up and then deletes it. Returns whether it existed.
+/// Checks that a member can get the key of the stored secrets. A rotation decrypts every value with it.
+async fn check_secret_key(trace: &Trace, host: &str) {
+    let (status, body) = request_with_retry(host, Method::POST, ROTATE_KEY).await;
+    if status != StatusCode::OK {
+        trace.violation(format!("secrets: {host} cannot rotate the key: {status} {body}"));
+    }
+}
+
+/// Waits for a cron to catch up and to finish its backfill, and then deletes it. Returns whether it existed.
 async fn delete_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
     let path = format!("/crons/{action}");
     let Some(host) = hosts.first() else { return false };
@@ -97,7 +107,8 @@ async fn delete_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
         }
         let next = cron.get("nextRun").and_then(Value::as_str).and_then(parse_time);
         let time = trace.observations().entries.last_key_value().map(|(_, entry)| entry.time);
-        if next.zip(time).is_some_and(|(next, time)| next > time) {
+        let is_backfilling = cron.pointer("/backfill/status").is_some_and(|it| it == "running");
+        if !is_backfilling && next.zip(time).is_some_and(|(next, time)| next > time) {
             break;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -128,8 +139,9 @@ async fn read_final_job(host: &str, job: JobId) -> FinalJob {
 
 /// Retries a request until it gets a definite response. Use only after all faults are healed.
 async fn request_with_retry(host: &str, method: Method, path: &str) -> (StatusCode, Value) {
+    let body = (path == ROTATE_KEY).then(|| json!({}));
     loop {
-        match send(host, method.clone(), path, None, None).await {
+        match send(host, method.clone(), path, body.clone(), None).await {
             Ok((status, body))
                 if !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS =>
             {

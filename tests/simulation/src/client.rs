@@ -1,5 +1,7 @@
 //! A client that sends one request at a time to a random replica over the simulated network.
 
+pub(crate) mod admin;
+mod submissions;
 mod workflows;
 
 use std::time::Duration;
@@ -9,7 +11,7 @@ use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use stint_checkers::{Call, CallKind, CallResult, JobResponse, KEY};
+use stint_checkers::{Call, CallKind, CallResult, JobResponse};
 use stint_core::{JobId, Timestamp};
 use stint_test_rng::Rng;
 use turmoil::net::TcpStream;
@@ -19,7 +21,6 @@ use crate::trace::{Trace, now};
 
 /// How long a client waits for a response.
 const TIMEOUT: Duration = Duration::from_secs(4);
-const PAUSE: Duration = Duration::from_millis(300);
 /// A parameter size in bytes that exceeds the limit.
 const OVERSIZED_BYTES: usize = 257 * 1024;
 
@@ -34,6 +35,7 @@ pub(crate) struct Client {
 }
 
 /// The target and start time of a request.
+#[derive(Clone)]
 struct RequestStart {
     via: String,
     started: Duration,
@@ -81,11 +83,11 @@ impl Client {
     pub(crate) async fn run(mut self, until: Duration) {
         let mut number = 0;
         while now() < until {
+            number += 1;
+            let key = format!("{}-{number}", self.name);
             match self.rng.below(40) {
-                0..12 => {
-                    number += 1;
-                    self.submit(number).await;
-                }
+                0..10 => self.submit(&key).await,
+                10..12 => self.submit_batch(&key).await,
                 12..30 => self.read().await,
                 30..33 => self.cancel_or_delete(CallKind::Cancel).await,
                 33..36 => self.cancel_or_delete(CallKind::Delete).await,
@@ -134,47 +136,6 @@ impl Client {
             kind,
             result,
         });
-    }
-
-    /// Submits a job, retrying a few times with the same idempotency key until it is accepted.
-    async fn submit(&mut self, number: u64) {
-        let ms = *self.rng.one_of(&[0, 50, 500, 2_000, 2_500, 6_000]);
-        let lines = *self.rng.one_of(&[0, 1, 2, 3, 5, 12]);
-        let code = u64::from(self.rng.one_in(5));
-        let key = format!("{}-{number}", self.name);
-        let parameters = json!({
-            "ms": ms.to_string(), "lines": lines.to_string(), "code": code.to_string(), KEY: key,
-        });
-        let body = json!({
-            "action": ACTION, "parameters": parameters, "retries": self.rng.below(2),
-            "capacityMap": {CAPACITY.0: 1},
-        });
-        let mut is_retry = false;
-        for _ in 0..8 {
-            if is_retry {
-                self.trace.count("repeated submission");
-            }
-            let (start, response) =
-                self.send(Method::POST, "/jobs", Some(body.clone()), Some(&key)).await;
-            let id =
-                response.as_ref().ok().and_then(|(_, body)| body.get("id").and_then(Value::as_str));
-            let id = id.and_then(|id| id.parse::<JobId>().ok());
-            let result = classify(&response, StatusCode::ACCEPTED);
-            let is_accepted = matches!(result, CallResult::Success(_));
-            self.record_call(start, id, CallKind::Submit(key.clone()), result);
-            if is_accepted {
-                let id = id.expect("a job that was accepted has an id");
-                if !self.jobs.contains(&id) {
-                    self.jobs.push(id);
-                }
-                // Sometimes repeat an accepted submission to test idempotency.
-                if !self.rng.one_in(6) {
-                    return;
-                }
-            }
-            is_retry = true;
-            tokio::time::sleep(PAUSE).await;
-        }
     }
 
     async fn read(&mut self) {
@@ -242,6 +203,10 @@ impl Client {
         let latest = self.jobs.get(from..).filter(|latest| !latest.is_empty())?;
         Some(*self.rng.one_of(latest))
     }
+}
+
+fn id_of(job: &Value) -> Option<JobId> {
+    job.get("id")?.as_str()?.parse().ok()
 }
 
 /// Classifies a response. `success` is the status code that means success.

@@ -170,7 +170,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 36] = [
+pub(crate) const KINDS: [&str; 48] = [
     "power cut",
     "kill",
     "cut",
@@ -207,6 +207,18 @@ pub(crate) const KINDS: [&str; 36] = [
     "workflows pruned",
     "step released",
     "run resumed",
+    "work deferred",
+    "batch accepted",
+    "batch refused",
+    "dependant released",
+    "dependant skipped",
+    "backfill job created",
+    "backfill finished",
+    "backfill canceled",
+    "team job claimed",
+    "team queue full",
+    "secret delivered",
+    "secret key rotated",
 ];
 
 /// Returns the fault's name in [`KINDS`].

@@ -5,10 +5,11 @@ use std::fmt::{self, Debug, Write as _};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use stint_checkers::{Entry, JobSnapshot, Sizes, difference};
+use stint_checkers::{Entry, JobSnapshot, Sizes, difference, team_of};
 use stint_consensus as consensus;
-use stint_core::{Job, JobId, State};
+use stint_core::{Backfill, BackfillStatus, Budget, Event, Job, JobId, State};
 
+use crate::client::admin::SECRET_PREFIX;
 use crate::replica::HighestApplied;
 use crate::trace::{Trace, now, summarize};
 
@@ -57,6 +58,36 @@ impl Observer {
         *highest = HighestApplied { index: index.max(highest.index), term: term.max(highest.term) };
     }
 
+    /// Counts the features that an entry exercises.
+    fn count_features(&self, entry: &Entry, state: &State) {
+        let is_finished = |backfill: &Arc<Backfill>| {
+            backfill.status == BackfillStatus::Done && backfill.ended_at == Some(entry.time)
+        };
+        if entry.backfills.iter().any(is_finished) {
+            self.trace.count("backfill finished");
+        }
+        if entry.has_pending_work {
+            self.trace.count("work deferred");
+        }
+        for event in entry.events.iter() {
+            self.trace.count(match event {
+                Event::Released(job) if job.after().is_some() => "dependant released",
+                Event::Released(_) => "step released",
+                Event::Ended(job) if job.after().is_some() && job.end_reason().is_some() => {
+                    "dependant skipped"
+                }
+                Event::Submitted(job) if job.is_backfill() => "backfill job created",
+                Event::Claimed(job) if team_of(&job.spec.action).is_some() => "team job claimed",
+                Event::WorkerChanged(worker)
+                    if state.disconnected_runs(worker).next().is_some() =>
+                {
+                    "disconnected run"
+                }
+                _ => continue,
+            });
+        }
+    }
+
     /// Aborts if one second contains too many entries, which means a livelock has stopped simulated time.
     fn check_livelock(&self, first: &Entry) {
         let observations = self.trace.observations();
@@ -83,6 +114,9 @@ impl consensus::ApplyObserver for Observer {
         let text =
             format!("applied {index} of term {term} to {digest:016x}: {}", summarize(events));
         self.trace.log(now(), &self.name, &text);
+        if command.is_some_and(has_plain_secret) {
+            self.trace.violation(format!("secrets: entry {index} contains an unencrypted value"));
+        }
         let command = command.map(|bytes| {
             let mut hasher = DefaultHasher::new();
             bytes.hash(&mut hasher);
@@ -99,20 +133,17 @@ impl consensus::ApplyObserver for Observer {
         drop(observations);
         if is_new {
             self.check_livelock(&observed);
-            let has_disconnected = |event: &stint_core::Event| {
-                matches!(event, stint_core::Event::WorkerChanged(worker)
-                    if state.disconnected_runs(worker).next().is_some())
-            };
-            if events.iter().any(|event| matches!(event, stint_core::Event::Released(_))) {
-                self.trace.count("step released");
-            }
-            if events.iter().any(has_disconnected) {
-                self.trace.count("disconnected run");
-            }
+            self.count_features(&observed, state);
         }
         if let Some(mismatch) = mismatch {
             self.trace.violation(format!("{} at entry {index}: {mismatch}", self.name));
         }
+    }
+
+    /// Returns a tiny budget for even seeds, so that faults hit cascades that are half done.
+    fn budget(&self) -> Budget {
+        let is_tiny = self.trace.observations().seed.is_multiple_of(2);
+        if is_tiny { Budget { jobs: 2, ..Budget::DEFAULT } } else { Budget::DEFAULT }
     }
 
     fn installed(&self, index: u64, state: &State) {
@@ -135,6 +166,10 @@ impl consensus::ApplyObserver for Observer {
                 .violation(format!("equal states: {} at entry {index}: {message}", self.name));
         }
     }
+}
+
+fn has_plain_secret(command: &[u8]) -> bool {
+    String::from_utf8_lossy(command).contains(SECRET_PREFIX)
 }
 
 /// Hashes formatted text and counts its bytes without storing it.

@@ -19,7 +19,9 @@ use crate::net;
 use crate::replica::{CLIENT_PORT, CLUSTER, HostResult, member, worker};
 use crate::trace::{Trace, now};
 
-pub(crate) const REMOTE_WORKERS: [&str; 2] = ["mill", "forge"];
+pub(crate) const REMOTE_WORKERS: [&str; 2] = [DATA_WORKER, "forge"];
+/// The only worker that the team `data` admits.
+const DATA_WORKER: &str = "mill";
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The host of a remote worker. This state survives restarts of its process.
@@ -57,7 +59,9 @@ impl RemoteWorker {
     }
 
     async fn join(&self, route: &Route, replica: &str) -> Option<()> {
-        let invited = send(replica, Method::POST, "/workers/invitations", Some(json!({})), None);
+        let pool = if self.name == DATA_WORKER { "data" } else { "shared" };
+        let body = json!({"labels": {"pool": pool}});
+        let invited = send(replica, Method::POST, "/workers/invitations", Some(body), None);
         let (_, body) = invited.await.ok()?;
         let invitation = Invitation::parse(body.get("invitation")?.as_str()?).ok()?;
         join(route, &invitation.secret.reveal(), &self.identity).await.ok()?;

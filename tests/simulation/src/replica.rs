@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
-use stint_checkers::{Run, SKIP_CODE, STEP_ACTION};
+use stint_checkers::{Run, SKIP_CODE, STEP_ACTION, SecretRead};
 use stint_consensus::{
     Config, JoinConfig, LogRetention, Member, Replica, Timing, WallClock, join_via,
 };
@@ -19,7 +19,7 @@ use stint_gateway::Gateway;
 use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Store};
 use stint_tls::BoundListener;
-use stint_worker::{Action, CommandLine, RunOutput, Runner, Worker};
+use stint_worker::{Accepts, Action, CommandLine, RunOutput, Runner, Worker};
 
 use crate::disk::SimDisk;
 use crate::net;
@@ -232,6 +232,7 @@ pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::C
     }
     config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();
     config.ttl = TTL;
+    config.accepts = Accepts::Everything;
     config.runner = Some(Arc::new(FakeRunner { host: name.to_owned(), trace: trace.clone() }));
     config
 }
@@ -263,6 +264,15 @@ struct FakeRunner {
 impl Runner for FakeRunner {
     fn is_overloaded(&self) -> bool {
         self.trace.observations().overloaded.contains(&self.host)
+    }
+
+    fn receive_secrets(&self, job: &Job, attempt: &Attempt, values: BTreeMap<String, String>) {
+        let (lease, value) = (attempt.lease, values.into_values().next());
+        self.trace.log(now(), "run", &format!("{} {lease} gets the secret {value:?}", job.id));
+        if value.is_some() {
+            self.trace.count("secret delivered");
+        }
+        self.trace.observations().secret_reads.push(SecretRead { lease, at: now(), value });
     }
 
     fn run(

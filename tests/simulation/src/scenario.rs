@@ -28,10 +28,12 @@ use crate::{audit, client};
 /// The last host is not an initial member.
 const HOSTS: [&str; 4] = ["one", "two", "three", "four"];
 pub(crate) const INITIAL_MEMBERS: usize = 3;
-const CLIENT_NAMES: [&str; 3] = ["alice", "bob", WORKFLOW_CLIENT];
+const CLIENT_NAMES: [&str; 4] = ["alice", "bob", WORKFLOW_CLIENT, ADMIN_CLIENT];
 /// The client that uses workflows instead of plain jobs.
 const WORKFLOW_CLIENT: &str = "carol";
-/// The start time of every simulation. It is a multiple of every cron's period.
+/// The client that manages teams, secrets and backfills.
+const ADMIN_CLIENT: &str = "dave";
+/// The start time of every simulation, 2027-01-15T08:00:00Z. It is a multiple of the period of each of `CRONS`.
 pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// The duration of the fault phase.
@@ -137,10 +139,10 @@ fn start_clients(
             jobs: Vec::new(),
         };
         sim.client(name, async move {
-            if name == WORKFLOW_CLIENT {
-                client.run_workflows(FAULT_PHASE).await;
-            } else {
-                client.run(FAULT_PHASE).await;
+            match name {
+                WORKFLOW_CLIENT => client.run_workflows(FAULT_PHASE).await,
+                ADMIN_CLIENT => client.run_admin(FAULT_PHASE).await,
+                _ => client.run(FAULT_PHASE).await,
             }
             Ok(())
         });

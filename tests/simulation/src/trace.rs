@@ -75,10 +75,11 @@ impl Observations {
         let has_no_jobs = |name: &String| {
             self.latest.get(name).is_some_and(|(index, live)| *index >= healed_at && *live == 0)
         };
-        // A storm may hold a notification that has yet to become a job.
-        let has_no_storms =
-            self.entries.values().next_back().is_none_or(|last| last.storms.is_empty());
-        has_no_storms && self.members.iter().all(has_no_jobs)
+        // Storms and backfills have yet to create their jobs.
+        let is_settled = self.entries.values().next_back().is_none_or(|last| {
+            last.storms.is_empty() && !last.backfills.iter().any(|backfill| backfill.is_running())
+        });
+        is_settled && self.members.iter().all(has_no_jobs)
     }
 }
 

@@ -19,6 +19,17 @@ use tempfile::TempDir;
 const SEEDS: u64 = 2;
 /// This many seeds are enough to cover every kind of fault.
 const FULL_COVERAGE_SEEDS: usize = 20;
+/// The counters that show that the default seeds exercise every feature.
+const FEATURES: &[&str] = &[
+    "limits declared",
+    "step released",
+    "work deferred",
+    "batch accepted",
+    "dependant released",
+    "backfill job created",
+    "team job claimed",
+    "secret delivered",
+];
 /// Assumes a host with at least two cores.
 const PARALLELISM: usize = 2;
 /// The wall-clock limit for a blocked seed. A seed that loops hits `CPU_SECONDS_MAX` instead.
@@ -144,12 +155,12 @@ fn promises_hold_in_reproducible_simulations() {
     let traces: BTreeSet<_> =
         results.iter().map(|(.., output)| output.rsplit("trace ").next()).collect();
     assert_eq!(traces.len(), count, "different seeds should have different traces");
-    let has_rules = results.iter().any(|(.., output)| output.contains("limits declared"));
-    assert!(has_rules || count == 1, "no seed exercised limits and notifications");
-    let has_steps = results.iter().any(|(.., output)| output.contains("step released"));
-    assert!(has_steps || count == 1, "no seed ran a workflow");
+    let output: String = results.iter().map(|(.., output)| output.as_str()).collect();
+    if count > 1 {
+        assert_occurred(FEATURES, &output);
+    }
     if count >= FULL_COVERAGE_SEEDS {
-        check_kinds(&results.iter().map(|(.., output)| output.as_str()).collect::<String>());
+        check_kinds(&output);
     }
 }
 
@@ -180,9 +191,13 @@ fn check_kinds(output: &str) {
     let kinds = simulate(0, &["--kinds"]).output;
     let kinds = String::from_utf8_lossy(&kinds).into_owned();
     assert!(kinds.lines().count() > 10, "the list of kinds is incomplete: {kinds}");
+    assert_occurred(&kinds.lines().collect::<Vec<_>>(), output);
+}
+
+fn assert_occurred(kinds: &[&str], output: &str) {
     let missing: Vec<_> =
-        kinds.lines().filter(|kind| !output.contains(&format!("{kind:?}: "))).collect();
-    assert!(missing.is_empty(), "these faults occurred in no seed: {}", missing.join(", "));
+        kinds.iter().filter(|kind| !output.contains(&format!("{kind:?}: "))).collect();
+    assert!(missing.is_empty(), "these occurred in no seed: {missing:?}");
 }
 
 fn next(queue: &Mutex<VecDeque<u64>>) -> Option<u64> {

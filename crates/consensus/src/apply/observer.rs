@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use stint_core::{Event, State};
+use stint_core::{Budget, Event, State};
 
 /// An entry that was just applied, with its results.
 #[derive(Debug, Clone, Copy)]
@@ -26,4 +26,9 @@ pub trait ApplyObserver: Debug + Send + Sync {
 
     /// Called when a snapshot that ends at `index` has replaced the state.
     fn installed(&self, index: u64, state: &State);
+
+    /// Returns the budget of each entry, which must be the same on all replicas.
+    fn budget(&self) -> Budget {
+        Budget::DEFAULT
+    }
 }

@@ -107,7 +107,10 @@ impl StateMachine {
         let (index, mut answer, mut events) = (entry.log_id.index, None, Vec::new());
         if let Some((at, command, origin)) = command {
             let audit = origin.map(|origin| AuditRecord::begin(index, at, origin, &command));
-            let mut outcome = view.state.apply(at, command);
+            let mut outcome = match &self.0.observer {
+                Some(observer) => view.state.apply_within(at, command, observer.budget()),
+                None => view.state.apply(at, command),
+            };
             shorten_answer(&mut outcome.reply);
             if let Some(mut audit) = audit {
                 audit.refusal = outcome.reply.as_ref().err().cloned();

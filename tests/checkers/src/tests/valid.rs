@@ -1,5 +1,7 @@
 //! Builds a valid history by applying commands to the real state machine.
 
+mod features;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +21,7 @@ const EPOCH_MS: u64 = 1_800_000_000_000;
 const ACTION: &str = "work";
 pub(super) const SLOT: &str = "slot";
 const CRON_ACTION: &str = "beat";
+const TEAM_ACTION: &str = "web-report";
 const STEP: Duration = Duration::from_millis(100);
 
 struct Scenario {
@@ -169,14 +172,15 @@ impl Scenario {
 }
 
 /// Returns a history with two workers, a cron, a workflow run, and three jobs: one succeeds, one is canceled
-/// while running, and one is deleted.
+/// while running, and one is deleted. A batch, dependants, a backfill and a team's job follow.
 pub(super) fn valid_history() -> History {
     let epoch = Timestamp::from_ms(EPOCH_MS);
     let history = History { epoch, lease: Duration::from_secs(4), ..History::default() };
     let state = State::default();
     let mut scenario = Scenario { state, now: Duration::from_secs(1), history };
     for number in [1, 2] {
-        let actions = [ACTION, CRON_ACTION].map(|name| (name.into(), ActionOffer::default()));
+        let actions =
+            [ACTION, CRON_ACTION, TEAM_ACTION].map(|name| (name.into(), ActionOffer::default()));
         scenario.apply(Command::Register(Registration {
             previous: stint_core::Previous::default(),
             worker: worker(number),
@@ -191,6 +195,7 @@ pub(super) fn valid_history() -> History {
     run_jobs(&mut scenario);
     run_cron(&mut scenario);
     run_workflow(&mut scenario);
+    features::run(&mut scenario);
     record_final_states(&mut scenario);
     scenario.history
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use stint_checkers::{CallKind, KEY, NO_WORKFLOWS, WORKFLOW, random_workflows};
 use stint_core::JobId;
 
-use super::{Client, classify};
+use super::{Client, classify, id_of};
 use crate::trace::now;
 
 impl Client {
@@ -93,8 +93,4 @@ impl Client {
         let steps = page.get("jobs").and_then(Value::as_array).into_iter().flatten();
         self.jobs.extend(steps.filter_map(id_of));
     }
-}
-
-fn id_of(job: &Value) -> Option<JobId> {
-    job.get("id")?.as_str()?.parse().ok()
 }
