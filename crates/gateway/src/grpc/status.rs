@@ -82,9 +82,9 @@ mod tests {
     fn a_long_error_fits_the_headers_of_a_response() {
         for text in ["x", "é", " "].map(|text| text.repeat(100_000)) {
             let status = status(&ApiError::invalid_value(&text, &text));
-            let mut headers = axum::http::HeaderMap::new();
+            let mut headers = http::HeaderMap::new();
             status.add_header(&mut headers).unwrap();
-            let bytes: usize = headers.values().map(axum::http::HeaderValue::len).sum();
+            let bytes: usize = headers.values().map(http::HeaderValue::len).sum();
             assert!((4_000..16 * 1024).contains(&bytes), "{bytes} bytes");
             assert!(status.message().contains("(truncated from "), "{status}");
         }
