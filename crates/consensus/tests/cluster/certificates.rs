@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use futures_util::future::join_all;
 use hyper_util::rt::TokioIo;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use stint_consensus::{Config, LogRetention, Member, Replica};
+use stint_consensus::{Config, JoinConfig, LogRetention, Member, Origin, Replica, join};
+use stint_core::Command;
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::peer_client::PeerClient;
 use stint_storage::{Identity, Store};
@@ -16,8 +18,10 @@ use tokio::net::TcpStream;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::fake_worker::propose;
 use crate::foreign_peers::raft_messages;
 use crate::harness::{CLUSTER, id, listen, timing, until};
+use crate::promotion::invite;
 
 /// The replica under test. Its peers are 1 and 3.
 const US: u64 = 2;
@@ -124,6 +128,68 @@ async fn impersonators_and_non_members_are_rejected() {
     for replica in &replicas {
         replica.shutdown().await.expect("a clean shutdown");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_replica_follows_a_leader_that_joined_later() {
+    let dir = TempDir::new().expect("a temporary directory");
+    let authority = authority(dir.path());
+    let first = start(&authority, dir.path(), 1, None).await;
+    until("a leader", async || first.is_leader()).await;
+    // These entries fill several append messages, which precede the entry that adds the later leader.
+    for _ in 0..16 {
+        join_all((0..256).map(|_| propose(&first, Command::Tick))).await;
+    }
+    let second = start(&authority, dir.path(), 2, Some(&first)).await;
+    let voters = |via: &Replica| via.status().members.iter().filter(|one| one.is_voter).count();
+    until("two voters", async || voters(&second) == 2).await;
+    until("the removal", async || second.remove(&Origin::default(), id(1)).await.is_ok()).await;
+    drop(first.shutdown().await);
+
+    // The start of the log lists only the removed replica.
+    let third = start(&authority, dir.path(), 3, Some(&second)).await;
+
+    until("the new replica to vote", async || voters(&second) == 2).await;
+    until("the new replica to catch up", async || third.barrier().await.is_ok()).await;
+    for replica in [third, second] {
+        replica.shutdown().await.expect("a clean shutdown");
+    }
+}
+
+/// Starts a replica that joins through `via`, or else creates a cluster.
+async fn start(authority: &Authority, dir: &Path, number: u64, via: Option<&Replica>) -> Replica {
+    let (listener, peer_tls) = (listen(), Some(peers(authority, dir, number)));
+    let peer_address = listener.local_addr().expect("an address").to_string();
+    let member = Member { client_address: peer_address.clone(), peer_address };
+    let identity = Identity { replica: number, cluster: CLUSTER };
+    let store = Store::open(&dir.join(number.to_string()), identity).expect("a store");
+    let mut initial_members = BTreeMap::new();
+    if let Some(via) = via {
+        let known = via.status().members.into_iter();
+        let joining = JoinConfig {
+            id: id(number),
+            cluster: CLUSTER,
+            member,
+            secret: invite(via, number).await,
+            peers: known.map(|one| (one.id, one.member.peer_address)).collect(),
+            peer_tls: peer_tls.clone(),
+        };
+        join(joining, &store).await.expect("a valid invitation");
+    } else {
+        initial_members.insert(id(number), member);
+    }
+    let config = Config {
+        id: id(number),
+        cluster: CLUSTER,
+        initial_members,
+        peer_listener: listener.into(),
+        wall_clock: stint_consensus::WallClock::default(),
+        memory: stint_consensus::Memory::default(),
+        peer_tls,
+        timing: timing(),
+        retention: LogRetention::default(),
+    };
+    Replica::start(config, store).await.expect("a replica")
 }
 
 /// Writes a key with mode 0600, since replicas reject keys that others can read.

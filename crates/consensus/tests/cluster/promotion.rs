@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use sha2::{Digest as _, Sha256};
@@ -12,8 +11,8 @@ use stint_consensus::{Config, JoinConfig, LogRetention, Member, Memory, Replica,
 use stint_core::{Command, MembersChange, Span, TokenHash};
 use stint_storage::{Disk, FileHook, Identity, Store};
 
-use crate::fake_worker::{propose, submit};
-use crate::harness::{CLUSTER, Cluster, id, listen, timing, until};
+use crate::fake_worker::{FakeWorker, LONG, propose, submit};
+use crate::harness::{CLUSTER, Cluster, TIMEOUT, id, listen, timing, until};
 use crate::relay::Relay;
 
 const LEARNER: u64 = 4;
@@ -48,8 +47,8 @@ impl FileHook for GatedDisk {
         let mut permits = self.permits.lock();
         self.is_waiting.store(*permits == 0, Ordering::SeqCst);
         // The timeout lets a failed test end.
-        self.changed.wait_while_for(&mut permits, |left| *left == 0, Duration::from_secs(30));
-        *permits = permits.saturating_sub(1);
+        self.changed.wait_while_for(&mut permits, |left| *left == 0, TIMEOUT);
+        *permits = permits.checked_sub(1).unwrap_or(u64::MAX);
         Ok(())
     }
 }
@@ -58,6 +57,7 @@ impl FileHook for GatedDisk {
 async fn a_stalled_learner_is_not_promoted() {
     let cluster = Cluster::start(timing(), LogRetention::default()).await;
     let leader = cluster.replica(cluster.leader().await);
+    FakeWorker::register(leader, LONG).await;
     let disk = Arc::new(GatedDisk::default());
     disk.permit(u64::MAX);
     let dir = tempfile::tempdir().unwrap();
@@ -102,10 +102,8 @@ async fn start_cut_off(cluster: &Cluster, store: Store) -> (Replica, Relay) {
     let listener = listen();
     let relay = Relay::to(listener.local_addr().unwrap()).await;
     relay.cut();
-    let (via, secret) = (cluster.replica(0), "secret".to_owned());
-    let hash = TokenHash(Sha256::digest(&secret).into());
-    let invite = MembersChange::Invite { hash, expires_at: via.now().plus(Span::from_ms(600_000)) };
-    propose(via, Command::Members(Box::new(invite))).await;
+    let via = cluster.replica(0);
+    let secret = invite(via, LEARNER).await;
     let member =
         Member { peer_address: relay.address.clone(), client_address: relay.address.clone() };
     let peers = vec![(via.id(), cluster.peer_address(0).to_owned())];
@@ -124,4 +122,13 @@ async fn start_cut_off(cluster: &Cluster, store: Store) -> (Replica, Relay) {
         retention: LogRetention::default(),
     };
     (Replica::start(config, store).await.unwrap(), relay)
+}
+
+/// Creates an invitation for a replica, and returns its secret.
+pub(crate) async fn invite(via: &Replica, replica: u64) -> String {
+    let secret = format!("secret of {replica}");
+    let hash = TokenHash(Sha256::digest(&secret).into());
+    let invite = MembersChange::Invite { hash, expires_at: via.now().plus(Span::from_ms(600_000)) };
+    propose(via, Command::Members(Box::new(invite))).await;
+    secret
 }
