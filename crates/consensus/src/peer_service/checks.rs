@@ -42,7 +42,8 @@ fn is_newer_member(node: &Node, sender: Sender) -> bool {
     if node.is_member(id.get()) || node.applied.read().state.is_removed(id) {
         return false;
     }
-    sender.is_keyring_holder || !node.members().0.contains(&node.id.get())
+    let has_joined = node.peer_table.initial_members.is_empty();
+    sender.is_keyring_holder || (has_joined && !node.members().0.contains(&node.id.get()))
 }
 
 /// Stops a sole voter that a newer member has contacted. No replica can join without a sole voter, so its disk was
