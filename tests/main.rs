@@ -22,6 +22,7 @@ mod faults {
     pub(crate) mod fencing;
     mod nemesis;
     mod power_loss;
+    mod random_operations;
 }
 
 /// Features, as clients and operators use them.
@@ -50,7 +51,7 @@ mod integration {
     mod results;
     mod retention;
     mod secrets;
-    mod setup;
+    pub(crate) mod setup;
     mod stats;
     mod teams;
     mod top;

@@ -5,6 +5,7 @@ pub(crate) mod certificates;
 pub(crate) mod cluster;
 pub(crate) mod disk;
 pub(crate) mod document;
+pub(crate) mod faketime;
 pub(crate) mod freezer;
 pub(crate) mod guardians;
 pub(crate) mod hosts;

@@ -7,7 +7,7 @@ mod endurance;
 mod hosts;
 mod members;
 mod restore;
-mod site;
+pub(crate) mod site;
 
 use std::fs;
 use std::path::Path;

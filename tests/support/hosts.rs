@@ -5,15 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::faketime;
 use super::program::under_test;
-
-/// Paths of libfaketime on Debian and other distributions.
-const FAKETIME: &[&str] = &[
-    "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
-    "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
-    "/usr/lib/faketime/libfaketimeMT.so.1",
-    "/usr/lib64/faketime/libfaketimeMT.so.1",
-];
 
 /// Number of /24 subnets in 198.18.0.0/15, the range reserved for testing.
 const NETS: u32 = 512;
@@ -25,19 +18,16 @@ pub(crate) struct Hosts {
     net: u32,
     /// The files that hold each host's clock offset.
     clocks: Vec<PathBuf>,
-    faketime: &'static str,
 }
 
 impl Hosts {
     /// Creates `count` hosts on subnet `net` (below 512), or on the next free one. A killed test leaves its
     /// subnet behind.
     pub(crate) fn new(net: u32, count: usize, dir: &Path) -> Self {
-        let faketime = FAKETIME.iter().find(|file| Path::new(file).exists());
-        let faketime = faketime.expect("libfaketime is missing (Debian: apt install libfaketime)");
         let clocks = (0..count).map(|i| dir.join(format!("clock-{i}"))).collect();
         let net = (0..NETS).map(|next| (net + next) % NETS).find(|net| try_claim(*net));
         let net = net.expect("no free subnet");
-        let hosts = Self { bridge: bridge(net), net, clocks, faketime };
+        let hosts = Self { bridge: bridge(net), net, clocks };
         let Self { bridge, .. } = &hosts;
         ip(&["address", "add", &format!("{}/24", hosts.host(253)), "dev", bridge]);
         ip(&["link", "set", bridge, "up"]);
@@ -66,11 +56,7 @@ impl Hosts {
     pub(crate) fn command(&self, i: usize) -> Command {
         let mut command = self.enter(i);
         if self.clocks[i].exists() {
-            command
-                .arg("env")
-                .arg(format!("LD_PRELOAD={}", self.faketime))
-                .arg(format!("FAKETIME_TIMESTAMP_FILE={}", self.clocks[i].display()))
-                .args(["FAKETIME_NO_CACHE=1", "FAKETIME_DONT_FAKE_MONOTONIC=1"]);
+            command.arg("env").args(faketime::variables(&self.clocks[i]));
         }
         command.arg(under_test());
         command
@@ -124,9 +110,7 @@ impl Hosts {
 
     /// Sets the wall clock of host `i` to this offset from the real time.
     pub(crate) fn set_clock(&self, i: usize, offset_seconds: i64) {
-        let new = self.clocks[i].with_extension("new");
-        fs::write(&new, format!("{offset_seconds:+}\n")).expect("I/O error");
-        fs::rename(&new, &self.clocks[i]).expect("I/O error");
+        faketime::set(&self.clocks[i], offset_seconds);
     }
 
     /// Makes processes started from now on use the real clock, which is cheaper.

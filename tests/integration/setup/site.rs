@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
@@ -9,12 +10,12 @@ use tempfile::TempDir;
 
 use crate::support::hosts::Hosts;
 use crate::support::program::{CommandOutput, under_test};
-use crate::support::{loopback, wait_for};
+use crate::support::{faketime, loopback, wait_for};
 
 const HOSTS: usize = 5;
 
 /// Five hosts. Dropping this kills their services.
-pub(super) struct Site {
+pub(crate) struct Site {
     /// The running service of each host. Each stops when its standard input closes.
     services: BTreeMap<usize, Child>,
     /// `None` if the hosts are loopback addresses.
@@ -30,7 +31,7 @@ pub(super) struct Invitations {
 }
 
 impl Site {
-    pub(super) fn on_loopback() -> Self {
+    pub(crate) fn on_loopback() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         Self { services: BTreeMap::new(), namespaces: None, net: loopback::next_net(), dir }
     }
@@ -42,33 +43,42 @@ impl Site {
         site
     }
 
-    pub(super) fn ip(&self, host: usize) -> String {
+    pub(crate) fn ip(&self, host: usize) -> String {
         let (first, second) = self.net;
         let loopback = || format!("127.{first}.{second}.{}", host + 1);
         self.namespaces.as_ref().map_or_else(loopback, |hosts| hosts.host(host))
     }
 
     /// Returns the path of a file on a host. With an empty `name`, that is the directory of all its files.
-    pub(super) fn path(&self, host: usize, name: &str) -> String {
+    pub(crate) fn path(&self, host: usize, name: &str) -> String {
         format!("{}/host-{host}/{name}", self.dir.path().display())
     }
 
-    pub(super) fn read(&self, host: usize, name: &str) -> String {
+    pub(crate) fn read(&self, host: usize, name: &str) -> String {
         fs::read_to_string(self.path(host, name)).unwrap_or_else(|error| panic!("{name}: {error}"))
     }
 
-    pub(super) fn replica_id(&self, host: usize) -> String {
+    pub(crate) fn replica_id(&self, host: usize) -> String {
         let config: toml::Table = self.read(host, "stint.toml").parse().expect("invalid TOML");
         config["replica"]["id"].as_str().expect("no id").to_owned()
     }
 
-    pub(super) fn command(&self, host: usize) -> Command {
+    pub(crate) fn command(&self, host: usize) -> Command {
         let mut command = self
             .namespaces
             .as_ref()
-            .map_or_else(|| Command::new(under_test()), |hosts| hosts.command(host));
+            .map_or_else(|| self.loopback_command(host), |hosts| hosts.command(host));
         command.env_remove("STINT_TOKEN").env("XDG_CONFIG_HOME", self.path(host, "user"));
         command.stdin(Stdio::null());
+        command
+    }
+
+    /// Uses the host's own files `clock` and `stint`, if it has them.
+    fn loopback_command(&self, host: usize) -> Command {
+        let own = |name| Some(PathBuf::from(self.path(host, name))).filter(|file| file.exists());
+        let mut command = Command::new("env");
+        command.args(own("clock").iter().flat_map(|clock| faketime::variables(clock)));
+        command.arg(own("stint").unwrap_or_else(under_test));
         command
     }
 
@@ -86,7 +96,7 @@ impl Site {
         command
     }
 
-    pub(super) fn set_up(&self, host: usize, args: &[&str]) -> CommandOutput {
+    pub(crate) fn set_up(&self, host: usize, args: &[&str]) -> CommandOutput {
         finish(self.setup_command(host, args))
     }
 
@@ -123,7 +133,7 @@ impl Site {
     }
 
     /// Starts the host's replica or worker.
-    pub(super) fn serve(&mut self, host: usize) {
+    pub(crate) fn serve(&mut self, host: usize) {
         let mut command = self.command(host);
         let worker = self.path(host, "worker.toml");
         if fs::exists(&worker).expect("I/O error") {
@@ -136,10 +146,15 @@ impl Site {
         self.services.insert(host, command.spawn().expect("spawn failed"));
     }
 
-    pub(super) fn kill(&mut self, host: usize) {
+    pub(crate) fn kill(&mut self, host: usize) {
         let mut child = self.services.remove(&host).expect("the service is not running");
         child.kill().expect("kill failed");
         child.wait().expect("wait failed");
+    }
+
+    /// Returns the process of the host's service, from `serve` until `kill`.
+    pub(crate) fn service(&mut self, host: usize) -> Option<&mut Child> {
+        self.services.get_mut(&host)
     }
 
     pub(super) fn restart(&mut self, host: usize) {
@@ -251,7 +266,7 @@ impl CommandOutput {
     }
 }
 
-pub(super) fn finish(mut command: Command) -> CommandOutput {
+pub(crate) fn finish(mut command: Command) -> CommandOutput {
     let output = command.output().expect("spawn failed");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     CommandOutput {

@@ -1,0 +1,90 @@
+//! Random sequences of routine operations, on clusters that manage their own certificates.
+//!
+//! A seed determines a sequence (`plan`), which an operator performs with the command line (`operator`, `steps`).
+//! Afterwards the cluster must be healthy and have every accepted job (`checks`). Apart from the sequence, the
+//! operator does only what the cluster's messages suggest (`advice`).
+//!
+//! To add an operation, give it a variant and a move in `plan`, and perform it in `steps`. That changes the
+//! sequence of every seed, so choose new [`FIXED_SEEDS`] if `the_fixed_seeds_use_every_operation` fails.
+
+mod advice;
+mod checks;
+mod operator;
+mod plan;
+mod steps;
+
+use std::collections::HashSet;
+use std::mem::discriminant;
+use std::panic::catch_unwind;
+use std::sync::Mutex;
+use std::time::{Duration, Instant, SystemTime};
+
+use crate::support::{lock, number, print};
+use operator::Operator;
+use plan::Plan;
+
+/// Short sequences that together have every operation, and the combinations that have broken a cluster before.
+const FIXED_SEEDS: &[u64] = &[1_430, 7_647, 8_530];
+
+/// The number of sequences that run at once. They mostly wait for elections and leases.
+const AT_ONCE: usize = 3;
+
+#[test]
+#[ignore = "needs libfaketime and openssl"]
+fn chosen_seeds_end_with_a_healthy_cluster() {
+    let seeds = std::env::var("STINT_OPERATIONS_SEEDS").map_or_else(
+        |_| FIXED_SEEDS.to_vec(),
+        |list| list.split(',').map(|seed| seed.parse().expect("a seed is a number")).collect(),
+    );
+    run_all(seeds.into_iter());
+}
+
+#[test]
+#[ignore = "needs libfaketime and openssl, and takes half an hour"]
+fn new_seeds_end_with_a_healthy_cluster() {
+    let end = Instant::now() + Duration::from_secs(number("STINT_OPERATIONS_SECONDS", 1_800));
+    let first = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    run_all((first..).take_while(|_| Instant::now() < end));
+}
+
+#[test]
+fn the_fixed_seeds_use_every_operation() {
+    let operations = |seed| Plan::new(seed).steps.into_iter().map(|step| step.operation);
+    let used: HashSet<_> =
+        FIXED_SEEDS.iter().copied().flat_map(operations).map(|one| discriminant(&one)).collect();
+    let unused = (0..1_000).flat_map(operations).find(|one| !used.contains(&discriminant(one)));
+    assert!(unused.is_none(), "no fixed seed has an operation like {unused:?}");
+}
+
+/// Runs every seed, also after one has failed.
+fn run_all(seeds: impl Iterator<Item = u64> + Send) {
+    let (seeds, outcomes) = (Mutex::new(seeds), Mutex::new(Vec::new()));
+    let next = || lock(&seeds).next();
+    let run_in_turn = || {
+        while let Some(seed) = next() {
+            let has_passed = catch_unwind(|| run(seed)).is_ok();
+            lock(&outcomes).push((seed, has_passed));
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(run_in_turn);
+        }
+    });
+    let outcomes = lock(&outcomes);
+    let failed: Vec<_> = outcomes.iter().filter(|(_, ok)| !ok).map(|(seed, _)| seed).collect();
+    assert!(failed.is_empty(), "of {} seeds, these failed: {failed:?}", outcomes.len());
+    print(&format!("{} seeds passed", outcomes.len()));
+}
+
+fn run(seed: u64) {
+    let (plan, began) = (Plan::new(seed), Instant::now());
+    let mut operator = Operator::new(seed, &plan.released);
+    operator.create_cluster(plan.has_retention());
+    for step in &plan.steps {
+        operator.perform(*step);
+        operator.submit_job();
+    }
+    operator.check_everything();
+    print(&format!("seed {seed}: {} steps passed in {:.0?}", plan.steps.len(), began.elapsed()));
+}

@@ -1,0 +1,31 @@
+//! Gives a process a wall clock that follows the offset in a file. Needs libfaketime.
+
+use std::fs;
+use std::path::Path;
+
+/// Paths of libfaketime on Debian and other distributions.
+const FAKETIME: &[&str] = &[
+    "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
+    "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
+    "/usr/lib/faketime/libfaketimeMT.so.1",
+    "/usr/lib64/faketime/libfaketimeMT.so.1",
+];
+
+/// Returns the arguments of `env` that make a program use the clock in this file.
+pub(crate) fn variables(clock: &Path) -> [String; 4] {
+    let library = FAKETIME.iter().find(|file| Path::new(file).exists());
+    let library = library.expect("libfaketime is missing (Debian: apt install libfaketime)");
+    [
+        format!("LD_PRELOAD={library}"),
+        format!("FAKETIME_TIMESTAMP_FILE={}", clock.display()),
+        "FAKETIME_NO_CACHE=1".to_owned(),
+        "FAKETIME_DONT_FAKE_MONOTONIC=1".to_owned(),
+    ]
+}
+
+/// Sets a clock to this offset from the real time.
+pub(crate) fn set(clock: &Path, offset_seconds: i64) {
+    let new = clock.with_extension("new");
+    fs::write(&new, format!("{offset_seconds:+}\n")).expect("I/O error");
+    fs::rename(&new, clock).expect("I/O error");
+}
