@@ -4,9 +4,8 @@ An entry has a name, a file, the original text (which must occur exactly once), 
 cheapest checker that must detect the bug: a package and arguments for `cargo test`.
 """
 
-CORE = ("stint-core", ["--test", "history", "--test", "simulation", "--test", "bounds"])
 HISTORY = ("stint-core", ["--test", "history"])
-SIMULATION = ("stint-core", ["--test", "simulation"])
+MODEL = ("stint-commands", ["--test", "commands", "the_state_matches_the_model"])
 
 
 def storage(name):
@@ -62,7 +61,7 @@ BUGS = [
     ("resent lines are duplicated", "crates/core/src/change/lines.rs",
      "lines.drain(..skipped.min(lines.len()));",
      "lines.drain(..skipped.min(0));",
-     SIMULATION),
+     MODEL),
     ("a gap in the output is accepted", "crates/core/src/change/lines.rs",
      "if first > known {",
      "if first > known.saturating_add(1_000_000) {",
@@ -70,7 +69,7 @@ BUGS = [
     ("a finished job is forgotten immediately", "crates/core/src/state/recent.rs",
      "        self.ids.contains(&id)\n",
      "        self.ids.contains(&id) && self.ids.len() > RECENTLY_ENDED_MAX\n",
-     SIMULATION),
+     MODEL),
     ("unique keys are ignored", "crates/core/src/change/submit.rs",
      "let key = new.policy.unique_key.as_ref()?;",
      "let key = new.policy.unique_key.as_ref().filter(|key| key.is_empty())?;",

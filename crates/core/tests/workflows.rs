@@ -1,4 +1,4 @@
-//! Tests workflows and jobs that wait for other jobs: an example for each rule, and random graphs under faults.
+//! Tests workflows and jobs that wait for other jobs, with an example for each rule.
 
 mod workflows {
     mod after;
@@ -7,7 +7,6 @@ mod workflows {
     mod cluster;
     mod declare;
     mod memory;
-    mod random;
     mod results;
     mod resume;
     mod steps;

@@ -1,0 +1,121 @@
+//! Generates tokens, stored secrets and membership changes.
+
+use stint_core::{
+    Ciphertext, Command, GRANTS_MAX, Grants, Level, MembersChange, NewToken, Role, SecretId,
+    SecretKey, SecretsChange, Timestamp, Token, TokenId, WrappedKey, limits,
+};
+
+use super::Generator;
+use super::values::worker_id;
+use crate::plan::Feature;
+
+/// The bytes that encryption adds to a secret, rounded up.
+const CIPHER_OVERHEAD: usize = 64;
+
+impl Generator<'_> {
+    pub(super) fn change_tokens(&mut self) {
+        let known = self.pick(self.state().tokens()).map(|token| Token::clone(token));
+        let hash = self.secret(40);
+        self.propose(match (self.below(11), known) {
+            (0 | 1, _) => Command::Close { hash },
+            (2, _) => Command::ResetAdmin { hash },
+            (3, Some(Token { user, role, grants, hash, expires_at, description, sign_in, .. })) => {
+                let description = if self.one_in(2) { description } else { "other".to_owned() };
+                let new = NewToken { user, role, grants, hash, expires_at, description, sign_in };
+                Command::CreateToken(Box::new(new))
+            }
+            (4..7, known) => {
+                let known = known.filter(|_| !self.is_faulty(6));
+                Command::RevokeToken { id: known.map_or(TokenId::of(hash), |token| token.id) }
+            }
+            _ => Command::CreateToken(Box::new(self.new_token())),
+        });
+    }
+
+    fn new_token(&self) -> NewToken {
+        let mut grants = Grants::default();
+        if self.uses(Feature::Teams, 2) {
+            let teams = self.state().teams().take(self.count(0..=1, GRANTS_MAX - 1));
+            grants.teams = teams.map(|(name, _)| (name.clone(), self.one_of(&Role::ALL))).collect();
+            grants.actions.insert(self.action());
+        }
+        let bad_user =
+            || self.one_of(&["", "a:b", &"a".repeat(limits::NAME_BYTES_MAX + 1)]).to_owned();
+        NewToken {
+            user: if self.is_faulty(6) { bad_user() } else { self.user() },
+            role: (!self.uses(Feature::Teams, 3)).then(|| self.one_of(&Role::ALL)),
+            grants,
+            hash: self.secret(40),
+            expires_at: self.maybe(2, || Timestamp::from_ms(self.future().as_ms() - 30)),
+            description: self.text(limits::DESCRIPTION_BYTES_MAX),
+            sign_in: self.uses(Feature::Teams, 3).then(|| self.secret(20)),
+        }
+    }
+
+    pub(super) fn change_secrets(&mut self) {
+        let team = self.pick(self.state().teams()).filter(|_| self.one_in(2));
+        let name =
+            if self.is_faulty(10) { ".bad".to_owned() } else { self.name(&["key", "password"]) };
+        let id = SecretId { team: team.map(|(name, _)| name.clone()), name };
+        let key = self.state().secret_key().filter(|_| !self.is_faulty(10)).map(|key| key.id);
+        let change = match (self.below(10), key) {
+            (0, _) | (_, None) => {
+                let ciphertext = Ciphertext(vec![1; 60]);
+                let wrapped =
+                    self.maybe(2, || WrappedKey { recovery_id: self.id_bytes(), ciphertext });
+                let revision = self.state().secrets_revision() + u64::from(self.is_faulty(10));
+                let values =
+                    self.state().secrets().map(|one| Ciphertext(vec![2; one.value.0.len()]));
+                let key = SecretKey { id: self.id_bytes(), revision, wrapped };
+                SecretsChange::ReplaceKey { key, values: values.collect() }
+            }
+            (1, _) => SecretsChange::RefuseOversized { id },
+            (2, _) => SecretsChange::Delete { id },
+            (3, Some(key)) if !self.has_fresh_names => SecretsChange::DropKey { key },
+            (_, Some(key)) => {
+                let bytes = self.count(1..=9, limits::SECRET_BYTES_MAX) + CIPHER_OVERHEAD;
+                SecretsChange::Put { id, key, value: Ciphertext(vec![3; bytes]), by: self.user() }
+            }
+        };
+        self.propose(Command::Secrets(Box::new(change)));
+    }
+
+    pub(super) fn change_members(&mut self) {
+        // Only some of these replicas have a worker.
+        let replica = worker_id(3 + self.below(6));
+        let hash = self.secret(3);
+        let change = match self.below(16) {
+            0..5 => {
+                let known = self.state().invitations().find(|one| one.hash == hash);
+                let span = if self.is_faulty(8) { 1 << 40 } else { self.span().as_ms() };
+                let new = Timestamp::from_ms(self.now() + span - 20);
+                let known = known.filter(|_| self.one_in(2)).map(|one| one.expires_at);
+                MembersChange::Invite { hash, expires_at: known.unwrap_or(new) }
+            }
+            5..11 => {
+                // A replica with exactly the current level blocks a raise.
+                let newest_level =
+                    Level::new(self.state().level().get() + self.one_of(&[0, 1, 1, 2]) - 1);
+                MembersChange::Join {
+                    hash,
+                    replica,
+                    disk: [self.one_of(&[0, 0, 1]); 16],
+                    newest_level,
+                }
+            }
+            11 => MembersChange::Remove { replica },
+            12 => MembersChange::Lead { replica },
+            13 => MembersChange::RevokeInvitation { hash },
+            14 => MembersChange::RotateAuthority,
+            _ => {
+                self.cluster.back_up_and_restore();
+                self.propose(Command::ResetAfterRecovery);
+                return self.start_some_worker();
+            }
+        };
+        self.propose(Command::Members(Box::new(change)));
+        if matches!(change, MembersChange::Join { .. }) && self.has(Feature::Upgrades) {
+            self.raise_level();
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Generates crons, their ticks and their backfills. The core does not read a schedule, so the ticks are arbitrary.
+
+use std::collections::BTreeSet;
+
+use stint_core::{
+    BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronKey, CronPolicy, Day,
+    Firing, Generation, Level, Missed, NewBackfill, NewCron, Overlap, Passed, Rerun, RunOptions,
+    ScheduledTime, Timeout, Timestamp, limits,
+};
+
+use super::Generator;
+use super::values::{narrow, padded, wide};
+use crate::plan::Feature;
+
+const fn at(ms: u64) -> Timestamp {
+    Timestamp::from_ms(ms)
+}
+
+impl Generator<'_> {
+    pub(super) fn change_cron(&mut self) {
+        let cron = self.cron_key();
+        self.propose(match (self.below(12), self.state().cron(&cron)) {
+            (0, _) => Command::DeleteCron { undecided: self.undecided(&cron).map(Box::new), cron },
+            (1, _) => Command::PauseCron { cron },
+            (2 | 3, _) => Command::ResumeCron { cron },
+            (4 | 5, _) => {
+                let options = self.uses(Feature::Backfills, 2).then(|| RunOptions {
+                    time: ScheduledTime::utc(at(self.now() - self.below(100_000))),
+                    parameters: self.parameters(limits::PARAMETER_BYTES_MAX),
+                });
+                let (job, id_sequence) = (self.job_id(), self.id_sequence());
+                Command::RunCron { cron, job, id_sequence, options: options.map(Box::new) }
+            }
+            (6 | 7, Some(known)) => Command::PutCron(Box::new(self.cron_again(known))),
+            _ => Command::PutCron(Box::new(self.new_cron())),
+        });
+    }
+
+    /// Picks a cron, usually an existing one.
+    pub(super) fn cron_key(&self) -> CronKey {
+        let known = self.pick(self.state().crons()).filter(|_| !self.is_faulty(8));
+        known.map_or_else(|| self.action().into(), |cron| cron.key())
+    }
+
+    pub(super) fn new_cron(&self) -> NewCron {
+        let spec = self.spec();
+        let is_named = self.is_at(Level::THIRD) && (self.has_fresh_names || self.one_in(2));
+        let name = is_named.then(|| self.name(&["daily", "weekly"]));
+        let name =
+            name.map(|name| name.chars().take(limits::CRON_NAME_BYTES_MAX).collect::<String>());
+        let key = CronKey { action: spec.action.clone(), name: name.map(Into::into) };
+        let is_run = self.state().workflow(&spec.action).is_some();
+        // The proposer evaluates the schedule on a clock that differs from the leader's.
+        let anchor = self.now() + self.below(100) - 50;
+        let wait = if self.is_faulty(15) { 0 } else { 1 + self.below(300) };
+        let most = limits::SCHEDULE_BYTES_MAX;
+        let bytes = if self.is_faulty(20) { most + 1 } else { self.count(0..=0, most) };
+        NewCron {
+            id: CronId::from_bytes(self.id_bytes()),
+            undecided: self.undecided(&key),
+            name: key.name,
+            set: self.uses(Feature::Declarations, 6).then(|| self.set()),
+            paused: self.uses(Feature::Declarations, 4).then(|| self.one_in(2)),
+            spec,
+            retries: self.maybe(2, || self.retries()).filter(|_| !is_run),
+            schedule: padded("@hourly", bytes),
+            time_zone: self.maybe(3, || self.named("Europe/Berlin")),
+            policy: self.cron_policy(),
+            anchor: at(anchor),
+            next_run: at(anchor + wait),
+        }
+    }
+
+    /// Repeats the command that created a cron, or changes only its jobs.
+    fn cron_again(&self, cron: &Cron) -> NewCron {
+        NewCron {
+            id: cron.id,
+            name: cron.name.clone(),
+            set: cron.set.clone(),
+            paused: None,
+            spec: cron.spec.clone(),
+            retries: if self.one_in(3) { Some(self.retries()) } else { cron.retries },
+            schedule: cron.schedule.clone(),
+            time_zone: cron.time_zone.clone(),
+            policy: cron.policy.clone(),
+            anchor: cron.anchor,
+            next_run: at(cron.anchor.as_ms() + 1),
+            undecided: None,
+        }
+    }
+
+    fn cron_policy(&self) -> CronPolicy {
+        let span = |text: &str| Timeout::parse(text).expect("a duration");
+        let calendars = || {
+            if !self.uses(Feature::Calendars, 4) {
+                return BTreeSet::new();
+            }
+            let known = self.state().calendars().map(|calendar| calendar.name.clone());
+            let known = known.take(self.count(1..=1, limits::CRON_CALENDARS_MAX / 2));
+            known.chain(self.is_faulty(4).then(|| self.calendar_name())).collect()
+        };
+        CronPolicy {
+            missed: self.one_of(&Missed::ALL),
+            window: span(self.one_of(&["", "", "100ms", "0s", "1s", "24h"])),
+            overlap: self.one_of(&Overlap::ALL),
+            jitter: span(if self.is_faulty(30) { "25h" } else { self.one_of(&["", "", "200ms"]) }),
+            except: calendars(),
+            only: calendars(),
+            everywhere: self.uses(Feature::Placement, 3),
+        }
+    }
+
+    pub(super) fn fire(&mut self) {
+        let count = self.count(1..=4, limits::FIRINGS_PER_ENTRY_MAX);
+        let mut crons: Vec<_> = self.state().crons_due(at(self.now())).take(count).collect();
+        if crons.is_empty() {
+            crons.extend(self.pick(self.state().crons()));
+        }
+        let ticks_max = (limits::TICKS_PER_ENTRY_MAX / crons.len().max(1)).max(1);
+        let mut all: Vec<_> = crons
+            .iter()
+            .map(|cron| self.firing(cron, self.count(1..=6, ticks_max), true))
+            .collect();
+        let is_faulty = self.is_faulty(5);
+        if let Some(firing) = all.first_mut().filter(|_| is_faulty) {
+            match self.below(10) {
+                0 => firing.generation = Generation(firing.generation.0 + 1),
+                1 => firing.cursor = at(firing.cursor.as_ms() + 1),
+                2 => firing.ticks.reverse(),
+                3 => firing.ticks.push(at(self.now() + 100_000)),
+                4 => firing.next_run = Some(firing.cursor),
+                5 => (firing.ticks, firing.passed) = (Vec::new(), None),
+                6 => firing.passed = Some(Passed { last: firing.cursor, count: 0 }),
+                7 => firing.ticks = vec![firing.cursor; limits::TICKS_PER_ENTRY_MAX + 1],
+                8 => all = vec![all[0].clone(); limits::FIRINGS_PER_ENTRY_MAX + 1],
+                _ => firing.cron = "unknown".into(),
+            }
+        }
+        self.propose(Command::Fire(all));
+    }
+
+    /// Lists up to `count` ticks from the cron's next one, and with `are_due` only those that are due.
+    fn firing(&self, cron: &Cron, count: usize, are_due: bool) -> Firing {
+        let cursor = cron.next_run.unwrap_or(at(self.now()));
+        let interval = self.one_of(&[1, 10, 100, 1_000]);
+        let nth = |number: usize| at(cursor.as_ms() + wide(number) * interval);
+        let is_listed = |tick: &Timestamp| !are_due || cron.with_jitter(*tick) <= at(self.now());
+        let mut ticks: Vec<_> = (0..count).map(nth).take_while(is_listed).collect();
+        let next_run = (!self.one_in(25)).then(|| nth(ticks.len()));
+        let skipped = self.maybe(6, || (1 + self.index(3)).min(ticks.len())).unwrap_or(0);
+        let passed =
+            ticks.drain(..skipped).next_back().map(|last| Passed { last, count: wide(skipped) });
+        let times = ticks.iter().filter(|_| self.has(Feature::Backfills));
+        Firing {
+            cron: cron.key(),
+            generation: cron.generation,
+            cursor,
+            passed,
+            times: times.map(|tick| ScheduledTime::utc(*tick)).collect(),
+            ticks,
+            has_more: self.one_in(5),
+            next_run,
+            day: self.has(Feature::Calendars).then(|| self.day()).filter(|_| !self.is_faulty(9)),
+        }
+    }
+
+    /// Returns one of the three days that firings have.
+    pub(super) fn day(&self) -> Day {
+        Day(self.one_of(&[0, 1, 2]))
+    }
+
+    /// Lists the ticks that a gateway sends when it removes a cron. They are sometimes too few, outdated, or missing
+    /// as with older gateways.
+    pub(super) fn undecided(&self, key: &CronKey) -> Option<Firing> {
+        let cron = self.state().cron(key).filter(|_| !self.one_in(5))?;
+        let mut firing = self.firing(cron, self.one_of(&[4, 100, 100]), false);
+        firing.next_run = firing.next_run.filter(|_| self.one_in(2));
+        firing.generation.0 += u64::from(self.is_faulty(10));
+        if self.one_in(10) {
+            (firing.cursor, firing.passed) = (at(firing.cursor.as_ms() - 1), None);
+            firing.ticks.insert(0, firing.cursor);
+        }
+        Some(firing)
+    }
+
+    pub(super) fn backfill(&mut self) {
+        let running = self.pick(self.state().running_backfills()).filter(|_| !self.one_in(6));
+        let change = match (running, self.pick(self.state().crons())) {
+            (Some(one), _) if self.one_in(6) => BackfillChange::Cancel(one.request.cron.clone()),
+            (Some(one), _) if !self.has_fresh_names => {
+                let after = one.cursor.as_ms() - u64::from(self.is_faulty(8));
+                let count = wide(self.count(1..=5, limits::BACKFILL_TICKS_PER_ENTRY_MAX));
+                let until = (after + count).min(one.request.until.as_ms());
+                BackfillChange::Extend(BackfillTicks {
+                    id: one.request.id,
+                    cron: one.request.cron.clone(),
+                    after: at(after),
+                    until: at(until),
+                    ticks: (after + 1..=until).map(|tick| ScheduledTime::utc(at(tick))).collect(),
+                    skipped: self.below(2),
+                })
+            }
+            (_, Some(cron)) => BackfillChange::Start(self.new_backfill(cron)),
+            (_, None) => return self.propose(Command::PutCron(Box::new(self.new_cron()))),
+        };
+        self.propose(Command::Backfill(Box::new(change)));
+    }
+
+    fn new_backfill(&self, cron: &Cron) -> NewBackfill {
+        let (until, total) = (cron.anchor.as_ms() - 1, wide(self.count(1..=8, 1_000_000)));
+        let running_max = limits::BACKFILL_RUNNING_MAX.try_into().expect("a small number");
+        NewBackfill {
+            id: BackfillId::from_bytes(self.id_bytes()),
+            cron: cron.key(),
+            generation: cron.generation,
+            from: Day::utc(at(until - total)),
+            to: Day::utc(at(until)),
+            after: at(until - total),
+            until: at(until),
+            total,
+            rerun: self.one_of(&Rerun::ALL),
+            max_running: narrow(self.count(1..=3, running_max)),
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Generates the commands of workers about their runs.
+
+use std::sync::Arc;
+
+use stint_core::{
+    Bottleneck, Command, Compaction, Epoch, Exit, ExitCause, Finished, Job, JobId, JobResult,
+    LeaseId, Line, Progress, SATURATED_ACTIONS_MAX, Saturation, Status, Stream, Usage, WorkerId,
+    limits,
+};
+
+use super::Generator;
+use super::values::narrow;
+use crate::plan::Feature;
+
+/// The values with which a worker identifies a run.
+#[derive(Clone, Copy)]
+pub(super) struct Held {
+    pub(super) worker: WorkerId,
+    pub(super) epoch: Epoch,
+    pub(super) job: JobId,
+    pub(super) lease: LeaseId,
+}
+
+impl Generator<'_> {
+    /// Picks a run. A faulty one has ended, or has the wrong lease, worker or epoch.
+    pub(super) fn some_run(&self) -> Held {
+        let running = self.pick(self.state().workers().flat_map(|worker| worker.runs.keys()));
+        let job = running.and_then(|id| self.state().job(*id)).filter(|_| !self.is_faulty(20));
+        let job = job.or_else(|| self.ended_job());
+        let attempts = job.map_or(&[][..], |job| &job.attempts);
+        let attempt = if self.is_faulty(10) { attempts.first() } else { attempts.last() };
+        let (Some(job), Some(attempt)) = (job, attempt) else {
+            let (worker, epoch) = self.caller();
+            return Held { worker, epoch, job: self.job_id(), lease: LeaseId(1) };
+        };
+        let (worker, epoch) =
+            if self.is_faulty(12) { self.caller() } else { (attempt.worker, attempt.epoch) };
+        let lease = LeaseId(attempt.lease.0 + u64::from(self.is_faulty(20)));
+        Held { worker, epoch, job: job.id, lease }
+    }
+
+    pub(super) fn claim(&mut self) {
+        let (worker, epoch) = self.caller();
+        let max = self.one_of(&[0, 1, 1, 2, 2, 10, 10, 10, u32::MAX]);
+        self.propose(Command::Claim { worker, epoch, max });
+    }
+
+    /// Lets a worker claim all that it can and finish its runs, several times.
+    pub(super) fn work(&mut self, rounds: usize) {
+        for _ in 0..rounds {
+            let (worker, epoch) = self.caller();
+            self.propose(Command::Claim { worker, epoch, max: u32::MAX });
+            self.finish_all(worker);
+        }
+    }
+
+    pub(super) fn finish_all(&mut self, worker: WorkerId) {
+        let Some(record) = self.state().worker(worker) else { return };
+        let runs = record.runs.iter().take(limits::BULK_MAX);
+        let runs = runs.map(|(job, lease)| self.finished(*job, *lease)).collect();
+        self.propose(Command::Finish { worker, epoch: record.epoch, runs });
+    }
+
+    pub(super) fn finish(&mut self) {
+        let Held { worker, epoch, job, lease } = self.some_run();
+        let mut runs = vec![self.finished(job, lease)];
+        let others = self.state().worker(worker).into_iter().flat_map(|worker| &worker.runs);
+        let others = others.filter(|(other, _)| **other != job && self.one_in(3)).take(2);
+        runs.extend(others.map(|(job, lease)| self.finished(*job, *lease)));
+        if self.is_faulty(6) {
+            runs.push(runs[0].clone());
+        }
+        self.propose(Command::Finish { worker, epoch, runs });
+    }
+
+    fn finished(&self, id: JobId, lease: LeaseId) -> Finished {
+        let job = self.state().job(id);
+        let has_result =
+            job.is_some_and(|job| job.step().is_some()) || self.uses(Feature::Reports, 3);
+        let usage = self.uses(Feature::Reports, 2).then(|| {
+            let amount = if self.is_stretched() { u64::MAX } else { self.below(1_000) };
+            Usage {
+                cpu_us: amount,
+                peak_memory_bytes: amount,
+                read_bytes: amount,
+                written_bytes: 1,
+            }
+        });
+        let is_stopped = job.is_some_and(|job| job.status == Status::CancelRequest);
+        let result = job.filter(|_| has_result).and_then(|job| self.result(job)).map(Arc::new);
+        Finished { job: id, lease, exit: self.exit(is_stopped), result, usage }
+    }
+
+    fn exit(&self, is_stopped: bool) -> Exit {
+        let of = |cause, code| Exit { cause, code, signal: None };
+        match self.below(24) {
+            0..10 if is_stopped => of(ExitCause::Canceled, -1),
+            10..13 => of(ExitCause::Own, self.one_of(&[1, 2, 9, 9])),
+            13 => of(ExitCause::AskedToWait(self.span()), 1),
+            14 => Exit { signal: Some(9), ..of(ExitCause::Own, 0) },
+            15 => of(self.one_of(&[ExitCause::Canceled, ExitCause::Deadline]), -1),
+            16 if self.has(Feature::Losses) => of(ExitCause::Shutdown, -1),
+            17 if self.uses(Feature::Disconnects, 2) => of(ExitCause::LeaseLost, -1),
+            18 => {
+                let reason = self.filler(self.one_of(&[12, limits::REASON_BYTES_MAX + 200]));
+                of(ExitCause::CouldNotStart(reason), -1)
+            }
+            _ => of(ExitCause::Own, 0),
+        }
+    }
+
+    fn result(&self, job: &Job) -> Option<JobResult> {
+        let text = match self.below(12) {
+            0 => return None,
+            1 => {
+                let location = self.text(limits::RESULT_LOCATION_BYTES_MAX);
+                return Some(JobResult::Reference { location, bytes: 1 << 40, sha256: [7; 32] });
+            }
+            2 => self.text(job.result_bytes_max()),
+            _ => self.item_list(job.result_bytes_max()),
+        };
+        Some(JobResult::Inline(text.into()))
+    }
+
+    pub(super) fn append_lines(&mut self) {
+        let Held { worker, epoch, job, lease } = self.some_run();
+        let next = self.state().job(job).map_or(0, |job| job.line_count);
+        let first = if self.is_faulty(8) { next + 1 } else { next.saturating_sub(self.below(3)) };
+        let most = limits::LINES_PER_ENTRY_MAX;
+        let count = if self.is_faulty(60) { most + 1 } else { self.count(0..=4, most) };
+        let text = self.text(990 * 1024 / count.max(1));
+        let stream = self.one_of(&[Stream::Out, Stream::Err, Stream::Note]);
+        let line = |number| Line { stream, text: format!("{number}{text}") };
+        let lines = (0..count).map(line).collect();
+        self.propose(Command::AppendLines { worker, epoch, job, lease, first, lines });
+    }
+
+    pub(super) fn give_token(&mut self) {
+        let Held { worker, epoch, job, lease } = self.some_run();
+        self.propose(Command::GiveToken { worker, epoch, job, lease, hash: self.secret(12) });
+    }
+
+    pub(super) fn report(&mut self) {
+        let Held { worker, epoch, job, lease } = self.some_run();
+        self.propose(match self.below(3) {
+            0 => {
+                let percent = self.maybe(2, || narrow(self.index(102)));
+                let progress =
+                    Progress { percent, message: self.text(Progress::MESSAGE_BYTES_MAX) };
+                Command::ReportProgress { worker, epoch, job, lease, progress }
+            }
+            1 => {
+                let count = self.count(0..=1, SATURATED_ACTIONS_MAX);
+                let mut oversized: Vec<_> =
+                    (1..count).map(|n| self.named(&n.to_string())).collect();
+                oversized.extend(self.maybe(2, || self.action().into()));
+                let bottleneck =
+                    self.one_of(&[Bottleneck::Cpu, Bottleneck::Memory, Bottleneck::Io]);
+                let report = Saturation { bottleneck, oversized: oversized.into_iter().collect() };
+                Command::ReportSaturation { worker, epoch, report: self.maybe(2, || report) }
+            }
+            _ => {
+                let workers = self.state().workers().map(|worker| (worker.id, worker.epoch));
+                Command::Renew(workers.chain([self.caller()]).collect())
+            }
+        });
+    }
+
+    pub(super) fn compact(&mut self) {
+        let Held { worker, epoch, job, lease } = self.some_run();
+        let by = self.state().settings().retention().filter(|_| !self.is_faulty(4));
+        let most = limits::COMPACTED_PER_ENTRY_MAX;
+        let jobs =
+            self.some_jobs(if self.is_faulty(30) { most + 1 } else { self.count(0..=3, most) });
+        let compaction = Compaction { worker, epoch, job, lease, by: by.unwrap_or_default(), jobs };
+        self.propose(Command::Compact(Box::new(compaction)));
+    }
+}

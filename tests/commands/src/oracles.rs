@@ -1,0 +1,132 @@
+//! Checks each entry with every oracle that describes the seed's features and can keep up with its size.
+
+mod comparison;
+mod model;
+mod promises;
+mod steps;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_core::{Command, Job, JobId, Outcome, Reply, State};
+
+use self::comparison::Comparison;
+use self::model::Model;
+use self::promises::Observer;
+use self::steps::Steps;
+use crate::coverage::Coverage;
+use crate::plan::{Plan, Scale};
+use crate::work::{self, Input};
+
+/// The number of live jobs or of workers above which the oracles that scan them after every entry stop.
+const SCANNED_MAX: usize = 300;
+
+pub(crate) struct Oracles {
+    model: Option<Model>,
+    observer: Option<Observer>,
+    steps: Steps,
+    /// A replica that was loaded from the last checkpoint, and applies the same entries.
+    twin: Option<State>,
+    /// Whether the state is small enough to copy for every entry.
+    is_copied: bool,
+}
+
+impl Oracles {
+    pub(crate) fn new(plan: &Plan, state: &State) -> Self {
+        Self {
+            model: (plan.scale == Scale::Modeled).then(|| Model::starting_at(&state.parts())),
+            observer: Some(Observer::new(plan, state)),
+            steps: Steps::new(plan),
+            twin: None,
+            is_copied: plan.scale != Scale::Large && !plan.is_aged,
+        }
+    }
+
+    /// Returns the copy that [`Self::check`] needs of the state before an entry.
+    pub(crate) fn copy_of(&self, state: &State) -> Option<State> {
+        self.is_copied.then(|| state.clone())
+    }
+
+    pub(crate) fn check(
+        &mut self,
+        before: Option<State>,
+        input: Input<'_>,
+        outcome: &Outcome,
+        after: &State,
+    ) {
+        let Input { at, command, .. } = input;
+        let is_pending = work::is_pending(after);
+        assert!(is_pending || !after.has_pending_work(), "no entry is due for the pending work");
+        if after.live_count().max(after.workers().len()) > SCANNED_MAX {
+            self.observer = None;
+        }
+        if let Some(observer) = &mut self.observer {
+            expect(observer.watch(command, outcome, after));
+        }
+        self.steps.watch(command, &outcome.events, is_pending);
+        if let Some(model) = &mut self.model {
+            expect(comparison::compare_outcomes(outcome, &model.apply(at.as_ms(), command)));
+            expect(Comparison { state: after, model }.compare_records());
+        }
+        if let Some(twin) = &mut self.twin {
+            let of_twin = input.apply_to(twin);
+            assert!(of_twin == *outcome, "the outcome differs after a checkpoint");
+        }
+        let Some(before) = before else { return };
+        if outcome.reply.is_err() {
+            expect(promises::check_refusal_is_noop(before, input, outcome, after));
+        } else if is_idempotent(command)
+            && !is_pending
+            && matches!(outcome.reply, Ok(Reply::Submitted(_) | Reply::Ok))
+        {
+            expect(promises::check_idempotent(after.clone(), input));
+        }
+    }
+
+    pub(crate) fn query(&self, state: &State, seed: u64, coverage: &mut Coverage) {
+        if let Some(model) = &self.model {
+            expect(Comparison { state, model }.compare_queries(seed, coverage));
+        }
+    }
+
+    pub(crate) fn set_twin(&mut self, restored: State, state: &State) {
+        let previous = self.twin.take();
+        self.twin = self.is_copied.then_some(restored);
+        assert!(previous.is_none_or(|twin| twin == *state), "the restored replica has diverged");
+    }
+
+    /// Checks the whole history, once all jobs have finished.
+    pub(crate) fn finish(&mut self, history: &BTreeMap<JobId, Arc<Job>>, coverage: &mut Coverage) {
+        self.steps.check(history);
+        if let Some(model) = &self.model {
+            coverage.see_rows(&model.rows);
+        }
+    }
+}
+
+#[track_caller]
+fn expect(checked: Result<(), String>) {
+    if let Err(broken) = checked {
+        panic!("{broken}");
+    }
+}
+
+/// Checks whether a gateway or leader may propose the command again after a lost reply.
+fn is_idempotent(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Submit(_)
+            | Command::PauseQueue { .. }
+            | Command::ResumeQueue { .. }
+            | Command::PutCron(_)
+            | Command::Fire(_)
+            | Command::PauseCron { .. }
+            | Command::ResumeCron { .. }
+            | Command::RunCron { .. }
+            | Command::PutActionConfig(_)
+            | Command::PutSettings(_)
+            | Command::Close { .. }
+            | Command::ResetAdmin { .. }
+            | Command::CreateToken(_)
+    )
+}

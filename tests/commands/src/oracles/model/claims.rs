@@ -1,0 +1,96 @@
+//! Models claims: a worker gets the first due jobs that fit and whose action it offers.
+
+use std::collections::BTreeMap;
+
+use stint_core::{
+    Attempt, Epoch, Event, Job, Refusal, Reply, Status, Timestamp, Worker, WorkerId, limits,
+};
+
+use super::{Answer, Model, need_of};
+
+impl Model {
+    pub(super) fn claim(&mut self, id: WorkerId, epoch: Epoch, max: u32) -> Answer {
+        self.check_not_removed(id)?;
+        let w = self.live_worker(id, epoch)?;
+        if !self.workers[w].is_confirmed {
+            return Err(Refusal::NotConfirmed(id));
+        }
+        let max = usize::try_from(max.min(limits::CLAIM_MAX)).expect("a small number");
+        let chosen = self.choose(&self.workers[w], max);
+        for i in &chosen {
+            let lease = self.next_lease();
+            let offer = self.offer_to(&self.workers[w], &self.jobs[*i].job.spec.action);
+            let mut traits = offer.expect("the worker has the action").traits;
+            if !self.workers[w].profile.as_ref().is_some_and(|profile| profile.keeps_runs) {
+                traits.disconnect_timeout = None;
+            }
+            let host = self.workers[w].host().filter(|_| self.level >= 6);
+            let host = host.unwrap_or_default().to_owned();
+            self.set_status(*i, Status::Running);
+            let job = &mut self.jobs[*i].job;
+            job.worker = Some(id);
+            job.attempt_count += 1;
+            let number = job.attempt_count;
+            job.attempts.push(Attempt {
+                number,
+                worker: id,
+                host,
+                epoch,
+                lease,
+                traits,
+                started_at: Timestamp::from_ms(self.now),
+                end: None,
+                usage: None,
+            });
+            self.emit(Event::Claimed, *i);
+        }
+        Ok(Reply::Claimed { count: u32::try_from(chosen.len()).expect("a small number") })
+    }
+
+    /// Returns the indexes of the jobs that the worker would claim.
+    pub(super) fn choose(&self, worker: &Worker, max: usize) -> Vec<usize> {
+        if worker.draining.is_some() {
+            return Vec::new();
+        }
+        let mut candidates: Vec<_> = (0..self.jobs.len())
+            .filter(|i| !self.jobs[*i].is_finished)
+            .filter(|i| {
+                Self::is_claimable_status(&self.jobs[*i].job) && self.is_due(&self.jobs[*i].job)
+            })
+            .filter(|i| self.offer_to(worker, &self.jobs[*i].job.spec.action).is_some())
+            .filter(|i| !self.paused.contains_key(&self.jobs[*i].job.spec.action))
+            .collect();
+        // The sort is stable, so ties stay in order of creation.
+        candidates.sort_by_key(|i| Self::place(&self.jobs[*i].job));
+        let mut used = self.used_by(worker.id);
+        let mut chosen = Vec::new();
+        for i in candidates {
+            let job = &self.jobs[i].job;
+            if chosen.len() < max && Self::fits(worker, &used, job) {
+                add(&mut used, job);
+                chosen.push(i);
+            }
+        }
+        chosen
+    }
+
+    pub(super) fn fits(worker: &Worker, used: &BTreeMap<String, u64>, job: &Job) -> bool {
+        let has = worker.capacity_set.as_ref().unwrap_or(&worker.capacity_declared);
+        need_of(job)
+            .iter()
+            .all(|(name, amount)| used.get(name).copied().unwrap_or(0) + amount <= has.amount(name))
+    }
+
+    /// Returns the capacity that a worker's runs use.
+    pub(super) fn used_by(&self, id: WorkerId) -> BTreeMap<String, u64> {
+        let mut used = BTreeMap::new();
+        self.runs_of(id).into_iter().for_each(|i| add(&mut used, &self.jobs[i].job));
+        used
+    }
+}
+
+fn add(used: &mut BTreeMap<String, u64>, job: &Job) {
+    for (name, amount) in need_of(job) {
+        *used.entry(name).or_default() += amount;
+    }
+}
