@@ -151,7 +151,9 @@ impl Cluster {
         // The wording of a refusal is not part of the state, and may change.
         match reply {
             Ok(Reply::Bulk(all)) => {
-                all.iter().for_each(|one| self.digest.update([one.is_ok().into()]))
+                for one in all {
+                    self.digest.update([one.is_ok().into()]);
+                }
             }
             Ok(_) => self.digest.update(&answer),
             Err(refusal) => self.digest.update(variant_name(refusal)),

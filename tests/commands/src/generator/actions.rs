@@ -40,7 +40,9 @@ impl Generator<'_> {
             let (count_max, bytes_max) =
                 (limits::ACTIONS_PER_WORKER_MAX - 4, limits::OFFERS_BYTES_MAX);
             let offer = ActionOffer { traits: self.traits(), ..ActionOffer::default() };
-            all.values_mut().for_each(|own| *own = offer.clone());
+            for own in all.values_mut() {
+                own.clone_from(&offer);
+            }
             let names = self.words(count_max, limits::NAME_BYTES_MAX, bytes_max - 1_024);
             all.extend(names.into_iter().map(|name| (name.into(), offer.clone())));
         }

@@ -170,9 +170,9 @@ impl Generator<'_> {
         }
         self.register(worker);
         if self.uses(Feature::Cancels, 2) {
-            self.cancel()
+            self.cancel();
         } else {
-            self.some_move()(self)
+            self.some_move()(self);
         }
         self.confirm(worker);
         self.accept_declarations(worker);

@@ -113,7 +113,7 @@ impl Generator<'_> {
             }
             (5, Some(nested)) => step.action = nested.into(),
             (6, _) if earlier.len() < 8 => {
-                (step.kind, step.action) = (StepKind::Command, own_action)
+                (step.kind, step.action) = (StepKind::Command, own_action);
             }
             _ => step.skip_exit_codes = [9].into(),
         }

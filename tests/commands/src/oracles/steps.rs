@@ -34,7 +34,9 @@ impl Steps {
     }
 
     pub(super) fn watch(&mut self, command: &Command, events: &[Event], has_pending_work: bool) {
-        events.iter().for_each(|event| self.watch_event(event));
+        for event in events {
+            self.watch_event(event);
+        }
         let Some(history) = &mut self.shared else { return };
         history.calls.extend(canceled_by(command).iter().map(|job| Call {
             via: String::new(),
