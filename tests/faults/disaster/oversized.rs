@@ -10,24 +10,25 @@ use crate::support::program::stint;
 use crate::support::{Cluster, Options};
 
 #[test]
-fn a_refusal_that_lists_many_values_is_truncated() {
+fn a_typo_among_many_values_gets_a_short_refusal() {
     let cluster = Cluster::start(&Options::default());
     let hosts: Vec<_> = (0..2_000).map(|number| format!("web-{number}.example.org")).collect();
     cluster.apply(&format!("[actions.deploy]\nshell = 'true'\nparameters.host.values = {hosts:?}"));
     let job = |host: &str| json!({"action": "deploy", "parameters": {"host": host}});
     let mut jobs = vec![job(&hosts[0]); 300];
     jobs.push(job("typo"));
-    let is_truncated =
-        |text: &str| text.contains("must be one of web-0.") && text.contains("(truncated from ");
+    let is_short = |text: &str| {
+        text.contains("2000 values that its action declares: web-0.") && text.len() < 2_000
+    };
     for i in 0..3 {
         for (route, body) in [("jobs", job("typo")), ("jobs/batch", json!({"jobs": jobs}))] {
             let response =
                 cluster.post_until(i, &format!("/api/v0/{route}"), &body.to_string(), 400);
-            assert!(is_truncated(&response.json().to_string()), "{response:?}");
+            assert!(is_short(&response.json().to_string()), "{response:?}");
         }
     }
     let run = cluster.stint(&["job", "submit", "deploy", "-p", "host=typo"]);
-    assert!(is_truncated(&run.err), "{run:?}");
+    assert!(is_short(&run.err), "{run:?}");
     // A backup first writes the buffered audit records.
     back_up(&cluster, &cluster.dir().join("backup"));
     let audit = cluster.get_with_retry(0, "/api/v0/audit?limit=1");
