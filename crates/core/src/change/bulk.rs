@@ -20,24 +20,31 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, bulk: Bulk) -> Answe
             })
             .collect(),
         Bulk::Retry(jobs) => {
-            let before = state.last_job;
-            jobs.into_iter().map(|new| retry(state, events, new, before)).collect()
+            let before = QueueSize { last_job: state.last_job, bytes: state.parameter_bytes };
+            jobs.into_iter().map(|new| retry(state, events, new, &before)).collect()
         }
     };
     Ok(Reply::Bulk(answers))
 }
 
-/// Submits one retry. `before` is the number of the last job from before the command.
+/// The size of the queue before a bulk retry.
+struct QueueSize {
+    last_job: u64,
+    bytes: u64,
+}
+
+/// Submits one retry, unless the earlier ones of the command have created too much.
 fn retry(
     state: &mut State,
     events: &mut Events,
     new: NewJob,
-    before: u64,
+    before: &QueueSize,
 ) -> Result<JobId, Refusal> {
     if state.level >= Level::SEVENTH {
         let what = "number of jobs and steps that are retried at once";
-        at_most(what, state.last_job - before, count(limits::BULK_CREATED_MAX))?;
+        at_most(what, state.last_job - before.last_job, count(limits::BULK_CREATED_MAX))?;
     }
+    submit::fits_one_entry(state, state.parameter_bytes.saturating_sub(before.bytes))?;
     let id = new.id;
     let reply = submit::submit(state, events, new)?;
     Ok(if let Reply::Submitted(job) = reply { job.id } else { id })

@@ -192,5 +192,14 @@ pub(crate) fn has_free_space(state: &State, bytes: u64) -> Result<(), Refusal> {
     if state.parameter_bytes + bytes > limit {
         return Err(Refusal::QueueTooLarge { limit });
     }
-    Ok(())
+    fits_one_entry(state, bytes)
+}
+
+/// Checks the size of the parameters that one entry submits. Defaults can make it far larger than the request.
+pub(crate) fn fits_one_entry(state: &State, bytes: u64) -> Result<(), Refusal> {
+    if state.level < Level::SEVENTH {
+        return Ok(());
+    }
+    let what = "bytes of parameters submitted at once, with the defaults of all jobs and steps";
+    at_most(what, bytes, limits::SUBMITTED_BYTES_MAX)
 }

@@ -1,7 +1,7 @@
 //! Small requests that expand to large lists and parameters.
 
 use stint_core::{
-    ActionConfig, ActionConfigId, Budget, Command, JobId, Refusal, Status, Step, WaitReason, limits,
+    ActionConfig, ActionConfigId, Budget, Command, JobId, Status, Step, WaitReason, limits,
 };
 
 use super::cluster::{Cluster, FLOW, WORK, fan_out, put_workflow, reading, step};
@@ -73,16 +73,13 @@ fn an_ordinary_run_does_not_wait_behind_large_ones() {
 }
 
 #[test]
-fn the_defaults_of_steps_count_against_the_queue_limit() {
+fn a_batch_is_refused_if_its_defaults_are_too_large() {
     let steps = (0..limits::STEPS_MAX).map(|number| step(&format!("s{number}"), &[]));
     let mut cluster = Cluster::with(steps.collect());
     let parameters = Some([("text".to_owned(), "x".repeat(100_000))].into());
     let id = ActionConfigId::from_bytes([1; 16]);
     cluster.ok(Command::PutActionConfig(ActionConfig { id, action: WORK.into(), parameters }));
     let batch = (0..100).map(|_| cluster.new_job(FLOW)).collect();
-    let refusal = Box::new(Refusal::QueueTooLarge { limit: limits::LIVE_PARAMETER_BYTES_MAX });
-    assert_eq!(
-        cluster.apply(Command::SubmitAll(batch)),
-        Err(Refusal::InBatch { index: 10, refusal })
-    );
+    let refusal = cluster.apply(Command::SubmitAll(batch)).unwrap_err().to_string();
+    assert!(refusal.starts_with("jobs[2]: bytes of parameters submitted at once"), "{refusal}");
 }
