@@ -8,6 +8,9 @@ use webpki::EndEntityCert;
 /// The last label of replica names. It is not a public domain, so no public CA signs such a name.
 const SUFFIX: &str = "stint";
 
+/// The additional name in a certificate that a replica has signed for itself. An applicant's lacks it.
+pub(crate) const KEYRING_HOLDER: &str = "keyring-holder.stint";
+
 /// A replica's certificate name, `<replica>.<cluster>.stint`, with both IDs in their usual hex form. It
 /// includes the cluster because one CA may sign for several clusters, whose replica IDs can collide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
@@ -74,6 +77,12 @@ impl PeerName {
     pub(crate) fn server_name(self) -> ServerName<'static> {
         ServerName::try_from(self.to_string()).expect("hexadecimal labels are a DNS name")
     }
+}
+
+/// Returns whether a certificate has exactly this DNS name. Wildcards never match.
+pub(crate) fn has_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
+    EndEntityCert::try_from(certificate)
+        .is_ok_and(|read| read.valid_dns_names().any(|one| one == name))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use crate::peers::verify::{KEYRING_HOLDER, has_name};
+use crate::name::{KEYRING_HOLDER, has_name};
 
 /// A TLS connection that fails once its trusted CAs have changed.
 pub struct Encrypted {

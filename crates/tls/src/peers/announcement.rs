@@ -18,7 +18,8 @@ use webpki::EndEntityCert;
 use crate::files::Pem;
 use crate::keyring::{KEYRING_FILE, Keyring};
 use crate::limits::ANNOUNCED_REMOVALS_MAX;
-use crate::peers::verify::{Presented, at_any_time, has_name};
+use crate::name::has_name;
+use crate::peers::verify::{Presented, at_any_time};
 
 /// The end of the name that starts with the number of the oldest trusted generation.
 const GENERATION_SUFFIX: &str = ".generation.stint";

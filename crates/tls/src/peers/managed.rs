@@ -18,11 +18,11 @@ use crate::keyring::authority::Subject;
 use crate::keyring::fingerprint::Fingerprint;
 use crate::keyring::{KEYRING_FILE, Keyring, Rotation};
 use crate::limits::{APPLICANT_LIFETIME, MISMATCH_AGE_MAX, RENEWALS_PER_LIFETIME};
-use crate::name::PeerName;
+use crate::name::{KEYRING_HOLDER, PeerName};
 use crate::peers::Peers;
 use crate::peers::announcement::{self, KeyringMismatch};
 use crate::peers::applicant::PublicKey;
-use crate::peers::verify::{KEYRING_HOLDER, Presented};
+use crate::peers::verify::Presented;
 use crate::server::Server;
 
 /// The name of the file with the authorities that clients trust, in a replica's data directory.

@@ -19,12 +19,8 @@ use rustls::{
     SignatureScheme,
 };
 use thiserror::Error;
-use webpki::EndEntityCert;
 
-use crate::name::{NameError, PeerName};
-
-/// The additional name in a certificate that a replica has signed for itself. An applicant's lacks it.
-pub(crate) const KEYRING_HOLDER: &str = "keyring-holder.stint";
+use crate::name::{KEYRING_HOLDER, NameError, PeerName, has_name};
 
 /// Verifies replica certificates, as both client and server.
 #[derive(Debug)]
@@ -140,12 +136,6 @@ pub(crate) fn at_any_time<T>(
         )) => verify(nearest),
         outcome => outcome,
     }
-}
-
-/// Returns whether a certificate has exactly this DNS name. Wildcards never match.
-pub(crate) fn has_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
-    EndEntityCert::try_from(certificate)
-        .is_ok_and(|read| read.valid_dns_names().any(|one| one == name))
 }
 
 impl ClientCertVerifier for Verifier {
