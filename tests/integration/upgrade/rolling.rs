@@ -32,7 +32,7 @@ fn rolling_restarts_are_invisible_to_clients() {
     for i in 0..3 {
         let status = cluster.status(i);
         assert!(!status["clusterWarnings"].to_string().contains("version"), "{status}");
-        assert_eq!(status["featureLevel"], 6, "{status}");
+        assert_eq!(status["featureLevel"], Level::NEWEST.get(), "{status}");
     }
 }
 
