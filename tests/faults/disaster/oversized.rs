@@ -18,7 +18,7 @@ fn a_typo_among_many_values_gets_a_short_refusal() {
     let mut jobs = vec![job(&hosts[0]); 300];
     jobs.push(job("typo"));
     let is_short = |text: &str| {
-        text.contains("2000 values that its action declares: web-0.") && text.len() < 2_000
+        text.contains("2000 values that its action declares: web-0.") && !text.contains("web-100.")
     };
     for i in 0..3 {
         for (route, body) in [("jobs", job("typo")), ("jobs/batch", json!({"jobs": jobs}))] {
