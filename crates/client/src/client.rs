@@ -2,10 +2,13 @@
 
 pub(crate) mod builder;
 
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
+use futures_util::future::BoxFuture;
 use tonic::{Response, Status};
 
 use crate::error::{Error, Failure};
@@ -31,6 +34,9 @@ struct Inner {
     prefers_leader: bool,
     generates_keys: bool,
 }
+
+type AnyMessage = Box<dyn Any + Send>;
+type AnyCall<'a> = BoxFuture<'a, Result<Response<AnyMessage>, Status>>;
 
 impl Client {
     /// Returns a builder for a new client.
@@ -76,9 +82,10 @@ impl Client {
     }
 
     /// Sends a call that is safe to repeat, starting at the replica that responded last.
-    pub(crate) async fn call<T, F>(&self, rpc: impl Fn(Authorized) -> F) -> Result<T, Error>
+    pub(crate) async fn call<T, F>(&self, rpc: impl Fn(Authorized) -> F + Sync) -> Result<T, Error>
     where
-        F: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
     {
         self.send(self.failover(), limits::ATTEMPT_TIMEOUT, Retry::Safe, rpc).await
     }
@@ -87,10 +94,11 @@ impl Client {
     pub(crate) async fn change<T, F>(
         &self,
         policy: Retry,
-        rpc: impl Fn(Authorized) -> F,
+        rpc: impl Fn(Authorized) -> F + Sync,
     ) -> Result<T, Error>
     where
-        F: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
     {
         self.change_within(limits::ATTEMPT_TIMEOUT, policy, rpc).await
     }
@@ -100,10 +108,11 @@ impl Client {
         &self,
         longest: Duration,
         policy: Retry,
-        rpc: impl Fn(Authorized) -> F,
+        rpc: impl Fn(Authorized) -> F + Sync,
     ) -> impl Future<Output = Result<T, Error>>
     where
-        F: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
     {
         let mut failover = self.failover();
         if self.inner.prefers_leader {
@@ -115,14 +124,30 @@ impl Client {
     /// Tries the replicas in turn until one responds, or until a retry would be unsafe.
     pub(crate) async fn send<T, F>(
         &self,
+        failover: Failover,
+        longest: Duration,
+        policy: Retry,
+        rpc: impl Fn(Authorized) -> F + Sync,
+    ) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
+    {
+        let erased = |channel| -> AnyCall<'_> {
+            Box::pin(rpc(channel).map_ok(|all| all.map(|one| -> AnyMessage { Box::new(one) })))
+        };
+        let message = self.send_erased(failover, longest, policy, &erased).await?;
+        Ok(*message.downcast().expect("the call returns this type"))
+    }
+
+    /// Takes trait objects, so that the loop is compiled once and not for each method of the API.
+    async fn send_erased<'a>(
+        &self,
         mut failover: Failover,
         longest: Duration,
         policy: Retry,
-        rpc: impl Fn(Authorized) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+        rpc: &(dyn Fn(Authorized) -> AnyCall<'a> + Sync),
+    ) -> Result<AnyMessage, Error> {
         let endpoints = self.endpoints();
         // The latest attempt that may have taken effect.
         let mut lost: Option<Failure> = None;
@@ -130,8 +155,7 @@ impl Client {
             let endpoint = failover.endpoint(endpoints);
             let attempt_timeout = failover.attempt_timeout(longest);
             let was_connected = endpoint.dialer.connection_probe();
-            // Box the future, because it has kilobytes that every enclosing future would copy.
-            let asked = Box::pin(rpc(self.channel(endpoint)));
+            let asked = rpc(self.channel(endpoint));
             let answer = tokio::time::timeout(attempt_timeout, asked).await;
             let failure = match answer {
                 Ok(Ok(response)) => {

@@ -1,4 +1,7 @@
 //! The public handle of a replica: start, propose, subscribe and shut down. Its submodules add the reads.
+//!
+//! The body of an `async fn` is compiled in every crate that awaits it, with that crate's optimization level. So the
+//! methods that reach Raft or the peers return boxed futures, and are compiled once, here.
 
 pub(crate) mod audit;
 pub(crate) mod compaction;
@@ -79,7 +82,15 @@ impl Replica {
     }
 
     /// Like [`Self::start`], with an observer for every applied entry.
-    pub async fn start_with_observer(
+    pub fn start_with_observer(
+        config: Config,
+        store: Store,
+        observer: Option<Arc<dyn ApplyObserver>>,
+    ) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::open(config, store, observer))
+    }
+
+    async fn open(
         config: Config,
         store: Store,
         observer: Option<Arc<dyn ApplyObserver>>,
@@ -165,27 +176,30 @@ impl Replica {
     ///
     /// Waits up to [`crate::Timing::request`] for a leader, if there was recent contact with one. A command
     /// is retried only if it is known not to be in the log, or is idempotent.
-    pub async fn propose(&self, command: Command) -> Result<Result<Reply, Refusal>, Error> {
-        self.requests().propose(command, None).await
+    pub fn propose(
+        &self,
+        command: Command,
+    ) -> BoxFuture<'_, Result<Result<Reply, Refusal>, Error>> {
+        self.requests().propose(command, None)
     }
 
     /// Like [`Self::propose`], but records the client and the outcome in the audit log.
-    pub async fn propose_for(
-        &self,
-        origin: &Origin,
+    pub fn propose_for<'a>(
+        &'a self,
+        origin: &'a Origin,
         command: Command,
-    ) -> Result<Result<Reply, Refusal>, Error> {
-        self.requests().propose(command, Some(origin)).await
+    ) -> BoxFuture<'a, Result<Result<Reply, Refusal>, Error>> {
+        self.requests().propose(command, Some(origin))
     }
 
     /// Runs the same checks as [`Self::propose_for`] without proposing anything: free disk space and memory,
     /// feature level and size.
-    pub async fn check_proposal(
-        &self,
-        origin: &Origin,
-        command: &Command,
-    ) -> Result<Result<(), Refusal>, Error> {
-        Ok(self.requests().prepare(command, Some(origin)).await?.map(drop))
+    pub fn check_proposal<'a>(
+        &'a self,
+        origin: &'a Origin,
+        command: &'a Command,
+    ) -> BoxFuture<'a, Result<Result<(), Refusal>, Error>> {
+        Box::pin(async move { Ok(self.requests().prepare(command, Some(origin)).await?.map(drop)) })
     }
 
     /// Returns this replica's memory use and limit.
@@ -196,19 +210,29 @@ impl Replica {
     /// Starts a backup of unfinished jobs, history, the audit log and output, as of an entry no older than
     /// this call. The cluster keeps working and memory use stays constant. The disk space of data deleted
     /// during the backup is reclaimed after it ends.
-    pub async fn backup(&self) -> Result<Backup, Error> {
-        self.requests().backup().await
+    pub fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
+        Box::pin(self.requests().backup())
     }
 
     /// Removes a replica on behalf of a client. The replica may be down. Its ID is never reused.
-    pub async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
-        members::secret_keys::hand_over(self.requests(), replica.get()).await;
-        self.0.group.remove(origin, replica).await
+    pub fn remove<'a>(
+        &'a self,
+        origin: &'a Origin,
+        replica: WorkerId,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            members::secret_keys::hand_over(self.requests(), replica.get()).await;
+            self.0.group.remove(origin, replica).await
+        })
     }
 
     /// Transfers leadership to a replica on behalf of a client.
-    pub async fn transfer_leader(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
-        self.0.group.transfer_leader(origin, replica).await
+    pub fn transfer_leader<'a>(
+        &'a self,
+        origin: &'a Origin,
+        replica: WorkerId,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(self.0.group.transfer_leader(origin, replica))
     }
 
     /// Returns this replica's certificates if the cluster manages them.
@@ -231,8 +255,8 @@ impl Replica {
 
     /// Returns the command that moves log time back to cluster time, or `None` if log time is not ahead. The read is
     /// linearizable.
-    pub async fn plan_time_reset(&self) -> Result<Option<TimeReset>, Error> {
-        self.requests().plan_time_reset().await
+    pub fn plan_time_reset(&self) -> BoxFuture<'_, Result<Option<TimeReset>, Error>> {
+        Box::pin(self.requests().plan_time_reset())
     }
 
     /// Calls a closure with the locally applied state, which may be stale. The closure must not block.
@@ -242,8 +266,8 @@ impl Replica {
 
     /// Waits until this replica has applied everything committed before the call. A following
     /// [`Self::with_state`] is then linearizable.
-    pub async fn barrier(&self) -> Result<(), Error> {
-        self.requests().barrier().await
+    pub fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
+        self.requests().barrier()
     }
 
     /// Subscribes to applied events from index `from`, or from now. Recent events are kept in memory, and are
@@ -302,20 +326,22 @@ impl Replica {
 
     /// Transfers leadership if necessary, stops the replica and flushes its data. The data directory is
     /// unlocked when the last handle is dropped afterwards.
-    pub async fn shutdown(&self) -> Result<(), Error> {
-        let tasks = self.0.tasks.lock().take();
-        let Some(Tasks { mut running, mut peer_service }) = tasks else { return Ok(()) };
-        self.node().hand_over().await;
-        self.node().failure.stop();
-        let stopped = self.node().raft.shutdown().await;
-        running.abort_all();
-        while running.join_next().await.is_some() {}
-        if tokio::time::timeout(limits::SHUTDOWN_TIMEOUT, &mut peer_service).await.is_err() {
-            peer_service.abort();
-        }
-        self.node().flush_on_shutdown().await;
-        Group::wait_until_released(&self.0.group).await;
-        stopped.map_err(Error::failed)
+    pub fn shutdown(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let tasks = self.0.tasks.lock().take();
+            let Some(Tasks { mut running, mut peer_service }) = tasks else { return Ok(()) };
+            self.node().hand_over().await;
+            self.node().failure.stop();
+            let stopped = self.node().raft.shutdown().await;
+            running.abort_all();
+            while running.join_next().await.is_some() {}
+            if tokio::time::timeout(limits::SHUTDOWN_TIMEOUT, &mut peer_service).await.is_err() {
+                peer_service.abort();
+            }
+            self.node().flush_on_shutdown().await;
+            Group::wait_until_released(&self.0.group).await;
+            stopped.map_err(Error::failed)
+        })
     }
 }
 

@@ -36,10 +36,11 @@ impl Client {
         &self,
         longest: Duration,
         policy: Retry,
-        rpc: impl Fn(Authorized) -> F,
+        rpc: impl Fn(Authorized) -> F + Sync,
     ) -> Result<T, DetailedError>
     where
-        F: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
     {
         // A refusal ends the call, so it is the latest status.
         let latest = Mutex::new(None);

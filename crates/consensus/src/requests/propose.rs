@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use openraft::errors::ClientWriteError;
 use stint_codec::{
     Origin, bytes_max, check_unstamped, decode_answer, encode_answer, encode_command, stamp,
@@ -96,19 +97,21 @@ fn is_idempotent(command: &Command) -> bool {
 
 impl Requests {
     /// Proposes a command through the leader, within the request timeout.
-    pub(crate) async fn propose(
-        &self,
+    pub(crate) fn propose<'a>(
+        &'a self,
         command: Command,
-        origin: Option<&Origin>,
-    ) -> Result<Result<Reply, Refusal>, Error> {
-        let started = Instant::now();
-        let outcome = self.propose_until_answered(&command, origin).await;
-        if outcome.is_ok() {
-            self.proposals.record(started.elapsed());
-        } else {
-            self.proposals_failed.increment();
-        }
-        outcome
+        origin: Option<&'a Origin>,
+    ) -> BoxFuture<'a, Result<Result<Reply, Refusal>, Error>> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let outcome = self.propose_until_answered(&command, origin).await;
+            if outcome.is_ok() {
+                self.proposals.record(started.elapsed());
+            } else {
+                self.proposals_failed.increment();
+            }
+            outcome
+        })
     }
 
     /// Encodes a command, unless it must be refused before it reaches the log.

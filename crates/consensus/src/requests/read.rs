@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use openraft::ReadPolicy;
 use stint_codec::decode_job;
 use stint_core::Job;
@@ -18,20 +19,23 @@ use crate::requests::handle::{Requests, Waiting};
 
 impl Requests {
     /// Waits until this replica has applied everything committed before the call.
-    pub(crate) async fn barrier(&self) -> Result<(), Error> {
-        let end = Instant::now() + self.node.timing.request;
-        let (waiting, answered) = oneshot::channel();
-        let index = async {
-            self.barriers.send(waiting).await.map_err(|_| Error::ShuttingDown)?;
-            answered.await.map_err(|_| Error::ShuttingDown)?
-        };
-        // This needs its own timeout, because the request may be queued behind a slow one.
-        let index = tokio::time::timeout(self.node.timing.request, index).await;
-        let index = index.map_err(|_| Error::NoLeader("the request timed out".to_owned()))??;
-        let applied = self.node.wait_applied(index, end).await;
-        // A read has no side effects, so report it as unavailable instead of unknown.
-        let Err(Error::Unknown(reason)) = applied else { return applied };
-        Err(Error::Unavailable(format!("{reason}; ask another replica")))
+    pub(crate) fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let end = Instant::now() + self.node.timing.request;
+            let (waiting, answered) = oneshot::channel();
+            let index = async {
+                self.barriers.send(waiting).await.map_err(|_| Error::ShuttingDown)?;
+                answered.await.map_err(|_| Error::ShuttingDown)?
+            };
+            // This needs its own timeout, because the request may be queued behind a slow one.
+            let index = tokio::time::timeout(self.node.timing.request, index).await;
+            let index =
+                index.map_err(|_| Error::NoLeader("the request timed out".to_owned()))??;
+            let applied = self.node.wait_applied(index, end).await;
+            // A read has no side effects, so report it as unavailable instead of unknown.
+            let Err(Error::Unknown(reason)) = applied else { return applied };
+            Err(Error::Unavailable(format!("{reason}; ask another replica")))
+        })
     }
 
     /// Requests one read index for all callers that are waiting when the request is sent.

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use similar::{ChangeTag, TextDiff};
+use similar::ChangeTag;
+use similar::algorithms::{Capture, Replace, myers};
 use stint_core::{ActionName, RuleKey, ScheduleName, SetName, TeamName};
 
 use super::{File, Schedule, rules};
@@ -198,8 +199,12 @@ impl fmt::Display for Difference {
             (Some(_), Some(_)) => '~',
         };
         write!(f, "{sign} {}", self.subject)?;
-        let diff = TextDiff::from_lines(now.unwrap_or_default(), wanted.unwrap_or_default());
-        for change in diff.iter_all_changes() {
+        let [old, new] = [now, wanted]
+            .map(|text| text.unwrap_or_default().split_inclusive('\n').collect::<Vec<_>>());
+        // `similar::TextDiff` would compile all of the crate's algorithms, which take two megabytes.
+        let mut hook = Replace::new(Capture::new());
+        let Ok(()) = myers::diff(&mut hook, &old, 0..old.len(), &new, 0..new.len());
+        for change in hook.into_inner().ops().iter().flat_map(|op| op.iter_changes(&old, &new)) {
             let sign = match change.tag() {
                 ChangeTag::Delete => '-',
                 ChangeTag::Insert => '+',
