@@ -79,30 +79,79 @@ const CRATES: &[Crate] = &[
     Crate { dir: "client", internal: &["proto", "text"], exclusive: &[] },
     Crate { dir: "top", internal: &["client", "text"], exclusive: &["ratatui", "crossterm"] },
     Crate {
-        dir: "stint",
+        dir: "console",
+        internal: &["client", "core", "declare", "import", "schedule", "text", "tls"],
+        exclusive: &[],
+    },
+    Crate {
+        dir: "server",
         internal: &[
+            "consensus",
+            "console",
             "core",
             "declare",
+            "dispatch",
             "failpoint",
+            "gateway",
             "oidc",
-            "schedule",
             "storage",
             "text",
             "tls",
             "trace",
-            "consensus",
             "worker-api",
-            "dispatch",
-            "guardian",
             "worker",
-            "gateway",
-            "client",
-            "import",
-            "top",
         ],
-        exclusive: &["clap", "anyhow"],
+        exclusive: &["sd-notify"],
+    },
+    Crate {
+        dir: "bench",
+        internal: &[
+            "client",
+            "consensus",
+            "console",
+            "core",
+            "dispatch",
+            "gateway",
+            "server",
+            "text",
+            "worker-api",
+            "worker",
+        ],
+        exclusive: &[],
+    },
+    Crate {
+        dir: "cli",
+        internal: &[
+            "bench",
+            "client",
+            "consensus",
+            "console",
+            "core",
+            "declare",
+            "dispatch",
+            "gateway",
+            "import",
+            "schedule",
+            "server",
+            "storage",
+            "text",
+            "tls",
+            "top",
+            "worker-api",
+            "worker",
+        ],
+        exclusive: &["clap_mangen"],
+    },
+    Crate {
+        dir: "stint",
+        internal: &["cli", "failpoint", "guardian"],
+        exclusive: &["tikv-jemallocator"],
     },
 ];
+
+/// External crates that only the crates with subcommands may use.
+const PROGRAM_DEPENDENCIES: &[(&str, &[&str])] =
+    &[("anyhow", &["console", "server", "bench", "cli"]), ("clap", &["console", "cli"])];
 
 /// The allowed dependencies of `core`. It has no runtime, clock, randomness or files, and no time zone rules,
 /// which differ between machines. `serde_json` only splits the results of steps into fields and items.
@@ -217,6 +266,14 @@ fn exclusive_dependencies_stay_in_their_crate() {
         let manifest = manifest(krate.dir);
         let mut used = names(&manifest, "dependencies");
         used.extend(names(&manifest, "build-dependencies"));
+        for (name, users) in PROGRAM_DEPENDENCIES {
+            let is_allowed = users.contains(&krate.dir) || !used.contains(*name);
+            assert!(
+                is_allowed,
+                "crates/{} must not depend on {name}: only {users:?} may",
+                krate.dir
+            );
+        }
         for other in CRATES.iter().filter(|other| other.dir != krate.dir) {
             for name in other.exclusive {
                 let owner = other.dir;

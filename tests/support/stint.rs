@@ -1,5 +1,5 @@
 //! The program under test: `stint` itself.
 
 fn main() -> std::process::ExitCode {
-    stint::main()
+    stint_main::main()
 }

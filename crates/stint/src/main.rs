@@ -1,5 +1,5 @@
 //! The `stint` program.
 
 fn main() -> std::process::ExitCode {
-    stint::main()
+    stint_main::main()
 }

@@ -1,0 +1,101 @@
+//! The subcommands that call a cluster's API.
+
+use std::io::{self, BufRead as _, IsTerminal as _};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use stint_client::Client;
+use stint_console::args::Global;
+use stint_console::connect::{DEFAULT_TIMEOUT, client};
+
+use crate::print::{self, Printer};
+
+pub(crate) mod action;
+pub(crate) mod action_config;
+pub(crate) mod audit;
+pub(crate) mod backup;
+pub(crate) mod bulk;
+pub(crate) mod check;
+pub(crate) mod cluster;
+mod compat;
+pub(crate) mod context;
+pub(crate) mod cron;
+pub(crate) mod debug;
+pub(crate) mod declarations;
+pub(crate) mod health;
+mod ids;
+pub(crate) mod import;
+pub(crate) mod job;
+pub(crate) mod login;
+pub(crate) mod manual;
+pub(crate) mod notifier;
+pub(crate) mod queue;
+pub(crate) mod secret;
+pub(crate) mod settings;
+pub(crate) mod status;
+pub(crate) mod token;
+pub(crate) mod top;
+pub(crate) mod watch;
+pub(crate) mod worker;
+
+/// The client and output settings shared by all subcommands.
+pub(crate) struct Caller {
+    pub(crate) client: Client,
+    /// The CA certificate, for creating more clients of the same cluster.
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) printer: Printer,
+    /// The API token, if any.
+    pub(crate) token: Option<String>,
+    /// How long to wait for a job. `None` waits indefinitely.
+    pub(crate) wait_timeout: Option<Duration>,
+}
+
+impl Caller {
+    pub(crate) fn new(global: &Global) -> anyhow::Result<Self> {
+        let token = global.token()?;
+        Ok(Self {
+            client: client(
+                &global.address,
+                global.ca.as_deref(),
+                token.as_deref(),
+                global.timeout,
+            )?,
+            ca: global.ca.clone(),
+            printer: Printer(global.output),
+            token,
+            wait_timeout: global.timeout,
+        })
+    }
+}
+
+/// Returns whether the user can be prompted on a terminal.
+fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Reads a line from the terminal without showing it.
+fn read_hidden_line(prompt: &str) -> anyhow::Result<String> {
+    let before = tcgetattr(io::stdin())?;
+    let mut hidden = before.clone();
+    hidden.local_modes.remove(LocalModes::ECHO);
+    tcsetattr(io::stdin(), OptionalActions::Now, &hidden)?;
+    print::note(prompt);
+    let mut line = String::new();
+    let read = io::stdin().read_line(&mut line);
+    tcsetattr(io::stdin(), OptionalActions::Now, &before)?;
+    read.context("cannot read from the terminal")?;
+    Ok(line)
+}
+
+/// Asks for confirmation on a terminal. Non-interactive calls proceed without asking.
+fn confirm(question: &str) -> anyhow::Result<bool> {
+    if !is_interactive() {
+        return Ok(true);
+    }
+    print::note(question);
+    let mut answer = String::new();
+    io::stdin().lock().read_line(&mut answer).context("cannot read the confirmation")?;
+    Ok(matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes"))
+}

@@ -1,0 +1,33 @@
+//! `stint action`.
+
+use stint_console::args::action::Command;
+use stint_console::exit::Exit;
+
+use super::Caller;
+use crate::print::table;
+
+/// Runs a subcommand. All but `check` call the cluster.
+pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
+    match command {
+        Command::List => {
+            let actions = caller.client.list_actions().await?;
+            caller.printer.actions(&actions)?;
+            Ok(Exit::Done)
+        }
+        Command::Show { name } => {
+            let mut action = caller.client.get_action(&name).await?;
+            super::ids::name_workers(caller, action.workers.iter_mut().collect()).await;
+            caller.printer.show(&action, table::action)?;
+            Ok(Exit::Done)
+        }
+        Command::Stats(args) => {
+            let stats = match &args.schedule {
+                Some(schedule) => caller.client.cron_stats(&args.name, schedule).await?,
+                None => caller.client.action_stats(&args.name).await?,
+            };
+            caller.printer.stats(&stats, args.by, args.limit)?;
+            Ok(Exit::Done)
+        }
+        Command::Check(args) => stint_server::check_action(args, caller.printer.0),
+    }
+}

@@ -1,0 +1,125 @@
+//! `stint backup`: writes the cluster's data to one file, atomically.
+
+use std::fs::{self, File};
+use std::io::{BufWriter, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use serde::Serialize;
+use stint_consensus::BackupInfo;
+use stint_console::args::Output;
+use stint_console::args::recovery::Backup;
+use stint_console::exit::Exit;
+
+use crate::command::Caller;
+use crate::print;
+
+/// Downloads a backup to a temporary file, verifies it, and renames it into place.
+pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> {
+    let file = args.file.as_path();
+    if file.exists() {
+        bail!("{}: file already exists; choose another name", file.display());
+    }
+    let partial_path = partial_path(file);
+    let downloaded = download(caller, &partial_path).await;
+    let info = match downloaded.and_then(|()| Ok(stint_consensus::verify_backup(&partial_path)?)) {
+        Ok(info) => info,
+        Err(error) => {
+            // The partial file is useless, and failing to remove it must not hide the real error.
+            drop(fs::remove_file(&partial_path));
+            return Err(error);
+        }
+    };
+    fs::rename(&partial_path, file)
+        .and_then(|()| File::open(directory(file))?.sync_all())
+        .with_context(|| format!("{}: cannot rename the backup into place", file.display()))?;
+    if info.level > stint_core::Level::NEWEST {
+        print::note(&format!(
+            "the cluster is newer than this program: restoring the backup needs feature level {}, as in stint {}. \
+             Only its checksums were verified",
+            info.level.get(),
+            info.version
+        ));
+    }
+    print_summary(&info, caller.printer.0)?;
+    Ok(Exit::Done)
+}
+
+/// Verifies a backup file and prints a summary.
+pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
+    let info = stint_consensus::read_backup(&args.file)
+        .with_context(|| args.file.display().to_string())?;
+    if let Some(file) = &args.recovery_key_file {
+        info.check_recovery_key(&stint_server::read_recovery_key(file)?)?;
+    }
+    print_summary(&info, output)?;
+    Ok(Exit::Done)
+}
+
+async fn download(caller: &Caller, file: &Path) -> anyhow::Result<()> {
+    let mut backup = caller.client.backup().await?;
+    let write_error = || format!("{}: cannot write the backup", file.display());
+    // A backup contains the parameters and output of all jobs. Remove any leftover file instead of reusing
+    // it, because it would keep its permissions and may still be open in another process.
+    drop(fs::remove_file(file));
+    let opened = File::options().write(true).create_new(true).mode(0o600).open(file);
+    let mut writer = BufWriter::new(opened.with_context(write_error)?);
+    while let Some(chunk) = backup.next().await? {
+        writer.write_all(&chunk).with_context(write_error)?;
+    }
+    let writer = writer.into_inner().map_err(std::io::IntoInnerError::into_error);
+    writer.and_then(|file| file.sync_all()).with_context(write_error)
+}
+
+fn partial_path(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(".partial");
+    PathBuf::from(name)
+}
+
+fn directory(file: &Path) -> &Path {
+    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// The JSON summary of a backup.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Summary<'a> {
+    cluster_id: String,
+    #[serde(rename = "replicaID")]
+    replica_id: String,
+    version: &'a str,
+    at: String,
+    index: u64,
+    term: u64,
+    jobs_live: u64,
+    jobs_over: u64,
+    lines: u64,
+    lines_missing: u64,
+    bytes: u64,
+    secrets: usize,
+    #[serde(rename = "recoveryKeyID", skip_serializing_if = "Option::is_none")]
+    recovery_key_id: Option<String>,
+}
+
+fn print_summary(info: &BackupInfo, output: Output) -> Result<(), print::Error> {
+    match output {
+        Output::Table => print::text(&stint_server::describe_backup(info)),
+        Output::Json => print::json(&Summary {
+            cluster_id: print::hex(info.cluster),
+            replica_id: format!("{:012x}", info.replica),
+            version: &info.version,
+            at: print::rfc3339(info.at),
+            index: info.index,
+            term: info.term,
+            jobs_live: info.jobs_live,
+            jobs_over: info.jobs_over,
+            lines: info.lines,
+            lines_missing: info.lines_missing,
+            bytes: info.bytes,
+            secrets: info.secrets.len(),
+            recovery_key_id: info.recovery_key_id().map(print::hex),
+        }),
+    }
+}

@@ -1,0 +1,40 @@
+//! `stint status`.
+
+use std::collections::BTreeSet;
+
+use stint_client::v0;
+use stint_console::args::Output;
+use stint_console::exit::Exit;
+
+use super::Caller;
+use crate::print;
+
+pub(crate) async fn run(caller: &Caller) -> anyhow::Result<Exit> {
+    let mut found = caller.client.attention().await?;
+    let workers = found.items.iter_mut().map(|item| &mut item.worker_id).collect();
+    super::ids::name_workers(caller, workers).await;
+    let runs = match caller.printer.0 {
+        Output::Table => failed_runs(caller, &found.items).await,
+        Output::Json => BTreeSet::new(),
+    };
+    match caller.printer.attention(&found, &runs) {
+        // A closed pipe, as with `head`, must not turn the exit code into a success.
+        Ok(()) | Err(print::Error::Closed) => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(if found.items.is_empty() { Exit::Done } else { Exit::Failed })
+}
+
+/// Returns the IDs of the failed jobs that are runs of workflows. They only choose a hint, so an error ends the search.
+async fn failed_runs(caller: &Caller, items: &[v0::AttentionItem]) -> BTreeSet<String> {
+    let mut runs = BTreeSet::new();
+    for item in items {
+        if matches!(item.kind.as_str(), "failing" | "failed") && !item.job_id.is_empty() {
+            let Ok(job) = caller.client.get_job(&item.job_id).await else { break };
+            if job.role == "run" {
+                runs.insert(job.id);
+            }
+        }
+    }
+    runs
+}

@@ -1,0 +1,135 @@
+//! `stint worker`.
+
+use std::collections::BTreeMap;
+
+use stint_client::{Error, v0};
+use stint_console::args::job_options::amounts;
+use stint_console::args::worker::{Call, Invite, List};
+use stint_console::connect::POLL_INTERVAL;
+use stint_console::connect::is_loopback;
+use stint_console::exit::Exit;
+use stint_console::usage::Usage;
+use stint_gateway::Invitation;
+use stint_top::NamedWorker;
+use tokio::time::Instant;
+
+use super::{Caller, ids};
+use crate::print;
+
+pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> {
+    match command {
+        Call::List(List { selector, status, limit, after }) => {
+            let request = v0::ListWorkersRequest {
+                after: ids::worker(&after.unwrap_or_default()),
+                r#where: selector.unwrap_or_default(),
+                limit,
+                status: status.unwrap_or_default(),
+                id: String::new(),
+            };
+            caller.printer.workers(&caller.client.workers_where(request).await?)?;
+        }
+        Call::Invite(args) => invite(caller, args).await?,
+        Call::Revoke { id } => {
+            let worker = ids::named_worker(caller, &id).await?;
+            caller.client.revoke_worker(&worker.id).await?;
+            caller.printer.done(&format!("revoked worker {worker}"));
+        }
+        Call::Readmit => {
+            caller.client.readmit_workers().await?;
+            caller.printer.done("readmitted the remote workers; they reconnect within 10 s");
+        }
+        Call::ConfirmOff { id } => {
+            let worker = ids::named_worker(caller, &id).await?;
+            caller.client.confirm_worker_off(&worker.id).await?;
+            caller.printer.done(&format!("released the disconnected runs of worker {worker}"));
+        }
+        Call::Capacity { id, capacity, none } if capacity.is_empty() && !none => {
+            let id = ids::named_worker(caller, &id).await?.id;
+            caller.printer.show(&find(caller, &id).await?, print::table::capacity)?;
+            // In an earlier release, omitting the amounts cleared the capacity, so point out the difference.
+            print::note("nothing was changed; NAME=AMOUNT sets the capacity, and --none clears it");
+        }
+        Call::Capacity { id, capacity, .. } => {
+            let capacity = amounts(&capacity)?;
+            let id = ids::named_worker(caller, &id).await?.id;
+            caller.client.set_worker_capacity(&id, capacity).await?;
+        }
+        Call::Drain { id, limit, wait } => {
+            let worker = ids::named_worker(caller, &id).await?;
+            caller.client.drain_worker(&worker.id, &limit.unwrap_or_default()).await?;
+            if wait {
+                wait_until_idle(caller, &worker).await?;
+            }
+        }
+        Call::Resume { id } => {
+            caller.client.resume_worker(&ids::named_worker(caller, &id).await?.id).await?;
+        }
+    }
+    Ok(Exit::Done)
+}
+
+async fn invite(caller: &Caller, args: Invite) -> anyhow::Result<()> {
+    let labels = Some(v0::StringMap { entries: labels(&args.labels)? });
+    let request =
+        v0::InviteWorkerRequest { labels, uses: Some(args.uses), expires_in: args.expires };
+    let invited = caller.client.invite_worker(request).await?;
+    let replicas = Invitation::parse(&invited.invitation).map(|it| it.peers).unwrap_or_default();
+    let is_local = replicas.iter().all(|(_, address)| is_loopback(address));
+    Ok(caller.printer.worker_invitation(&invited, caller.ca.as_deref(), is_local)?)
+}
+
+/// Parses labels, rejecting duplicates. A label without `=` has an empty value.
+fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Usage> {
+    let mut labels = BTreeMap::new();
+    for label in given.iter().filter(|label| !label.trim().is_empty()) {
+        let (name, value) = label.split_once('=').unwrap_or((label, ""));
+        if value.starts_with('=') {
+            return Err(Usage(format!("--labels {label}: expected NAME=VALUE with a single =")));
+        }
+        if labels.insert(name.trim().to_owned(), value.trim().to_owned()).is_some() {
+            return Err(Usage(format!("the label \"{name}\" is given twice")));
+        }
+    }
+    Ok(labels)
+}
+
+/// Gets one worker, if it exists. Older replicas ignore the filter and return all workers.
+async fn get(caller: &Caller, id: &str) -> Result<Option<v0::Worker>, Error> {
+    let request = v0::ListWorkersRequest { id: id.to_owned(), ..Default::default() };
+    Ok(caller
+        .client
+        .workers_where(request)
+        .await?
+        .workers
+        .into_iter()
+        .find(|worker| worker.id == id))
+}
+
+async fn find(caller: &Caller, id: &str) -> Result<v0::Worker, Error> {
+    get(caller, id).await?.ok_or_else(|| ids::no_such_worker(id))
+}
+
+/// Waits until a worker is idle or gone.
+async fn wait_until_idle(caller: &Caller, worker: &NamedWorker) -> anyhow::Result<()> {
+    let started = Instant::now();
+    let mut last_reported = None;
+    loop {
+        let running = get(caller, &worker.id).await?.map_or(0, |w| w.running);
+        if running == 0 {
+            return Ok(());
+        }
+        let waited = started.elapsed();
+        if caller.wait_timeout.is_some_and(|wait_timeout| waited >= wait_timeout) {
+            let (id, status) =
+                (worker.id.clone(), format!("running {}", print::counted(running, "job")));
+            return Err(Error::StillWaiting { id, status, waited }.into());
+        }
+        if last_reported.replace(running) != Some(running) {
+            print::note(&format!(
+                "worker {worker} is still running {}",
+                print::counted(running, "job")
+            ));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

@@ -1,0 +1,103 @@
+//! The command line: runs the subcommands that call a cluster and `stint dev`, and passes the others to the server
+//! and the benchmarks.
+//!
+//! Nothing here is on a job's path. Start at [`main`], then read `command`.
+#![deny(missing_docs)]
+
+mod command;
+mod dev;
+mod limits;
+mod print;
+
+use std::process::ExitCode;
+
+use stint_console::args::{self, Cli, Command, token};
+use stint_console::exit::Exit;
+use stint_console::runtime::block_on;
+
+/// Runs the subcommand in this process's arguments. `origin` is the commit that `--version` shows.
+pub fn main(origin: &str) -> ExitCode {
+    stint_console::version::set_origin(origin);
+    let cli = match Cli::from_env() {
+        Ok(cli) => cli,
+        Err(error) => {
+            // `--help` and `--version` also end up here. A closed output is not a failure.
+            drop(error.print());
+            return if error.exit_code() == 0 { Exit::Done } else { Exit::Usage }.into();
+        }
+    };
+    match run(cli) {
+        Ok(exit) => exit.into(),
+        Err(error) if is_stdout_closed(&error) => Exit::Done.into(),
+        Err(error) => {
+            print::error(&error);
+            Exit::of_error(&error).into()
+        }
+    }
+}
+
+fn run(cli: Cli) -> anyhow::Result<Exit> {
+    let Cli { global, command } = cli;
+    let global = global.with_context()?;
+    let caller = || command::Caller::new(&global);
+    match command {
+        Command::Serve(args) => stint_server::serve(&args),
+        Command::Upgrade(args) => stint_server::upgrade(&args),
+        Command::Init(args) => stint_server::init(&args),
+        Command::Config(args) => stint_server::inspect_config(args),
+        Command::Health(args) => block_on(command::health::run(&args))?,
+        Command::Action(args::action::Command::Check(args)) => {
+            stint_server::check_action(args, global.output)
+        }
+        Command::Action(args) => block_on(command::action::run(&caller()?, args))?,
+        Command::Apply(args) => block_on(command::declarations::apply(&caller()?, args))?,
+        Command::Export(args) => block_on(command::declarations::export(&caller()?, args))?,
+        Command::Import(args) => command::import::run(args),
+        Command::Dev(args) => {
+            command::context::warn_if_current();
+            block_on(dev::run(args))?
+        }
+        Command::Login(args) => block_on(command::login::run(&global, args))?,
+        Command::Context(args) => command::context::run(args, global.output),
+        Command::Status => block_on(command::status::run(&caller()?))?,
+        Command::Check(args) => block_on(command::check::run(&global, args))?,
+        Command::Notifier(args) => block_on(command::notifier::run(&caller()?, args))?,
+        Command::Job(args) => block_on(command::job::run(&caller()?, args))?,
+        Command::Queue(args) => block_on(command::queue::run(&caller()?, args))?,
+        Command::Worker(args::worker::Command::Join(args)) => stint_server::join_worker(&args),
+        Command::Worker(args::worker::Command::Run(args)) => stint_server::run_worker(&args),
+        Command::Worker(args::worker::Command::RemoveContainers { data_dir }) => {
+            stint_server::remove_containers(&data_dir)
+        }
+        Command::Worker(args::worker::Command::Call(args)) => {
+            block_on(command::worker::run(&caller()?, args))?
+        }
+        Command::Cron(args) => block_on(command::cron::run(&caller()?, args))?,
+        Command::ActionConfig(args) => block_on(command::action_config::run(&caller()?, args))?,
+        Command::Secret(args) => block_on(command::secret::run(&caller()?, args))?,
+        Command::Settings(args) => block_on(command::settings::run(&caller()?, args))?,
+        Command::Cluster(args::cluster::Command::Create(args)) => {
+            stint_server::create_cluster(&args)
+        }
+        Command::Cluster(args::cluster::Command::Join(args)) => stint_server::join_cluster(&args),
+        Command::Cluster(args) => block_on(command::cluster::run(&global, &caller()?, args))?,
+        Command::Debug(args) => block_on(command::debug::run(&caller()?, args))?,
+        Command::Watch(args) => block_on(command::watch::run(&caller()?, args))?,
+        Command::Top(args) => block_on(command::top::run(&global, &args))?,
+        Command::Token(token::Command::ResetAdmin(args)) => stint_server::reset_admin(&args),
+        Command::Token(args) => block_on(command::token::run(&caller()?, args))?,
+        Command::Audit(args) => block_on(command::audit::run(&caller()?, args))?,
+        Command::Backup(args) if args.check => command::backup::check(&args, global.output),
+        Command::Backup(args) => block_on(command::backup::run(&caller()?, &args))?,
+        Command::Restore(args) => stint_server::restore(&args),
+        Command::Repair(args) => stint_server::repair(&args),
+        Command::Bench(args) => stint_bench::run(&global, args),
+        Command::Completion { shell } => command::manual::completion(shell),
+        Command::Man(args) => command::manual::man(&args),
+    }
+}
+
+/// Returns whether the error only means that the reader closed standard output.
+fn is_stdout_closed(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(print::Error::Closed))
+}

@@ -1,0 +1,39 @@
+//! The command line's limits and timeouts, each with its reason.
+
+use std::time::Duration;
+
+/// How long `notifier test` waits for a worker to accept the notifier, which may have just been declared.
+pub(crate) const NOTIFIER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long `stint check` waits for remaining output after the command exits.
+pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);
+
+/// Largest file that `apply` validates before sending. Above this, local validation takes a fifth of the
+/// total time.
+pub(crate) const LOCAL_VALIDATION_BYTES_MAX: usize = 1024 * 1024;
+
+/// Maximum workers named in a shared warning, so that it fits on one line.
+pub(crate) const WARNED_WORKERS_SHOWN: usize = 3;
+
+/// Lines of a result that `job get` shows, enough for the end of a traceback.
+pub(crate) const RESULT_LINES_SHOWN: usize = 20;
+
+/// Characters shown of each of those lines.
+pub(crate) const RESULT_LINE_CHARS_SHOWN: usize = 500;
+
+/// Maximum encoded size of one batch. A message can have 4 MiB, and each job adds up to 4 bytes of framing.
+pub(crate) const BATCH_BYTES_MAX: usize = 4_000_000;
+
+/// Invalid jobs reported for a file; the rest are only counted. A bad file usually has the same error on
+/// every line.
+pub(crate) const INVALID_JOBS_SHOWN: usize = 10;
+
+/// The time between two requests for the progress of a backfill.
+pub(crate) const BACKFILL_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The shortest pause between two checks for new output of a workflow run.
+pub(crate) const RUN_POLL_PAUSE: Duration = Duration::from_millis(250);
+
+/// The pause as a multiple of the time that the last check took, so that following a large run cannot keep the
+/// cluster busy.
+pub(crate) const RUN_POLL_PAUSE_FACTOR: u32 = 2;

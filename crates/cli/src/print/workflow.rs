@@ -1,0 +1,41 @@
+//! Output of workflow runs.
+
+use std::io;
+use std::time::SystemTime;
+
+use serde_json::json;
+use stint_client::{Written, v0};
+use stint_console::args::Output;
+use stint_top::StepRow;
+
+use super::{Error, Printer, line, plain, table, table_of, write};
+
+/// Prints the steps of a run as a tree.
+pub(crate) fn step_tree(rows: &[StepRow]) -> Result<(), Error> {
+    let now = SystemTime::now();
+    let cells = |row: &StepRow| {
+        let took = row.took(now).map_or_else(|| "-".to_owned(), table::format_duration);
+        [
+            row.label.clone(),
+            plain(&row.step.state),
+            took,
+            plain(&row.step.job_id),
+            row.detail.clone(),
+        ]
+    };
+    line(&table_of(&["step", "state", "took", "job", "detail"], rows.iter().map(cells)))
+}
+
+impl Printer {
+    /// Prints an output line with the name of its step. It always ends the line, because another step may be next.
+    pub(crate) fn step_line(self, step: &str, job: &str, log: &v0::LogLine) -> Result<(), Error> {
+        if self.0 == Output::Json {
+            let (data, number, source) = (&log.data, log.line_num, &log.source);
+            let value = json!({"step": step, "jobID": job, "data": data, "lineNum": number, "source": source});
+            return super::json(&value);
+        }
+        let prefix = format!("{} | ", plain(step));
+        let bytes = [prefix.as_bytes(), &Written::of(log).bytes, b"\n"].concat();
+        Ok(write(io::stdout().lock(), &bytes)?)
+    }
+}

@@ -1,0 +1,176 @@
+//! Arguments of `stint cron`.
+
+use clap::{Args, Subcommand};
+
+use super::job_options::JobFlags;
+use super::{duration_text, pair};
+
+/// `stint cron ...`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List all crons with their next run and last result.
+    List,
+    /// Show a cron.
+    Get(One),
+    /// Create or replace a cron, which runs an action on a schedule.
+    ///
+    /// An action can have one unnamed cron and any number with a --name. Replacing a cron resets omitted
+    /// options to their defaults, but keeps its history and whether it is paused.
+    ///
+    /// A schedule is a crontab expression ("30 3 * * 1-5"), optionally with a leading seconds field
+    /// ("0 30 3 * * MON-FRI"); one of @yearly, @monthly, @weekly, @daily and @hourly; or an interval
+    /// ("@every 1h30m"). L is the last day of the month, LW its last weekday, and MON#1 its first Monday.
+    #[command(visible_alias = "set")]
+    Put(Box<Put>),
+    /// Delete a cron. The jobs it created are kept.
+    Delete(One),
+    /// Pause a cron.
+    Pause(One),
+    /// Resume a paused cron. Missed ticks are handled according to its --missed policy.
+    Resume(One),
+    /// Run a cron's job now.
+    Run(RunCron),
+    /// Run a cron's past ticks, show the progress, or cancel.
+    ///
+    /// With --from and --to, run the ticks of those days, oldest first and behind other jobs. Ticks that already
+    /// have a job are skipped. Without them, show the cron's running or most recent backfill.
+    Backfill(Backfill),
+    /// Show a cron's recent ticks and their outcomes.
+    History(One),
+    /// Show the upcoming ticks of a schedule or a cron.
+    Next(Next),
+}
+
+/// `stint cron next`.
+#[derive(Debug, Args)]
+pub struct Next {
+    /// A quoted schedule, or the action of an existing cron. An argument that contains a space or starts with
+    /// @ is a schedule.
+    #[arg(value_name = "SCHEDULE|ACTION")]
+    pub what: String,
+    /// Number of ticks to show.
+    #[arg(short = 'n', value_name = "COUNT", default_value_t = 10)]
+    pub count: u64,
+    /// With a schedule: skip the days in this calendar. Can be repeated.
+    #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
+    pub except: Vec<String>,
+    /// With a schedule: only include the days in this calendar. Can be repeated.
+    #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
+    pub only: Vec<String>,
+    #[command(flatten)]
+    pub zone: Zone,
+    #[command(flatten)]
+    pub name: Name,
+}
+
+/// Selects one of an action's crons.
+#[derive(Debug, Args)]
+pub struct Name {
+    /// Cron name [default: the action's unnamed cron].
+    #[arg(long)]
+    pub name: Option<String>,
+}
+
+/// The time zone of a schedule.
+#[derive(Debug, Args)]
+pub struct Zone {
+    /// IANA time zone of the schedule [default: UTC].
+    #[arg(long, visible_alias = "tz", value_name = "ZONE")]
+    pub time_zone: Option<String>,
+}
+
+/// Selects one cron.
+#[derive(Debug, Args)]
+pub struct One {
+    /// The cron's action.
+    pub action: String,
+    #[command(flatten)]
+    pub name: Name,
+}
+
+/// `stint cron run`.
+#[derive(Debug, Args)]
+pub struct RunCron {
+    #[command(flatten)]
+    pub one: One,
+    /// Stream the job's output until it finishes. The exit code reflects its outcome.
+    #[arg(long)]
+    pub follow: bool,
+    /// Add or replace a parameter for this run. Can be repeated.
+    #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
+    pub params: Vec<(String, String)>,
+    /// The scheduled time that the job sees: an RFC 3339 time, or a date for that day's first tick [default: now].
+    #[arg(long, value_name = "DATE|TIME")]
+    pub at: Option<String>,
+}
+
+/// `stint cron backfill`.
+#[derive(Debug, Args)]
+pub struct Backfill {
+    #[command(flatten)]
+    pub one: One,
+    /// The first day, such as 2026-01-31, in the cron's time zone.
+    #[arg(long, value_name = "DATE", requires = "to")]
+    pub from: Option<String>,
+    /// The last day, which is included.
+    #[arg(long, value_name = "DATE", requires = "from")]
+    pub to: Option<String>,
+    /// Also run ticks that have a finished job: those whose latest job did not succeed, or all.
+    #[arg(long, value_parser = ["failed", "all"], requires = "from")]
+    pub rerun: Option<String>,
+    /// Number of ticks to run at a time, up to 64 [default: 1].
+    #[arg(long, value_name = "COUNT", requires = "from")]
+    pub max_running: Option<u32>,
+    /// List the ticks that would run, and change nothing.
+    #[arg(long, requires = "from", conflicts_with = "wait")]
+    pub dry_run: bool,
+    /// Cancel the running backfill and its unfinished jobs.
+    #[arg(long, conflicts_with_all = ["from", "to", "rerun", "max_running", "dry_run"])]
+    pub cancel: bool,
+    /// Report progress until the backfill has ended. The exit code reflects its outcome.
+    #[arg(long)]
+    pub wait: bool,
+}
+
+/// `stint cron put`.
+#[derive(Debug, Args)]
+pub struct Put {
+    /// Action to run: a configured one, or the built-in sleep, false, noop or webhook. See `stint action
+    /// list`.
+    pub action: String,
+    /// The schedule, in quotes.
+    pub schedule: String,
+    #[command(flatten)]
+    pub name: Name,
+    #[command(flatten)]
+    pub zone: Zone,
+    /// How to handle missed ticks: skip, one or all [default: one].
+    #[arg(long, value_name = "POLICY")]
+    pub missed: Option<String>,
+    /// How late a tick can be before it counts as missed [default: 10s].
+    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
+    pub missed_window: Option<String>,
+    /// What to do while the previous job is unfinished: allow, skip or replace [default: allow].
+    #[arg(long, value_name = "POLICY")]
+    pub overlap: Option<String>,
+    /// Delay ticks by up to this long. Each cron gets its own offset.
+    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
+    pub jitter: Option<String>,
+    /// Skip the days in this calendar, declared with `stint apply`. Can be repeated.
+    #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
+    pub except: Vec<String>,
+    /// Only run on the days in this calendar. Can be repeated.
+    #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
+    pub only: Vec<String>,
+    #[command(flatten)]
+    pub options: JobFlags,
+    /// On each tick, create one job for every worker that can run the action.
+    #[arg(long)]
+    pub everywhere: bool,
+    /// Create the cron paused.
+    #[arg(long)]
+    pub paused: bool,
+    /// Replace an existing cron without asking. Confirmation is only requested on a terminal.
+    #[arg(short, long)]
+    pub yes: bool,
+}

@@ -1,0 +1,39 @@
+//! Arguments of `stint apply` and `stint export`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+/// `stint apply`.
+#[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent command line flag")]
+pub struct Apply {
+    /// A TOML file of actions and schedules, a directory of such files, or - for standard input.
+    #[arg(value_name = "FILE|DIR|-")]
+    pub file: PathBuf,
+    /// Only show the changes. Exits with 2 if there are any, 0 if there are none, and 1 if the file is
+    /// invalid.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation.
+    #[arg(long, short)]
+    pub yes: bool,
+    /// Also remove declarations of this set that are no longer in the file.
+    #[arg(long)]
+    pub prune: bool,
+    /// Move declarations from other sets to this one, even if one of the sets is exclusive.
+    #[arg(long)]
+    pub take_over: bool,
+    /// Name of the set that owns these declarations. Overrides `set` in the file.
+    #[arg(long, value_name = "NAME")]
+    pub set: Option<String>,
+}
+
+/// `stint export`.
+#[derive(Debug, Args)]
+pub struct Export {
+    /// Only export this set. By default everything is exported, including crons created with `stint cron
+    /// put`.
+    #[arg(long, value_name = "NAME")]
+    pub set: Option<String>,
+}

@@ -1,0 +1,302 @@
+//! Arguments of `stint job`.
+
+use std::path::PathBuf;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
+
+use stint_client::{Timestamp, v0};
+
+use super::job_options::JobFlags;
+use super::selector;
+use crate::local::{parse_future_time, parse_past_time};
+use crate::usage::Usage;
+
+/// `stint job ...`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Submit a job, or a file of jobs with --from, and print the IDs.
+    Submit(Box<Submit>),
+    /// List jobs, most recently scheduled first.
+    List(List),
+    /// Show a job, its attempts, and why it is waiting.
+    ///
+    /// A workflow run is shown with the tree of its steps.
+    Get(One),
+    /// List the steps of a workflow run.
+    Steps(One),
+    /// Print a job's result, which its process wrote to the file `STINT_RESULT`.
+    ///
+    /// The exit code reflects the job's outcome. The result of a failed job goes to standard error.
+    Result {
+        /// Job ID.
+        id: String,
+        /// Wait for the job to finish, up to --timeout.
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Print a job's output.
+    ///
+    /// With `--output json` each line is one JSON object with `data`, `lineNum` and `source`. For a workflow run, this
+    /// prints the output of all its steps, each line with its step's name.
+    Logs(Logs),
+    /// List a job's attempts, oldest first.
+    Attempts(One),
+    /// List the notifications sent about a job.
+    Notifications(One),
+    /// Run finished jobs again as new jobs.
+    ///
+    /// Give job IDs, in which case the new IDs are printed, or a filter such as --failed.
+    Retry(Many),
+    /// Cancel jobs. Waiting jobs are canceled immediately, and running jobs are stopped by their worker.
+    ///
+    /// Give job IDs or a filter.
+    Cancel(Cancel),
+    /// Delete jobs and their output, canceling any that are unfinished.
+    ///
+    /// Give job IDs or a filter.
+    Delete(Many),
+    /// Start a new workflow run that keeps the successful steps of a finished one, and print its ID.
+    ///
+    /// The other steps run again with their current commands.
+    Resume(Resume),
+    /// Approve a workflow step that is waiting for approval.
+    Approve(Decide),
+    /// Reject a workflow step that is waiting for approval, which fails the step.
+    Reject(Decide),
+    /// Wait for a job to finish, up to --timeout. The exit code reflects its outcome.
+    Wait(Wait),
+}
+
+/// Selects one job.
+#[derive(Debug, Args)]
+pub struct One {
+    /// Job ID.
+    pub id: String,
+}
+
+/// `stint job cancel`.
+#[derive(Debug, Args)]
+pub struct Cancel {
+    /// Also cancel the steps of a workflow run that have `when = "always"`. Needs job IDs.
+    #[arg(long, requires = "ids")]
+    pub force: bool,
+    #[command(flatten)]
+    pub many: Many,
+}
+
+/// `stint job resume`.
+#[derive(Debug, Args)]
+pub struct Resume {
+    /// The run's job ID.
+    pub id: String,
+    /// Also repeat this step and all steps after it. Write a nested workflow's step as inner/load.
+    #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
+    pub from: Option<String>,
+    /// Repeating the command with the same key returns the same run.
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    pub idempotency_key: Option<String>,
+    /// Wait for the run to finish, up to --timeout. The exit code reflects its outcome.
+    #[arg(long)]
+    pub wait: bool,
+    /// Stream the output of its steps until the run finishes.
+    #[arg(long)]
+    pub follow: bool,
+}
+
+/// `stint job approve` and `stint job reject`.
+#[derive(Debug, Args)]
+pub struct Decide {
+    /// The job ID of the run or of its approval step.
+    pub id: String,
+    /// The step, if several steps of the run are waiting for approval.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub step: Option<String>,
+    /// A comment to record with the decision.
+    #[arg(long, value_name = "TEXT")]
+    pub comment: Option<String>,
+}
+
+/// `stint job wait`.
+#[derive(Debug, Args)]
+pub struct Wait {
+    /// Job ID. Inside a job, defaults to that job.
+    #[arg(env = "STINT_JOB_ID")]
+    pub id: String,
+    /// Wait only for the job's children. Exits with 1 if any of them failed.
+    #[arg(long)]
+    pub children: bool,
+}
+
+/// `stint job submit`.
+#[derive(Debug, Args)]
+pub struct Submit {
+    /// Action to run: a configured one, or the built-in sleep, false, noop or webhook. See `stint action
+    /// list`.
+    #[arg(required_unless_present = "from")]
+    pub action: Option<String>,
+    /// Submit the jobs in a JSON Lines file, or standard input with -.
+    ///
+    /// Each line is a job in API format: {"action":"scan","parameters":{"image":"alpine"}}. ACTION and the
+    /// other options supply defaults. The command is safe to repeat: jobs already submitted from a file with
+    /// the same name are skipped, unless --idempotency-key differs.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["after", "at", "expires", "unique", "wait", "follow"])]
+    pub from: Option<PathBuf>,
+    /// Run only on workers whose labels match, such as "gpu && zone != us". The action's own condition still
+    /// applies.
+    #[arg(long = "where", value_name = "CONDITION", value_parser = selector)]
+    pub selector: Option<String>,
+    /// Worker preference: least busy (spread), busiest (pack), or the last to run the action (same).
+    #[arg(long, value_name = "HOW", value_parser = ["spread", "pack", "same"])]
+    pub prefer: Option<String>,
+    #[command(flatten)]
+    pub options: JobFlags,
+    /// Earliest start: a local time (2030-01-31 12:00 or 17:30), an RFC 3339 time (2030-01-31T12:00:00Z), or
+    /// a duration from now (10m).
+    #[arg(long, value_name = "TIME", value_parser = parse_future_time)]
+    pub at: Option<Timestamp>,
+    /// Start only after this job has finished, including its retries. Can be repeated.
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub after: Vec<String>,
+    /// With --after: run if all those jobs succeeded, if one failed, or always [default: success].
+    #[arg(long, value_name = "OUTCOME", requires = "after", value_parser = ["success", "failure", "always"])]
+    pub when: Option<String>,
+    /// Repeating a submission with the same key returns the same job. 1 to 255 visible ASCII characters.
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    pub idempotency_key: Option<String>,
+    /// Priority from 0 to 100. Each level moves the job ahead in the queue as if it were due 36 s earlier.
+    #[arg(long, value_name = "LEVEL", value_parser = clap::value_parser!(u32).range(0..=100))]
+    pub priority: Option<u32>,
+    /// If the action has an unfinished job with this key, return that job instead of creating one.
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    pub unique: Option<String>,
+    /// Cancel the job if it is still waiting at this time, or after a duration such as 24h.
+    #[arg(long, value_name = "TIME", value_parser = parse_future_time)]
+    pub expires: Option<Timestamp>,
+    /// Wait for the job to finish, up to --timeout. The exit code reflects its outcome.
+    #[arg(long)]
+    pub wait: bool,
+    /// Stream the job's output until it finishes.
+    #[arg(long)]
+    pub follow: bool,
+}
+
+impl Submit {
+    /// Returns the job to submit, or the defaults for the jobs of `--from`.
+    pub fn into_request(self) -> Result<v0::SubmitJobRequest, Usage> {
+        Ok(v0::SubmitJobRequest {
+            action: self.action.unwrap_or_default(),
+            scheduled_at: self.at,
+            after: self.after,
+            when: self.when.unwrap_or_default(),
+            idempotency_key: self.idempotency_key.unwrap_or_default(),
+            priority: self.priority,
+            unique_key: self.unique.unwrap_or_default(),
+            expires_at: self.expires,
+            r#where: self.selector.unwrap_or_default(),
+            prefer: self.prefer.unwrap_or_default(),
+            ..self.options.into_request()?
+        })
+    }
+}
+
+/// Options that select jobs.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+#[command(next_help_heading = "Filters")]
+pub struct Filter {
+    /// Only jobs of this action.
+    #[arg(long, default_value = "")]
+    pub action: String,
+    /// Only jobs whose latest attempt is on the worker with this host name or ID.
+    #[arg(long, value_name = "ID", default_value = "")]
+    pub worker: String,
+    /// Only running jobs (true), or only jobs that are not running (false).
+    #[arg(long, value_name = "BOOL", default_value = "")]
+    pub running: String,
+    /// Only jobs with one of these statuses, comma-separated or repeated.
+    #[arg(long, value_delimiter = ',')]
+    pub status: Vec<String>,
+    /// Only jobs scheduled at or after this time, or within a duration such as 24h.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
+    pub since: Option<Timestamp>,
+    /// Only jobs scheduled at or before this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
+    pub until: Option<Timestamp>,
+    /// Only jobs whose latest attempt started at or after this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
+    pub started_since: Option<Timestamp>,
+    /// Only jobs whose latest attempt started at or before this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
+    pub started_until: Option<Timestamp>,
+    /// Only jobs that ended at or after this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
+    pub ended_since: Option<Timestamp>,
+    /// Only jobs that ended at or before this time.
+    #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
+    pub ended_until: Option<Timestamp>,
+    /// Only children of this job.
+    #[arg(long, value_name = "ID", default_value = "")]
+    pub parent: String,
+    /// Only jobs created by the cron with this ID.
+    #[arg(long, value_name = "ID", default_value = "")]
+    pub cron: String,
+    /// Only jobs with this text in a parameter name or value.
+    #[arg(long, default_value = "")]
+    pub text: String,
+    /// Only jobs with this priority.
+    #[arg(long, value_name = "LEVEL")]
+    pub priority: Option<u32>,
+    /// Only jobs with this unique key.
+    #[arg(long, value_name = "KEY", default_value = "")]
+    pub unique: String,
+    /// Only jobs that failed or lost their worker, and were not retried.
+    #[arg(long)]
+    pub failed: bool,
+}
+
+/// `stint job list`.
+#[derive(Debug, Args)]
+pub struct List {
+    /// Skip this many jobs.
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    pub start: u32,
+    /// Sort order by scheduled time.
+    #[arg(long, value_name = "WHICH", default_value = "newest", value_parser = ["newest", "oldest"])]
+    pub order: String,
+    /// Maximum number of jobs. 0 means the server's page size.
+    #[arg(long, value_name = "COUNT", default_value_t = 10)]
+    pub limit: u32,
+    #[command(flatten)]
+    pub filter: Box<Filter>,
+}
+
+/// Selects jobs by ID or by filter.
+#[derive(Debug, Args)]
+pub struct Many {
+    /// Job IDs. Omit them to use a filter.
+    pub ids: Vec<String>,
+    /// Select all jobs, without a filter.
+    #[arg(long)]
+    pub all: bool,
+    /// Only count the jobs that match the filter and print some of their IDs.
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub filter: Box<Filter>,
+}
+
+/// `stint job logs`.
+#[derive(Debug, Args)]
+pub struct Logs {
+    /// Job ID.
+    pub id: String,
+    /// Keep streaming output until the job finishes.
+    #[arg(short, long)]
+    pub follow: bool,
+    /// Start at this line, counting from 0.
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    pub offset: u64,
+    /// Maximum number of lines. 0 means all.
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    pub limit: u64,
+}

@@ -1,0 +1,76 @@
+//! Arguments of `stint backup`, `stint restore` and `stint repair`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use stint_core::WorkerId;
+
+use super::Layered;
+
+/// `stint backup`.
+#[derive(Debug, Args)]
+pub struct Backup {
+    /// Backup file to create. It must not exist.
+    pub file: PathBuf,
+    /// Verify an existing backup file and summarize its contents.
+    #[arg(long)]
+    pub check: bool,
+    /// Also check that the recovery key in this file unlocks the backup's secrets.
+    #[arg(long, value_name = "FILE", requires = "check")]
+    pub recovery_key_file: Option<PathBuf>,
+}
+
+/// `stint restore`.
+#[derive(Debug, Args)]
+pub struct Restore {
+    #[command(flatten)]
+    pub layered: Layered,
+    /// Backup file.
+    pub file: PathBuf,
+    /// File with the recovery key from `stint secret rotate-key`. Without it, stored secrets lose their values.
+    #[arg(long, value_name = "FILE")]
+    pub recovery_key_file: Option<PathBuf>,
+}
+
+/// `stint repair`.
+#[derive(Debug, Args)]
+pub struct Repair {
+    #[command(flatten)]
+    pub layered: Layered,
+    /// Only show the replica's state. Run this on every surviving replica, then repair the most recent one.
+    #[arg(long, conflicts_with = "confirm")]
+    pub look: bool,
+    /// Data directories of other surviving replicas, or copies of them. The repair is refused if one of them
+    /// is more recent.
+    #[arg(long, value_name = "DIR")]
+    pub also: Vec<PathBuf>,
+    /// Where to store the copy of the data directory [default: next to it]. The copy needs as much space as
+    /// the original.
+    #[arg(long, value_name = "DIR", conflicts_with = "look")]
+    pub copy_to: Option<PathBuf>,
+    /// Fetch the checkpoint and history from a healthy replica when state.redb is damaged or missing. The
+    /// replica keeps its identity, because its votes and entries are in its log. Stop it first.
+    #[arg(long, conflicts_with_all = ["look", "also", "confirm", "copy_to"])]
+    pub from_peers: bool,
+    /// Rewrite the log for an older version that fails with "format 2 is newer than 1". Stop the replica
+    /// first. Only possible until the feature level is raised.
+    #[arg(long, conflicts_with_all = ["look", "also", "confirm", "copy_to", "from_peers"])]
+    pub downgrade: bool,
+    /// Void the log entry that all replicas fail on, and keep all others. Their error names the index. Stop all
+    /// replicas, and run this on each. With `--look`, only show the entry.
+    #[arg(long, value_name = "INDEX", conflicts_with_all = ["also", "from_peers", "downgrade"])]
+    pub skip_entry: Option<u64>,
+    /// ID and peer address of another replica, if neither the configuration nor the log has one.
+    #[arg(long, value_name = "ID=HOST:PORT", requires = "from_peers", value_parser = peer)]
+    pub peer: Vec<(WorkerId, String)>,
+    /// Confirm without a prompt by giving the index of the last entry, as shown by `--look`. With `--skip-entry`,
+    /// repeat its index on a replica that has not received that entry.
+    #[arg(long, value_name = "INDEX")]
+    pub confirm: Option<u64>,
+}
+
+fn peer(text: &str) -> Result<(WorkerId, String), String> {
+    let (id, address) = text.split_once('=').ok_or("expected ID=HOST:PORT")?;
+    let id: WorkerId = id.parse().map_err(|error| format!("{id}: {error}"))?;
+    Ok((id, address.to_owned()))
+}

@@ -1,0 +1,15 @@
+//! The parts that all subcommands share: argument definitions, exit codes, signals and terminal output.
+//!
+//! This crate runs no subcommand and knows nothing of a replica's internals. Start at [`args`], whose doc comments
+//! are the `--help` text.
+
+pub mod args;
+pub mod connect;
+pub mod contexts;
+pub mod exit;
+pub mod local;
+pub mod print;
+pub mod runtime;
+pub mod shutdown;
+pub mod usage;
+pub mod version;

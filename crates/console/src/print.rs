@@ -1,0 +1,158 @@
+//! The only place that writes to standard output and standard error.
+
+use std::io::{self, BufRead as _, IsTerminal, Read as _, Write};
+
+use serde::Serialize;
+use thiserror::Error;
+
+pub mod table;
+mod terminal;
+
+pub use stint_text::{counted, plain};
+
+/// A failure to write to standard output.
+#[derive(Debug, Error)]
+pub enum Error {
+    /// The reader closed the pipe, as `head` does. This is not a failure.
+    #[error("standard output was closed")]
+    Closed,
+    /// Any other I/O error.
+    #[error("cannot write to standard output: {0}")]
+    Failed(#[source] io::Error),
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::BrokenPipe { Self::Closed } else { Self::Failed(error) }
+    }
+}
+
+/// Maximum bytes sanitized at once when writing a long line to a terminal.
+const CHUNK_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Writes bytes unchanged to a pipe or file, and filtered to a terminal.
+pub fn write(mut out: impl Write + IsTerminal, bytes: &[u8]) -> io::Result<()> {
+    if out.is_terminal() {
+        out.write_all(terminal::safe(&String::from_utf8_lossy(bytes)).as_bytes())?;
+    } else {
+        out.write_all(bytes)?;
+    }
+    out.flush()
+}
+
+/// Prints the text and a newline.
+pub fn line(text: &str) -> Result<(), Error> {
+    self::text(&format!("{text}\n"))
+}
+
+/// Prints this text without adding a line feed.
+pub fn text(text: &str) -> Result<(), Error> {
+    Ok(write(io::stdout().lock(), text.as_bytes())?)
+}
+
+/// Copies `source` to standard output.
+pub fn raw(mut source: impl io::Read) -> Result<(), Error> {
+    let mut out = io::stdout().lock();
+    if !out.is_terminal() {
+        io::copy(&mut source, &mut out)?;
+        return Ok(out.flush()?);
+    }
+    let (mut source, mut chunk) = (io::BufReader::new(source), Vec::new());
+    while source.by_ref().take(CHUNK_BYTES_MAX).read_until(b'\n', &mut chunk)? > 0 {
+        write(io::stdout().lock(), &chunk)?;
+        chunk.clear();
+    }
+    Ok(())
+}
+
+/// Prints JSON, indented on a terminal and on one line otherwise.
+pub fn json(value: &impl Serialize) -> Result<(), Error> {
+    let text = if io::stdout().is_terminal() {
+        serde_json::to_string_pretty(value).map(|text| terminal::safe_json(&text))
+    } else {
+        serde_json::to_string(value)
+    };
+    line(&text.map_err(io::Error::from)?)
+}
+
+/// Formats a table with a header row.
+pub fn table_of<const N: usize>(
+    head: &[&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
+    table::of_rows(head, &mut rows.into_iter().map(Vec::from))
+}
+
+/// Prints a message to standard error.
+pub fn note(text: &str) {
+    // There is nowhere to report a failure to write to standard error.
+    drop(write(io::stderr().lock(), format!("{text}\n").as_bytes()));
+}
+
+/// Prints an error, with a hint if there is one.
+pub fn error(error: &anyhow::Error) {
+    note(&format!("stint: {error:#}"));
+    if let Some(advice) = advice(error) {
+        note(&format!("  {advice}"));
+    }
+}
+
+fn advice(error: &anyhow::Error) -> Option<&'static str> {
+    use stint_client::{Code, Error};
+    match error.downcast_ref::<Error>()? {
+        Error::Unreachable { .. } => Some(
+            "is the cluster running at this address? Set the replicas with --address or \
+             STINT_ADDRESS, save them with `stint login`, or start a local cluster with `stint dev`",
+        ),
+        Error::StillWaiting { .. } => {
+            Some("raise --timeout to wait longer, or see why it is waiting with `stint job get`")
+        }
+        Error::Refused { code: Code::NoSuchAction, .. } => {
+            Some("see `stint action list`, or declare it in a jobs file with `stint apply`")
+        }
+        Error::Refused { code: Code::NoSuchCheck, .. } => {
+            Some("`stint check` lists the checks; declare one as [checks.NAME] with `stint apply`")
+        }
+        Error::Refused { code: Code::NoSuchNotifier, .. } => Some("see `stint notifier list`"),
+        Error::Refused { code: Code::NoSuchJob, .. } => Some("see `stint job list`"),
+        Error::Refused { code: Code::NoSuchWorker, .. } => Some("see `stint worker list`"),
+        Error::Refused { code: Code::Compacted, .. } => Some(
+            "run `stint watch` without --from to start now; `stint job list` shows the current \
+             state",
+        ),
+        Error::Refused { code: Code::NoSuchCron, .. } => Some("see `stint cron list`"),
+        Error::Refused { code: Code::NoSuchActionConfig, .. } => {
+            Some("see `stint action-config list`")
+        }
+        Error::Refused { code: Code::NotAuthenticated, .. } => Some(
+            "pass a token with STINT_TOKEN or --token-file; an administrator can create one \
+             with `stint token create`",
+        ),
+        Error::Refused { code: Code::NoSuchToken, .. } => Some("see `stint token list`"),
+        Error::Refused { code: Code::NoSuchMember, .. } => Some("see `stint cluster status`"),
+        Error::Refused { .. }
+        | Error::Interrupted { .. }
+        | Error::OutcomeUnknown { .. }
+        | Error::BadEndpoint { .. }
+        | Error::BadCertificate { .. }
+        | Error::BadToken => None,
+    }
+}
+
+/// Formats a cluster ID.
+pub fn hex(id: [u8; 16]) -> String {
+    format!("{:032x}", u128::from_be_bytes(id))
+}
+
+/// Formats a log timestamp as RFC 3339.
+pub fn rfc3339(at: stint_core::Timestamp) -> String {
+    let (seconds, ms) = (at.as_ms() / 1_000, at.as_ms() % 1_000);
+    let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
+    let nanos = i32::try_from(ms * 1_000_000).unwrap_or(0);
+    stint_client::Timestamp { seconds, nanos }.to_string()
+}
+
+/// Quotes a name for use in a shell command. A notifier's action name contains a space.
+pub fn shell_word(text: &str) -> String {
+    stint_import::quoted(&plain(text))
+}

@@ -1,0 +1,176 @@
+//! Configuration of a replica or remote worker: a TOML file, overridden by environment variables and the
+//! command line, and fully validated before anything starts.
+//!
+//! Errors give the file, line and column and say what is expected. Nothing is silently ignored. `file.rs`
+//! defines the file format, and [`Config`] is the validated result.
+
+mod actions;
+mod actions_file;
+mod check;
+mod file;
+#[cfg(test)]
+mod fuzz;
+mod generated;
+mod keys;
+mod layers;
+mod levels;
+mod oidc;
+mod preflight;
+pub(crate) mod recovery_key;
+mod remote_worker;
+mod restart_only;
+mod show;
+mod source;
+mod text;
+mod tls;
+mod traces;
+mod webhook;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use stint_consensus::{Member, Timing};
+use stint_console::args::Layered;
+use stint_core::{TokenHash, WorkerId};
+use stint_storage::Identity;
+use stint_worker::Action;
+
+pub(crate) use file::LogFormat;
+pub(crate) use generated::GeneratedConfig;
+pub use layers::variables;
+pub(crate) use layers::{Layers, misspelled_variables};
+pub(crate) use preflight::{PreflightReport, preflight};
+pub(crate) use remote_worker::{PINNED_CA_FILE, RemoteWorker};
+pub(crate) use restart_only::restart_only_values;
+pub(crate) use stint_console::usage::ConfigError as Error;
+pub(crate) use text::AdminTokenHash;
+pub(crate) use tls::Tls;
+
+use show::Redaction;
+use source::ConfigText;
+
+/// The validated configuration of a replica.
+#[derive(Debug)]
+pub struct Config {
+    /// The replica's ID, which is also the ID of its worker.
+    pub id: WorkerId,
+    /// The cluster ID.
+    pub cluster: [u8; 16],
+    /// The directory of the replica's log, state and output.
+    pub data_dir: PathBuf,
+    /// The listen address for clients.
+    pub client_address: SocketAddr,
+    /// The memory limit, if one is configured.
+    pub(crate) memory_bytes: Option<u64>,
+    /// Client limits and authentication settings.
+    pub(crate) gateway: stint_gateway::Config,
+    /// The hash of the first admin token, which turns on authentication.
+    pub(crate) admin_token_hash: Option<TokenHash>,
+    /// The listen address for other replicas.
+    pub peer_address: SocketAddr,
+    pub(crate) tls: Tls,
+    /// The cluster's initial members. Empty if this replica joins an existing cluster.
+    pub initial_members: BTreeMap<WorkerId, Member>,
+    /// This replica's advertised addresses.
+    pub(crate) member: Member,
+    /// Raft timeouts.
+    pub(crate) timing: Timing,
+    /// `None` if the replica runs no jobs.
+    pub worker: Option<stint_worker::Config>,
+    pub(crate) log: Log,
+    /// `None` if tracing is off.
+    pub(crate) traces: Option<stint_trace::Config>,
+}
+
+/// Logging settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Log {
+    pub(crate) format: LogFormat,
+    /// A filter such as `info` or `info,stint_consensus=debug`.
+    pub(crate) level: String,
+}
+
+impl Config {
+    /// Reads and validates all layers.
+    pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
+        check::config(layers.read()?.source())
+    }
+
+    /// Loads a file without any overrides.
+    pub fn of_file(path: &Path) -> Result<Self, Error> {
+        Self::load(&Layers::file(path))
+    }
+
+    /// Returns the identity that the data directory must have.
+    pub(crate) fn identity(&self) -> Identity {
+        Identity { replica: self.id.get(), cluster: self.cluster }
+    }
+}
+
+/// Renders the effective configuration as one file, with defaults and the source of each value. Secrets are
+/// hidden unless `with_secrets` is set.
+pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error> {
+    if layers.is_remote_worker()? {
+        RemoteWorker::load(layers)?;
+    } else {
+        Config::load(layers)?;
+    }
+    render_redacted(layers, if with_secrets { Redaction::Disabled } else { Redaction::Secrets })
+}
+
+/// Like [`show()`], but redacted further for debug bundles.
+pub(crate) fn render_for_bundle(layers: &Layers) -> Result<String, Error> {
+    render_redacted(layers, Redaction::SecretsAndCommands)
+}
+
+fn render_redacted(layers: &Layers, redaction: Redaction) -> Result<String, Error> {
+    let mut text = layers.read()?;
+    text.add_defaults()?;
+    show::text(text.source(), redaction)
+}
+
+/// Returns the actions of a configuration, even if its worker is disabled, or of a file that only has
+/// actions.
+pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, Error> {
+    let text = layers.read()?;
+    let source = text.source();
+    if source.is_replica()? {
+        check::config(source)?;
+        let file::File { worker, webhook, actions, .. } = source.parse()?;
+        let separate = actions_file::read(source, worker.actions_file.as_ref())?;
+        return Ok(actions::all(source, separate.as_ref(), webhook, actions)?.0);
+    }
+    Ok(RemoteWorker::load(layers)?.worker.actions)
+}
+
+/// Reads a file of `[actions.NAME]` tables, as accepted by `stint dev`.
+pub fn read_actions(path: &Path) -> Result<BTreeMap<String, Action>, Error> {
+    let text = read(path)?;
+    let source = ConfigText { file: path, text: &text, parts: &[] };
+    let file::Actions { webhook, actions } = source.parse()?;
+    Ok(actions::all(source, None, webhook, actions)?.0)
+}
+
+/// Reads a TOML file, normalizing its encoding and whitespace.
+fn read(path: &Path) -> Result<String, Error> {
+    let file = || path.to_owned();
+    let unreadable = |reason| Error::Unreadable { file: file(), reason };
+    let text = stint_text::read(path).map_err(|error| match error {
+        stint_text::Error::Malformed { line, column, reason } => {
+            Error::Invalid { file: file(), line, column, message: reason }
+        }
+        stint_text::Error::Unreadable(error) => unreadable(error.to_string()),
+        stint_text::Error::TooLarge => unreadable(error.to_string()),
+    })?;
+    Ok(stint_text::normalize_spaces(Cow::Owned(text)).into_owned())
+}
+
+/// Combines the file, the environment and `--set`.
+pub(crate) fn layers(args: &Layered) -> Result<Layers, Error> {
+    Layers::new(&args.config, &args.set)
+}
+
+#[cfg(test)]
+mod tests;

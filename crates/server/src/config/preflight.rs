@@ -1,0 +1,94 @@
+//! Finds actions that cannot run on this host because a program, user or directory is missing. `stint config
+//! check` reports them as errors, but a replica still starts, since the missing piece may be installed later.
+
+use stint_declare::RawAction;
+use toml::Spanned;
+
+use super::Error;
+use super::actions::{Actions, action};
+use super::actions_file;
+use super::file::{self, File};
+use super::layers::Layers;
+use super::source::ConfigText;
+
+/// The problems found, each with its location in the configuration.
+#[derive(Debug, Default)]
+pub(crate) struct PreflightReport {
+    /// Problems that prevent jobs from starting.
+    pub(crate) missing: Vec<Error>,
+    /// Things that are valid but probably mistakes.
+    pub(crate) warnings: Vec<Error>,
+}
+
+/// Checks the actions of a configuration or an actions file against this host. Finds nothing if the worker is
+/// disabled.
+pub(crate) fn preflight(layers: &Layers) -> Result<PreflightReport, Error> {
+    let text = layers.read()?;
+    let source = text.source();
+    let mut found = PreflightReport::default();
+    let (worker, actions) = if source.is_replica()? {
+        source.parse().map(|File { worker, actions, .. }| (worker, actions))?
+    } else {
+        source.parse().map(|file::RemoteWorker { worker, actions, .. }| (worker, actions))?
+    };
+    if !worker.enabled.is_none_or(Spanned::into_inner) {
+        return Ok(found);
+    }
+    found.check_actions(source, actions)?;
+    if let Some(separate) = actions_file::read(source, worker.actions_file.as_ref())? {
+        let source = separate.source();
+        found.check_actions(source, source.parse::<file::Actions>()?.actions)?;
+    }
+    Ok(found)
+}
+
+impl PreflightReport {
+    fn check_actions(&mut self, source: ConfigText<'_>, actions: Actions) -> Result<(), Error> {
+        for (name, raw) in actions {
+            let whole = raw.span();
+            let RawAction { command, shell, interpreter, working_dir, user, group, .. } =
+                raw.get_ref();
+            let places = [
+                ("command", command.as_ref().map(Spanned::span)),
+                ("interpreter", interpreter.as_ref().map(Spanned::span)),
+                ("working_dir", working_dir.as_ref().map(Spanned::span)),
+                ("user", user.as_ref().map(Spanned::span)),
+                ("group", group.as_ref().map(Spanned::span)),
+            ];
+            let program = if shell.is_some() { "interpreter" } else { "command" };
+            let arguments = command.iter().flat_map(|command| {
+                let numbered = command.get_ref().iter().enumerate();
+                numbered
+                    .map(|(number, text)| (format!("of argument {number}"), text, command.span()))
+            });
+            let script =
+                shell.iter().map(|script| ("of shell".to_owned(), script.get_ref(), script.span()));
+            for (of, text, place) in arguments.chain(script) {
+                let Some(line) = stint_text::find_lookalike_space(text) else { continue };
+                let message = format!(
+                    "actions.{}: line {line} {of} contains a no-break space or similar \
+                     character, which a shell does not treat as whitespace",
+                    name.get_ref()
+                );
+                self.warnings.push(source.error_at(&place, &message));
+            }
+            if let Some(script) = shell.as_ref().filter(|text| text.get_ref().contains("{param:")) {
+                let message = format!(
+                    "actions.{}.shell: {{param:NAME}} is not expanded in a script; use \
+                     \"$STINT_PARAM_NAME\"",
+                    name.get_ref()
+                );
+                self.warnings.push(source.error_at(&script.span(), &message));
+            }
+            let action = action(source, name.get_ref(), raw)?;
+            for (key, why) in stint_worker::obstacles(&action) {
+                let key = if key == "command" { program } else { key };
+                let place = places.iter().find(|(of, _)| *of == key);
+                let place = place.and_then(|(_, place)| place.clone()).unwrap_or(whole.clone());
+                let message = format!("actions.{}.{key}: {why}", name.get_ref());
+                self.missing.push(source.error_at(&place, &message));
+            }
+        }
+        Ok(())
+    }
+}

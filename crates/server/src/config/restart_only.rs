@@ -1,0 +1,32 @@
+//! The configuration keys that only change with a restart.
+
+use std::collections::BTreeMap;
+
+use toml::{Table, Value};
+
+use super::Error;
+use super::keys::KEYS;
+use super::layers::Layers;
+
+/// Returns whether SIGHUP reloads a key. Actions are also reloaded, but are not in the key table.
+fn is_reloadable(path: &str) -> bool {
+    (path.starts_with("worker.") || path.starts_with("webhook."))
+        && !matches!(path, "worker.enabled" | "worker.lease_ttl")
+}
+
+/// Returns the effective values of all keys that need a restart to change.
+pub(crate) fn restart_only_values(
+    layers: &Layers,
+) -> Result<BTreeMap<&'static str, String>, Error> {
+    let mut text = layers.read()?;
+    text.add_defaults()?;
+    let table: Table = text.source().parse()?;
+    let keys = KEYS.iter().map(|key| key.path).filter(|path| !is_reloadable(path));
+    Ok(keys.map(|path| (path, value_at(&table, path))).collect())
+}
+
+fn value_at(table: &Table, path: &str) -> String {
+    let (outer, key) = path.split_once('.').unwrap_or(("", path));
+    let value = table.get(outer).and_then(Value::as_table).and_then(|table| table.get(key));
+    value.map_or(String::new(), ToString::to_string)
+}

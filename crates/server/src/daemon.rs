@@ -1,0 +1,7 @@
+//! Services for the long-running subcommands: certificates, logging, reloading and supervision.
+
+pub(crate) mod certificates;
+pub(crate) mod logging;
+pub(crate) mod memory;
+pub(crate) mod reload;
+pub(crate) mod supervisor;

@@ -1,0 +1,104 @@
+//! `stint config`: validates or prints the configuration of a replica or remote worker.
+
+use stint_console::args::{Config as Command, Layered};
+use stint_console::exit::Exit;
+use stint_console::print;
+
+use crate::config::{self, Config, Layers, RemoteWorker};
+use crate::daemon::certificates::Certificates;
+use crate::daemon::logging;
+use crate::describe::describe_replica;
+use crate::remote_worker;
+use crate::setup::init;
+
+pub(crate) mod action;
+
+/// Runs `stint config`.
+pub fn run(command: Command) -> anyhow::Result<Exit> {
+    for note in config::misspelled_variables() {
+        print::note(&note);
+    }
+    match command {
+        Command::Check(layered) if config::layers(&layered)?.is_remote_worker()? => {
+            check_remote_worker(&layered)
+        }
+        Command::Check(layered) => check(&layered),
+        Command::Show { layered, secrets } => {
+            print::text(&config::show(&config::layers(&layered)?, secrets)?)?;
+            Ok(Exit::Done)
+        }
+    }
+}
+
+/// Runs the checks that `serve` makes at startup, and notes if the data directory is not initialized.
+fn check(layered: &Layered) -> anyhow::Result<Exit> {
+    let layers = config::layers(layered)?;
+    let config = Config::load(&layers)?;
+    Certificates::load(&config)?;
+    logging::filter(&config.log)?;
+    check_actions(&layers)?;
+    let file = layered.config.display();
+    let dir = config.data_dir.display();
+    match init::stored_identity(&config.data_dir)? {
+        None if config.initial_members.is_empty() => print::note(&format!(
+            "{dir}: not initialized; to add a NEW replica to a running cluster: stint cluster \
+             join --config {file} --invitation-file FILE"
+        )),
+        None => print::note(&format!(
+            "{dir}: not initialized; for a NEW replica of a NEW cluster: stint init --config \
+             {file}"
+        )),
+        Some(owner) if owner != config.identity() => anyhow::bail!(
+            "{dir}: the directory belongs to {}, but the configuration is for {}",
+            describe_replica(owner),
+            describe_replica(config.identity())
+        ),
+        Some(_) => {}
+    }
+    print::text(&format!("{file}: replica {} can start with this configuration\n", config.id))?;
+    Ok(Exit::Done)
+}
+
+/// Runs the checks that `worker run` makes at startup.
+fn check_remote_worker(layered: &Layered) -> anyhow::Result<Exit> {
+    let layers = config::layers(layered)?;
+    let config = RemoteWorker::load(&layers)?;
+    logging::filter(&config.log)?;
+    check_actions(&layers)?;
+    if let Some(note) = remote_worker::check(&config)? {
+        print::note(&note);
+    }
+    print::text(&format!(
+        "{}: a worker can start with this configuration\n",
+        layered.config.display()
+    ))?;
+    Ok(Exit::Done)
+}
+
+/// Checks that every action can run on this host. During a reload this only warns, like the running process,
+/// so that one missing program does not block new certificates and all other actions.
+fn check_actions(layers: &Layers) -> anyhow::Result<()> {
+    // systemd sets `MAINPID` for `ExecReload=`, so this also detects reloads by the unit files of earlier
+    // releases.
+    if std::env::var_os("MAINPID").is_none() {
+        return preflight(layers);
+    }
+    let config::PreflightReport { missing, warnings } = config::preflight(layers)?;
+    for problem in warnings.iter().chain(&missing) {
+        print::note(&format!("warning: {problem}"));
+    }
+    Ok(())
+}
+
+/// Fails if an action cannot run on this host, listing everything that is missing.
+pub(crate) fn preflight(layers: &Layers) -> anyhow::Result<()> {
+    let config::PreflightReport { mut missing, warnings } = config::preflight(layers)?;
+    for warning in warnings {
+        print::note(&warning.to_string());
+    }
+    let Some(last) = missing.pop() else { return Ok(()) };
+    for error in missing {
+        print::note(&format!("stint: {error}"));
+    }
+    Err(last.into())
+}

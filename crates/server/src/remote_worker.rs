@@ -1,0 +1,242 @@
+//! `stint worker run`: a remote worker, which stores no cluster data. It joins once, then runs until it is
+//! stopped or revoked.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail};
+use stint_console::args::worker::RunWorker;
+use stint_console::exit::Exit;
+use stint_console::runtime;
+use stint_console::shutdown::StopRequests;
+use stint_console::usage::Usage;
+use stint_worker::Error::Stopped;
+use stint_worker::Worker;
+use stint_worker_api::Error::{Forgotten, Refused, Revoked};
+use stint_worker_api::Update;
+
+use crate::config::{self, Layers, LogFormat, RemoteWorker};
+use crate::daemon::reload::{ProcessKind, Reload};
+use crate::daemon::{certificates, logging, supervisor};
+use crate::limits::{UPGRADE_CONNECT_TIMEOUT, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
+use crate::setup::invitation::parse_invitation;
+use crate::upgrade::{
+    self, ImmutableSettings, InheritedState, NextStep, Requester, UpgradeListener,
+};
+
+mod authority;
+mod data_dir;
+mod enroll;
+pub(crate) mod join;
+mod routing;
+
+use data_dir::{DataDir, SavedState, Stage};
+use enroll::Enrollment;
+
+/// Runs `stint worker run`.
+pub fn run(args: &RunWorker) -> anyhow::Result<Exit> {
+    let layers = layers(args)?;
+    let config = RemoteWorker::load(&layers)?;
+    if args.check_upgrade {
+        logging::filter(&config.log)?;
+        check(&config)?;
+        runtime::block_on(check_connection(&config))??;
+        return upgrade::accept(&ImmutableSettings::of_remote_worker(&config));
+    }
+    logging::start(&config.log, &Arc::default())?;
+    match start(args, &layers, &config) {
+        // With JSON logging, the fatal error must be JSON too.
+        Err(error) if config.log.format == LogFormat::Json => {
+            tracing::error!(error = format!("{error:#}"), "worker exiting after an error");
+            Ok(Exit::of_error(&error))
+        }
+        outcome => outcome,
+    }
+}
+
+/// Runs the checks that precede connecting. Returns a note if the worker still needs an invitation.
+pub(crate) fn check(config: &RemoteWorker) -> anyhow::Result<Option<String>> {
+    config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
+    let enrollment = Enrollment { config, given: None };
+    let dir = &config.worker.data_dir;
+    Ok(match SavedState::read(dir)?.filter(|saved| saved.stage == Stage::Joined) {
+        Some(saved) => enrollment.resume(saved).map(|_| None)?,
+        None if enrollment.invitation()?.is_some() => None,
+        None => Some(format!(
+            "{}: the worker has not joined; it needs an invitation from: stint worker invite",
+            dir.display()
+        )),
+    })
+}
+
+/// Checks that the cluster accepts a connection from this version with this configuration.
+async fn check_connection(config: &RemoteWorker) -> anyhow::Result<()> {
+    let dir = &config.worker.data_dir;
+    let saved = SavedState::read(dir)?;
+    let saved = saved.with_context(|| format!("{}: no worker has joined here", dir.display()))?;
+    let mut link =
+        stint_dispatch::connect(routing::route(config, &saved.addresses), saved.identity);
+    match tokio::time::timeout(UPGRADE_CONNECT_TIMEOUT, link.updates.recv()).await {
+        Ok(Some(Update::Stopped(error))) => bail!("the cluster rejected this worker: {error}"),
+        Ok(Some(_)) => Ok(()),
+        Ok(None) | Err(_) => bail!("no replica answered within {UPGRADE_CONNECT_TIMEOUT:?}"),
+    }
+}
+
+/// Runs `stint worker remove-containers`.
+pub fn remove_containers(data_dir: &Path) -> anyhow::Result<Exit> {
+    if !data_dir.is_dir() {
+        bail!(Usage(format!("{}: there is no such data directory", data_dir.display())));
+    }
+    stint_worker::Containers::remove_leftovers(data_dir)
+        .with_context(|| format!("cannot remove the containers of {}", data_dir.display()))?;
+    Ok(Exit::Done)
+}
+
+fn start(args: &RunWorker, layers: &Layers, config: &RemoteWorker) -> anyhow::Result<Exit> {
+    let inherited = InheritedState::inherit()?;
+    for note in config::misspelled_variables() {
+        tracing::warn!("{note}");
+    }
+    config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
+    // After an upgrade, the previous program has already consumed standard input.
+    let given = if inherited.is_some() && is_invitation_on_stdin(args) {
+        None
+    } else {
+        given_invitation(args)?
+    };
+    let given = given.map(|text| parse_invitation("the invitation", &text)).transpose()?;
+    let dir = DataDir::open(&config.worker.data_dir)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(WORKER_THREADS)
+        .enable_all()
+        .build()
+        .context("cannot start the async runtime")?;
+    let enrollment = Enrollment { config, given };
+    let outcome = runtime.block_on(async {
+        let stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
+        tokio::select! {
+            outcome = Box::pin(join_and_run(layers, &enrollment, &dir, stop_requests, inherited)) => outcome,
+            never = supervisor::keep_alive() => match never {},
+        }
+    });
+    runtime.shutdown_timeout(WORKER_SHUTDOWN_TIMEOUT);
+    outcome?.finish()
+}
+
+/// Joins and runs the worker, and joins again whenever the cluster has forgotten it.
+async fn join_and_run(
+    layers: &Layers,
+    enrollment: &Enrollment<'_>,
+    dir: &DataDir,
+    mut stop_requests: StopRequests,
+    mut inherited: Option<InheritedState>,
+) -> anyhow::Result<NextStep> {
+    let (config, restart_only) = (enrollment.config, config::restart_only_values(layers)?);
+    let mut is_forgotten = false;
+    loop {
+        let sighups = certificates::listen_for_sighup()?;
+        stint_worker::unblock_signals()?;
+        let mut saved = tokio::select! {
+            saved = enrollment.enroll(dir, is_forgotten) => saved?,
+            why = stop_requests.next() => {
+                tracing::info!(why, "stopped before joining");
+                return Ok(NextStep::Exit(Exit::Done));
+            }
+        };
+        let data_dir = config.worker.data_dir.clone();
+        tracing::info!(worker = %saved.identity.worker, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
+        let route = routing::route(config, &saved.addresses);
+        let page_url = routing::page_url(&route);
+        // Keep reloaded settings after rejoining.
+        let latest =
+            RemoteWorker::load(layers).map_or_else(|_| config.worker.clone(), |new| new.worker);
+        let mut latest = stint_worker::Config { data_dir, ..latest };
+        latest.page_url.get_or_insert_with(|| page_url.clone());
+        let link = stint_dispatch::connect(route.clone(), saved.identity.clone());
+        let cluster = Arc::clone(&link.cluster);
+        let (worker, requester) =
+            InheritedState::start_worker(inherited.take(), Some((link, latest)))?;
+        let worker = worker.expect("start_worker returns a worker if configured");
+        let upgrades = UpgradeListener::listen(ImmutableSettings::of_remote_worker(config));
+        supervisor::ready();
+        let (process, reloader) = (ProcessKind::RemoteWorker { page_url }, Some(worker.reloader()));
+        let reload = Reload {
+            layers: layers.clone(),
+            restart_only: restart_only.clone(),
+            worker: reloader,
+            process,
+        };
+        let stop_reason = tokio::select! {
+            why = stop_requests.next() => Ok(why),
+            error = worker.failed() => Err(error),
+            switch = upgrades.next(Some(&worker)) => return Ok(NextStep::Upgrade(switch, stop_requests)),
+            never = Requester::answer(requester) => match never {},
+            never = reload.run(sighups) => match never {},
+            never = Box::pin(authority::refresh(config, route, &cluster)) => match never {},
+            never = routing::save_new_addresses(&cluster, dir, &mut saved) => match never {},
+        };
+        match stop_reason {
+            Ok(why) => return stop(worker, why, stop_requests).await.map(NextStep::Exit),
+            Err(Stopped(Forgotten)) => is_forgotten = true,
+            Err(Stopped(Revoked)) => {
+                dir.save(&SavedState { stage: Stage::Revoked, ..saved })?;
+                bail!(Usage(Revoked.to_string()));
+            }
+            Err(Stopped(Refused(why))) => {
+                bail!(Usage(format!("the cluster rejected this worker: {why}")))
+            }
+            Err(error) => return Err(error).context("the worker failed"),
+        }
+    }
+}
+
+async fn stop(worker: Worker, why: &str, mut stop_requests: StopRequests) -> anyhow::Result<Exit> {
+    supervisor::stopping();
+    tracing::info!(why, "stopping; a second signal exits immediately");
+    tokio::select! {
+        () = worker.shutdown() => tracing::info!("stopped"),
+        signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),
+    }
+    Ok(Exit::Done)
+}
+
+/// Turns the flags into configuration overrides. Their paths are relative to the current directory.
+fn layers(args: &RunWorker) -> anyhow::Result<Layers> {
+    let mut set = args.set.clone();
+    for (key, path) in [
+        ("machine.data_dir", args.data_dir.as_ref()),
+        (
+            "machine.invitation_file",
+            args.invitation_file.as_ref().filter(|_| !is_invitation_on_stdin(args)),
+        ),
+        ("tls.ca", args.ca.as_ref()),
+    ] {
+        let Some(path) = path else { continue };
+        let path = std::path::absolute(path)
+            .and_then(|path| toml::Value::try_from(path).map_err(std::io::Error::other));
+        let path = path.map_err(|error| Usage(format!("{key}: {error}")))?;
+        set.push((key.to_owned(), path.to_string()));
+    }
+    if args.insecure_plain_text {
+        set.push(("machine.insecure_plain_text".to_owned(), true.to_string()));
+    }
+    Ok(match &args.config {
+        Some(file) => Layers::new(file, &set)?,
+        None => Layers::without_file(&set)?,
+    })
+}
+
+fn is_invitation_on_stdin(args: &RunWorker) -> bool {
+    args.invitation_file.as_deref() == Some(Path::new("-"))
+}
+
+/// Returns the invitation from the command line, environment or standard input. `--invitation-file` takes
+/// precedence.
+fn given_invitation(args: &RunWorker) -> anyhow::Result<Option<String>> {
+    if is_invitation_on_stdin(args) {
+        return Ok(Some(stint_text::read_from(std::io::stdin()).context("standard input")?));
+    }
+    let text = args.invitation.clone().filter(|text| !text.trim().is_empty());
+    Ok(text.filter(|_| args.invitation_file.is_none()))
+}

@@ -1,0 +1,200 @@
+//! How a remote worker authenticates: with its saved identity, or by joining with an invitation.
+//!
+//! The identity is saved before it is sent, so a join whose response is lost is retried with the same
+//! identity. Each invitation yields only one identity per data directory. Otherwise a revoked worker that
+//! restarts with a multi-use invitation would come back under a new ID.
+
+use anyhow::bail;
+use stint_console::print::hex;
+use stint_console::usage::Usage;
+use stint_core::TokenId;
+use stint_dispatch::{Identity, Route};
+use stint_gateway::Invitation;
+use stint_worker_api::{Error, Update};
+
+use super::data_dir::{DataDir, SavedState, Stage};
+use super::{authority, routing};
+use crate::config::RemoteWorker;
+use crate::limits::JOIN_RETRY_DELAY;
+use crate::setup::invitation::{generate_identity, parse_invitation};
+
+/// The inputs for joining, apart from the data directory.
+pub(super) struct Enrollment<'a> {
+    pub(super) config: &'a RemoteWorker,
+    /// The invitation from the command line or the environment.
+    pub(super) given: Option<Invitation>,
+}
+
+impl Enrollment<'_> {
+    /// Returns the identity to run with. If the worker must join first, this waits indefinitely for the
+    /// cluster.
+    pub(super) async fn enroll(
+        &self,
+        dir: &DataDir,
+        is_forgotten: bool,
+    ) -> anyhow::Result<SavedState> {
+        let previous = match SavedState::read(&self.config.worker.data_dir)? {
+            Some(saved) if saved.stage == Stage::Joined && !is_forgotten => {
+                let mut saved = self.resume(saved)?;
+                self.check_revoked(dir, &mut saved).await?;
+                if saved.stage == Stage::Joined {
+                    return Ok(saved);
+                }
+                Some(saved)
+            }
+            previous => previous,
+        };
+        let stage = previous.as_ref().map_or(Stage::Joining, |saved| saved.stage);
+        let problem = match stage {
+            Stage::Joining => {
+                "this worker has not joined a cluster; pass --invitation with the output of \
+                 `stint worker invite`"
+                    .to_owned()
+            }
+            Stage::Joined => Error::Forgotten.to_string(),
+            Stage::Revoked => Error::Revoked.to_string(),
+        };
+        let invitation = self.invitation().map_err(|why| match stage {
+            Stage::Joining => why,
+            Stage::Joined | Stage::Revoked => Usage(format!("{problem}; {why}")),
+        })?;
+        let Some(invitation) = invitation else { bail!(Usage(problem)) };
+        let mut saved = self.identity_for(previous, &invitation)?;
+        if saved.stage == Stage::Revoked {
+            bail!(Usage(problem));
+        }
+        // A forgotten worker that uses its invitation again already has a CA certificate, perhaps a newer one.
+        if saved.stage == Stage::Joining {
+            authority::pin(self.config, &invitation).await?;
+        }
+        dir.save(&saved)?;
+        if is_forgotten {
+            tracing::warn!("the cluster no longer knows this worker; joining again");
+            tokio::time::sleep(JOIN_RETRY_DELAY).await;
+        }
+        let route = routing::route(self.config, &saved.addresses);
+        if let Err(refused) = join(&route, &invitation, &saved.identity).await {
+            // The ID may be the reason for the refusal, so do not reuse it automatically.
+            if saved.stage == Stage::Joining {
+                dir.clear()?;
+            }
+            bail!(refused);
+        }
+        saved.stage = Stage::Joined;
+        dir.save(&saved)?;
+        Ok(saved)
+    }
+
+    /// Continues with the saved identity, unless the configuration or the invitation contradicts it.
+    pub(super) fn resume(&self, mut saved: SavedState) -> Result<SavedState, Usage> {
+        let Identity { worker, cluster, .. } = saved.identity;
+        let mismatch = |what: String| {
+            Usage(format!(
+                "{}: the directory belongs to worker {worker} of cluster {}, but {what}; for a \
+                 new worker, remove it or use another --data-dir",
+                self.config.worker.data_dir.display(),
+                hex(cluster)
+            ))
+        };
+        if let Some(id) = self.config.id.filter(|id| *id != worker) {
+            return Err(mismatch(format!("machine.id is {id}")));
+        }
+        // The invitation file may have been deleted since.
+        if let Ok(Some(invitation)) = self.invitation() {
+            if invitation.cluster != cluster {
+                return Err(mismatch(format!(
+                    "the invitation is for cluster {} (`stint worker join --keep-id` moves it there)",
+                    hex(invitation.cluster)
+                )));
+            }
+            saved.add_addresses(&addresses(&invitation));
+        }
+        Ok(saved)
+    }
+
+    /// If the worker has a new invitation, checks whether it was revoked while offline. If it was not
+    /// revoked, the invitation is recorded as used, so that it cannot undo a later revocation.
+    async fn check_revoked(&self, dir: &DataDir, saved: &mut SavedState) -> anyhow::Result<()> {
+        let available = self.invitation().ok().flatten();
+        let Some(invitation) = available.filter(|one| invitation_id(one) != saved.invited_by)
+        else {
+            return Ok(());
+        };
+        let new = invitation_id(&invitation);
+        // The stored CA certificate may be too old to verify the replicas.
+        if invitation.authority.is_some() {
+            authority::pin(self.config, &invitation).await?;
+        }
+        let route = routing::route(self.config, &saved.addresses);
+        let mut link = stint_dispatch::connect(route, saved.identity.clone());
+        match link.updates.recv().await {
+            Some(Update::Stopped(Error::Revoked)) => saved.stage = Stage::Revoked,
+            Some(Update::Stopped(_)) | None => {}
+            Some(_) => saved.invited_by = new,
+        }
+        dir.save(saved)
+    }
+
+    /// Returns the invitation. A file is read on every call, because it may have been replaced.
+    pub(super) fn invitation(&self) -> Result<Option<Invitation>, Usage> {
+        let (None, Some(file)) = (&self.given, &self.config.invitation_file) else {
+            return Ok(self.given.clone());
+        };
+        let what = format!("the invitation in {}", file.display());
+        let text = stint_text::read(file).map_err(|error| Usage(format!("{what}: {error}")))?;
+        parse_invitation(&what, &text).map(Some)
+    }
+
+    /// Returns the identity to join with, reusing the saved one where it belongs to this invitation.
+    fn identity_for(
+        &self,
+        previous: Option<SavedState>,
+        invitation: &Invitation,
+    ) -> anyhow::Result<SavedState> {
+        let invited_by = invitation_id(invitation);
+        let reusable = previous.filter(|saved| {
+            saved.identity.cluster == invitation.cluster
+                && self.config.id.is_none_or(|id| id == saved.identity.worker)
+                && (saved.stage == Stage::Joining || saved.invited_by == invited_by)
+        });
+        let addresses = addresses(invitation);
+        let Some(mut saved) = reusable else {
+            let generated = generate_identity(invitation.cluster)?;
+            let identity =
+                Identity { worker: self.config.id.unwrap_or(generated.worker), ..generated };
+            return Ok(SavedState { identity, stage: Stage::Joining, invited_by, addresses });
+        };
+        if saved.stage == Stage::Joining {
+            saved.addresses = addresses;
+        }
+        Ok(SavedState { invited_by, ..saved })
+    }
+}
+
+pub(super) fn invitation_id(invitation: &Invitation) -> String {
+    TokenId::of(invitation.secret.hash()).to_string()
+}
+
+fn addresses(invitation: &Invitation) -> Vec<String> {
+    invitation.peers.iter().map(|(_, address)| address.clone()).collect()
+}
+
+async fn join(route: &Route, invitation: &Invitation, identity: &Identity) -> Result<(), Usage> {
+    let how = match &route.tls {
+        None => "in plain text; if the replicas use TLS, pass --ca FILE",
+        Some(tls) if tls.ca.is_some() => "over TLS",
+        Some(_) => {
+            "over TLS with the system's CAs; pass --ca FILE for a private CA, or \
+             --insecure-plain-text if the replicas do not use TLS"
+        }
+    };
+    tracing::info!(worker = %identity.worker, "joining {how}");
+    loop {
+        match stint_dispatch::join(route, &invitation.secret.reveal(), identity).await {
+            Ok(()) => return Ok(()),
+            Err(Error::Unavailable(why)) => tracing::warn!(why, "still trying to join {how}"),
+            Err(error) => return Err(Usage(format!("this worker cannot join: {error}"))),
+        }
+        tokio::time::sleep(JOIN_RETRY_DELAY).await;
+    }
+}

@@ -1,0 +1,314 @@
+//! `stint cluster create`: sets up the first replica of a cluster that manages its own certificates.
+//!
+//! The command runs the replica for a moment, without its gateway, to commit the first token and the
+//! invitations. So it can print everything that the other hosts need before the service is started.
+
+use std::fmt::Write as _;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, bail};
+use stint_consensus::{RecoveryKey, Replica};
+use stint_console::args::setup::Create;
+use stint_console::connect::POLL_INTERVAL;
+use stint_console::contexts::{self, NewContext};
+use stint_console::exit::Exit;
+use stint_console::print;
+use stint_console::runtime::block_on;
+use stint_console::usage::Usage;
+use stint_core::{Command, Labels, Level, MembersChange, RemoteWorkersChange, Span, limits};
+use stint_gateway::{Invitation, Secret};
+use stint_storage::Store;
+use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, Keyring, Managed, replace_file};
+
+use super::host::{self, SetupProgress};
+use super::{init, ownership, restore};
+use crate::config::{Config, GeneratedConfig, recovery_key};
+use crate::daemon::certificates::Certificates;
+use crate::limits::SETUP_TIMEOUT;
+
+/// The CA certificates and invitations that other hosts need in order to join a newly created cluster.
+struct JoinCredentials {
+    /// The CA certificates that clients trust, in PEM.
+    authorities: String,
+    replicas: Vec<Invitation>,
+    workers: Option<Invitation>,
+}
+
+/// Runs `stint cluster create`.
+pub fn run(args: &Create) -> anyhow::Result<Exit> {
+    let host = &args.host;
+    if host::is_set_up(host)? {
+        return Ok(Exit::Done);
+    }
+    let cluster = *generate_secret()?.hash().0.first_chunk().expect("a hash has 32 bytes");
+    let mut progress = SetupProgress::resume_or_start(host, cluster)?;
+    check_options(args, &progress)?;
+    let (generated, config) = configure(args, &progress)?;
+    let [_clients, peers] = host::check(host, &config, &progress)?;
+    block_on(async {
+        stint_dispatch::probe(&config.member.client_address).await.map_err(Usage)?;
+        stint_dispatch::probe(&config.member.peer_address).await.map_err(Usage)
+    })??;
+    let keyring = match &args.authority {
+        Some(file) => Keyring::read(file)?.for_restored_cluster()?,
+        None => Keyring::generate()?,
+    };
+    let key = args.recovery_key_file.as_deref().map(recovery_key::read).transpose()?;
+    if let Some(file) = &args.from_backup {
+        let read =
+            ownership::as_owner(&config.data_dir, || Ok(stint_consensus::read_backup(file)?));
+        let info = read.with_context(|| {
+            format!("{}: cannot read the backup as the replica's user", file.display())
+        })?;
+        key.iter().try_for_each(|key| info.check_recovery_key(key))?;
+    }
+    let token =
+        progress.token.as_deref().and_then(Secret::parse).map_or_else(generate_secret, Ok)?;
+    progress.token = Some(token.reveal());
+
+    host::create_dirs(host, &config)?;
+    progress.save(host, &config)?;
+    let credentials = ownership::as_owner(&config.data_dir, || {
+        let store = prepare(args, &config, &keyring, key.as_ref())?;
+        block_on(bootstrap(args, &config, store, peers, token))?
+    })?;
+    report(args, &config, &credentials, token)?;
+    host::finish(host, &generated)?;
+    Ok(Exit::Done)
+}
+
+fn check_options(args: &Create, progress: &SetupProgress) -> anyhow::Result<()> {
+    if args.expires_in < Duration::from_secs(1)
+        || Span::from(args.expires_in) > limits::INVITATION_MAX
+    {
+        bail!(Usage("--expires-in must be between 1s and 168h".to_owned()));
+    }
+    if progress.applicant.is_some() {
+        bail!(Usage(format!(
+            "an interrupted `stint cluster join` left {}; run that command again, or remove the file",
+            host::progress_file(&args.host).display()
+        )));
+    }
+    let ca = args.invitations_dir.as_ref().map(|dir| ("--invitations-dir", dir.join(CA_FILE)));
+    for (flag, file) in ca.into_iter().chain([("--admin-token-file", token_file(args))]) {
+        host::check_writable(flag, &file)?;
+        if file.exists() && progress.token.is_none() {
+            bail!(Usage(format!(
+                "{} exists, probably from another cluster; nothing was changed. Remove it, or choose \
+                 another path with {flag}",
+                file.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Generates the configuration of a cluster whose only initial member is this replica.
+fn configure(args: &Create, progress: &SetupProgress) -> anyhow::Result<(GeneratedConfig, Config)> {
+    let advertised = args.host.advertise.clone().map_or_else(host::detect_address, Ok)?;
+    let mut generated = host::generate(&args.host, progress, &advertised)?;
+    generated.apply(&args.host.set);
+    let Config { id, member, .. } = generated.replica()?;
+    let entry = [
+        ("id", id.to_string()),
+        ("client_address", member.client_address),
+        ("peer_address", member.peer_address),
+    ];
+    let entry: toml::Table =
+        entry.into_iter().map(|(key, text)| (key.to_owned(), text.into())).collect();
+    generated.put("cluster", "members", vec![toml::Value::Table(entry)]);
+    let config = generated.replica()?;
+    Ok((generated, config))
+}
+
+/// Opens the data directory. Restores the backup and saves the keyring, unless an earlier attempt did.
+fn prepare(
+    args: &Create,
+    config: &Config,
+    keyring: &Keyring,
+    key: Option<&RecoveryKey>,
+) -> anyhow::Result<Store> {
+    let dir = &config.data_dir;
+    if let Some(file) = &args.from_backup
+        && init::stored_identity(dir)?.is_none()
+    {
+        let info =
+            stint_consensus::restore(file, dir, config.identity(), &config.initial_members, key)
+                .with_context(|| format!("{}: restore failed", file.display()))?;
+        if key.is_none() {
+            restore::report_lost_secrets(&info);
+        }
+    }
+    let store = init::open_store(config)?;
+    // Keep an existing keyring, because an earlier attempt may have printed invitations with its fingerprint.
+    if store.is_new() || args.authority.is_some() || !dir.join(KEYRING_FILE).exists() {
+        Managed::save(dir, keyring)?;
+    }
+    Ok(store)
+}
+
+/// Runs the replica until the token and the invitations are committed.
+async fn bootstrap(
+    args: &Create,
+    config: &Config,
+    store: Store,
+    peers: TcpListener,
+    token: Secret,
+) -> anyhow::Result<JoinCredentials> {
+    let consensus = stint_consensus::Config {
+        id: config.id,
+        cluster: config.cluster,
+        initial_members: config.initial_members.clone(),
+        peer_listener: peers.into(),
+        wall_clock: stint_consensus::WallClock::default(),
+        memory: crate::daemon::memory::of_this_process(config.memory_bytes),
+        peer_tls: Certificates::load(config)?.peers,
+        timing: config.timing,
+        retention: stint_consensus::LogRetention::default(),
+    };
+    let replica = Replica::start(consensus, store).await?;
+    let credentials =
+        tokio::time::timeout(SETUP_TIMEOUT, commit(args, config, &replica, token)).await;
+    replica.shutdown().await?;
+    credentials
+        .with_context(|| format!("the replica was not ready within {SETUP_TIMEOUT:?}; try again"))?
+}
+
+async fn commit(
+    args: &Create,
+    config: &Config,
+    replica: &Replica,
+    token: Secret,
+) -> anyhow::Result<JoinCredentials> {
+    while replica.barrier().await.is_err()
+        || replica.with_state(stint_core::State::level) < Level::NEWEST
+    {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let propose = async |command| anyhow::Ok(replica.propose(command).await??);
+    let hash = token.hash();
+    propose(Command::Close { hash }).await?;
+    if args.from_backup.is_some() {
+        propose(Command::ResetAdmin { hash }).await?;
+    }
+    let managed = replica.managed_tls().context("tls.managed is not set")?;
+    let authorities = managed.keyring().client_authorities();
+    let invitation = || {
+        let (cluster, authority) = (config.cluster, Fingerprint::of_first(&authorities));
+        let peers = vec![(config.id, config.member.client_address.clone())];
+        anyhow::Ok(Invitation { secret: generate_secret()?, cluster, peers, authority })
+    };
+    let expires_at = replica.now().plus(Span::from(args.expires_in));
+    let replicas = (1..args.replicas).map(|_| invitation()).collect::<anyhow::Result<Vec<_>>>()?;
+    for one in &replicas {
+        let change = MembersChange::Invite { hash: one.secret.hash(), expires_at };
+        propose(Command::Members(Box::new(change))).await?;
+    }
+    let workers = (args.workers > 0).then(invitation).transpose()?;
+    if let Some(one) = &workers {
+        let (hash, labels, uses) = (one.secret.hash(), Labels::default(), args.workers);
+        let change = RemoteWorkersChange::Invite { hash, labels, uses, expires_at };
+        propose(Command::RemoteWorkers(Box::new(change))).await?;
+    }
+    Ok(JoinCredentials { authorities, replicas, workers })
+}
+
+/// Saves the token, and prints the next steps.
+fn report(
+    args: &Create,
+    config: &Config,
+    credentials: &JoinCredentials,
+    token: Secret,
+) -> anyhow::Result<()> {
+    let token_file = token_file(args);
+    host::create_parent(&token_file)?;
+    replace_file(&token_file, (token.reveal() + "\n").as_bytes(), 0o600)?;
+    let (address, cluster) = (&config.member.client_address, print::hex(config.cluster));
+    let mut text = format!("Created cluster {cluster} with replica {} at {address}.\n", config.id);
+    write!(text, "\nStart this replica:\n  {}\n", host::start_command(&args.host))?;
+    if let Some(dir) = &args.invitations_dir {
+        write_invitations(dir, credentials)?;
+        write!(text, "\nThe invitations for the other hosts are in {}.\n", dir.display())?;
+    } else {
+        let valid = format!("within {} minutes", args.expires_in.as_secs().div_ceil(60));
+        for (number, one) in (2..).zip(&credentials.replicas) {
+            let invitation = print::shell_word(&one.reveal());
+            write!(
+                text,
+                "\nThen, on replica {number}, {valid}:\n  stint cluster join {invitation}\n"
+            )?;
+        }
+        if let Some(one) = &credentials.workers {
+            let (hosts, invitation) =
+                (print::counted(args.workers, "worker"), print::shell_word(&one.reveal()));
+            write!(text, "\nOn up to {hosts}, {valid}:\n  stint worker join {invitation}\n")?;
+        }
+    }
+    let path = |file: &Path| print::shell_word(&file.to_string_lossy());
+    let address = print::shell_word(address);
+    let options = save_context(args, config, credentials, token).unwrap_or_else(|| {
+        let ca = path(&config.data_dir.join(CA_FILE));
+        format!(" --address {address} --ca {ca} --token-file {}", path(&token_file))
+    });
+    write!(
+        text,
+        "\nWhen all replicas have joined, check the cluster:\n  stint{options} cluster status\n"
+    )?;
+    if let Some(fingerprint) = Fingerprint::of_first(&credentials.authorities) {
+        write!(
+            text,
+            "\nUse it from another machine, with the token in {}:\n  stint login {address} --fingerprint {fingerprint}\n",
+            token_file.display()
+        )?;
+    }
+    write!(
+        text,
+        "\n{} holds the keys of the cluster's certificate authority, which backups do not include.\n",
+        config.data_dir.join(KEYRING_FILE).display()
+    )?;
+    Ok(print::text(&text)?)
+}
+
+/// Saves the cluster as a context, and returns the command line options that select it. Returns `None` for an
+/// automated setup (`--invitations-dir`), or if the context cannot be saved.
+fn save_context(
+    args: &Create,
+    config: &Config,
+    credentials: &JoinCredentials,
+    token: Secret,
+) -> Option<String> {
+    if args.invitations_dir.is_some() {
+        return None;
+    }
+    let name = format!("cluster-{}", print::hex(config.cluster).get(..8)?);
+    let addresses = vec![config.member.client_address.clone()];
+    let new = NewContext {
+        addresses,
+        authority: Some(&credentials.authorities),
+        token: Some(token.reveal()),
+    };
+    let is_current = contexts::save(&name, new, false).ok()?;
+    Some(if is_current { String::new() } else { format!(" --context {name}") })
+}
+
+fn write_invitations(dir: &Path, credentials: &JoinCredentials) -> anyhow::Result<()> {
+    host::create_parent(&dir.join(CA_FILE))?;
+    let replicas =
+        (2..).zip(&credentials.replicas).map(|(number, one)| (format!("replica-{number}"), one));
+    for (name, one) in
+        replicas.chain(credentials.workers.iter().map(|one| ("worker".to_owned(), one)))
+    {
+        replace_file(&dir.join(name), (one.reveal() + "\n").as_bytes(), 0o644)?;
+    }
+    Ok(replace_file(&dir.join(CA_FILE), credentials.authorities.as_bytes(), 0o644)?)
+}
+
+fn token_file(args: &Create) -> PathBuf {
+    args.admin_token_file.clone().unwrap_or_else(|| args.host.config.with_file_name("admin.token"))
+}
+
+fn generate_secret() -> anyhow::Result<Secret> {
+    Secret::generate().map_err(|error| anyhow!("cannot generate a secret: {error}"))
+}

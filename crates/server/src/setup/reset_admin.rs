@@ -1,0 +1,130 @@
+//! `stint token reset-admin`: regains access to a cluster when all admin tokens are lost. It only needs write
+//! access to a replica's data directory.
+//!
+//! The hash of a new token is written to the data directory. On its next start, the replica proposes the hash
+//! and deletes the file once it is committed.
+
+use std::convert::Infallible;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail};
+use stint_consensus::{AuditFilter, Error, Origin, Replica};
+use stint_console::args::token::ResetAdmin;
+use stint_console::exit::Exit;
+use stint_console::print;
+use stint_core::{Command, TokenHash, TokenId};
+
+use crate::config::{self, Config};
+use crate::describe::describe_replica;
+use crate::setup::first_token::{self, RETRY_INTERVAL};
+use crate::setup::{init, ownership};
+
+/// The request ID recorded in the audit log.
+const REQUEST_ID: &str = "reset-admin";
+
+/// The name of the command in the audit log.
+const OPERATION: &str = "ResetAdmin";
+
+/// Page size for searching the audit log.
+const AUDIT_PAGE: usize = 10_000;
+
+/// Runs `stint token reset-admin`.
+pub fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
+    let config = Config::load(&config::layers(&args.layered)?)?;
+    let (id, dir) = (config.id, &config.data_dir);
+    ownership::check_owner(dir)?;
+    match init::stored_identity(dir)? {
+        Some(owner) if owner == config.identity() => {}
+        Some(owner) => bail!(
+            "{}: this is the data of {}, but {} is for {}; nothing was changed",
+            dir.display(),
+            describe_replica(owner),
+            args.layered.config.display(),
+            describe_replica(config.identity())
+        ),
+        None => bail!("{}: there is no data of replica {id}; nothing was changed", dir.display()),
+    }
+    let secret = first_token::generate_secret(&args.admin_token_file)?;
+    first_token::write_hash(&path(dir), secret.hash())?;
+    print::note(&format!(
+        "restart replica {id} to activate token {} for user {}; this needs a leader. Then \
+         revoke the lost tokens: stint token list, stint token revoke ID",
+        TokenId::of(secret.hash()),
+        stint_core::FIRST_USER
+    ));
+    Ok(Exit::Done)
+}
+
+/// Returns the pending token hash in the data directory, if there is one.
+pub(crate) fn pending_hash(data_dir: &Path) -> anyhow::Result<Option<TokenHash>> {
+    first_token::read_hash(&path(data_dir))
+}
+
+fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join("admin_token_reset")
+}
+
+/// Commits the token as soon as there is a leader, then deletes its hash so that a later start cannot bring
+/// it back after a revocation. Only returns on an error.
+pub(crate) async fn commit(
+    replica: &Replica,
+    data_dir: &Path,
+    hash: Option<TokenHash>,
+) -> anyhow::Result<Infallible> {
+    let Some(hash) = hash else { return std::future::pending().await };
+    let origin = Origin {
+        remote: format!("replica {}", replica.id()),
+        request_id: REQUEST_ID.to_owned(),
+        ..Origin::default()
+    };
+    let id = TokenId::of(hash);
+    loop {
+        let outcome = match was_committed(replica, id).await {
+            // The replica was killed after the commit but before it deleted the file.
+            Ok(true) => break,
+            Ok(false) => replica.propose_for(&origin, Command::ResetAdmin { hash }).await,
+            Err(error) => Err(error),
+        };
+        match outcome {
+            Ok(Ok(_)) => {
+                tracing::warn!(%id, "activated an admin token from `stint token reset-admin`");
+                break;
+            }
+            Ok(Err(refusal)) => {
+                tracing::error!(%refusal, "the token from `stint token reset-admin` was refused");
+                break;
+            }
+            Err(error) => {
+                tracing::debug!(%error, "the token from `stint token reset-admin` is not committed yet");
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        }
+    }
+    let file = path(data_dir);
+    fs::remove_file(&file)
+        .and_then(|()| fs::File::open(data_dir)?.sync_all())
+        .with_context(|| format!("cannot remove {}; delete it manually", file.display()))?;
+    std::future::pending().await
+}
+
+/// Returns whether the token was committed before this start. It may have been revoked since, so this
+/// searches the audit log.
+async fn was_committed(replica: &Replica, id: TokenId) -> Result<bool, Error> {
+    let id = id.to_string();
+    // The reset is recorded without a user.
+    let mut filter = AuditFilter { user: Some(String::new()), ..AuditFilter::default() };
+    loop {
+        let page = replica.audit(&filter, 0, AUDIT_PAGE).await?;
+        let mut records = page.records.iter();
+        if records.any(|record| {
+            record.operation == OPERATION && record.object == id && record.refusal.is_none()
+        }) {
+            return Ok(true);
+        }
+        if page.rest.is_none() {
+            return Ok(false);
+        }
+        filter.before = page.rest;
+    }
+}

@@ -1,0 +1,64 @@
+//! `stint restore`: initializes an initial member of a new cluster from a backup.
+
+use anyhow::Context as _;
+use stint_consensus::BackupInfo;
+use stint_console::args::recovery::Restore;
+use stint_console::exit::Exit;
+use stint_console::print;
+
+use crate::config::recovery_key;
+use crate::config::{self, Config};
+use crate::describe::describe_backup;
+use crate::setup::ownership;
+
+/// Runs `stint restore`.
+pub fn run(args: &Restore) -> anyhow::Result<Exit> {
+    let config = Config::load(&config::layers(&args.layered)?)?;
+    let dir = config.data_dir.as_path();
+    ownership::check_owner(dir)?;
+    let key = args.recovery_key_file.as_deref().map(recovery_key::read).transpose()?;
+    let info = stint_consensus::restore(
+        &args.file,
+        dir,
+        config.identity(),
+        &config.initial_members,
+        key.as_ref(),
+    )
+    .with_context(|| format!("{}: restore failed", args.file.display()))?;
+    print::text(&describe_backup(&info))?;
+    if key.is_none() {
+        report_lost_secrets(&info);
+    }
+    let file = args.layered.config.display();
+    print::note(&format!(
+        "{}: restored for replica {} of the new cluster {}; start it with: stint serve --config {file}",
+        dir.display(),
+        config.id,
+        print::hex(config.cluster),
+    ));
+    let others = config.initial_members.keys().filter(|id| **id != config.id);
+    let others: Vec<_> = others.map(ToString::to_string).collect();
+    if !others.is_empty() {
+        print::note(&format!(
+            "restore the others ({}) from the same file, with the same [cluster] configuration and options. \
+             Do not use `stint init` for them: they would not be accepted as part of this cluster",
+            others.join(", ")
+        ));
+    }
+    Ok(Exit::Done)
+}
+
+/// Lists the secrets whose values a restore without the recovery key has lost.
+pub(super) fn report_lost_secrets(info: &BackupInfo) {
+    let arguments = |id: &String| match id.rsplit_once('/') {
+        Some((team, name)) => format!("{name} --team {team}"),
+        None => id.clone(),
+    };
+    if !info.secrets.is_empty() {
+        print::note(&format!(
+            "restored without --recovery-key-file: set these secrets again with `stint secret set`, or their \
+             jobs will wait:\n  {}",
+            info.secrets.iter().map(arguments).collect::<Vec<_>>().join("\n  ")
+        ));
+    }
+}
