@@ -43,7 +43,7 @@ def parse_arguments() -> argparse.Namespace:
     if arguments.rounds < 1 or not arguments.scale > 0:
         parser.error("--rounds and --scale must be greater than 0")
     if not os.access(arguments.stint, os.X_OK):
-        parser.error(f"{arguments.stint} is not an executable: run `cargo build --profile dist`")
+        parser.error(f"{arguments.stint} is not an executable: run `cargo build --profile dist -p stint`")
     if os.geteuid() != 0:
         parser.error("creating network namespaces needs root")
     return arguments
