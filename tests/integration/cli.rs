@@ -1,6 +1,7 @@
 //! The command line as people and scripts use it.
 
 mod dev;
+mod dev_apply;
 mod import;
 mod released;
 mod terminal;

@@ -4,22 +4,27 @@
 //! this process, so they exit whenever it does.
 
 mod guide;
+mod jobs_file;
+mod outcomes;
 mod plan;
 mod prepare;
 mod replica;
 
+use std::convert::Infallible;
 use std::io::{IsTerminal as _, stderr, stdin, stdout};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use stint_client::Client;
-use stint_console::args::Dev;
+use stint_console::args::{Dev, Output};
 use stint_console::connect::client;
 use stint_console::exit::Exit;
 use stint_console::shutdown::Signals;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::print;
+use crate::command::Caller;
+use crate::print::{self, Printer};
 use plan::{Plan, ReplicaLayout};
 use replica::Replica;
 
@@ -42,9 +47,12 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     let fifo = plan.open_fifo()?;
     let mut replicas = plan.spawn_all()?;
     let mut began = Some(began);
+    let ready = Notify::new();
+    let mut applying = Box::pin(apply_and_follow(&plan, &ready));
     let run_result = loop {
         let signal = tokio::select! {
-            run_result = supervise(&plan, &mut replicas, &mut began) => break run_result,
+            run_result = supervise(&plan, &mut replicas, &mut began, &ready) => break run_result,
+            Err(error) = &mut applying => break Err(error),
             signal = signals.next() => signal,
         };
         if signal != "SIGHUP" || (was_at_terminal && !is_at_terminal()) {
@@ -53,6 +61,7 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
         }
         reload(&plan, &replicas);
     };
+    drop(applying);
     // Closing the FIFO stops the replicas that were restarted manually.
     drop(fifo);
     let stopped = stop_all(&plan, &mut replicas, &mut signals).await;
@@ -67,6 +76,22 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
+/// Keeps the file of `--apply` applied and prints the outcomes of jobs, once the cluster is ready.
+async fn apply_and_follow(plan: &Plan, ready: &Notify) -> anyhow::Result<Infallible> {
+    let Some(path) = &plan.jobs_file else { return std::future::pending().await };
+    ready.notified().await;
+    let addresses = plan.addresses();
+    let page = format!("http://{}/", addresses.first().context("there are no replicas")?);
+    let client = client(&addresses, None, None, Some(START_TIMEOUT))?;
+    let from = client.cluster_status().await?.applied_index + 1;
+    let printer = Printer(Output::Table);
+    let caller = Caller { client, printer, ca: None, token: None, wait_timeout: None };
+    tokio::select! {
+        never = Box::pin(jobs_file::keep_applied(&caller, path, &page)) => Ok(never),
+        failed = Box::pin(outcomes::follow(&caller.client, from)) => failed,
+    }
+}
+
 fn is_at_terminal() -> bool {
     stdin().is_terminal() || stdout().is_terminal() || stderr().is_terminal()
 }
@@ -75,7 +100,9 @@ fn is_at_terminal() -> bool {
 fn reload(plan: &Plan, replicas: &[Replica]) {
     let read = match plan.actions() {
         Ok(None) => {
-            return print::note("SIGHUP: there is no file to reload; start with --actions FILE");
+            return print::note(
+                "SIGHUP: there is no actions file to reload; start with --actions FILE",
+            );
         }
         Ok(Some(actions)) => actions.len(),
         Err(error) => {
@@ -96,6 +123,7 @@ async fn supervise(
     plan: &Plan,
     replicas: &mut [Replica],
     began: &mut Option<Instant>,
+    ready: &Notify,
 ) -> anyhow::Result<()> {
     if let Some(since) = *began {
         let leader = tokio::select! {
@@ -107,6 +135,7 @@ async fn supervise(
         };
         print::line(&guide::text(plan, replicas, &leader, since.elapsed())?)?;
         *began = None;
+        ready.notify_one();
     }
     while replicas.iter().any(Replica::is_alive) {
         let dead = next_exit(replicas).await;

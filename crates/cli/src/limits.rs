@@ -37,3 +37,15 @@ pub(crate) const RUN_POLL_PAUSE: Duration = Duration::from_millis(250);
 /// The pause as a multiple of the time that the last check took, so that following a large run cannot keep the
 /// cluster busy.
 pub(crate) const RUN_POLL_PAUSE_FACTOR: u32 = 2;
+
+/// How often `stint dev --apply` checks its files. An editor finishes saving within this time.
+pub(crate) const SAVE_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Successes, and failures, that `stint dev --apply` prints per [`OUTCOMES_INTERVAL`]. More would be unreadable.
+pub(crate) const OUTCOMES_SHOWN: usize = 10;
+
+/// See [`OUTCOMES_SHOWN`].
+pub(crate) const OUTCOMES_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Lines of output printed with each outcome, enough for an error message.
+pub(crate) const OUTCOME_LINES_SHOWN: u64 = 5;

@@ -331,6 +331,10 @@ pub struct Health {
 /// `stint dev`.
 #[derive(Debug, Args)]
 pub struct Dev {
+    /// Apply this jobs file, or a directory of them, at the start and whenever it is saved, and print each
+    /// job's outcome. A mistake is reported and leaves the last good version running.
+    #[arg(long, value_name = "FILE")]
+    pub apply: Option<PathBuf>,
     /// Store the cluster in this directory, or resume the one already there. By default, a temporary
     /// directory is used and removed on exit.
     #[arg(long, value_name = "DIR")]

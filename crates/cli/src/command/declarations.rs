@@ -37,7 +37,7 @@ pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> 
     }
 }
 
-async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
+pub(crate) async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     let Apply { file, dry_run, yes, prune, take_over, set } = args;
     let input = Input::load(&file).map_err(|problems| report_problems(&problems))?;
     let set = set.unwrap_or_default();

@@ -84,11 +84,12 @@ struct Examples {
 
 fn examples(plan: &Plan) -> Result<Examples, ConfigError> {
     let has = |name: &str, amount| plan.capacity.get(name).is_some_and(|has| *has >= amount);
-    let Some(actions) = plan.actions()? else {
+    if plan.has_demo_actions() {
         let capacity_field = if has("scan", 1) { r#","capacityMap":{"scan":1}"# } else { "" };
         let body = format!(r#"{{"action":"scan"{capacity_field}}}"#);
         return Ok(Examples { body, arguments: "count -p N=20".to_owned() });
-    };
+    }
+    let actions = plan.actions()?.unwrap_or_default();
     let can_run = |action: &Action| {
         let declared = &action.declarations.parameters;
         let has_default = |name: &str| declared.get(name).is_some_and(|one| one.default.is_some());

@@ -43,6 +43,8 @@ pub(super) struct Plan {
     dir: PathBuf,
     temporary: Option<TempDir>,
     pub(super) layouts: Vec<ReplicaLayout>,
+    /// The value of `--apply`.
+    pub(super) jobs_file: Option<PathBuf>,
     /// The value of `--actions`.
     pub(super) actions_file: Option<PathBuf>,
     secrets_dir: Option<PathBuf>,
@@ -70,6 +72,7 @@ impl Plan {
         if let Some(file) = &args.actions {
             stint_server::read_actions(file)?;
         }
+        args.apply.as_deref().map(super::jobs_file::check_path).transpose()?;
         let (client_ports, peer_ports) = (ports(args.client_port)?, ports(args.peer_port)?);
         if client_ports.iter().any(|port| peer_ports.contains(port)) {
             bail!(
@@ -99,6 +102,7 @@ impl Plan {
             dir,
             temporary,
             layouts,
+            jobs_file: args.apply.clone(),
             actions_file,
             secrets_dir: args.secrets_dir.as_deref().map(absolute).transpose()?,
             capacity: args.capacity.iter().cloned().collect(),
@@ -120,6 +124,11 @@ impl Plan {
         self.temporary.is_none()
     }
 
+    /// Returns whether the workers get the demo actions, whose names could collide with the user's.
+    pub(super) fn has_demo_actions(&self) -> bool {
+        self.actions_file.is_none() && self.jobs_file.is_none()
+    }
+
     /// Returns the replicas' client addresses.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.layouts.iter().map(ReplicaLayout::client_address).collect()
@@ -136,7 +145,7 @@ impl Plan {
         self.layouts.iter().map(Replica::spawn).collect()
     }
 
-    /// Reads the actions file again. Returns `None` if the demo actions are in use.
+    /// Reads the actions file again. Returns `None` if there is none.
     pub(super) fn actions(&self) -> Result<Option<BTreeMap<String, Action>>, ConfigError> {
         self.actions_file.as_deref().map(stint_server::read_actions).transpose()
     }
@@ -202,7 +211,7 @@ impl Plan {
         for (name, amount) in &self.capacity {
             add(format_args!("{} = {amount}\n", quoted(name)));
         }
-        if self.actions_file.is_none() {
+        if self.has_demo_actions() {
             add(format_args!("\n{DEMO_ACTIONS}"));
         }
         text
@@ -262,6 +271,7 @@ pub(super) mod tests {
             client_port: 7401,
             peer_port: 7501,
             expose: false,
+            apply: None,
             actions: None,
             secrets_dir: None,
             capacity: vec![("scan".into(), 1), ("scan.check".into(), 2)],
@@ -297,6 +307,7 @@ pub(super) mod tests {
                 client_port,
                 peer_port,
                 expose: false,
+                apply: None,
                 actions: None,
                 secrets_dir: None,
                 capacity: Vec::new(),
