@@ -368,6 +368,12 @@ fn source_files_are_short_and_have_a_header() {
     }
 }
 
+#[test]
+fn readme_shows_the_example_file() {
+    let block = format!("```toml\n{}```", read(&root().join("examples/jobs.toml")));
+    assert!(read(&root().join("README.md")).contains(&block), "README.md must contain:\n{block}");
+}
+
 /// Methods that continue another call, and are shown in that call's example.
 const CONTINUATIONS: &[&str] = &["next"];
 
