@@ -30,6 +30,7 @@ mod query;
 mod queue;
 mod recent;
 mod remote_workers;
+mod reserve;
 mod retained;
 mod rewind;
 mod roster;

@@ -25,6 +25,7 @@ record! {
         started_at: started_at_ms,
         end_reason,
         inputs,
+        uses_reserve,
     }
     StepLink => StepLink { run, root, name, index, item, lists_items }
     Run => WorkflowRun { workflow, steps, failure, is_resumed, is_past_deadline }

@@ -126,6 +126,7 @@ pub(crate) fn parts() -> Parts {
         started_at: Some(Timestamp::from_ms(5)),
         end_reason: Some(EndReason { kind: EndKind::BadInput, detail: "no list".to_owned() }),
         inputs: [("rows".to_owned(), root)].into(),
+        uses_reserve: false,
     };
     let roles = [
         JobRole::Run(run.into()),

@@ -47,7 +47,7 @@ fn continue_deferred(state: &mut State, events: &mut Events) -> bool {
     true
 }
 
-/// Wakes one job for each kind of memory that is available.
+/// Wakes one job for which memory or the reserve is available.
 fn wake_for_memory(state: &mut State) {
     for (kind, held) in [
         (ConsequenceKind::AwaitListMemory, state.flows.list_bytes),
@@ -59,6 +59,11 @@ fn wake_for_memory(state: &mut State) {
         {
             state.consequences.wake(job);
         }
+    }
+    if !state.has_pending_work()
+        && let Some(job) = state.next_for_reserve()
+    {
+        state.consequences.wake(job);
     }
 }
 

@@ -44,8 +44,8 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
     }
     .into();
     if let Some(flow) = failed.flow.as_ref().filter(|flow| flow.step.is_some()) {
-        *job.flow_mut() =
-            Flow { step: flow.step.clone(), inputs: flow.inputs.clone(), ..Flow::default() };
+        let (step, inputs) = (flow.step.clone(), flow.inputs.clone());
+        *job.flow_mut() = Flow { step, inputs, uses_reserve: flow.uses_reserve, ..Flow::default() };
     }
     new_job::set_alarms(state, &mut job);
     state.insert(events, job);

@@ -33,6 +33,8 @@ impl ConsequenceKind {
     pub(crate) const CANCELLATIONS: [Self; 4] =
         [Self::Cancel, Self::CancelTree, Self::CancelChildren, Self::CancelDescendants];
 
+    pub(crate) const MEMORY_WAITS: [Self; 2] = [Self::AwaitListMemory, Self::AwaitStepMemory];
+
     pub(crate) const REVIEWS: [Self; 3] =
         [Self::Review, Self::AwaitListMemory, Self::AwaitStepMemory];
 

@@ -34,6 +34,8 @@ pub struct Flow {
     pub end_reason: Option<EndReason>,
     /// The parameters that stand for gathered results, each with the job of the fan-out.
     pub inputs: BTreeMap<String, JobId>,
+    /// Whether it is a step that started, or creates items, although the memory for workflows was in use.
+    pub uses_reserve: bool,
 }
 
 /// The kind of work that a job represents.

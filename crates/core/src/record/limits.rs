@@ -426,6 +426,10 @@ pub const CONSEQUENCE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// items have as much again. Beyond that they wait, because a small request can expand to gigabytes of them.
 pub const WORKFLOW_MEMORY_BUDGETS: u64 = 8;
 
+/// The most workflows that run one large step each beyond that memory, at each depth of nesting. Steps of the largest
+/// size then take about 64 MiB more.
+pub const RESERVE_WORKFLOWS_MAX: usize = 64;
+
 /// The size up to which a list, or the parameters of a step, never wait for that memory. A few large workflows must not
 /// hold up the ordinary ones, which [`LIVE_JOBS_MAX`] bounds.
 pub const SMALL_STEP_BYTES: u64 = 4 * 1024;

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::record::bounds::count;
 use crate::record::{Budget, Consequence, ConsequenceKind, JobId, limits};
 use crate::state::State;
+use crate::state::reserve::MemoryWaiters;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Consequences {
@@ -17,13 +18,10 @@ pub(crate) struct Consequences {
     stack: Vec<Consequence>,
     /// The consequences that wait for the end of the command, or for a later entry. Only these are in a checkpoint.
     pub(super) pending: BTreeSet<Consequence>,
+    pub(super) memory_waiters: MemoryWaiters,
 }
 
 impl Consequences {
-    pub(super) fn from_parts(pending: Vec<Consequence>) -> Self {
-        Self { pending: pending.into_iter().collect(), ..Self::default() }
-    }
-
     /// Queues a consequence that follows the current handler at once, if the budget allows.
     pub(crate) fn push(&mut self, consequence: Consequence) {
         self.new.push(consequence);
@@ -67,7 +65,8 @@ impl Consequences {
 
     /// Queues a review of the job if it waits for memory.
     pub(crate) fn wake(&mut self, job: JobId) {
-        for kind in [ConsequenceKind::AwaitListMemory, ConsequenceKind::AwaitStepMemory] {
+        self.memory_waiters.remove(job);
+        for kind in ConsequenceKind::MEMORY_WAITS {
             if self.pending.remove(&kind.of(job)) {
                 self.defer(ConsequenceKind::Review.of(job));
             }
@@ -79,6 +78,7 @@ impl Consequences {
         if self.pending.is_empty() {
             return;
         }
+        self.memory_waiters.remove(job);
         for kind in ConsequenceKind::CANCELLATIONS.into_iter().chain(ConsequenceKind::REVIEWS) {
             if self.pending.remove(&kind.of(job)) && kind <= ConsequenceKind::CancelTree {
                 self.pending.extend(retry.map(|retry| kind.of(retry)));
@@ -137,6 +137,16 @@ impl Meter {
 }
 
 impl State {
+    /// Adds the consequences of a checkpoint whose jobs have been added.
+    pub(super) fn restore_consequences(&mut self, all: Vec<Consequence>) {
+        for consequence in all {
+            self.consequences.defer(consequence);
+            if ConsequenceKind::MEMORY_WAITS.contains(&consequence.kind) {
+                self.await_memory(consequence);
+            }
+        }
+    }
+
     /// Checks whether earlier entries have left consequences that the next entry continues with.
     pub fn has_pending_work(&self) -> bool {
         self.consequences.has(ConsequenceKind::Review)

@@ -23,9 +23,10 @@ pub(crate) struct Flows {
     resumed: BTreeSet<(JobId, JobId)>,
     /// The memory of the lists of all running fan-outs.
     pub(crate) list_bytes: u64,
-    /// The memory of all items, and of the parameters of all released steps with a process. Runs are not counted
-    /// here, because they free their memory only after the steps that wait for it.
+    /// The memory of all items, and of the parameters of all released steps.
     pub(crate) step_bytes: u64,
+    /// The steps with [`crate::Flow::uses_reserve`].
+    pub(super) reserve_users: BTreeSet<JobId>,
 }
 
 /// The values of a job that [`Flows::update`] needs from before a change.
@@ -35,6 +36,7 @@ pub(crate) struct FlowKeys {
     is_running: bool,
     list_bytes: u64,
     step_bytes: u64,
+    uses_reserve: bool,
 }
 
 impl FlowKeys {
@@ -42,12 +44,13 @@ impl FlowKeys {
         let Some(flow) = &job.flow else { return Self::default() };
         let is_running = !job.has_process() && job.status.is_running() && job.ending.is_none();
         let list_bytes = count(job.fan_out().filter(|_| is_running).map_or(0, FanOut::bytes));
-        let released = job.step().filter(|_| job.has_process() && !flow.is_blocked);
+        let released = job.step().filter(|_| job.fan_out().is_none() && !flow.is_blocked);
         let step_bytes = released.map_or(0, |link| {
             let own = if link.item.is_some() { limits::ITEM_JOB_BYTES } else { 0 };
             own + job.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes)
         });
-        Self { timeout: job.times_out_at(), is_running, list_bytes, step_bytes }
+        let (timeout, uses_reserve) = (job.times_out_at(), flow.uses_reserve);
+        Self { timeout, is_running, list_bytes, step_bytes, uses_reserve }
     }
 }
 
@@ -64,6 +67,7 @@ impl Flows {
     /// Removes a job that has its final status, and therefore no timeout.
     pub(crate) fn remove(&mut self, job: &Job) {
         self.step_bytes -= FlowKeys::of(job).step_bytes;
+        self.reserve_users.remove(&job.id);
         self.resumed.remove(&(job.retry_from, job.id));
         for predecessor in job.after().into_iter().flat_map(After::unfinished) {
             self.dependencies.remove(&(predecessor, job.id));
@@ -77,6 +81,7 @@ impl Flows {
         }
         self.list_bytes = self.list_bytes + after.list_bytes - before.list_bytes;
         self.step_bytes = self.step_bytes + after.step_bytes - before.step_bytes;
+        self.reserve_users.extend(after.uses_reserve.then_some(job.id));
         if let Some(at) = before.timeout {
             self.timeouts.remove(&(at, job.id));
         }
@@ -164,8 +169,7 @@ impl State {
             run.workflow.predecessors(link.index).iter().filter_map(|at| run.steps.get(*at));
         let unfinished = records.filter(|record| !record.state.is_final()).map(|record| record.job);
         let mut jobs: Vec<_> = unfinished.take(limits::WAIT_NAMES_MAX).collect();
-        let of_memory = [ConsequenceKind::AwaitListMemory, ConsequenceKind::AwaitStepMemory];
-        if jobs.is_empty() && self.consequences.has_any(&of_memory, parent.id) {
+        if jobs.is_empty() && self.consequences.has_any(&ConsequenceKind::MEMORY_WAITS, parent.id) {
             return Some(WaitReason::Memory);
         }
         if jobs.is_empty() {

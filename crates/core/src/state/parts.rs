@@ -11,8 +11,8 @@ use crate::record::{
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::{
-    Consequences, Declared, ListKey, Members, Preferences, Recent, RemoteWorkers, Retained,
-    RetainedRule, Roster, Secrets, State,
+    Declared, ListKey, Members, Preferences, Recent, RemoteWorkers, Retained, RetainedRule, Roster,
+    Secrets, State,
 };
 
 /// The part of a [`State`] that a checkpoint stores. Everything else is derived from it.
@@ -149,7 +149,6 @@ impl State {
             last_lease: parts.last_lease,
             last_job: parts.last_job,
             due_cursor: parts.due_cursor,
-            consequences: Consequences::from_parts(parts.consequences),
             roster: Roster::of(parts.workers.iter()),
             remote_workers: RemoteWorkers::from_parts(
                 parts.worker_invitations,
@@ -207,6 +206,7 @@ impl State {
         state.apply_limits(parts.buckets);
         state.teams = state.build_teams(parts.teams);
         state.index_invited_workers();
+        state.restore_consequences(parts.consequences);
         invariant::check(&state)?;
         Ok(state)
     }

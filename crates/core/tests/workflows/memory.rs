@@ -1,10 +1,13 @@
 //! Small requests that expand to large lists and parameters.
 
+use std::num::NonZeroU32;
+
 use stint_core::{
-    ActionConfig, ActionConfigId, Budget, Command, JobId, Status, Step, WaitReason, limits,
+    ActionConfig, ActionConfigId, ActionLimits, ActionOffer, Budget, Command, DeclaredChange,
+    JobId, Limit, NewJob, Parent, Rule, Status, Step, WaitReason, limits,
 };
 
-use super::cluster::{Cluster, FLOW, WORK, fan_out, put_workflow, reading, step};
+use super::cluster::{Cluster, FLOW, WORK, fan_out, put, put_workflow, reading, step};
 
 /// Allows 8,000 bytes of lists, and as many of steps.
 const LITTLE_MEMORY: Budget = Budget { bytes: 1_000, ..Budget::DEFAULT };
@@ -26,20 +29,89 @@ fn large_steps() -> [Step; 3] {
     [reading("a", &text), fan_out("a", &list, 1), fan_out("a", &format!("[{text:?}]"), 1)]
 }
 
+/// Lets all jobs that can start succeed.
+fn work(cluster: &mut Cluster) {
+    cluster.is_checked = false;
+    loop {
+        cluster.drain();
+        let claimed = cluster.claim();
+        if claimed.is_empty() {
+            return;
+        }
+        for job in claimed {
+            cluster.exit(job.id, 0, "");
+        }
+    }
+}
+
 #[test]
 fn large_steps_wait_until_others_free_their_memory() {
     for step in large_steps() {
         let (mut cluster, runs) = four_large_runs(step);
-        cluster.is_checked = false;
-        assert_eq!(cluster.state.due_count_of(WORK), 2);
-        for _ in 0..500 {
-            for job in cluster.claim() {
-                cluster.exit(job.id, 0, "");
-            }
-            cluster.drain();
-        }
+        assert_eq!(cluster.state.due_count_of(WORK), 3, "two that fit, and one from the reserve");
+        work(&mut cluster);
         assert_eq!(runs.map(|run| cluster.job(run).status), [Status::Done; 4]);
     }
+}
+
+#[test]
+fn steps_that_hold_all_memory_can_wait_for_child_runs() {
+    for step in large_steps() {
+        let (mut cluster, runs) = four_large_runs(step);
+        for job in cluster.claim() {
+            let parent = job.lease().map(|lease| Parent { job: job.id, lease });
+            let child = NewJob { parent, ..cluster.new_job(FLOW) };
+            cluster.submit(child);
+            cluster.exit(job.id, 0, "");
+        }
+        work(&mut cluster);
+        assert_eq!(runs.map(|run| cluster.job(run).status), [Status::Done; 4]);
+    }
+}
+
+#[test]
+fn steps_that_hold_all_memory_can_wait_for_a_limit() {
+    for large in large_steps() {
+        let (mut cluster, runs) = four_large_runs(large.clone());
+        let limit = Limit { max_running: NonZeroU32::new(1), rate: None };
+        let limits = ActionLimits { uses: ["db".to_owned()].into(), ..ActionLimits::default() };
+        let rule = |rule| DeclaredChange::PutRule(Box::new(rule));
+        cluster.declare(vec![
+            put("other", ActionOffer::default()),
+            put_workflow("holder", vec![Step { action: "other".into(), ..large }]),
+            rule(Rule::Pool("db".to_owned(), limit)),
+            rule(Rule::Limits("holder".into(), limits.clone())),
+            rule(Rule::Limits(WORK.into(), limits)),
+        ]);
+        cluster.start("holder");
+        work(&mut cluster);
+        assert_eq!(runs.map(|run| cluster.job(run).status), [Status::Done; 4]);
+    }
+}
+
+#[test]
+fn only_so_many_workflows_use_the_reserve() {
+    let [step, ..] = large_steps();
+    let (mut cluster, _) = four_large_runs(step.clone());
+    for name in (0..limits::RESERVE_WORKFLOWS_MAX + 3).map(|number| format!("w{number}")) {
+        cluster.declare(vec![put_workflow(&name, vec![step.clone()])]);
+        cluster.start(&name);
+        cluster.drain();
+    }
+    assert_eq!(cluster.claim().len(), 2 + limits::RESERVE_WORKFLOWS_MAX);
+}
+
+#[test]
+fn the_parameters_of_nested_runs_count_as_memory() {
+    let [large, ..] = large_steps();
+    let mut cluster = Cluster::with(vec![step("a", &[])]);
+    cluster.budget = LITTLE_MEMORY;
+    cluster.declare(vec![put_workflow("outer", vec![Step { action: FLOW.into(), ..large }])]);
+    let runs = [(); 4].map(|()| cluster.start("outer"));
+    cluster.drain();
+    assert_eq!(cluster.state.due_count_of(WORK), 3);
+    work(&mut cluster);
+    assert_eq!(runs.map(|run| cluster.job(run).status), [Status::Done; 4]);
 }
 
 #[test]

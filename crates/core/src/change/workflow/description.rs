@@ -58,3 +58,34 @@ fn phrase(problem: ParameterProblem<'_>) -> String {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_phrases_are_those_of_level_6() {
+        let (values, variable) = (["a".to_owned(), "b".to_owned()], "V".to_owned());
+        for (problem, stored) in [
+            (ParameterProblem::Missing, "is missing"),
+            (ParameterProblem::Undeclared, "is not declared by this action"),
+            (ParameterProblem::TooLong { bytes: 2, most: 1 }, "has 2 bytes, more than 1"),
+            (ParameterProblem::NotInteger, "is not an integer"),
+            (ParameterProblem::TooSmall { number: 1, minimum: 2 }, "is 1, less than 2"),
+            (ParameterProblem::TooLarge { number: 2, maximum: 1 }, "is 2, more than 1"),
+            (ParameterProblem::NotAllowed { values: &values }, "must be one of a, b"),
+            (ParameterProblem::HasNul, "contains a NUL byte, which cannot be passed to a process"),
+            (
+                ParameterProblem::TooLongForProcess { bytes: 2, most: 1 },
+                "has 2 bytes, but at most 1 can be passed to a process: store it in a file or another place that \
+                 the process can read",
+            ),
+            (
+                ParameterProblem::SameVariable { other: "v", variable },
+                "and \"v\" would both be the variable V: rename one of them",
+            ),
+        ] {
+            assert_eq!(phrase(problem), stored);
+        }
+    }
+}

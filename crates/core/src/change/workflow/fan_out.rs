@@ -115,8 +115,12 @@ fn create_items(state: &mut State, events: &mut Events, id: JobId, source: &Item
         let (item, problem) = item_job(state, parent, source, index, value);
         let bytes = item.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes);
         state.meter.charge(1, source.item_bytes + count(value.len()) + bytes);
-        if !has_memory && !state.meter.is_small(bytes) {
-            return state.consequences.defer(ConsequenceKind::AwaitStepMemory.of(id));
+        let uses_reserve = parent.flow.as_ref().is_some_and(|flow| flow.uses_reserve);
+        if !has_memory && !state.meter.is_small(bytes) && !uses_reserve {
+            if !state.has_reserve_for(source.link.run) {
+                return state.await_memory(ConsequenceKind::AwaitStepMemory.of(id));
+            }
+            state.change(id, |job| job.flow_mut().uses_reserve = true);
         }
         state.meter.releases += 1;
         state.change(id, |job| {

@@ -121,8 +121,11 @@ fn judge(
         && !state.meter.has_memory(held)
         && !state.meter.is_small(bytes)
     {
-        state.consequences.defer(kind.of(run));
-        return false;
+        if !state.has_reserve_for(run) {
+            state.await_memory(kind.of(run));
+            return false;
+        }
+        state.change(id, |job| job.flow_mut().uses_reserve = true);
     }
     state.change(run, |job| {
         if let Some(record) = job.run_mut().steps.get_mut(index) {
