@@ -95,11 +95,12 @@ impl Limits {
 
     /// Returns whether another start would exceed the rate, measured from any earlier start.
     fn exceeds_rate(&self, rule_key: &RuleKey, rate: Rate) -> bool {
-        self.starts.get(rule_key).into_iter().flatten().rev().zip(2_u64..).any(
+        self.starts.get(rule_key).into_iter().flatten().rev().zip(2_u128..).any(
             |(since_ms, starts)| {
+                let elapsed_ms = u128::from(self.now_ms - since_ms);
                 let earned =
-                    (self.now_ms - since_ms) * u64::from(rate.count.get()) / rate.per.as_ms();
-                starts > rate.burst() + earned
+                    elapsed_ms * u128::from(rate.count.get()) / u128::from(rate.per.as_ms());
+                starts > u128::from(rate.burst()) + earned
             },
         )
     }

@@ -1,5 +1,6 @@
 //! Checks each entry with every oracle that describes the seed's features and can keep up with its size.
 
+mod budget;
 mod comparison;
 mod model;
 mod promises;
@@ -8,7 +9,7 @@ mod steps;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{Command, Job, JobId, Outcome, Reply, State};
+use stint_core::{Budget, Command, Job, JobId, Level, Outcome, Reply, State};
 
 use self::comparison::Comparison;
 use self::model::Model;
@@ -29,6 +30,8 @@ pub(crate) struct Oracles {
     twin: Option<State>,
     /// Whether the state is small enough to copy for every entry.
     is_copied: bool,
+    /// The budget of all entries so far, unless some had another or none.
+    budget: Option<Budget>,
 }
 
 impl Oracles {
@@ -39,6 +42,7 @@ impl Oracles {
             steps: Steps::new(plan),
             twin: None,
             is_copied: plan.scale != Scale::Large && !plan.is_aged,
+            budget: (plan.first_level >= Level::SEVENTH).then_some(plan.budget),
         }
     }
 
@@ -62,6 +66,11 @@ impl Oracles {
         }
         if let Some(observer) = &mut self.observer {
             expect(observer.watch(command, outcome, after));
+        }
+        self.budget = self.budget.filter(|budget| *budget == input.budget);
+        if let Some(budget) = self.budget {
+            budget::check_releases(budget, &outcome.events);
+            budget::check_memory(budget, &outcome.events, after);
         }
         self.steps.watch(command, &outcome.events, is_pending);
         if let Some(model) = &mut self.model {
