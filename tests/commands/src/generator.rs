@@ -71,6 +71,7 @@ const MOVES: &[(u64, Feature, Move)] = &[
     (5, Feature::Members, |it| it.change_members()),
     (4, Feature::Batches, |it| it.submit_batch()),
     (3, Feature::Workflows, |it| it.declare_workflows()),
+    (6, Feature::LargeRuns, |it| it.run_new_workflow()),
     (4, Feature::Workflows, |it| it.resume_run()),
     (4, Feature::Workflows, |it| it.decide()),
     (12, Feature::Workflows, |it| it.work(2)),

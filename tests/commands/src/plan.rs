@@ -57,6 +57,8 @@ pub(crate) enum Feature {
     Constraints,
     /// Strings and lists at their limits.
     Extremes,
+    /// Runs whose graph and results are both at their limits, which come with workflows and [`Self::Extremes`].
+    LargeRuns,
     /// Thousands of jobs, workers or declarations.
     Crowds,
 }
@@ -167,6 +169,9 @@ impl Plan {
             steps: if scale == Scale::Large { 120 } else { 200 },
             budget: Budget::DEFAULT,
         };
+        if plan.has(Feature::Workflows) && plan.has(Feature::Extremes) {
+            plan.features.push((Feature::LargeRuns, Level::SEVENTH));
+        }
         if plan.has(Feature::Upgrades) && (scale == Scale::Modeled || rng.one_in(2)) {
             plan.first_level = Level::new(*rng.one_of(&[1, 2, 3, 4, 5, 6, 6, 6, 6]));
         }

@@ -15,7 +15,7 @@ const LISTED_MAX: usize = 5;
 const ALLOCATIONS_MAX: u64 = 4_000_000;
 
 /// The most bytes that one entry may allocate in all, which counts the copies of quadratic algorithms.
-const ALLOCATED_BYTES_MAX: u64 = 2 << 30;
+const ALLOCATED_BYTES_MAX: u64 = 1 << 30;
 
 /// The most memory that one entry may add: half of what a small replica has.
 const PEAK_BYTES_MAX: u64 = 128 << 20;

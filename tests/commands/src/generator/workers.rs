@@ -219,9 +219,17 @@ impl Generator<'_> {
         self.common_expiry = Some(Timestamp::from_ms(self.now() + 55_000));
         if self.has(Feature::Families) {
             self.grow_family();
-            (0..3).for_each(|_| self.submit_child());
         }
-        (0..self.index(16)).for_each(|_| self.submit());
+        (0..self.index(6)).for_each(|_| self.submit());
+        let (worker, epoch) = self.caller();
+        self.propose(Command::Claim { worker, epoch, max: u32::MAX });
+        if self.has(Feature::Families) {
+            (0..4).for_each(|_| self.submit_child());
+        }
+        // The backlog expires before, with or after the running jobs.
+        let delay_ms = self.one_of(&[54_000, 54_000, 55_000, 56_000]);
+        self.common_expiry = Some(Timestamp::from_ms(self.now() + delay_ms));
+        (0..self.index(24)).for_each(|_| self.submit());
         if self.uses(Feature::Crowds, 2) {
             self.submit_crowd();
         }

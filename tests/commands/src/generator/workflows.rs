@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, Command, Decision, DeclaredChange, ForEach, Job, Level, NewJob, Start, Step,
-    StepKind, Template, When, Workflow, limits,
+    ActionOffer, Command, Decision, DeclaredChange, ForEach, Job, JobSpec, Level, NewJob, Start,
+    Step, StepKind, Template, When, Workflow, limits,
 };
 
 use super::Generator;
@@ -20,6 +20,14 @@ pub(super) fn workflow_name(number: usize) -> String {
 
 fn template(text: &str) -> Template {
     Template::parse(text).expect("a valid template")
+}
+
+/// Returns `None` if the workflow exceeds a limit, for which `stint apply` rejects it.
+fn put_workflow(number: usize, steps: Vec<Step>) -> Option<DeclaredChange> {
+    let workflow = Some(Arc::new(Workflow::new(steps).ok()?));
+    let offer = Box::new(ActionOffer { workflow, ..ActionOffer::default() });
+    let (name, definition) = (workflow_name(number).into(), String::new());
+    Some(DeclaredChange::PutAction { name, definition, offer })
 }
 
 impl Generator<'_> {
@@ -38,14 +46,36 @@ impl Generator<'_> {
             let steps = self.graph(number, number + 1 < depth);
             let own = steps.iter().filter(|step| step.kind == StepKind::Command);
             changes.extend(own.map(|step| self.put_action(step.action.clone())));
-            // `stint apply` rejects a workflow that exceeds a limit.
-            let Ok(workflow) = Workflow::new(steps) else { return };
-            let offer =
-                ActionOffer { workflow: Some(Arc::new(workflow)), ..ActionOffer::default() };
-            let (name, definition) = (workflow_name(number).into(), String::new());
-            changes.push(DeclaredChange::PutAction { name, definition, offer: Box::new(offer) });
+            let Some(change) = put_workflow(number, steps) else { return };
+            changes.push(change);
         }
         self.declare(changes);
+    }
+
+    /// Declares a workflow of a few large steps, and runs it with large results. Separate moves rarely get that far,
+    /// because one of many stretched values is usually refused.
+    pub(super) fn run_new_workflow(&mut self) {
+        let mut steps = Vec::new();
+        self.stretch = 7;
+        for kind in [9, self.below(7), self.below(7)] {
+            steps.push(self.workflow_step(0, &steps, kind, None, limits::WORKFLOW_BYTES_MAX / 2));
+        }
+        self.stretch = 0;
+        let own = steps.iter().filter(|step| step.kind == StepKind::Command);
+        let mut changes: Vec<_> = own.map(|step| self.put_action(step.action.clone())).collect();
+        let Some(change) = put_workflow(0, steps) else { return };
+        changes.push(change);
+        self.declare(changes);
+        self.start_some_worker();
+        let spec = JobSpec::of(workflow_name(0));
+        self.propose(Command::Submit(NewJob::new(self.job_id(), self.id_sequence(), spec)));
+        for _ in 0..4 {
+            self.propose(Command::Tick);
+            let (worker, epoch) = self.caller();
+            self.propose(Command::Claim { worker, epoch, max: 10 });
+            self.stretch = 7;
+            self.finish_all(worker);
+        }
     }
 
     fn graph(&self, number: usize, may_nest: bool) -> Vec<Step> {
