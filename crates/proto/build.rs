@@ -8,16 +8,13 @@ mod json;
 mod schema;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The package of the public API.
 const PACKAGE: &str = "stint.v0";
 
 /// The file that only the `(rule)` option needs.
 const OPTIONS_FILE: &str = "google/protobuf/descriptor.proto";
-
-/// The prefix of lines that only `next-level` builds compile.
-const NEXT_LEVEL: &str = "//next-level: ";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=../../proto");
@@ -47,11 +44,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "stint/work/v1/work.proto",
     ];
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    let mut root = PathBuf::from("../../proto");
-    if std::env::var_os("CARGO_FEATURE_NEXT_LEVEL").is_some() {
-        root = with_next_level(&root, &out, &files)?;
-    }
-    let mut compiler = protox::Compiler::new([root])?;
+    let mut compiler = protox::Compiler::new(["../../proto"])?;
     compiler.include_source_info(true).include_imports(true).open_files(files)?;
     let pool = compiler.descriptor_pool();
     fs::write(out.join("schema.rs"), schema::generate(&pool))?;
@@ -79,16 +72,4 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".stint.peer.v1.SnapshotFrame.data")
         .compile_fds(descriptors)?;
     Ok(())
-}
-
-/// Copies the files to `out`, with the `next-level` lines uncommented.
-fn with_next_level(from: &Path, out: &Path, files: &[&str]) -> std::io::Result<PathBuf> {
-    let root = out.join("next-level");
-    for file in files {
-        let text = fs::read_to_string(from.join(file))?.replace(NEXT_LEVEL, "");
-        let path = root.join(file);
-        fs::create_dir_all(path.parent().unwrap_or(&root))?;
-        fs::write(path, text)?;
-    }
-    Ok(root)
 }

@@ -1,6 +1,6 @@
 //! Makes a replica pause, fail and crash at every failpoint, and checks that accepted jobs are kept and run.
 //!
-//! `tests/integration/upgrade/build` builds the program with failpoints. `catalog.rs` lists them.
+//! `tests/faults/failpoints/build` builds the program with failpoints. `catalog.rs` lists them.
 
 mod catalog;
 mod driver;
@@ -13,7 +13,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::program::{STINT, next_level_program, run_program};
+use crate::support::program::{STINT, failpoints_program, run_program};
 use crate::support::{Cluster, Options};
 
 use catalog::{FAILPOINTS, Failpoint, Group, JOIN_FAILPOINT, LEVEL_FAILPOINTS, RESTORE_FAILPOINTS};
@@ -91,9 +91,9 @@ fn normal_build_has_no_failpoints() {
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn failpoint_build_has_all_failpoints() {
-    let names = names_in(&next_level_program());
+    let names = names_in(&failpoints_program());
     for name in names_in_list() {
         assert!(names.contains(name), "{name} is not in the program with failpoints");
     }
@@ -128,43 +128,43 @@ fn failpoints_of(group: Group) -> impl Iterator<Item = &'static Failpoint> {
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn storage_log_failures_lose_nothing() {
     exercise_all(Group::Log);
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn storage_state_and_output_failures_lose_nothing() {
     exercise_all(Group::State);
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn consensus_failures_lose_nothing() {
     exercise_all(Group::Consensus);
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn worker_and_gateway_failures_lose_nothing() {
     exercise_all(Group::WorkerAndGateway);
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn snapshot_failures_lose_nothing() {
     exercise_all(Group::Snapshot);
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn membership_change_failures_lose_nothing() {
     exercise_all(Group::Members);
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn failed_restore_or_join_leaves_no_partial_replica() {
     let mut cluster = Cluster::start(&options());
     for _ in 0..5 {
@@ -173,7 +173,7 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
     let file = cluster.dir().join("stint.backup");
     let name = file.to_str().expect("invalid path");
     run_program(
-        &next_level_program(),
+        &failpoints_program(),
         &["backup", name, "--address", &cluster.replicas[0].address],
     )
     .assert_code(0);
@@ -181,13 +181,13 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
         offline::restore(&cluster, &file, failpoint);
     }
     for replica in &mut cluster.replicas {
-        replica.program = next_level_program();
+        replica.program = failpoints_program();
     }
     offline::join(&mut cluster, &options());
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn compaction_failures_stop_no_replica() {
     let mut driver = Driver::start(options());
     for failpoint in failpoints_of(Group::Compaction) {
@@ -197,7 +197,7 @@ fn compaction_failures_stop_no_replica() {
 }
 
 #[test]
-#[ignore = "needs the program from tests/integration/upgrade/build"]
+#[ignore = "needs the program from tests/faults/failpoints/build"]
 fn failed_feature_level_rise_is_retried() {
     Driver::prepare(options()).exercise_level_rise(LEVEL_FAILPOINTS);
 }

@@ -4,15 +4,15 @@ mod client_api;
 mod formats;
 mod in_place;
 pub(crate) mod installation;
+mod levels;
 mod load;
 mod released;
 mod rolling;
-mod two_builds;
 
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
-use crate::support::{Cluster, wait_for};
+use crate::support::program::run_program;
+use crate::support::{Cluster, Options, cluster, wait_for};
 
 /// Actions in addition to the built-in ones.
 const ACTIONS: &str = "\
@@ -46,6 +46,19 @@ fn leader_last(cluster: &Cluster) -> Vec<usize> {
     others.chain([leader]).collect()
 }
 
-/// Long enough for the leader to check the versions several times. Used to show that something does not
-/// happen.
-const VERSION_CHECK_WAIT: Duration = Duration::from_secs(3);
+/// Returns the programs that `STINT_RELEASED` names, separated by colons.
+fn released_programs() -> Vec<PathBuf> {
+    let paths = std::env::var_os("STINT_RELEASED");
+    std::env::split_paths(&paths.expect("STINT_RELEASED is not set")).collect()
+}
+
+/// Prepares three initial members, of which the first `count` run the released program.
+fn mixed_cluster(released: &Path, count: usize) -> Cluster {
+    let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
+    for replica in cluster.replicas.iter_mut().take(count) {
+        std::fs::remove_dir_all(&replica.data_dir).expect("I/O error");
+        run_program(released, &["init", "--config", cluster::path(&replica.config)]).assert_code(0);
+        released.clone_into(&mut replica.program);
+    }
+    cluster
+}

@@ -31,10 +31,10 @@ impl CommandOutput {
     }
 }
 
-/// Returns the build with failpoints and one more feature level. A test fails if it is missing.
-pub(crate) fn next_level_program() -> PathBuf {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
-    assert!(path.is_file(), "{}: run tests/integration/upgrade/build first", path.display());
+/// Returns the build with failpoints. A test fails if it is missing.
+pub(crate) fn failpoints_program() -> PathBuf {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/failpoints/stint");
+    assert!(path.is_file(), "{}: run tests/faults/failpoints/build first", path.display());
     path.canonicalize().expect("invalid path")
 }
 

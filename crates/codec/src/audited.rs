@@ -124,8 +124,6 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         }
         Command::RedateJobs(_) => ("RedateJobs", String::new()),
         Command::RaiseLevel { to } => ("RaiseLevel", to.to_string()),
-        #[cfg(feature = "next-level")]
-        Command::Notch => ("Notch", String::new()),
         Command::CreateToken(new) => {
             let operation = if new.sign_in.is_some() { "SignIn" } else { "CreateToken" };
             (operation, TokenId::of(new.hash).to_string())

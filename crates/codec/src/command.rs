@@ -155,8 +155,6 @@ oneof! {
         Members(change) => Members,
         RemoteWorkers(change) => Machines,
         RaiseLevel { to with TARGET } => RaiseLevel(RaiseLevel),
-        #[cfg(feature = "next-level")]
-        Notch {} => Notch(Tick),
     }
 }
 

@@ -116,8 +116,6 @@ fn actions() -> std::collections::BTreeMap<ActionName, ActionOffer> {
 pub(crate) fn command_name(command: &Command) -> &'static str {
     match command {
         Command::Tick => "tick",
-        #[cfg(feature = "next-level")]
-        Command::Notch => "notch",
         Command::Submit(_) => "submit",
         Command::Cancel { .. } => "cancel",
         Command::ForceCancel { .. } => "force_cancel",

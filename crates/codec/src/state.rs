@@ -17,18 +17,18 @@ use crate::{DecodeError, Decoded, decode_strict, missing};
 
 /// Defines which fields of `Parts` the header stores. The collections are in [`encode_chunks`].
 macro_rules! header {
-    ($($(#[$attribute:meta])* $field:ident $(: $wire:tt)?,)*) => {
+    ($($field:ident $(: $wire:tt)?,)*) => {
         fn header_of(parts: &Parts) -> pb::Checkpoint {
-            let Parts { $($(#[$attribute])* $field,)* .. } = parts;
+            let Parts { $($field,)* .. } = parts;
             let mut header = pb::Checkpoint::default();
-            $($(#[$attribute])* encode_row!(header, $field $(: $wire)?);)*
+            $(encode_row!(header, $field $(: $wire)?);)*
             header
         }
 
         fn parts_of(header: pb::Checkpoint) -> Decoded<Parts> {
-            $($(#[$attribute])* decode_row!(header, $field $(: $wire)?);)*
+            $(decode_row!(header, $field $(: $wire)?);)*
             let workers = from_wire(header.workers)?;
-            Ok(Parts { $($(#[$attribute])* $field,)* workers, ..Parts::default() })
+            Ok(Parts { $($field,)* workers, ..Parts::default() })
         }
     };
 }
@@ -47,8 +47,6 @@ header! {
     invitations,
     removed,
     level,
-    #[cfg(feature = "next-level")]
-    notches,
     revision,
     declared_number,
     secret_key,

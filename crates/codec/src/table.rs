@@ -48,14 +48,13 @@ macro_rules! numbered {
 /// the named message, and `Submit(new) => Submit` converts a variant's only field as a whole.
 macro_rules! oneof {
     ($core:ty => $outer:ident . $field:ident : $module:ident :: $cases:ident, $what:literal {
-        $($(#[$attribute:meta])* $variant:ident $table:tt => $case:ident $(($message:ident))?,)*
+        $($variant:ident $table:tt => $case:ident $(($message:ident))?,)*
     }) => {
         convert! {
             $core => pb::$outer {
                 |value| {
                     let mut wire = pb::$outer::default();
                     wire.$field = Some(match value {$(
-                        $(#[$attribute])*
                         shape!([Self::$variant] $table) => {
                             pb::$module::$cases::$case(encode_fields!($table $(, $message)?))
                         }
@@ -63,7 +62,6 @@ macro_rules! oneof {
                     wire
                 },
                 |wire| match wire.$field.ok_or_else(|| $crate::missing($what))? {$(
-                    $(#[$attribute])*
                     pb::$module::$cases::$case(case) => {
                         decode_fields!(case, $table $(, $message)?);
                         Ok(shape!([Self::$variant] $table))

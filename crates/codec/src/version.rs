@@ -3,11 +3,7 @@
 use stint_core::Level;
 
 /// The version of this program.
-pub const VERSION: &str = if cfg!(feature = "next-level") {
-    concat!(env!("CARGO_PKG_VERSION"), "-next-level")
-} else {
-    env!("CARGO_PKG_VERSION")
-};
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Explains that `level` is unsupported, and how to fix that.
 pub fn too_new(level: Level) -> String {

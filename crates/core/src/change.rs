@@ -172,8 +172,6 @@ impl State {
             Command::Members(change) => members::apply(self, events, *change),
             Command::RemoteWorkers(change) => remote_workers::apply(self, events, *change),
             Command::RaiseLevel { to } => level::raise(self, to),
-            #[cfg(feature = "next-level")]
-            Command::Notch => Ok(level::notch(self)),
         }
     }
 }

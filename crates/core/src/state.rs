@@ -131,8 +131,6 @@ pub struct State {
     pub(crate) secrets: Secrets,
     pub(crate) members: Members,
     pub(crate) level: Level,
-    #[cfg(feature = "next-level")]
-    pub(crate) notches: u64,
 }
 
 impl State {

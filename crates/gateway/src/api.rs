@@ -24,8 +24,6 @@ mod jobs;
 mod logs;
 mod members;
 mod names;
-#[cfg(feature = "next-level")]
-mod notches;
 mod notifiers;
 mod page_rights;
 mod patterns;

@@ -9,8 +9,6 @@ mod docs;
 mod jobs;
 mod list;
 mod logs;
-#[cfg(feature = "next-level")]
-mod notches;
 pub(crate) mod page;
 pub(crate) mod ping;
 pub(crate) mod probes;
@@ -51,10 +49,6 @@ pub(crate) fn router(api: &Arc<Api>) -> Router {
         }
     }
     router = router.route(tokens::EXCHANGE_PATH, get(tokens::exchange));
-    #[cfg(feature = "next-level")]
-    {
-        router = router.merge(notches::router(api));
-    }
     router.fallback(not_found).method_not_allowed_fallback(not_allowed)
 }
 

@@ -9,15 +9,13 @@ use stint_core::{
 
 /// Defines `KINDS`, and for each enum a function that returns the kind of a value.
 macro_rules! kinds {
-    ($($function:ident: $name:ident { $($variant:ident)* $(; $other:pat)? })*) => {
+    ($($function:ident: $name:ident { $($variant:ident)* })*) => {
         pub(crate) const KINDS: &[&str] =
             &[$($(concat!(stringify!($name), "::", stringify!($variant)),)*)*];
 
         $(fn $function(value: &$name) -> &'static str {
             match value {
                 $($name::$variant { .. } => concat!(stringify!($name), "::", stringify!($variant)),)*
-                $(#[cfg(feature = "next-level")]
-                $other => "",)?
             }
         })*
     };
@@ -31,8 +29,7 @@ kinds! {
         PutCron DeleteCron Fire PauseCron ResumeCron RunCron Backfill
         PutActionConfig DeleteActionConfig Declare Report ReportConditions SetCheckSecret TestNotifier
         PutSettings Compact Close ResetAdmin ResetAfterRecovery CreateToken RevokeToken Secrets
-        Members RemoteWorkers RaiseLevel ResetTime RedateJobs;
-        Command::Notch
+        Members RemoteWorkers RaiseLevel ResetTime RedateJobs
     }
     backfill: BackfillChange { Start Extend Cancel }
     bulk: Bulk { Cancel Delete Retry }

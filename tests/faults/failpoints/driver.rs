@@ -4,7 +4,7 @@ use std::fs;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::program::next_level_program;
+use crate::support::program::failpoints_program;
 use crate::support::{Cluster, Options, TIMEOUT, text, wait_for};
 
 use super::catalog::{Failpoint, OnError, Target, Trigger};
@@ -50,7 +50,7 @@ impl Driver {
     pub(super) fn prepare(options: Options) -> Self {
         let mut cluster = Cluster::prepare(&options);
         for replica in &mut cluster.replicas {
-            replica.program = next_level_program();
+            replica.program = failpoints_program();
         }
         Self {
             cluster,
@@ -393,7 +393,7 @@ impl Driver {
         }
         self.backups_taken += 1;
         let file = self.cluster.dir().join(format!("{}.backup", self.backups_taken));
-        let child = Command::new(next_level_program())
+        let child = Command::new(failpoints_program())
             .arg("backup")
             .arg(file)
             .args(["--address", &self.cluster.replicas[target].address])

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread::JoinHandle;
 
-use crate::support::program::next_level_program;
+use crate::support::program::failpoints_program;
 use crate::support::{http, wait_for};
 
 use super::driver::Driver;
@@ -69,7 +69,7 @@ impl Driver {
         self.newest_replica += 1;
         let options = self.options.clone();
         let number = self.cluster.new_replica(self.newest_replica, &options);
-        self.cluster.replicas[number].program = next_level_program();
+        self.cluster.replicas[number].program = failpoints_program();
         let joining = Some(join(&self.cluster.replicas[number].config, &invitation));
         self.newcomer = Some(Newcomer { number, invitation, joining, removal: None });
     }
@@ -98,7 +98,7 @@ impl Driver {
 }
 
 fn join(config: &Path, invitation: &str) -> Child {
-    Command::new(next_level_program())
+    Command::new(failpoints_program())
         .args(["cluster", "join", "--invitation", invitation, "--config"])
         .arg(config)
         .stdin(Stdio::null())

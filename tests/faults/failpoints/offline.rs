@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::support::cluster::path;
-use crate::support::program::next_level_program;
+use crate::support::program::failpoints_program;
 use crate::support::{Cluster, Options};
 
 use super::catalog::JOIN_FAILPOINT;
@@ -68,7 +68,7 @@ fn exercise(failpoint: &str, action: &str, args: &[&str]) {
 
 /// Runs the program and returns its exit code and stderr.
 fn run(failpoints: &str, args: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(next_level_program())
+    let output = Command::new(failpoints_program())
         .args(args)
         .env("FAILPOINTS", failpoints)
         .stdin(Stdio::null())

@@ -1,6 +1,6 @@
 //! Restarts all replicas one at a time under load.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use stint_core::Level;
@@ -9,7 +9,7 @@ use crate::support::program::{STINT, run_program};
 use crate::support::{Cluster, Options, cluster, print, wait_for};
 
 use super::load::Load;
-use super::{ACTIONS, leader_last, restart_as, wait_until_ready};
+use super::{ACTIONS, leader_last, mixed_cluster, released_programs, restart_as, wait_until_ready};
 
 /// Far longer than a leadership transfer takes on a busy machine. A client would report an outage of this
 /// length.
@@ -34,23 +34,6 @@ fn rolling_restarts_are_invisible_to_clients() {
         assert!(!status["clusterWarnings"].to_string().contains("version"), "{status}");
         assert_eq!(status["featureLevel"], Level::NEWEST.get(), "{status}");
     }
-}
-
-/// Returns the programs that `STINT_RELEASED` names, separated by colons.
-fn released_programs() -> Vec<PathBuf> {
-    let paths = std::env::var_os("STINT_RELEASED");
-    std::env::split_paths(&paths.expect("STINT_RELEASED is not set")).collect()
-}
-
-/// Prepares three initial members, of which the first `count` run the released program.
-fn mixed_cluster(released: &Path, count: usize) -> Cluster {
-    let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
-    for replica in cluster.replicas.iter_mut().take(count) {
-        std::fs::remove_dir_all(&replica.data_dir).expect("I/O error");
-        run_program(released, &["init", "--config", cluster::path(&replica.config)]).assert_code(0);
-        released.clone_into(&mut replica.program);
-    }
-    cluster
 }
 
 #[test]
@@ -109,7 +92,8 @@ fn released_versions_back_up_a_newer_cluster() {
         if !version.contains('(') || version.contains("(1b047b37") {
             continue;
         }
-        run.assert_code(0);
+        let warning = run.assert_code(0).err;
+        assert!(warning.contains(&format!("feature level {}", Level::NEWEST)), "{warning}");
         let config = cluster.restore_config(&cluster.dir().join("refused"));
         let refused = run_program(released, &["restore", "--config", cluster::path(&config), name]);
         assert!(refused.err.contains("feature level"), "{refused:?}");

@@ -100,8 +100,6 @@ impl SpaceClass {
             | Command::RemoteWorkers(_)
             | Command::RevokeToken { .. }
             | Command::RaiseLevel { .. } => Self::Essential,
-            #[cfg(feature = "next-level")]
-            Command::Notch => Self::Work,
         }
     }
 }

@@ -90,8 +90,6 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::ResetAfterRecovery
         | Command::RedateJobs(_)
         | Command::RaiseLevel { .. } => true,
-        #[cfg(feature = "next-level")]
-        Command::Notch => false,
     }
 }
 

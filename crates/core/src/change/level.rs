@@ -14,12 +14,6 @@ pub(crate) fn raise(state: &mut State, to: Level) -> Answer {
     Ok(Reply::Ok)
 }
 
-#[cfg(feature = "next-level")]
-pub(crate) fn notch(state: &mut State) -> Reply {
-    state.notches += 1;
-    Reply::Ok
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -206,9 +206,6 @@ pub enum Command {
     RemoteWorkers(Box<RemoteWorkersChange>),
     /// Raises the feature level. The leader proposes it once all members support the level. Idempotent.
     RaiseLevel { to: Level },
-    /// Increments a dummy counter. Only exists in builds for upgrade tests.
-    #[cfg(feature = "next-level")]
-    Notch,
 }
 
 impl Command {

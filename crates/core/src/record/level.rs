@@ -26,8 +26,6 @@ pub const LEVELS: &[&str] = &[
     "saturated workers, runs that outlive a disconnect, rules that outlive a prune, workflows, \
      scheduled times and backfills, and alerts about the cluster",
     "a budget for the work of one entry, limits on what workflows hold, and resetting log time",
-    #[cfg(feature = "next-level")]
-    "a counter that only tests use, to observe a feature level upgrade",
 ];
 
 /// A feature level.
@@ -57,7 +55,7 @@ impl Level {
     pub const SEVENTH: Self = Self(7);
 
     /// The newest level that this version supports.
-    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 8 } else { 7 });
+    pub const NEWEST: Self = Self::SEVENTH;
 
     /// Returns the level with this number. Zero maps to the first level.
     pub const fn new(number: u32) -> Self {

@@ -82,9 +82,6 @@ pub struct Parts {
     /// The worker that last claimed a job of each action.
     pub last_workers: BTreeMap<ActionName, WorkerId>,
     pub level: Level,
-    /// See [`State::notches`].
-    #[cfg(feature = "next-level")]
-    pub notches: u64,
 }
 
 impl State {
@@ -135,8 +132,6 @@ impl State {
             reserved: self.preferences.reserved.clone(),
             last_workers: self.preferences.last_workers.clone(),
             level: self.level,
-            #[cfg(feature = "next-level")]
-            notches: self.notches,
         }
     }
 
@@ -169,8 +164,6 @@ impl State {
             members: Members::from_parts(parts.invitations, parts.removed),
             paused: parts.paused.into_iter().collect(),
             level: parts.level,
-            #[cfg(feature = "next-level")]
-            notches: parts.notches,
             ..Self::default()
         };
         for config in parts.action_configs {

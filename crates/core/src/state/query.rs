@@ -208,12 +208,6 @@ impl State {
         self.level
     }
 
-    /// Returns the dummy counter for upgrade tests.
-    #[cfg(feature = "next-level")]
-    pub fn notches(&self) -> u64 {
-        self.notches
-    }
-
     /// Returns the [`Job::sequence`] of the last job that was created.
     pub fn last_job(&self) -> u64 {
         self.last_job

@@ -99,8 +99,6 @@ impl Model {
         self.make_due();
         let reply = match command {
             Command::Tick => Ok(Reply::Ok),
-            #[cfg(feature = "next-level")]
-            Command::Notch => unreachable!("no history uses this command"),
             Command::SubmitAll(_)
             | Command::Renew(_)
             | Command::ForceCancel { .. }

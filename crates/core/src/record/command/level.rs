@@ -78,8 +78,6 @@ impl Command {
             | Self::RunCron { cron, .. } => cron.needs_level(),
             Self::Fire(all) => all.iter().map(Firing::needs_level).max().unwrap_or(Level::FIRST),
             Self::PutSettings(change) => change.needs_level(),
-            #[cfg(feature = "next-level")]
-            Self::Notch => Level::NEWEST,
         }
     }
 }

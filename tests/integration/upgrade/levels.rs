@@ -1,0 +1,226 @@
+//! The feature level in a cluster that is upgraded from a released program: when it rises, and what the released
+//! program can no longer do afterwards.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use stint_core::Level;
+
+use crate::support::cluster::path;
+use crate::support::program::{STINT, run_program, stint};
+use crate::support::{Cluster, Options, print, wait_for};
+
+use super::load::Load;
+use super::{ACTIONS, leader_last, mixed_cluster, released_programs, restart_as, wait_until_ready};
+
+const NEWEST: u32 = Level::NEWEST.get();
+
+/// Long enough for the leader to check the versions several times. Used to show that something does not
+/// happen.
+const VERSION_CHECK_WAIT: Duration = Duration::from_secs(3);
+
+/// A released program, and the newest level that it supports.
+struct Release {
+    program: PathBuf,
+    level: u32,
+}
+
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn feature_level_rises_once_all_replicas_support_it() {
+    let mut oldest = NEWEST;
+    for program in released_programs() {
+        let mut cluster = mixed_cluster(&program, 3);
+        cluster.spawn_all();
+        cluster.wait_for_newest_level();
+        let level = status(&cluster, 0)["featureLevel"].clone();
+        let old = Release { program, level: serde_json::from_value(level).expect("invalid level") };
+        if old.level == NEWEST {
+            continue;
+        }
+        oldest = oldest.min(old.level);
+        // `after` needs level 6.
+        let predecessor = cluster.run_job(0, r#"{"action":"talk"}"#);
+        let submission = json!({"action": "talk", "after": [predecessor]}).to_string();
+
+        let load = Load::start(&cluster);
+        upgrade(&mut cluster, &old, &submission);
+        print(&format!("upgrade from level {}: {:?}", old.level, load.stop()));
+        let jobs = [0, 1, 2].map(|i| cluster.run_job(i, &submission));
+
+        assert_downgrade_rejected(&mut cluster, 2, &old);
+        assert_old_replica_cannot_join(&mut cluster, 0, &old);
+        assert_old_version_cannot_restore(&cluster, &old);
+        assert_upgraded(&cluster, &jobs);
+        cluster.restart_all();
+        assert_upgraded(&cluster, &jobs);
+    }
+    assert!(oldest < Level::SIXTH.get(), "STINT_RELEASED needs a program below feature level 6");
+}
+
+/// Upgrades one replica at a time, and asserts that the level rises only after the last.
+fn upgrade(cluster: &mut Cluster, old: &Release, submission: &str) {
+    let [first, second, last] = leader_last(cluster)[..] else { panic!("three replicas") };
+    restart_as(cluster, first, Path::new(STINT));
+    let blocker = format!("replica {} runs version", cluster.replicas[last].id);
+    let report = wait_for_warning(cluster, first, &blocker);
+    let stays = format!("the feature level stays at {} although {NEWEST} is available", old.level);
+    assert!(warnings(&report).contains(&stays), "{report}");
+    assert_eq!(report["newestFeatureLevel"], NEWEST);
+    assert_held_back(cluster, first, old, submission);
+
+    // The newer version leads while an older replica remains, so the level must not rise.
+    restart_as(cluster, second, Path::new(STINT));
+    let transfer = format!("/api/v0/meta/members/{}/lead", cluster.replicas[first].id);
+    cluster.assert_post(last, &transfer, "", 204);
+    std::thread::sleep(VERSION_CHECK_WAIT);
+    wait_for_level(cluster, last, old.level);
+    assert_held_back(cluster, first, old, submission);
+    assert_held_back(cluster, second, old, submission);
+
+    // A stopped replica is still a member, and still holds the level back.
+    assert_eq!(cluster.stop(last), Some(0));
+    std::thread::sleep(VERSION_CHECK_WAIT);
+    wait_for_warning(cluster, first, "is available: replica");
+    wait_for_level(cluster, first, old.level);
+
+    start_upgraded(cluster, last);
+    for i in [first, second, last] {
+        wait_for_level(cluster, i, NEWEST);
+        wait_for("the version warnings to clear", || {
+            let output = warnings(&status(cluster, i));
+            if output.contains("version") { Err(output) } else { Ok(()) }
+        });
+    }
+}
+
+/// Asserts that replica `i` is at the old level, and rejects the submission if that needs a higher one.
+fn assert_held_back(cluster: &Cluster, i: usize, old: &Release, submission: &str) {
+    wait_for_level(cluster, i, old.level);
+    if old.level < Level::SIXTH.get() {
+        let response = cluster.assert_post(i, "/api/v0/jobs", submission, 503);
+        let reason = format!("needs feature level 6, but the cluster has {}", old.level);
+        assert!(response.body.contains(&reason), "{response:?}");
+    }
+}
+
+/// Asserts that the older version refuses a data directory of the newer one.
+fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, old: &Release) {
+    assert_eq!(cluster.stop(i), Some(0));
+    let dir = cluster.replicas[i].data_dir.clone();
+    let before = files(&dir);
+    cluster.replicas[i].program.clone_from(&old.program);
+    cluster.spawn(i);
+    let code = cluster.wait_for_exit(i);
+    let log = cluster.log_tail(i);
+    assert_ne!(code, Some(0), "{log}");
+    if old.level == Level::FIRST.get() {
+        // The first release stops at the format of the directory, before it reads the level.
+        assert!(log.contains("format 2"), "{log}");
+    } else {
+        assert_too_new(&log, old);
+    }
+    assert_eq!(files(&dir), before, "the data directory was modified");
+    start_upgraded(cluster, i);
+}
+
+fn assert_old_replica_cannot_join(cluster: &mut Cluster, via: usize, old: &Release) {
+    let newcomer = cluster.new_replica(4, &Options { actions: ACTIONS, ..Options::default() });
+    cluster.replicas[newcomer].program.clone_from(&old.program);
+    let invitation = cluster.invite(via, "5m");
+    let run = cluster.join(newcomer, &invitation);
+    assert_ne!(run.code, Some(0), "{run:?}");
+    assert!(run.err.contains(&format!("the cluster has feature level {NEWEST}")), "{run:?}");
+    assert!(run.err.contains(&format!("supports levels up to {}", old.level)), "{run:?}");
+    let is_logged = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
+    assert!(is_logged, "the rejecting member should log the reason");
+    assert_eq!(cluster.members(via).expect("no members").len(), 3);
+
+    // The same invitation works with the newer version.
+    cluster.replicas[newcomer].program = STINT.into();
+    cluster.join(newcomer, &invitation).assert_code(0);
+    start_upgraded(cluster, newcomer);
+}
+
+fn assert_old_version_cannot_restore(cluster: &Cluster, old: &Release) {
+    let file = cluster.dir().join("stint.backup");
+    stint(&["backup", path(&file), "--address", &cluster.replicas[0].address]).assert_code(0);
+    let dir = cluster.dir().join("restored");
+    let config = cluster.restore_config(&dir);
+    let args = ["restore", "--config", path(&config), path(&file)];
+    let run = run_program(&old.program, &args);
+    assert_ne!(run.code, Some(0), "{run:?}");
+    assert_too_new(&run.err, old);
+    assert!(!dir.join("format.toml").exists(), "no data directory should be created");
+    stint(&args).assert_code(0);
+    let format = fs::read_to_string(dir.join("format.toml")).expect("I/O error");
+    assert!(format.contains(&format!("level = {NEWEST}")), "{format}");
+}
+
+/// Asserts that an error of the older version names both levels.
+fn assert_too_new(error: &str, old: &Release) {
+    assert!(error.contains(&format!("feature level {NEWEST} is needed")), "{error}");
+    assert!(error.contains(&format!("levels up to {}", old.level)), "{error}");
+}
+
+/// Asserts that every replica has the newest level, and the jobs that ran after the upgrade.
+fn assert_upgraded(cluster: &Cluster, jobs: &[String]) {
+    for i in 0..cluster.replicas.len() {
+        wait_until_ready(cluster, i);
+        wait_for_level(cluster, i, NEWEST);
+        for job in jobs {
+            assert_eq!(cluster.job(i, job)["status"], "done");
+        }
+    }
+}
+
+fn start_upgraded(cluster: &mut Cluster, i: usize) {
+    cluster.replicas[i].program = STINT.into();
+    cluster.spawn(i);
+    wait_until_ready(cluster, i);
+}
+
+fn status(cluster: &Cluster, i: usize) -> Value {
+    cluster.get_with_retry(i, "/api/v0/meta/cluster_status")
+}
+
+fn warnings(status: &Value) -> String {
+    status["clusterWarnings"].to_string()
+}
+
+/// Waits until the warnings of replica `i` contain `text`.
+fn wait_for_warning(cluster: &Cluster, i: usize, text: &str) -> Value {
+    wait_for(&format!("replica {i} to warn: {text}"), || {
+        let status = status(cluster, i);
+        if warnings(&status).contains(text) { Ok(status) } else { Err(status) }
+    })
+}
+
+fn wait_for_level(cluster: &Cluster, i: usize, level: u32) {
+    wait_for(&format!("replica {i} to have level {level}"), || {
+        let status = status(cluster, i);
+        if status["featureLevel"] == level { Ok(()) } else { Err(status) }
+    });
+}
+
+/// Returns the size and modification time of every file in a data directory.
+fn files(dir: &Path) -> BTreeMap<PathBuf, (u64, std::time::SystemTime)> {
+    let mut all = BTreeMap::new();
+    let mut unvisited = vec![dir.to_owned()];
+    while let Some(dir) = unvisited.pop() {
+        for entry in fs::read_dir(dir).expect("I/O error") {
+            let entry = entry.expect("I/O error");
+            let metadata = entry.metadata().expect("I/O error");
+            if metadata.is_dir() {
+                unvisited.push(entry.path());
+            } else {
+                let modified = metadata.modified().expect("invalid time");
+                all.insert(entry.path(), (metadata.len(), modified));
+            }
+        }
+    }
+    all
+}
