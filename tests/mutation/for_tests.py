@@ -4,7 +4,7 @@ An entry has a name, a file, the original text (which must occur exactly once), 
 cheapest checker that must detect the bug: a package and arguments for `cargo test`.
 """
 
-HISTORY = ("stint-core", ["--test", "history"])
+HISTORY = ("stint-core", ["--test", "state", "history::"])
 MODEL = ("stint-commands", ["--test", "commands", "the_state_matches_the_model"])
 
 
@@ -94,7 +94,7 @@ BUGS = [
     ("fdatasync is never called", "crates/storage/src/disk.rs",
      "self.with_hook(|hook| hook.sync()).and_then(|()| self.file.sync_data());",
      "self.with_hook(|hook| hook.sync());",
-     ("stint-storage", ["--test", "crash", "--", "--ignored", "power_cut"])),
+     ("stint-storage", ["--test", "store", "--", "--ignored", "power_cut"])),
     ("the log accepts writes after a failed sync", "crates/storage/src/log/segments.rs",
      "Err(error) => Err(self.failure.get_or_init(|| error).clone()),",
      "Err(error) => Err(error),",
@@ -114,12 +114,12 @@ BUGS = [
     ("another replica's directory is opened", "crates/storage/src/identity.rs",
      "if self.replica != expected.replica {",
      "if self.replica == 0 && expected.replica > 0 {",
-     ("stint-storage", ["--test", "directory"])),
+     ("stint-storage", ["--test", "store", "directory::"])),
     # Consensus and peer connections.
     ("the name in a peer's certificate is not checked", "crates/tls/src/peers/verify.rs",
      "        self.peer(end_entity)?;\n        Ok(verified)",
      "        Ok(verified)",
-     ("stint-tls", ["--test", "handshakes"])),
+     ("stint-tls", ["--test", "tls", "handshakes::"])),
     ("a vote is not synced", "crates/consensus/src/raft/log_store.rs",
      "log.put(VOTE, &bytes, Durable::Now)",
      "log.put(VOTE, &bytes, Durable::Later)",

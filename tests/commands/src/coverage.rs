@@ -27,7 +27,7 @@ const PENDING: &str = "an entry left work to later ones";
 /// An attempt count that is only reached if a worker shuts down repeatedly.
 const DOZENS: usize = 64;
 
-/// Refusals that need more jobs, workers or lines than a modeled history has. `core/tests/bounds.rs` covers them.
+/// Refusals that need more jobs, workers or lines than a modeled history has. `core/tests/state/bounds` covers them.
 const REFUSED_IN_BOUNDS: &str = "\
     TooManyInvitations TooManyChildren TooManyPausedQueues QueueFull QueueTooLarge TooManyShapes \
     BadCronName TooManyWorkers TooManyCrons TooManyActionConfigs TooManyTokens";

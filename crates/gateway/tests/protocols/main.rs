@@ -18,6 +18,7 @@ mod harness;
 mod idempotency;
 mod jobs;
 mod logs;
+mod mirror;
 mod names;
 mod pages;
 mod settings;

@@ -1,21 +1,19 @@
 //! Runs the scenario files in `histories`. Each block has commands, a line of dashes, and the expected output
 //! up to an empty line. Replies and refusals start at the margin, and events are indented.
 //!
-//! `UPDATE=1 cargo test -p stint-core --test history` rewrites the expected output. Review the diff before
-//! committing it. `history/parse.rs` lists the commands.
+//! `UPDATE=1 cargo test -p stint-core --test state history::` rewrites the expected output. Review the diff
+//! before committing it. `history/parse.rs` lists the commands.
 
 #![expect(clippy::disallowed_methods, reason = "the test reads scenario files")]
 
-mod history {
-    pub(crate) mod parse;
-    pub(crate) mod print;
-    pub(crate) mod scenario;
-}
+mod parse;
+mod print;
+mod scenario;
 
 use std::path::PathBuf;
 use std::{env, fs};
 
-use history::scenario::actual;
+use scenario::actual;
 
 #[test]
 fn scenarios_produce_their_expected_output() {

@@ -4,7 +4,7 @@ use stint_declare::{Source, read, write};
 
 #[test]
 fn every_key_is_written_as_released() {
-    let text = include_str!("canonical.toml");
+    let text = include_str!("../canonical.toml");
     let file = read(&[Source::of_text("canonical.toml", text)]).expect("the file is valid");
     assert_eq!(write(&file), text);
 }

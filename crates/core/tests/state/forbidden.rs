@@ -20,7 +20,7 @@ macro_rules! banned_methods {
 #[test]
 fn every_ban_has_a_use_that_expects_its_lint() {
     let source = include_str!("forbidden.rs");
-    let bans = include_str!("../clippy.toml").lines().filter_map(|line| {
+    let bans = include_str!("../../clippy.toml").lines().filter_map(|line| {
         let (_, rest) = line.split_once("{ path = \"")?;
         rest.split_once('"').map(|(path, _)| path)
     });

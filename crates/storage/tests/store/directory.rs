@@ -80,7 +80,7 @@ fn a_second_process_gets_a_clear_lock_error() {
     let dir = used();
     let store = Store::open(dir.path(), IDENTITY).unwrap();
     let second = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "a_second_process_gets_a_clear_lock_error", "--nocapture"])
+        .args(["--exact", "directory::a_second_process_gets_a_clear_lock_error", "--nocapture"])
         .env(SECOND, dir.path())
         .stdout(Stdio::null())
         .output()

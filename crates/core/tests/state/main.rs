@@ -1,0 +1,6 @@
+//! Tests of the state machine through its public interface.
+
+mod bounds;
+mod forbidden;
+mod history;
+mod workflows;

@@ -1,0 +1,11 @@
+//! Tests workflows and jobs that wait for other jobs, with an example for each rule.
+
+mod after;
+mod budget;
+mod cancel;
+mod cluster;
+mod declare;
+mod memory;
+mod results;
+mod resume;
+mod steps;

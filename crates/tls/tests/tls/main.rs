@@ -1,0 +1,4 @@
+//! Tests of TLS connections over real sockets.
+
+mod handshakes;
+mod managed;
