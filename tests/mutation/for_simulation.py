@@ -9,7 +9,7 @@ BUGS = [
     ("a stale lease is accepted", [
         ("core/src/state.rs",
          "if holds { Ok(job) } else {",
-         "if holds || (SABOTAGED && job.run().is_some()) { Ok(job) } else {"),
+         "if holds || (SABOTAGED && job.running_attempt().is_some()) { Ok(job) } else {"),
     ]),
     ("a result is accepted from any worker and lease", [
         ("core/src/state.rs",

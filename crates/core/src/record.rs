@@ -92,8 +92,8 @@ pub use event::{Event, Topic};
 pub use family::{Children, Ending, Parent};
 pub use flow::{
     After, Approval, Conclusion, Decision, EndKind, EndReason, FanOut, Flow, Item, ItemCounts,
-    Items, JobRole, PendingItems, Predecessor, Run, Start, StepFailure, StepLink, StepRecord,
-    StepState,
+    Items, JobRole, PendingItems, Predecessor, Start, StepFailure, StepLink, StepRecord, StepState,
+    WorkflowRun,
 };
 pub use health::{Alarm, CheckRun, Failing, Health, LastRun, Report};
 pub use id::{

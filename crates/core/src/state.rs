@@ -198,7 +198,7 @@ impl State {
         self.run_holder(worker, epoch)?;
         let job = self.jobs.get(&id).ok_or(Refusal::StaleLease { job: id, lease })?;
         let holds = job
-            .run()
+            .running_attempt()
             .is_some_and(|run| run.lease == lease && run.worker == worker && run.epoch == epoch);
         if holds { Ok(job) } else { Err(Refusal::StaleLease { job: id, lease }) }
     }
@@ -265,10 +265,10 @@ impl State {
         let before = (slot.token, slot.ending.is_some());
         let (status, alarm, had_run) = (slot.status, slot.alarm, slot.holds_slot());
         let (was_running, flow_keys) = (slot.counts_as_running(), FlowKeys::of(slot));
-        let had_lease = slot.run().is_some();
+        let had_lease = slot.running_attempt().is_some();
         f(Arc::make_mut(slot));
         let job = Arc::clone(slot);
-        self.teams.count(&job.spec.action, Some(had_lease), Some(job.run().is_some()));
+        self.teams.count(&job.spec.action, Some(had_lease), Some(job.running_attempt().is_some()));
         self.index.set_running(&job.spec.action, was_running, job.counts_as_running());
         self.index.set_status(&job.spec.action, Some(status), Some(job.status));
         self.index.set_worker(ListKey::of(&job), worker, job.worker);
@@ -322,7 +322,7 @@ impl State {
             self.dequeue(&job);
         }
         self.index.remove(&job);
-        self.teams.count(&job.spec.action, Some(job.run().is_some()), None);
+        self.teams.count(&job.spec.action, Some(job.running_attempt().is_some()), None);
         self.flows.remove(&job);
         self.consequences.remove(id, job.retried_by);
         self.jobs.remove(&id);

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use stint_declare::{File, Source, differences, read};
+use stint_declare::{File, SourceFile, differences, read};
 
 /// The number of schedules per action.
 const SCHEDULES: u64 = 5;
@@ -33,7 +33,7 @@ fn file(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("declarations");
     group.sample_size(10);
     for actions in [100, 10_000] {
-        let source = [Source::of_text("jobs.toml", &text(actions))];
+        let source = [SourceFile::of_text("jobs.toml", &text(actions))];
         let known = read(&source).expect("the file is valid");
         let schedules = actions * SCHEDULES;
         group.throughput(Throughput::Elements(schedules));

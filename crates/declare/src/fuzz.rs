@@ -1,6 +1,6 @@
 //! Fuzz targets for declarations, command templates and webhook templates.
 
-use crate::{CommandLine, Source, read, toml_string, write};
+use crate::{CommandLine, SourceFile, read, toml_string, write};
 
 /// Turns each byte above 127 into a word of the format, so that random input gets past the first token.
 fn text_of(bytes: &[u8], words: &[&str]) -> String {
@@ -13,10 +13,10 @@ fn text_of(bytes: &[u8], words: &[&str]) -> String {
 
 /// Reads a text. What is accepted must mean the same after an export.
 fn checked(text: &str) -> Option<crate::File> {
-    match read(&[Source::of_text("jobs.toml", text)]) {
+    match read(&[SourceFile::of_text("jobs.toml", text)]) {
         Ok(file) => {
             let exported = write(&file);
-            let again = read(&[Source::of_text("export", &exported)]);
+            let again = read(&[SourceFile::of_text("export", &exported)]);
             assert_eq!(again.map(|again| write(&again)), Ok(exported), "{text}");
             Some(file)
         }

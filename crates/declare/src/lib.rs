@@ -39,6 +39,6 @@ pub use sender::{
     Destination, Encoding, Field, Form, Mail, MailTls, Mailbox, Sender, Template, Webhook,
     is_reserved_header, page_url,
 };
-pub use source::Source;
+pub use source::SourceFile;
 pub use text::{Length, Size, duration, length};
 pub use toml_text::{key as toml_key, text as toml_string};

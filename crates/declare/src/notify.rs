@@ -33,7 +33,7 @@ impl<'de, const MAX: usize> Deserialize<'de> for Names<MAX> {
 }
 
 impl<const MAX: usize> Value for Names<MAX> {
-    type Target = BTreeSet<String>;
+    type Validated = BTreeSet<String>;
 
     fn read(self) -> Option<BTreeSet<String>> {
         Some(self.0)

@@ -19,25 +19,25 @@ use crate::toml_text::{Entry, Keys, line, list, text};
 /// A deserialized table, before validation. `table!` implements this.
 pub(crate) trait Table {
     /// The validated type that the table describes.
-    type Target;
+    type Validated;
 
     /// Copies the keys that are set, and that have a field of their own, into `target`.
-    fn read(self, target: Self::Target) -> Self::Target;
+    fn read(self, target: Self::Validated) -> Self::Validated;
 
     /// Returns the canonical keys for `target`.
-    fn write(target: &Self::Target) -> Keys;
+    fn write(target: &Self::Validated) -> Keys;
 }
 
 /// The deserialized value of a key, which is stored in one field.
 pub(crate) trait Value {
     /// The type of the field, without its `Option`.
-    type Target;
+    type Validated;
 
     /// Converts the value. Returns `None` if the key is absent.
-    fn read(self) -> Option<Self::Target>;
+    fn read(self) -> Option<Self::Validated>;
 
     /// Formats the field as canonical TOML.
-    fn write(target: &Self::Target) -> Entry;
+    fn write(target: &Self::Validated) -> Entry;
 }
 
 /// Defines a struct that deserializes a table and rejects unknown keys, and implements [`Table`] for it. Keys
@@ -63,7 +63,7 @@ macro_rules! table {
         }
 
         impl $crate::schema::Table for $name {
-            type Target = $target_type;
+            type Validated = $target_type;
 
             fn read(self, mut target: $target_type) -> $target_type {
                 // A table may have no key with a field of its own.
@@ -94,7 +94,7 @@ macro_rules! table {
 macro_rules! value {
     ($type:ty => $target_type:ty, |$raw:pat_param| $read:expr, |$target:pat_param| $write:expr) => {
         impl $crate::schema::Value for $type {
-            type Target = $target_type;
+            type Validated = $target_type;
 
             fn read(self) -> Option<$target_type> {
                 let $raw = self;
@@ -130,25 +130,25 @@ macro_rules! variants {
 pub(crate) use {table, value, variants};
 
 impl<V: Value> Value for Option<V> {
-    type Target = V::Target;
+    type Validated = V::Validated;
 
-    fn read(self) -> Option<V::Target> {
+    fn read(self) -> Option<V::Validated> {
         self?.read()
     }
 
-    fn write(target: &V::Target) -> Entry {
+    fn write(target: &V::Validated) -> Entry {
         V::write(target)
     }
 }
 
 impl<V: Value> Value for Spanned<V> {
-    type Target = V::Target;
+    type Validated = V::Validated;
 
-    fn read(self) -> Option<V::Target> {
+    fn read(self) -> Option<V::Validated> {
         self.into_inner().read()
     }
 
-    fn write(target: &V::Target) -> Entry {
+    fn write(target: &V::Validated) -> Entry {
         V::write(target)
     }
 }

@@ -12,7 +12,7 @@ use crate::problem::Problem;
 
 /// The text of one jobs file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Source {
+pub struct SourceFile {
     /// The file name for messages.
     pub name: String,
     pub text: String,
@@ -24,7 +24,7 @@ pub struct Source {
 /// The extension of jobs files.
 const EXTENSION: &str = "toml";
 
-impl Source {
+impl SourceFile {
     /// Creates a source that may not refer to other files.
     pub fn of_text(name: &str, text: &str) -> Self {
         Self { name: name.to_owned(), text: text.to_owned(), dir: None }
@@ -115,13 +115,13 @@ mod tests {
         save("a.toml", b"[calendars.feasts]\nfile = 'feasts.ics'\n");
         save("feasts.ics", b"BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nSUMMARY:Feast\r\nDTSTART;VALUE=DATE:20261225\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n");
         save(".c.toml", b"no");
-        let sources = Source::load(dir.path()).unwrap();
+        let sources = SourceFile::load(dir.path()).unwrap();
         assert_eq!(sources.len(), 2);
         let file = crate::read(&sources).unwrap();
         assert_eq!((file.actions.len(), file.calendars["feasts"].dates.len()), (1, 1));
         save("d.toml", b"# fine\n# Pr\xfcft\n");
-        let problems = Source::load(dir.path()).unwrap_err();
+        let problems = SourceFile::load(dir.path()).unwrap_err();
         assert!(problems[0].to_string().contains("d.toml:2:5: not UTF-8"), "{problems:?}");
-        assert!(Source::load(&dir.path().join("none")).is_err());
+        assert!(SourceFile::load(&dir.path().join("none")).is_err());
     }
 }

@@ -73,7 +73,7 @@ pub(crate) use sign_in::{SignIn, SignIns};
 pub(crate) use submission::Submission;
 pub(crate) use teams::View;
 pub(crate) use wait::{Awaited, WaitReader, Waited, wait_time};
-pub(crate) use workflows::RunView;
+pub(crate) use workflows::WorkflowRunView;
 
 pub(crate) use crate::api_error::ApiError;
 

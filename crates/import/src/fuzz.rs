@@ -1,6 +1,6 @@
 //! Fuzz targets for the readers of crontabs and systemd units.
 
-use crate::{Options, Source, Tool, import};
+use crate::{InputFile, Options, Tool, import};
 
 /// Turns each byte above 127 into a word of the format, so that random input gets past the first token.
 fn text_of(bytes: &[u8], words: &[&str]) -> String {
@@ -14,10 +14,11 @@ fn text_of(bytes: &[u8], words: &[&str]) -> String {
 /// Checks that an import gives an error message, a valid file, or an invalid file with a warning that says
 /// so.
 fn check(tool: Tool, text: &str) {
-    let source = Source { text: text.to_owned(), ..Source::default() };
+    let source = InputFile { text: text.to_owned(), ..InputFile::default() };
     match import(tool, &[source], &Options::default()) {
         Ok(imported) => {
-            let file = stint_declare::read(&[stint_declare::Source::of_text("", &imported.text)]);
+            let file =
+                stint_declare::read(&[stint_declare::SourceFile::of_text("", &imported.text)]);
             let is_warned = imported.warnings.iter().any(|one| one.text.contains("will refuse"));
             assert_eq!(file.is_err(), is_warned, "{file:?}\n{text:?}\n{}", imported.text);
         }

@@ -29,7 +29,7 @@ mod write;
 
 pub use duplicates::duplicates;
 pub use error::Error;
-pub use options::{Cron, Form, Options, Source, Tool};
+pub use options::{Cron, Form, InputFile, Options, Tool};
 pub use readers::directory::skip_reason;
 pub use shell::quoted;
 
@@ -62,8 +62,8 @@ pub struct Warning {
 /// # Errors
 /// Fails if the input belongs to a different scheduler or is invalid. The error lists every problem with its
 /// line.
-pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Imported, Error> {
-    let sources: Vec<_> = sources.iter().map(Source::with_normalized_spaces).collect();
+pub fn import(tool: Tool, sources: &[InputFile], options: &Options) -> Result<Imported, Error> {
+    let sources: Vec<_> = sources.iter().map(InputFile::with_normalized_spaces).collect();
     let read = match tool {
         Tool::Crontab => readers::crontab::read(&sources, options),
         Tool::Systemd => readers::systemd::read(&sources, options),
@@ -104,7 +104,7 @@ fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Importe
 /// Warns if `stint apply` would reject the file, for example because of a relative directory. The file is
 /// still written, so that the user can correct that line.
 fn warn_if_invalid(imported: &mut Imported) {
-    let file = stint_declare::read(&[stint_declare::Source::of_text("", &imported.text)]);
+    let file = stint_declare::read(&[stint_declare::SourceFile::of_text("", &imported.text)]);
     let Some(first) = file.err().into_iter().flatten().next() else { return };
     let (line, why) = (first.line, first.message.replace(char::is_control, " "));
     let text = format!("`stint apply` will refuse this file until line {line} is corrected: {why}");

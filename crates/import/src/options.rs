@@ -19,7 +19,7 @@ named_enum! {
 
 /// One input file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Source {
+pub struct InputFile {
     /// The file name to use in warnings, if there are several files.
     pub name: Option<String>,
     /// The absolute path, which can reveal the form of a crontab or the user of a unit.
@@ -28,7 +28,7 @@ pub struct Source {
     pub text: String,
 }
 
-impl Source {
+impl InputFile {
     /// Replaces Unicode lookalikes of spaces with plain spaces. Works line by line, because an apostrophe
     /// would otherwise quote the lines below it.
     pub(crate) fn with_normalized_spaces(&self) -> Self {

@@ -13,12 +13,12 @@ mod crontabs;
 mod units;
 
 fn imported(tool: Tool, text: &str) -> Imported {
-    let source = Source { text: text.to_owned(), ..Source::default() };
+    let source = InputFile { text: text.to_owned(), ..InputFile::default() };
     import(tool, &[source], &Options::default()).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 fn import_error(tool: Tool, text: &str) -> String {
-    let source = Source { text: text.to_owned(), ..Source::default() };
+    let source = InputFile { text: text.to_owned(), ..InputFile::default() };
     import(tool, &[source], &Options::default()).expect_err("the import should fail").to_string()
 }
 
@@ -31,7 +31,7 @@ struct Applied {
 impl Applied {
     /// Imports files, each with its path, for the host `web1`.
     fn of_files(tool: Tool, files: &[(&str, &str)], options: Options) -> Self {
-        let source = |(path, text): &(&str, &str)| Source {
+        let source = |(path, text): &(&str, &str)| InputFile {
             name: (files.len() > 1).then(|| shell::base_name(path).to_owned()),
             path: Some((*path).to_owned()),
             text: (*text).to_owned(),
@@ -46,7 +46,7 @@ impl Applied {
     }
 
     fn new(imported: Imported) -> Self {
-        let file = stint_declare::read(&[stint_declare::Source::of_text("", &imported.text)]);
+        let file = stint_declare::read(&[stint_declare::SourceFile::of_text("", &imported.text)]);
         Self { file: file.unwrap_or_else(|all| panic!("{all:?}\n{}", imported.text)), imported }
     }
 
@@ -180,9 +180,10 @@ fn no_setting_is_dropped_silently() {
 fn declared(tool: Tool, text: &str, mail_server: Option<&str>) -> String {
     let options = Options { mail_server: mail_server.map(str::to_owned), ..Options::default() };
     let file =
-        import(tool, &[Source { text: text.to_owned(), ..Source::default() }], &options).unwrap();
+        import(tool, &[InputFile { text: text.to_owned(), ..InputFile::default() }], &options)
+            .unwrap();
     stint_declare::write(
-        &stint_declare::read(&[stint_declare::Source::of_text("", &file.text)]).unwrap(),
+        &stint_declare::read(&[stint_declare::SourceFile::of_text("", &file.text)]).unwrap(),
     )
 }
 
@@ -256,7 +257,7 @@ fn names_line(text: &str, line: usize) -> bool {
 /// the number of each input line.
 fn assert_all_accounted_for(tool: Tool, text: &str, schedules: usize) {
     let file = imported(tool, text);
-    let read = stint_declare::read(&[stint_declare::Source::of_text("", &file.text)]);
+    let read = stint_declare::read(&[stint_declare::SourceFile::of_text("", &file.text)]);
     let read = read.unwrap_or_else(|problems| panic!("{problems:?}\n{}", file.text));
     assert_eq!(read.actions.len(), file.actions);
     let found = (read.schedules.len(), file.schedules);

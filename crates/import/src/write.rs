@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stint_declare::{Source, read, toml_key, toml_string};
+use stint_declare::{SourceFile, read, toml_key, toml_string};
 
 use crate::options::Options;
 use crate::plan::shared::Shared;
@@ -136,7 +136,7 @@ impl File {
 
     /// Warns about settings that the other scheduler allows but `stint apply` would reject.
     fn warn_if_invalid(&mut self) {
-        let problems = read(&[Source::of_text("", &self.text)]).err().unwrap_or_default();
+        let problems = read(&[SourceFile::of_text("", &self.text)]).err().unwrap_or_default();
         if !problems.is_empty() {
             self.blank_line();
         }

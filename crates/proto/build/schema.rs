@@ -135,11 +135,11 @@ fn request_impl(message: &MessageDescriptor) -> String {
     format!(
         "impl Request for v0::{name} {{
             const FIELDS: &'static [Field] = {table};
-            fn read<S: Source>(_source: &mut S) -> Result<Self, S::Error> {{ Ok(Self {{ {fields} }}) }}
+            fn read<S: FieldSource>(_source: &mut S) -> Result<Self, S::Error> {{ Ok(Self {{ {fields} }}) }}
         }}\n"
     )
 }
 
 fn unsupported(field: &FieldDescriptor) -> ! {
-    panic!("{}: `Source` in src/schema.rs has no method for this type", field.full_name())
+    panic!("{}: `FieldSource` in src/schema.rs has no method for this type", field.full_name())
 }

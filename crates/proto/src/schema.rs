@@ -51,11 +51,11 @@ pub trait Request: Sized {
     const FIELDS: &'static [Field];
 
     /// Builds the message by reading each field once.
-    fn read<S: Source>(source: &mut S) -> Result<Self, S::Error>;
+    fn read<S: FieldSource>(source: &mut S) -> Result<Self, S::Error>;
 }
 
 /// The values of a request in another format than protobuf. Each method returns `None` for an absent field.
-pub trait Source {
+pub trait FieldSource {
     type Error;
 
     fn string(&mut self, field: &Field) -> Result<Option<String>, Self::Error>;

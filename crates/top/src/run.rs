@@ -7,7 +7,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use crate::app::{App, Now};
 use crate::error::Error;
-use crate::source::Source;
+use crate::source::DataSource;
 use crate::terminal::Screen;
 use crate::{Options, draw, limits, source};
 
@@ -24,7 +24,7 @@ pub async fn run(options: &Options) -> Result<(), Error> {
     let (user, may_change) = source::whoami(options).await?;
     let mut app = App::new(user, may_change, options.has_colours, Now::read());
     let mut screen = Screen::take()?;
-    let (mut source, mut inbox) = Source::start(options, app.query()).await?;
+    let (mut source, mut inbox) = DataSource::start(options, app.query()).await?;
     let mut keys = EventStream::new();
     let mut frames = interval_at(Instant::now(), limits::FRAME_INTERVAL);
     frames.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -39,7 +39,7 @@ pub(crate) async fn whoami(options: &Options) -> Result<(String, bool), Error> {
 }
 
 /// Owns the background tasks.
-pub(crate) struct Source {
+pub(crate) struct DataSource {
     sender: mpsc::Sender<Update>,
     query: watch::Sender<Query>,
     /// A client with the full timeout, because an operation is only requested once.
@@ -47,7 +47,7 @@ pub(crate) struct Source {
     tasks: JoinSet<()>,
 }
 
-impl Source {
+impl DataSource {
     /// Starts the tasks and returns the channel of their updates.
     ///
     /// # Errors

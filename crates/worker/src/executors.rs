@@ -18,7 +18,7 @@ use crate::run::orders::{self, Orders};
 use crate::run::pool::Generation;
 use crate::run::stop::Stop;
 use crate::run::warm::Warm;
-use crate::run::{ClaimedJob, Context, NotStarted, Run, Running, could_not_start, secrets};
+use crate::run::{ClaimedJob, Context, NotStarted, RunInputs, Running, could_not_start, secrets};
 
 pub(crate) mod builtin;
 pub(crate) mod compaction;
@@ -68,7 +68,7 @@ pub(crate) async fn command(
             return after_failed_start(&context, &job, &attempt, reason, &mut orders).await;
         }
     };
-    let run = Arc::new(Run { context, job, attempt, action, access, mask: OnceLock::new() });
+    let run = Arc::new(RunInputs { context, job, attempt, action, access, mask: OnceLock::new() });
     let exit = match &run.action.container {
         Some(wanted) => Box::pin(container::run(&run, wanted, files, volumes, &mut orders)).await,
         None => process::run(&run, files, &mut orders).await,
@@ -90,7 +90,7 @@ pub(crate) async fn adopt(
     epoch: Epoch,
     run_id: RunId,
     timeout: Duration,
-    saved: format::Run,
+    saved: format::ParkedRun,
     mut files: Files,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {

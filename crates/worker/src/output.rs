@@ -50,7 +50,7 @@ pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
 /// accepts. A spool relaxes that during an outage.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
-    sources: [Option<Source>; 2],
+    sources: [Option<StreamReader>; 2],
     is_stderr_next: bool,
     allowance: Allowance,
     waiting: VecDeque<Line>,
@@ -81,7 +81,7 @@ impl Activity {
 }
 
 #[derive(Debug)]
-struct Source {
+struct StreamReader {
     pipe: Pipe,
     buffer: Vec<u8>,
     held: HeldBytes,
@@ -102,8 +102,8 @@ impl Output {
     pub(crate) fn new(pipes: Pipes, limits: OutputLimits, line_count: u64) -> io::Result<Self> {
         Ok(Self {
             sources: [
-                Some(Source::new(pipes.out, Stream::Out, limits)?),
-                pipes.err.map(|err| Source::new(err, Stream::Err, limits)).transpose()?,
+                Some(StreamReader::new(pipes.out, Stream::Out, limits)?),
+                pipes.err.map(|err| StreamReader::new(err, Stream::Err, limits)).transpose()?,
             ],
             allowance: Allowance::new(limits, line_count),
             ..Self::default()
@@ -141,8 +141,8 @@ impl Output {
         let (first, second) = if self.is_stderr_next { (err, out) } else { (out, err) };
         let (source, count_read) = tokio::select! {
             biased;
-            count_read = Source::read(first) => (first, count_read),
-            count_read = Source::read(second) => (second, count_read),
+            count_read = StreamReader::read(first) => (first, count_read),
+            count_read = StreamReader::read(second) => (second, count_read),
             () = sleep_until(piece_at) => return self.take_pieces(Instant::now()),
         };
         self.is_stderr_next = count_read == Some(READ_BYTES) && !self.is_stderr_next;
@@ -193,10 +193,12 @@ impl Output {
     pub(crate) fn close(&mut self, last: Option<Line>) {
         for source in &mut self.sources {
             *source = source.take().and_then(|source| {
-                let Source { pipe: Pipe::Open(pipe), .. } = source else { return Some(source) };
+                let StreamReader { pipe: Pipe::Open(pipe), .. } = source else {
+                    return Some(source);
+                };
                 let end = pipe.into_nonblocking_fd().ok()?;
                 let pipe = Pipe::Closing { end, bytes_left: PIPE_BYTES_MAX };
-                Some(Source { pipe, ..source })
+                Some(StreamReader { pipe, ..source })
             });
         }
         self.last = last;
@@ -269,7 +271,7 @@ impl Output {
     }
 }
 
-impl Source {
+impl StreamReader {
     fn new(end: OwnedFd, stream: Stream, limits: OutputLimits) -> io::Result<Self> {
         Ok(Self {
             pipe: Pipe::Open(pipe::Receiver::from_owned_fd(end)?),

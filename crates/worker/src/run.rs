@@ -43,7 +43,7 @@ pub(crate) use start::{NotStarted, guard};
 use stop::Stop;
 
 /// The inputs of one run.
-pub(crate) struct Run {
+pub(crate) struct RunInputs {
     pub(crate) context: Context,
     pub(crate) job: Arc<Job>,
     pub(crate) attempt: Attempt,
@@ -60,7 +60,7 @@ pub(crate) struct ClaimedJob {
     pub(crate) attempt: Attempt,
 }
 
-impl Run {
+impl RunInputs {
     pub(crate) fn run_id(&self) -> RunId {
         RunId { lease: self.attempt.lease, job: self.job.id }
     }

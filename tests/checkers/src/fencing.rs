@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, LeaseId, WorkerId};
 
-use crate::{History, Run};
+use crate::{History, ObservedRun};
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     let mut claims: BTreeMap<LeaseId, (JobId, WorkerId, Duration)> = BTreeMap::new();
     for (_, entry, event) in history.events() {
         if let Event::Claimed(job) = event
-            && let Some(run) = job.run()
+            && let Some(run) = job.running_attempt()
         {
             claims.insert(run.lease, (job.id, run.worker, entry.at));
         }
     }
     let mut started_leases = BTreeSet::new();
-    let mut runs_by_job: BTreeMap<JobId, Vec<&Run>> = BTreeMap::new();
+    let mut runs_by_job: BTreeMap<JobId, Vec<&ObservedRun>> = BTreeMap::new();
     for run in &history.runs {
         if !started_leases.insert(run.lease) {
             violations.push(format!("lease {} of job {} was run twice", run.lease, run.job));

@@ -27,7 +27,7 @@ pub struct History {
     pub batches: Vec<Vec<String>>,
     pub secret_writes: Vec<SecretWrite>,
     pub secret_reads: Vec<SecretRead>,
-    pub runs: Vec<Run>,
+    pub runs: Vec<ObservedRun>,
     pub final_jobs: Vec<FinalJob>,
     /// The graph of each workflow run, if the entries came from a watch, whose events do not include it.
     pub graphs: BTreeMap<JobId, Arc<Workflow>>,
@@ -158,7 +158,7 @@ pub struct JobResponse {
 
 /// One execution of a job.
 #[derive(Debug, Clone)]
-pub struct Run {
+pub struct ObservedRun {
     pub job: JobId,
     pub lease: LeaseId,
     pub worker: WorkerId,

@@ -52,7 +52,7 @@ impl Leases {
             if !matches!(event, Event::Claimed(_)) {
                 continue;
             }
-            let Some(run) = job.run() else {
+            let Some(run) = job.running_attempt() else {
                 report(format!("job {} was claimed but has no run", job.id));
                 continue;
             };

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{Attempt, AttemptEnd, LeaseId, WorkerStatus};
 
-use crate::{Entry, History, Run};
+use crate::{Entry, History, ObservedRun};
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
-    let runs: BTreeMap<LeaseId, &Run> = history.runs.iter().map(|run| (run.lease, run)).collect();
+    let runs: BTreeMap<LeaseId, &ObservedRun> =
+        history.runs.iter().map(|run| (run.lease, run)).collect();
     let mut checked = BTreeSet::new();
     for (index, entry, event) in history.events() {
         let Some(job) = event.job() else { continue };
@@ -36,7 +37,7 @@ fn contradiction(
     entry: &Entry,
     attempt: &Attempt,
     end: &AttemptEnd,
-    run: Option<&Run>,
+    run: Option<&ObservedRun>,
 ) -> Option<String> {
     let is_finished = run.is_none_or(|run| run.ended.is_some_and(|ended| ended <= entry.at));
     match end {

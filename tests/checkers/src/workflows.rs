@@ -38,7 +38,7 @@ impl StepEnd {
 
 /// The observed progress of one unfinished run. Steps are identified by name.
 #[derive(Debug)]
-struct RunProgress {
+struct WorkflowProgress {
     /// The graph at the time of the submission.
     graph: Arc<Workflow>,
     has_started: bool,
@@ -57,7 +57,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 
 fn check_entry(
     history: &History,
-    runs: &mut BTreeMap<JobId, RunProgress>,
+    runs: &mut BTreeMap<JobId, WorkflowProgress>,
     entry: &Entry,
     report: Reporter<'_>,
 ) {
@@ -96,7 +96,7 @@ fn check_entry(
 /// Tracks the submission, start, cancellation and end of a run.
 fn check_run_event(
     history: &History,
-    runs: &mut BTreeMap<JobId, RunProgress>,
+    runs: &mut BTreeMap<JobId, WorkflowProgress>,
     event: &Event,
     job: &Job,
     report: Reporter<'_>,
@@ -104,7 +104,7 @@ fn check_run_event(
     if let Event::Submitted(_) = event {
         let graph =
             job.workflow_run().map(|run| &run.workflow).or_else(|| history.graphs.get(&job.id));
-        runs.extend(graph.map(|graph| (job.id, RunProgress::new(graph, job))));
+        runs.extend(graph.map(|graph| (job.id, WorkflowProgress::new(graph, job))));
     }
     let Some(run) = runs.get_mut(&job.id) else { return };
     if job.workflow_run().is_some_and(|now| now.workflow != run.graph) {
@@ -121,9 +121,9 @@ fn check_run_event(
     }
 }
 
-impl RunProgress {
+impl WorkflowProgress {
     fn new(graph: &Arc<Workflow>, job: &Job) -> Self {
-        let records = job.workflow_run().into_iter().flat_map(stint_core::Run::records);
+        let records = job.workflow_run().into_iter().flat_map(stint_core::WorkflowRun::records);
         let adopted = records.filter(|(_, record)| record.is_adopted).map(|(step, record)| {
             (step.name.clone(), StepEnd::new(record.state == StepState::Succeeded, record.reason))
         });

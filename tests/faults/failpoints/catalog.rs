@@ -6,7 +6,7 @@ pub(super) struct Failpoint {
     pub(super) name: &'static str,
     pub(super) group: Group,
     /// Which replica reaches it.
-    pub(super) target: Target,
+    pub(super) target: FailpointTarget,
     /// The trigger that reaches the failpoint, in addition to the background load.
     pub(super) trigger: Trigger,
     /// How the replica reacts to an error there.
@@ -26,7 +26,7 @@ pub(super) enum Group {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Target {
+pub(super) enum FailpointTarget {
     Leader,
     Follower,
     /// The first member, which joining replicas contact first.
@@ -71,16 +71,16 @@ pub(super) enum OnError {
 const fn failpoint(
     name: &'static str,
     group: Group,
-    target: Target,
+    target: FailpointTarget,
     trigger: Trigger,
     error: OnError,
 ) -> Failpoint {
     Failpoint { name, group, target, trigger, error }
 }
 
+use FailpointTarget::{First, Follower, Leader};
 use Group::{Compaction, Consensus, Log, Members, Snapshot, State, WorkerAndGateway};
 use OnError::{Continues, MayStop, Stops};
-use Target::{First, Follower, Leader};
 
 /// The failpoints of a running replica.
 pub(super) const FAILPOINTS: &[Failpoint] = &[

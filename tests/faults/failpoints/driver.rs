@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::support::program::failpoints_program;
 use crate::support::{Cluster, Options, TIMEOUT, text, wait_for};
 
-use super::catalog::{Failpoint, OnError, Target, Trigger};
+use super::catalog::{Failpoint, FailpointTarget, OnError, Trigger};
 use super::newcomer::Newcomer;
 
 /// How often the action that leads to the failpoint is repeated.
@@ -141,9 +141,9 @@ impl Driver {
     /// Makes a replica pause, fail and crash at the failpoint, in this order.
     pub(super) fn exercise(&mut self, failpoint: &Failpoint) {
         let target = match failpoint.target {
-            Target::Leader => self.cluster.leader().min(2),
-            Target::Follower => (self.cluster.leader() + 1) % 3,
-            Target::First => 0,
+            FailpointTarget::Leader => self.cluster.leader().min(2),
+            FailpointTarget::Follower => (self.cluster.leader() + 1) % 3,
+            FailpointTarget::First => 0,
         };
         let log_offset = self.cluster.log(target).len();
         let rounds: &[&[&str]] = match failpoint.error {
@@ -290,10 +290,10 @@ impl Driver {
         log_offset: usize,
         expected_hits: usize,
     ) {
-        if failpoint.target == Target::Leader && failpoint.trigger != Trigger::Transfer {
+        if failpoint.target == FailpointTarget::Leader && failpoint.trigger != Trigger::Transfer {
             self.ensure_leader(target);
         }
-        if failpoint.target == Target::Follower
+        if failpoint.target == FailpointTarget::Follower
             && !matches!(failpoint.trigger, Trigger::Transfer | Trigger::Snapshot)
         {
             self.ensure_follower(target);
@@ -364,7 +364,7 @@ impl Driver {
     fn transfer(&self, failpoint: &Failpoint, target: usize) {
         let Some(leader) = self.known_leader() else { return };
         let other = (0..3).find(|i| *i != leader && *i != target);
-        if failpoint.target == Target::Leader && leader != target {
+        if failpoint.target == FailpointTarget::Leader && leader != target {
             self.request_transfer(leader, target);
         } else {
             self.request_transfer(leader, other.unwrap_or((leader + 1) % 3));
@@ -431,7 +431,7 @@ impl Driver {
         log_offset: usize,
         expected_hits: usize,
     ) {
-        let behind = if failpoint.target == Target::Follower {
+        let behind = if failpoint.target == FailpointTarget::Follower {
             target
         } else {
             (0..3).find(|i| *i != target && self.known_leader() != Some(*i)).unwrap_or(0)

@@ -21,7 +21,7 @@ use super::checks::Observations;
 use super::deployment::Deployment;
 use super::injection::InjectedFault;
 use super::load::{Caller, Load};
-use super::matrix::{Cell, Target, name_of};
+use super::matrix::{Cell, FaultTarget, name_of};
 use super::workflows::{self, WorkflowLoad};
 
 /// How long a fault lasts. It exceeds lease and election timeouts.
@@ -105,7 +105,7 @@ impl CellRunner {
             call_log: &load.call_log,
             name: &name,
             // Jobs fail when their guardians are killed.
-            may_fail: cell.1 == Target::Worker,
+            may_fail: cell.1 == FaultTarget::Worker,
         };
         let (runs, mut violations) =
             workflows::check(&self.deployment.cluster, &recorded[first_event..]);

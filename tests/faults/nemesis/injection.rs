@@ -10,7 +10,7 @@ use crate::support::wait_for;
 use crate::support::worker_fault::{ActiveFault, Direction, WorkerFault};
 
 use super::deployment::Deployment;
-use super::matrix::{Cell, Fault, Target};
+use super::matrix::{Cell, Fault, FaultTarget};
 
 /// An active fault, with the state needed to heal it.
 pub(super) struct InjectedFault {
@@ -33,21 +33,21 @@ const MAJORITY_CLOCK_JUMP: i64 = 5;
 const BURST: usize = 256;
 
 /// Resolves a target to the current indexes.
-pub(super) fn victims(deployment: &Deployment, target: Target, rng: &mut Rng) -> Vec<usize> {
+pub(super) fn victims(deployment: &Deployment, target: FaultTarget, rng: &mut Rng) -> Vec<usize> {
     let leader = deployment.cluster.leader();
     let others: Vec<_> = (0..deployment.count()).filter(|i| *i != leader).collect();
     let other = others[rng.index(others.len())];
     match target {
-        Target::Leader => vec![leader],
-        Target::Follower => vec![other],
+        FaultTarget::Leader => vec![leader],
+        FaultTarget::Follower => vec![other],
         // Two replicas break the quorum of both three and four members.
-        Target::Majority => vec![leader, other],
-        Target::All => (0..deployment.count()).collect(),
-        Target::Worker => {
+        FaultTarget::Majority => vec![leader, other],
+        FaultTarget::All => (0..deployment.count()).collect(),
+        FaultTarget::Worker => {
             let ids = deployment.cluster.replicas.iter().map(|replica| replica.id.clone());
             vec![busy_worker(deployment, ids).unwrap_or(other)]
         }
-        Target::Remote => vec![
+        FaultTarget::Remote => vec![
             busy_worker(deployment, deployment.remotes.iter().map(RemoteWorker::id)).unwrap_or(0),
         ],
     }
@@ -89,7 +89,7 @@ fn worker_fault(fault: Fault) -> WorkerFault {
 impl InjectedFault {
     pub(super) fn new(deployment: &mut Deployment, (fault, target): Cell, rng: &mut Rng) -> Self {
         let victims = victims(deployment, target, rng);
-        let targets_worker = target == Target::Worker;
+        let targets_worker = target == FaultTarget::Worker;
         let mut injected_fault = Self {
             fault,
             victims,
@@ -98,7 +98,7 @@ impl InjectedFault {
             targets_worker,
             remote_fault: None,
         };
-        if target == Target::Remote {
+        if target == FaultTarget::Remote {
             let remote = &mut deployment.remotes[injected_fault.victims[0]];
             injected_fault.remote_fault =
                 Some(worker_fault(fault).inject(remote, &deployment.cluster));

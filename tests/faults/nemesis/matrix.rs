@@ -43,7 +43,7 @@ pub(super) enum Fault {
 
 /// The target of a fault. Its lowercase name is part of the cell's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Target {
+pub(super) enum FaultTarget {
     Leader,
     Follower,
     /// Enough replicas to break the quorum, including the leader.
@@ -56,7 +56,7 @@ pub(super) enum Target {
 }
 
 /// One fault and one target.
-pub(super) type Cell = (Fault, Target);
+pub(super) type Cell = (Fault, FaultTarget);
 
 pub(super) const FAULTS: [Fault; 17] = [
     Fault::Kill,
@@ -78,63 +78,63 @@ pub(super) const FAULTS: [Fault; 17] = [
     Fault::Overload,
 ];
 
-pub(super) const TARGETS: [Target; 6] = [
-    Target::Leader,
-    Target::Follower,
-    Target::Majority,
-    Target::All,
-    Target::Worker,
-    Target::Remote,
+pub(super) const TARGETS: [FaultTarget; 6] = [
+    FaultTarget::Leader,
+    FaultTarget::Follower,
+    FaultTarget::Majority,
+    FaultTarget::All,
+    FaultTarget::Worker,
+    FaultTarget::Remote,
 ];
 
 /// The fault and target combinations that CI runs: each fault once, and each target at least once.
 pub(super) const SUBSET: [Cell; 17] = [
-    (Fault::Kill, Target::All),
-    (Fault::Stop, Target::Worker),
-    (Fault::KillTree, Target::Follower),
-    (Fault::StopTree, Target::Leader),
-    (Fault::Freeze, Target::Majority),
-    (Fault::Partition, Target::Leader),
-    (Fault::OneWay, Target::Leader),
-    (Fault::Bridge, Target::Leader),
-    (Fault::Loss, Target::All),
-    (Fault::Clock, Target::Majority),
-    (Fault::Full, Target::Leader),
-    (Fault::Hang, Target::Leader),
-    (Fault::Eio, Target::Leader),
-    (Fault::Wipe, Target::Follower),
-    (Fault::Rollback, Target::Follower),
-    (Fault::Restart, Target::Remote),
-    (Fault::Overload, Target::All),
+    (Fault::Kill, FaultTarget::All),
+    (Fault::Stop, FaultTarget::Worker),
+    (Fault::KillTree, FaultTarget::Follower),
+    (Fault::StopTree, FaultTarget::Leader),
+    (Fault::Freeze, FaultTarget::Majority),
+    (Fault::Partition, FaultTarget::Leader),
+    (Fault::OneWay, FaultTarget::Leader),
+    (Fault::Bridge, FaultTarget::Leader),
+    (Fault::Loss, FaultTarget::All),
+    (Fault::Clock, FaultTarget::Majority),
+    (Fault::Full, FaultTarget::Leader),
+    (Fault::Hang, FaultTarget::Leader),
+    (Fault::Eio, FaultTarget::Leader),
+    (Fault::Wipe, FaultTarget::Follower),
+    (Fault::Rollback, FaultTarget::Follower),
+    (Fault::Restart, FaultTarget::Remote),
+    (Fault::Overload, FaultTarget::All),
 ];
 
 /// Returns why this fault does not apply to this target, or `None` if it does.
 pub(super) fn skip_reason(cell: Cell) -> Option<&'static str> {
     match cell {
-        (Fault::Wipe | Fault::Rollback, Target::Majority | Target::All) => {
+        (Fault::Wipe | Fault::Rollback, FaultTarget::Majority | FaultTarget::All) => {
             Some("no guarantee covers losing the data of a majority")
         }
-        (Fault::Bridge, Target::Majority | Target::All) => {
+        (Fault::Bridge, FaultTarget::Majority | FaultTarget::All) => {
             Some("a bridge needs other replicas to connect")
         }
-        (Fault::Partition | Fault::OneWay | Fault::Bridge | Fault::Loss, Target::Worker) => {
+        (Fault::Partition | Fault::OneWay | Fault::Bridge | Fault::Loss, FaultTarget::Worker) => {
             Some("this worker only talks to its replica, in the same process; see follower")
         }
-        (Fault::KillTree | Fault::StopTree, Target::Worker) => {
+        (Fault::KillTree | Fault::StopTree, FaultTarget::Worker) => {
             Some("kill and stop already target the guardians alone")
         }
-        (Fault::Clock, Target::Worker) => {
+        (Fault::Clock, FaultTarget::Worker) => {
             Some("a guardian uses the boot-time clock, not the wall clock")
         }
         (
             Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Rollback,
-            Target::Worker,
+            FaultTarget::Worker,
         ) => Some("this worker's files are on its replica's disk; see follower"),
         (
             Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Rollback,
-            Target::Remote,
+            FaultTarget::Remote,
         ) => Some("a remote worker's disk holds no cluster data"),
-        (Fault::Overload, target) if target != Target::All => {
+        (Fault::Overload, target) if target != FaultTarget::All => {
             Some("all hosts share the processors of the test machine: see all")
         }
         _ => None,
@@ -157,7 +157,7 @@ impl fmt::Display for Fault {
     }
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for FaultTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&format!("{self:?}").to_lowercase())
     }

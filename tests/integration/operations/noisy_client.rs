@@ -76,12 +76,12 @@ impl fmt::Display for Latencies {
 
 /// A replica's address and a user's token.
 #[derive(Clone)]
-struct Target {
+struct UserEndpoint {
     address: String,
     token: String,
 }
 
-impl Target {
+impl UserEndpoint {
     fn client(&self) -> Client {
         let builder = Client::builder().endpoints([self.address.clone()]).token(&self.token);
         builder.deadline(Duration::from_secs(30)).build().expect("client failed")
@@ -94,13 +94,13 @@ fn noop() -> v0::SubmitJobRequest {
 
 /// Measures the quiet client's rounds. It runs on its own thread, like a remote client would, so that it does
 /// not queue behind the flood's tasks.
-async fn rounds(target: &Target) -> Latencies {
+async fn rounds(target: &UserEndpoint) -> Latencies {
     let target = target.clone();
     let measure = move || runtime().block_on(measure_rounds(&target));
     tokio::task::spawn_blocking(measure).await.expect("thread panicked")
 }
 
-async fn measure_rounds(target: &Target) -> Latencies {
+async fn measure_rounds(target: &UserEndpoint) -> Latencies {
     let client = target.client();
     let (mut round, mut steps) = (Vec::new(), [Vec::new(), Vec::new(), Vec::new()]);
     let deadline = Instant::now() + TIMEOUT;
@@ -134,7 +134,7 @@ async fn next_index(client: &Client) -> Result<u64, Error> {
 /// Runs one task of the flood until it is stopped, and counts the successful requests.
 async fn run_flood(
     flood: Flood,
-    target: Target,
+    target: UserEndpoint,
     should_stop: Arc<AtomicBool>,
     served: Arc<AtomicU64>,
 ) {
@@ -177,7 +177,7 @@ async fn run_flood(
 }
 
 /// Sends a submission with nearly a megabyte of ignored data, and discards the outcome.
-async fn large_body(target: &Target) {
+async fn large_body(target: &UserEndpoint) {
     static BODY: LazyLock<String> =
         LazyLock::new(|| format!("{{\"action\":\"noop\",\"x\":[{}0]}}", "0,".repeat(450_000)));
     let head = format!(
@@ -203,7 +203,7 @@ async fn flooding_client_does_not_starve_others() {
         cluster.create_token("ann", "operator", "").1,
         cluster.create_token("bob", "operator", "").1,
     );
-    let target = |i: usize, token: &String| Target {
+    let target = |i: usize, token: &String| UserEndpoint {
         address: cluster.replicas[i].address.clone(),
         token: token.clone(),
     };

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
-use stint_checkers::{Run, SKIP_CODE, STEP_ACTION, SecretRead};
+use stint_checkers::{ObservedRun, SKIP_CODE, STEP_ACTION, SecretRead};
 use stint_consensus::{
     Config, JoinConfig, LogRetention, Member, Replica, Timing, WallClock, join_via,
 };
@@ -319,7 +319,14 @@ impl RunGuard {
         let (job, lease, worker) = (job.id, attempt.lease, attempt.worker);
         trace.log(now(), "run", &format!("begins {job} {lease}"));
         let mut observations = trace.observations();
-        observations.runs.push(Run { job, lease, worker, started: now(), ended: None, code: None });
+        observations.runs.push(ObservedRun {
+            job,
+            lease,
+            worker,
+            started: now(),
+            ended: None,
+            code: None,
+        });
         let index = observations.runs.len() - 1;
         Self { trace: trace.clone(), index }
     }

@@ -8,7 +8,7 @@ use stint_client::{Code, DetailedError, Error, v0};
 use stint_console::args::Output;
 use stint_console::args::declarations::{Apply, Export};
 use stint_console::exit::Exit;
-use stint_declare::{Calendar, File, Problem, Source};
+use stint_declare::{Calendar, File, Problem, SourceFile};
 
 use super::{Caller, compat, confirm, is_interactive};
 use crate::limits::LOCAL_VALIDATION_BYTES_MAX;
@@ -107,8 +107,8 @@ async fn apply_confirmed(
 
 /// The input files, and the single text that is sent to the cluster.
 struct Input {
-    sent: Source,
-    sources: Vec<Source>,
+    sent: SourceFile,
+    sources: Vec<SourceFile>,
     /// The calendars as parsed locally, with their event names.
     calendars: BTreeMap<String, Calendar>,
 }
@@ -116,14 +116,14 @@ struct Input {
 impl Input {
     /// Loads the input. A single file is sent unchanged, unless it refers to local calendar files.
     fn load(path: &Path) -> Result<Self, Vec<Problem>> {
-        let sources = Source::load(path)?;
+        let sources = SourceFile::load(path)?;
         if let Some(sent) = sent_unparsed(&sources).cloned() {
             return Ok(Self { sent, sources, calendars: BTreeMap::new() });
         }
         let file = stint_declare::read(&sources)?;
         let sent = match sources.as_slice() {
             [only] if is_self_contained(&file, only) => only.clone(),
-            _ => Source::of_text("", &stint_declare::write(&file)),
+            _ => SourceFile::of_text("", &stint_declare::write(&file)),
         };
         Ok(Self { sent, sources, calendars: file.calendars })
     }
@@ -171,7 +171,7 @@ impl Input {
 
 /// Returns the source if it is a single large file without calendars. The cluster validates it anyway, so it
 /// is only parsed locally if the cluster rejects it.
-fn sent_unparsed(sources: &[Source]) -> Option<&Source> {
+fn sent_unparsed(sources: &[SourceFile]) -> Option<&SourceFile> {
     let [only] = sources else { return None };
     (only.text.len() > LOCAL_VALIDATION_BYTES_MAX && !only.text.contains("calendars"))
         .then_some(only)
@@ -207,8 +207,8 @@ fn report_problems(problems: &[Problem]) -> anyhow::Error {
 }
 
 /// Returns whether the source is self-contained, that is, it refers to no calendar files.
-fn is_self_contained(file: &File, source: &Source) -> bool {
-    let alone = || stint_declare::read(&[Source::of_text(&source.name, &source.text)]);
+fn is_self_contained(file: &File, source: &SourceFile) -> bool {
+    let alone = || stint_declare::read(&[SourceFile::of_text(&source.name, &source.text)]);
     file.calendars.is_empty() || alone().is_ok()
 }
 

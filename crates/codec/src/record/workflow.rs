@@ -5,8 +5,8 @@ use std::sync::Arc;
 use stint_core::{
     Adopted, After, Approval, Conclusion, Consequence, ConsequenceKind, Decision, EndKind,
     EndReason, FanOut, Flow, ForEach, Item, ItemCounts, Items, JobRole, PendingItems, Predecessor,
-    Run, Start, Step, StepError, StepFailure, StepKind, StepLink, StepRecord, StepState, Template,
-    When, Workflow,
+    Start, Step, StepError, StepFailure, StepKind, StepLink, StepRecord, StepState, Template, When,
+    Workflow, WorkflowRun,
 };
 use stint_proto::log::v1 as pb;
 
@@ -28,7 +28,7 @@ record! {
         uses_reserve,
     }
     StepLink => StepLink { run, root, name, index, item, lists_items }
-    Run => WorkflowRun { workflow, steps, failure, is_resumed, is_past_deadline }
+    WorkflowRun => WorkflowRun { workflow, steps, failure, is_resumed, is_past_deadline }
     StepRecord => StepRecord {
         state,
         job,
@@ -122,13 +122,13 @@ convert! {
     JobRole => Roles {
         |role| match role {
             Self::Process => (None, None, None),
-            Self::Run(run) => (Some(run.to_wire()), None, None),
+            Self::WorkflowRun(run) => (Some(run.to_wire()), None, None),
             Self::FanOut(fan_out) => (None, Some(fan_out.to_wire()), None),
             Self::Approval(approval) => (None, None, Some(approval.to_wire())),
         },
         |wire| match wire {
             (None, None, None) => Ok(Self::Process),
-            (Some(run), None, None) => from_wire(run).map(Self::Run),
+            (Some(run), None, None) => from_wire(run).map(Self::WorkflowRun),
             (None, Some(fan_out), None) => from_wire(fan_out).map(Self::FanOut),
             (None, None, Some(approval)) => from_wire(approval).map(Self::Approval),
             _ => Err(DecodeError::new("job", "it has more than one role")),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use stint_core::{
     ActionOffer, Adopted, After, Approval, Command, Conclusion, Decision, Declare, DeclaredChange,
     EndKind, EndReason, FanOut, Flow, ForEach, Item, ItemCounts, JobId, JobRole, JobSpec, Level,
-    NewJob, Parts, Predecessor, Refusal, Run, Span, Start, Step, StepError, StepFailure, StepKind,
-    StepLink, StepRecord, StepState, Template, Timestamp, When, Workflow,
+    NewJob, Parts, Predecessor, Refusal, Span, Start, Step, StepError, StepFailure, StepKind,
+    StepLink, StepRecord, StepState, Template, Timestamp, When, Workflow, WorkflowRun,
 };
 
 use super::JOB;
@@ -99,7 +99,7 @@ pub(crate) fn parts() -> Parts {
         reason: Some(kind),
         ..StepRecord::new(JOB)
     });
-    let run = Run {
+    let run = WorkflowRun {
         workflow: workflow(),
         steps: steps.chain([record()]).collect(),
         failure: failure.clone(),
@@ -129,7 +129,7 @@ pub(crate) fn parts() -> Parts {
         uses_reserve: false,
     };
     let roles = [
-        JobRole::Run(run.into()),
+        JobRole::WorkflowRun(run.into()),
         JobRole::FanOut(fan_out.into()),
         JobRole::Approval(approval.into()),
     ];

@@ -67,7 +67,7 @@ fn select_jobs(
     now: Timestamp,
     limit: usize,
 ) -> Result<Vec<[u8; 16]>, Error> {
-    let mut runs = Runs { applied, statuses: BTreeMap::new() };
+    let mut runs = WorkflowRuns { applied, statuses: BTreeMap::new() };
     let (mut ids, mut after, mut examined, mut first_kept_at) = (Vec::new(), None, 0, None);
     loop {
         let mut page = applied.store().state.oldest_after(after, limit)?;
@@ -94,13 +94,13 @@ fn select_jobs(
 }
 
 /// Looks up the runs that keep other jobs in history.
-struct Runs<'a> {
+struct WorkflowRuns<'a> {
     applied: &'a Applied,
     /// The status of each outermost run that was looked up, or `None` if the run is gone.
     statuses: BTreeMap<JobId, Option<Status>>,
 }
 
-impl Runs<'_> {
+impl WorkflowRuns<'_> {
     fn may_remove(&mut self, job: &Job, is_outdated: bool) -> Result<bool, Error> {
         if let Some(step) = job.step() {
             let status = self.status_of(step.root)?;

@@ -11,13 +11,13 @@ use tonic::Status;
 use crate::error::Error;
 use crate::limits::FULL_DISK_TAIL_BYTES_MAX;
 use crate::requests::handle::Requests;
-use crate::requests::memory::Source;
+use crate::requests::memory::WorkSource;
 
 /// The resources that a command needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SpaceClass {
     /// New data that also stays in every replica's memory. Rejected when memory is low or the disk is full.
-    Memory(Source),
+    Memory(WorkSource),
     /// New data on disk. Rejected when the disk is full.
     Work,
     /// Continues accepted work or frees space. Rejected only when the disk is down to the reserve, which is
@@ -34,11 +34,13 @@ impl SpaceClass {
             if is_essential { Self::Essential } else { Self::Memory(source) }
         };
         match command {
-            Command::Submit(new) => unless(Source::Clients, is_compaction(&new.spec.action)),
-            Command::RunCron { cron, .. } => unless(Source::Clients, is_compaction(&cron.action)),
+            Command::Submit(new) => unless(WorkSource::Clients, is_compaction(&new.spec.action)),
+            Command::RunCron { cron, .. } => {
+                unless(WorkSource::Clients, is_compaction(&cron.action))
+            }
             Command::Fire(firings) => {
                 let is_essential = firings.iter().all(|one| is_compaction(&one.cron.action));
-                unless(Source::Schedules, is_essential)
+                unless(WorkSource::Schedules, is_essential)
             }
             // Output of compaction and notification jobs is still accepted on a full disk. Workers buffer the
             // output of other jobs.
@@ -47,16 +49,16 @@ impl SpaceClass {
                 when(is_compaction(action) || action.starts_with(SENDER_PREFIX) || is_tail(lines))
             }
             Command::Backfill(change) => match **change {
-                BackfillChange::Start(_) => Self::Memory(Source::Clients),
-                BackfillChange::Extend(_) => Self::Memory(Source::Schedules),
+                BackfillChange::Start(_) => Self::Memory(WorkSource::Clients),
+                BackfillChange::Extend(_) => Self::Memory(WorkSource::Schedules),
                 BackfillChange::Cancel(_) => Self::Essential,
             },
             Command::Secrets(change) => when(matches!(**change, SecretsChange::Delete { .. })),
-            Command::Bulk(bulk) => unless(Source::Clients, !matches!(**bulk, Bulk::Retry(_))),
+            Command::Bulk(bulk) => unless(WorkSource::Clients, !matches!(**bulk, Bulk::Retry(_))),
             Command::SubmitAll(_)
             | Command::PutCron(_)
             | Command::PutActionConfig(_)
-            | Command::Declare(_) => Self::Memory(Source::Clients),
+            | Command::Declare(_) => Self::Memory(WorkSource::Clients),
             Command::TestNotifier { .. }
             | Command::CreateToken(_)
             | Command::ReportProgress { .. } => Self::Work,

@@ -7,7 +7,7 @@ use crate::requests::handle::Requests;
 
 /// The source of new work that will stay in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum WorkSource {
     /// Clients, which can retry later.
     Clients,
     /// Schedules, which would miss their ticks. They may use part of the headroom kept for existing jobs.
@@ -16,10 +16,10 @@ pub(crate) enum Source {
 
 impl Requests {
     /// Checks that this replica and its reachable peers have memory for new work from `source`.
-    pub(crate) fn check_memory_for(&self, source: Source) -> Result<(), Error> {
+    pub(crate) fn check_memory_for(&self, source: WorkSource) -> Result<(), Error> {
         let percent = match source {
-            Source::Clients => MEMORY_FULL_PERCENT,
-            Source::Schedules => MEMORY_CRITICAL_PERCENT,
+            WorkSource::Clients => MEMORY_FULL_PERCENT,
+            WorkSource::Schedules => MEMORY_CRITICAL_PERCENT,
         };
         let own = self.memory.usage();
         let own = own.is_at(percent).then_some((self.node.id.get(), own));

@@ -28,7 +28,7 @@ use crate::raft_types::Payload;
 use crate::requests::batcher::{BATCH_LIMITS, run_batcher};
 use crate::requests::disk_space::SpaceClass;
 use crate::requests::handle::{Forward, Proposed, Requests};
-use crate::requests::memory::Source;
+use crate::requests::memory::WorkSource;
 
 /// Returns whether a command is safe to repeat. Most are, because they carry job IDs, lease numbers or line
 /// numbers. Among the exceptions, a repeated claim takes more jobs. A repeated deletion reports a missing
@@ -229,7 +229,7 @@ impl Requests {
 
     /// Proposes the commands for which there is enough memory and disk space, and rejects the others.
     async fn propose_if_space(&self, commands: Vec<Bytes>, decoded: &[Command]) -> Vec<Proposed> {
-        if self.check_space(SpaceClass::Memory(Source::Clients)).is_ok() {
+        if self.check_space(SpaceClass::Memory(WorkSource::Clients)).is_ok() {
             return self.propose_as_leader(commands).await;
         }
         let classes: Vec<_> = {

@@ -40,7 +40,7 @@ impl Loss {
 /// Ends the current attempt of a job and releases its capacity. Returns `None` if the job is not running.
 pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Option<Arc<Job>> {
     let (now, job) = (state.now, state.jobs.get(&id)?);
-    let (holder, need) = (job.run()?.worker, job.need());
+    let (holder, need) = (job.running_attempt()?.worker, job.need());
     state.change_worker(holder, |worker| {
         worker.runs.remove(&id);
         worker.capacity_in_use.release(&need);

@@ -48,7 +48,7 @@ pub(crate) fn stop_children(state: &mut State, id: JobId) {
 
 /// Handles [`ConsequenceKind::CancelChildren`]. The blocked steps of a started run are skipped in their turn.
 pub(crate) fn cancel_children(state: &mut State, id: JobId) {
-    let started = state.jobs.get(&id).filter(|job| job.is_started_run());
+    let started = state.jobs.get(&id).filter(|job| job.is_started_workflow());
     let children: Vec<_> = match started.and_then(|job| job.workflow_run()) {
         Some(run) => run
             .records()

@@ -57,7 +57,7 @@ fn complete_one(
 /// Drops the data that a job needed only while it was unfinished, so that history does not store it.
 fn drop_working_data(job: &mut Job) {
     match &mut job.flow_mut().role {
-        JobRole::Run(run) => run.steps.iter_mut().for_each(|record| record.result = None),
+        JobRole::WorkflowRun(run) => run.steps.iter_mut().for_each(|record| record.result = None),
         JobRole::FanOut(fan_out) => fan_out.pending = PendingItems::default(),
         JobRole::Process | JobRole::Approval(_) => {}
     }

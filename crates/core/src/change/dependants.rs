@@ -47,7 +47,7 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
         || state.meter.is_small(count(bytes));
     state.resize(link.run, |parent| {
         let is_canceled = parent.is_unwanted();
-        let run = parent.run_mut();
+        let run = parent.workflow_run_mut();
         let step = run.workflow.steps().get(link.index).zip(run.steps.get_mut(link.index));
         let (step, record) = step.expect("a step's index is valid in its run");
         record.started_at = record.started_at.or_else(|| job.started_at());

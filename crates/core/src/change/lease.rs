@@ -253,7 +253,7 @@ fn lose_runs(
 ) {
     let runs = state.workers.get(&id).map(|worker| worker.runs.clone()).unwrap_or_default();
     for job in runs.into_keys() {
-        if state.jobs.get(&job).and_then(|job| job.run()).is_some_and(&has_ended) {
+        if state.jobs.get(&job).and_then(|job| job.running_attempt()).is_some_and(&has_ended) {
             attempt::lose(state, events, job, loss);
         }
     }

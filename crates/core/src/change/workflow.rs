@@ -25,7 +25,7 @@ pub(crate) fn review(state: &mut State, events: &mut Events, id: JobId) {
     let Some(job) = state.jobs.get(&id) else { return };
     if job.is_blocked() {
         after::review(state, events, id);
-    } else if job.is_started_run() {
+    } else if job.is_started_workflow() {
         run::review(state, events, id);
     } else if job.fan_out().is_some() {
         fan_out::review(state, events, id);
@@ -40,7 +40,7 @@ pub(crate) fn time_out(state: &mut State, events: &mut Events, id: JobId) {
     } else if job.approval().is_some() {
         approval::time_out(state, events, id);
     } else {
-        state.change(id, |job| job.run_mut().is_past_deadline = true);
+        state.change(id, |job| job.workflow_run_mut().is_past_deadline = true);
         cancellation::stop_children(state, id);
     }
 }

@@ -45,7 +45,7 @@ pub enum JobRole {
     #[default]
     Process,
     /// It is a run of a workflow, and its children are the steps.
-    Run(Box<Run>),
+    WorkflowRun(Box<WorkflowRun>),
     /// It is a `for_each` step, and its children are the items.
     FanOut(Box<FanOut>),
     /// It is a step that waits for a person.
@@ -68,9 +68,9 @@ pub struct StepLink {
     pub lists_items: bool,
 }
 
-/// The progress of a run.
+/// The progress of a workflow run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Run {
+pub struct WorkflowRun {
     /// The graph at the time of the submission.
     pub workflow: Arc<Workflow>,
     /// One record for each step of `workflow`.
@@ -194,8 +194,8 @@ impl Job {
         self.flow.as_ref()?.after.as_ref()
     }
 
-    pub fn workflow_run(&self) -> Option<&Run> {
-        if let JobRole::Run(run) = &self.flow.as_ref()?.role { Some(run) } else { None }
+    pub fn workflow_run(&self) -> Option<&WorkflowRun> {
+        if let JobRole::WorkflowRun(run) = &self.flow.as_ref()?.role { Some(run) } else { None }
     }
 
     pub fn fan_out(&self) -> Option<&FanOut> {
@@ -241,7 +241,7 @@ impl Job {
 
     /// Checks whether the job counts against the limits of its action.
     pub(crate) fn holds_slot(&self) -> bool {
-        self.run().is_some() || self.is_started_run()
+        self.running_attempt().is_some() || self.is_started_workflow()
     }
 
     /// Checks whether the job is one of the running jobs of its action. A fan-out only shares the action of its items.
@@ -249,7 +249,7 @@ impl Job {
         self.status.is_running() && self.fan_out().is_none()
     }
 
-    pub(crate) fn is_started_run(&self) -> bool {
+    pub(crate) fn is_started_workflow(&self) -> bool {
         self.workflow_run().is_some() && self.status.is_running() && self.started_at().is_some()
     }
 
@@ -261,11 +261,13 @@ impl Job {
         }
         match &flow.role {
             JobRole::Approval(own) => own.times_out_at.filter(|_| self.status == Status::Waiting),
-            JobRole::Run(run) if self.status == Status::Running && !run.is_past_deadline => {
+            JobRole::WorkflowRun(run)
+                if self.status == Status::Running && !run.is_past_deadline =>
+            {
                 let deadline = self.spec.deadline.as_ref()?.span();
                 flow.started_at.filter(|_| deadline > Span::ZERO).map(|at| at.plus(deadline))
             }
-            JobRole::Run(_) | JobRole::FanOut(_) | JobRole::Process => None,
+            JobRole::WorkflowRun(_) | JobRole::FanOut(_) | JobRole::Process => None,
         }
     }
 
@@ -273,9 +275,11 @@ impl Job {
         self.flow.get_or_insert_default()
     }
 
-    pub(crate) fn run_mut(&mut self) -> &mut Run {
+    pub(crate) fn workflow_run_mut(&mut self) -> &mut WorkflowRun {
         let id = self.id;
-        let JobRole::Run(run) = &mut self.flow_mut().role else { panic!("job {id} is not a run") };
+        let JobRole::WorkflowRun(run) = &mut self.flow_mut().role else {
+            panic!("job {id} is not a run")
+        };
         run
     }
 
@@ -291,7 +295,7 @@ impl Job {
 impl Flow {
     /// Checks whether a job with these fields belongs in a queue while it waits.
     pub(crate) fn is_queued(&self) -> bool {
-        !self.is_blocked && matches!(self.role, JobRole::Process | JobRole::Run(_))
+        !self.is_blocked && matches!(self.role, JobRole::Process | JobRole::WorkflowRun(_))
     }
 
     /// Returns the approximate size of its lists in memory, without the workflow that runs share.
@@ -299,7 +303,7 @@ impl Flow {
         let after = self.after.as_ref().map_or(0, |after| size_of_val(after.jobs.as_slice()));
         let role = match &self.role {
             JobRole::Process => 0,
-            JobRole::Run(run) => size_of_val(run.steps.as_slice()) + run.result_bytes(),
+            JobRole::WorkflowRun(run) => size_of_val(run.steps.as_slice()) + run.result_bytes(),
             JobRole::FanOut(own) => own.bytes(),
             JobRole::Approval(own) => own.message.len(),
         };
@@ -307,7 +311,7 @@ impl Flow {
     }
 }
 
-impl Run {
+impl WorkflowRun {
     /// Returns each step with its record.
     pub fn records(&self) -> impl Iterator<Item = (&Step, &StepRecord)> {
         self.workflow.steps().iter().zip(&self.steps)

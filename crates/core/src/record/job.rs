@@ -7,8 +7,8 @@ use crate::record::bounds::count;
 use crate::record::{
     ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
     DefaultedFields, Ending, Epoch, Flow, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss,
-    Parameters, Policy, ReportedProgress, Run, ScheduledTime, Span, Status, Timeout, Timestamp,
-    TokenHash, Usage, WorkerId,
+    Parameters, Policy, ReportedProgress, ScheduledTime, Span, Status, Timeout, Timestamp,
+    TokenHash, Usage, WorkerId, WorkflowRun,
 };
 
 /// The submitter's description of the work to run.
@@ -238,7 +238,7 @@ impl Job {
     /// or while waiting for children.
     pub(crate) fn parameter_bytes(&self) -> u64 {
         let result = self.result.as_deref().map_or(0, JobResult::text_bytes);
-        let of_steps = self.workflow_run().map_or(0, Run::result_bytes);
+        let of_steps = self.workflow_run().map_or(0, WorkflowRun::result_bytes);
         self.spec.parameters.as_ref().map_or(0, Parameters::bytes) + count(result + of_steps)
     }
 
@@ -260,13 +260,13 @@ impl Job {
     }
 
     /// Returns the running attempt. A job that is waiting for its children has none.
-    pub fn run(&self) -> Option<&Attempt> {
+    pub fn running_attempt(&self) -> Option<&Attempt> {
         self.attempts.last().filter(|run| self.status.is_running() && run.end.is_none())
     }
 
     /// Returns the lease of the running attempt.
     pub fn lease(&self) -> Option<LeaseId> {
-        self.run().map(|run| run.lease)
+        self.running_attempt().map(|attempt| attempt.lease)
     }
 
     /// Returns the worker capacity that the job needs.

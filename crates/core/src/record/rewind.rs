@@ -130,7 +130,7 @@ impl Rewind {
 
     fn flow(self, flow: &mut Flow) {
         match &mut flow.role {
-            JobRole::Run(run) => {
+            JobRole::WorkflowRun(run) => {
                 for step in &mut run.steps {
                     let all = [&mut step.released_at, &mut step.started_at, &mut step.ended_at];
                     self.events(all.into_iter().flatten());

@@ -19,7 +19,8 @@ impl State {
 
     /// Returns the job's run and its `disconnect_timeout`, if the run is disconnected.
     pub(crate) fn disconnected_run(&self, job: JobId) -> Option<(DisconnectedRun, Span)> {
-        let Attempt { worker, epoch, lease, traits, .. } = self.jobs.get(&job)?.run()?;
+        let Attempt { worker, epoch, lease, traits, .. } =
+            self.jobs.get(&job)?.running_attempt()?;
         let worker = self.workers.get(worker).filter(|worker| !worker.is_alive_in(*epoch))?;
         let renewal = if worker.epoch == *epoch { worker.renewal } else { 0 };
         Some((DisconnectedRun { job, lease: *lease, renewal }, traits.disconnect_timeout?))

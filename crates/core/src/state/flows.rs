@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    After, ConsequenceKind, FanOut, Job, JobId, JobRole, Parameters, Run, StepKind, StepRecord,
-    StepState, Timestamp, Workflow, limits,
+    After, ConsequenceKind, FanOut, Job, JobId, JobRole, Parameters, StepKind, StepRecord,
+    StepState, Timestamp, Workflow, WorkflowRun, limits,
 };
 use crate::state::{State, WaitReason};
 
@@ -147,7 +147,7 @@ impl State {
     }
 
     /// Returns the progress of a live run.
-    pub(crate) fn workflow_run(&self, id: JobId) -> Option<&Run> {
+    pub(crate) fn workflow_run(&self, id: JobId) -> Option<&WorkflowRun> {
         self.jobs.get(&id)?.workflow_run()
     }
 
@@ -221,7 +221,7 @@ impl State {
             }
         }
         match job.flow.as_ref().map(|flow| &flow.role) {
-            Some(JobRole::Run(run)) => {
+            Some(JobRole::WorkflowRun(run)) => {
                 let mut unfinished = run.steps.iter().filter(|record| !record.state.is_final());
                 let has_active = run.steps.iter().any(|record| record.state == StepState::Waiting);
                 let is_own = |id| self.jobs.get(&id).is_some_and(|it| it.parent == Some(job.id));
@@ -230,7 +230,7 @@ impl State {
                 let continues = has_active || awaits_review || self.children(job.id).any(is_ending);
                 run.steps.len() == run.workflow.steps().len()
                     && unfinished.all(|record| is_own(record.job))
-                    && if job.is_started_run() { continues } else { !has_active }
+                    && if job.is_started_workflow() { continues } else { !has_active }
             }
             Some(JobRole::FanOut(own)) => {
                 let (has_items, is_running) = (job.children.left > 0, job.status.is_running());

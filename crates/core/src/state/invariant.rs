@@ -187,7 +187,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     if is_open != (job.status.is_running() && job.ending.is_none() && job.has_process()) {
         return Err(Violation::Attempt(job.id, job.status));
     }
-    if let Some(run) = job.run() {
+    if let Some(run) = job.running_attempt() {
         let holder = state.workers.get(&run.worker);
         let is_held = holder.is_some_and(|worker| {
             let may_be_disconnected = run.traits.disconnect_timeout.is_some()
@@ -241,7 +241,7 @@ fn check_family(state: &State) -> Result<(), Violation> {
         let token = job.token.map(TokenId::of);
         let is_found = token
             .is_none_or(|token| state.job_of_token(token).is_some_and(|found| found.id == job.id));
-        if !is_found || (token.is_some() && job.run().is_none()) {
+        if !is_found || (token.is_some() && job.running_attempt().is_none()) {
             return Err(Violation::RunToken(job.id));
         }
     }

@@ -122,8 +122,8 @@ impl State {
 
 /// Returns the time from which a job's alarm counts: its start for `slow`, and its due time for `late`.
 fn alarm_start(job: &Job) -> Timestamp {
-    let of_workflow = || job.started_at().filter(|_| job.is_started_run());
-    let started_at = job.run().map(|run| run.started_at).or_else(of_workflow);
+    let of_workflow = || job.started_at().filter(|_| job.is_started_workflow());
+    let started_at = job.running_attempt().map(|attempt| attempt.started_at).or_else(of_workflow);
     started_at.unwrap_or_else(|| job.due_since().max(job.created_at))
 }
 

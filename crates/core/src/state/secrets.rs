@@ -75,7 +75,8 @@ impl State {
     pub fn secrets_for_job(&self, job: &Job) -> Vec<Arc<StoredSecret>> {
         if job.spec.action != "webhook" {
             let declared = self.declared.for_jobs(&job.spec.action);
-            let holder = job.run().and_then(|run| self.workers.get(&run.worker));
+            let holder =
+                job.running_attempt().and_then(|attempt| self.workers.get(&attempt.worker));
             let declared = declared.filter(|action| {
                 holder.is_some_and(|worker| {
                     action.offer.allows(worker) && self.team_allows(worker, &action.name)

@@ -24,7 +24,7 @@ impl Shared {
         share(&mut self.timeouts, &mut spec.deadline);
         share(&mut self.timeouts, &mut spec.stop_timeout);
         if job.flow.is_some()
-            && let JobRole::Run(run) = &mut job.flow_mut().role
+            && let JobRole::WorkflowRun(run) = &mut job.flow_mut().role
         {
             share_value(&mut self.workflows, &mut run.workflow);
         }

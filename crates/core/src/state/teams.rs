@@ -211,7 +211,7 @@ impl State {
             let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
             let running: BTreeSet<_> = runs.collect();
             for job in running.into_iter().filter_map(|id| self.jobs.get(id)).map(Arc::as_ref) {
-                teams.count(&job.spec.action, Some(false), Some(job.run().is_some()));
+                teams.count(&job.spec.action, Some(false), Some(job.running_attempt().is_some()));
             }
         }
         teams

@@ -10,7 +10,7 @@ use toml::Spanned;
 
 use super::Calendar;
 use crate::error::KeyError;
-use crate::source::Source;
+use crate::source::SourceFile;
 
 mod components;
 mod days;
@@ -58,7 +58,7 @@ impl<'de> Deserialize<'de> for Date {
 /// Builds a calendar from its table. A `file` is resolved relative to `source`.
 pub(super) fn calendar(
     path: &str,
-    source: &Source,
+    source: &SourceFile,
     raw: &Raw,
     errors: &mut Vec<KeyError>,
 ) -> Calendar {
@@ -100,7 +100,7 @@ fn check_options(path: &str, raw: &Raw, errors: &mut Vec<KeyError>) {
     }
 }
 
-fn read_file(source: &Source, file: &Path, raw: &Raw) -> Result<Calendar, String> {
+fn read_file(source: &SourceFile, file: &Path, raw: &Raw) -> Result<Calendar, String> {
     let Some(dir) = &source.dir else {
         return Err("files are not read here: list the days in `dates` instead".to_owned());
     };

@@ -25,7 +25,7 @@ use crate::memory::memory_to_read;
 use crate::names::{check_label, is_name};
 use crate::problem::Problem;
 use crate::schema::{ParameterValues, Value as _};
-use crate::source::Source;
+use crate::source::SourceFile;
 use crate::{Action, Sender};
 
 mod definition;
@@ -36,7 +36,7 @@ mod workflow;
 ///
 /// # Errors
 /// Returns all problems, in source order.
-pub fn read(sources: &[Source]) -> Result<File, Vec<Problem>> {
+pub fn read(sources: &[SourceFile]) -> Result<File, Vec<Problem>> {
     let mut reader = Reader::default();
     for (number, source) in sources.iter().enumerate() {
         reader.number = number;
@@ -104,7 +104,7 @@ const REPLICA_KEYS: &[&str] =
     &["replica", "machine", "tls", "raft", "worker", "webhook", "log", "traces"];
 
 impl Reader {
-    fn source(&mut self, source: &Source) {
+    fn source(&mut self, source: &SourceFile) {
         let mut errors = Vec::new();
         if let Err(why) = memory_to_read(&source.text) {
             return self.problems.push(Problem::of_file(&source.name, why));
@@ -298,7 +298,7 @@ impl Reader {
 
     fn calendar(
         &mut self,
-        source: &Source,
+        source: &SourceFile,
         name: &Spanned<String>,
         value: Spanned<DeValue<'_>>,
         errors: &mut Vec<KeyError>,
@@ -361,7 +361,7 @@ impl Reader {
         self.errors.extend(errors);
     }
 
-    fn finish(mut self, sources: &[Source]) -> Result<File, Vec<Problem>> {
+    fn finish(mut self, sources: &[SourceFile]) -> Result<File, Vec<Problem>> {
         // A failed export leaves an empty file, and pruning with it would delete everything.
         let is_empty = self.set.is_none() && self.errors.is_empty() && self.problems.is_empty();
         if is_empty && !self.has_content {

@@ -10,9 +10,9 @@ use toml::de::{DeTable, DeValue};
 use crate::error::KeyError;
 use crate::limits::PROBLEMS_MAX;
 use crate::problem::Problem;
-use crate::source::Source;
+use crate::source::SourceFile;
 
-impl Source {
+impl SourceFile {
     /// Converts errors that are identified by key path into problems with positions, sorted by line.
     pub fn problems<'a>(
         &self,

@@ -11,8 +11,8 @@ use stint_core::{
     JobOptions, Missed, OnWorkerLoss, Overlap, Parameters, Span, Timeout,
 };
 use stint_declare::{
-    Action, Calendar, CommandLine, Confinement, File, OutputLimits, Schedule, Source, differences,
-    read, write,
+    Action, Calendar, CommandLine, Confinement, File, OutputLimits, Schedule, SourceFile,
+    differences, read, write,
 };
 
 /// Generates both typical and arbitrary strings.
@@ -212,7 +212,7 @@ fn file() -> impl Strategy<Value = File> {
 
 fn read_again(file: &File) -> Result<File, String> {
     let text = write(file);
-    read(&[Source::of_text("jobs.toml", &text)]).map_err(|problems| {
+    read(&[SourceFile::of_text("jobs.toml", &text)]).map_err(|problems| {
         let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
         format!("{}\n{text}", problems.join("\n"))
     })

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use stint_declare::{Source, read};
+use stint_declare::{SourceFile, read};
 
 /// A section of the page, which documents one TOML table.
 struct Section {
@@ -79,7 +79,7 @@ fn key_of(line: &str) -> &str {
 fn errors(text: &str) -> Vec<String> {
     let dir = tempfile::tempdir().expect("a temporary directory");
     fs::write(dir.path().join("holidays.ics"), HOLIDAYS).expect("the calendar is written");
-    let mut source = Source::of_text("jobs.toml", text);
+    let mut source = SourceFile::of_text("jobs.toml", text);
     source.dir = Some(dir.path().to_owned());
     read(&[source]).err().into_iter().flatten().map(|problem| problem.message).collect()
 }

@@ -1,7 +1,7 @@
 //! Workflows in a jobs file: how they are read, written and compared, and their errors.
 
 use stint_core::{Level, RuleKey};
-use stint_declare::{Action, File, Source, differences, read, write};
+use stint_declare::{Action, File, SourceFile, differences, read, write};
 
 const NIGHTLY: &str = r#"set = "etl"
 
@@ -39,7 +39,7 @@ schedule = "0 2 * * *"
 
 fn parse(text: &str) -> Result<File, String> {
     let lines = |all: Vec<_>| all.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
-    read(&[Source::of_text("jobs.toml", text)]).map_err(lines)
+    read(&[SourceFile::of_text("jobs.toml", text)]).map_err(lines)
 }
 
 #[test]

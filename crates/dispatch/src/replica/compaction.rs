@@ -13,7 +13,8 @@ pub(super) async fn step(
     job: JobId,
 ) -> Result<Compacted, Error> {
     let held = replica.with_state(|state| {
-        let run = state.job(job).filter(|job| job.spec.action == COMPACTION_ACTION)?.run()?;
+        let run =
+            state.job(job).filter(|job| job.spec.action == COMPACTION_ACTION)?.running_attempt()?;
         (run.worker == worker).then(|| (run.epoch, run.lease, state.settings().retention()))
     });
     let Some((epoch, lease, rule)) = held else {

@@ -70,7 +70,9 @@ pub(super) async fn input(
     // The worker may have claimed the job through another replica.
     replica.barrier().await.map_err(failed)?;
     let fan_out = replica.with_state(|state| {
-        let job = state.job(id).filter(|job| job.run().is_some_and(|run| run.worker == worker))?;
+        let job = state
+            .job(id)
+            .filter(|job| job.running_attempt().is_some_and(|attempt| attempt.worker == worker))?;
         job.inputs().find(|(name, _)| *name == parameter).map(|(_, fan_out)| fan_out)
     });
     let Some(fan_out) = fan_out else {
@@ -98,7 +100,9 @@ pub(super) async fn secrets(
     let held = replica.with_state(|state| {
         state.check_not_revoked_or_forgotten(worker).ok()?;
         let job = state.job(id)?;
-        job.run().filter(|run| run.worker == worker && run.lease == lease).map(|_| Arc::clone(job))
+        job.running_attempt()
+            .filter(|attempt| attempt.worker == worker && attempt.lease == lease)
+            .map(|_| Arc::clone(job))
     });
     let Some(job) = held else {
         return Err(Error::Refused(format!(
@@ -122,7 +126,9 @@ pub(super) async fn notification_context(
     id: JobId,
 ) -> Result<NotificationContext, Error> {
     let held = replica.with_state(|state| {
-        let job = state.job(id).filter(|job| job.run().is_some_and(|run| run.worker == worker))?;
+        let job = state
+            .job(id)
+            .filter(|job| job.running_attempt().is_some_and(|attempt| attempt.worker == worker))?;
         let what = state.notification_of(job)?;
         // A team can submit a job that imitates a notification about anything.
         let team = state.team_of_action(&job.spec.action).cloned();

@@ -118,7 +118,8 @@ impl Sessions {
 
     fn end_race(&mut self, job: &Job) {
         self.queue.races.claimed(job.id);
-        let is_elsewhere = || job.run().is_some_and(|run| self.of(run.worker).is_empty());
+        let is_elsewhere =
+            || job.running_attempt().is_some_and(|attempt| self.of(attempt.worker).is_empty());
         if self.queue.is_first_in_offer(job.id) && is_elsewhere() {
             self.queue.races.lose(&job.spec.action);
         }

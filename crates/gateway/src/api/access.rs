@@ -67,14 +67,14 @@ pub(super) enum Auth {
     /// A user's token.
     User(Arc<Token>),
     /// A run token, which a job's process holds.
-    Run(Run),
+    Run(RunIdentity),
     /// A check URL, valid for one report. The user name is `check:NAME`.
     Check { user: String, check: String },
 }
 
 /// The identity behind a run token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Run {
+pub(super) struct RunIdentity {
     parent: Parent,
     token: TokenId,
     /// `job:ID`, used in place of a user name. It cannot collide, because user names have no colon.
@@ -230,13 +230,13 @@ impl Api {
     }
 
     /// Looks up a run by its token hash, if the run still holds its lease.
-    fn run_of(&self, hash: TokenHash) -> Option<Run> {
+    fn run_of(&self, hash: TokenHash) -> Option<RunIdentity> {
         let token = TokenId::of(hash);
         let job = self.replica.with_state(|state| state.job_of_token(token).map(Arc::clone))?;
         let is_match = job.token.is_some_and(|known| bool::from(known.0.ct_eq(&hash.0)));
         let lease = job.lease().filter(|_| is_match)?;
         let team = self.replica.with_state(|state| state.team_of_action(&job.spec.action).cloned());
-        Some(Run {
+        Some(RunIdentity {
             parent: Parent { job: job.id, lease },
             token,
             name: format!("job:{}", job.id),

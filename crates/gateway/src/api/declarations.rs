@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_consensus::{Error, List, blocking};
 use stint_core::{Command, Declare, DeclaredChange, Filter, Refusal, Reply, Rule, SetName};
-use stint_declare::{File, Problem, Source};
+use stint_declare::{File, Problem, SourceFile};
 use stint_proto::v0;
 
 use super::jobs::expect_done;
@@ -88,7 +88,7 @@ impl Api {
         if text.is_empty() {
             return Err(ApiError::field("text", "actions and schedules in TOML", "nothing"));
         }
-        let (source, replica) = (Source::of_text(NAME, &text), self.replica.clone());
+        let (source, replica) = (SourceFile::of_text(NAME, &text), self.replica.clone());
         let (prune, view) =
             (Prune::from_request(request.prune, request.action), caller.view().clone());
         let parse = move || {
@@ -212,7 +212,7 @@ fn is_concurrent_change(refusal: &Refusal) -> bool {
 }
 
 /// Converts a refusal. One about a workflow in the file gets the line of its step.
-fn located(refusal: Refusal, wanted: &File, source: &Source) -> ApiError {
+fn located(refusal: Refusal, wanted: &File, source: &SourceFile) -> ApiError {
     let cause: &Refusal =
         if let Refusal::Change { refusal, .. } = &refusal { refusal } else { &refusal };
     if let Refusal::BadStep { workflow, error } = cause
@@ -227,7 +227,7 @@ fn located(refusal: Refusal, wanted: &File, source: &Source) -> ApiError {
 }
 
 /// Parses and validates the file.
-fn wanted(source: &Source, set: Option<String>) -> Result<File, ApiError> {
+fn wanted(source: &SourceFile, set: Option<String>) -> Result<File, ApiError> {
     let file =
         stint_declare::read(std::slice::from_ref(source)).map_err(|all| problems_error(&all))?;
     let set = set.map_or_else(|| file.set.clone(), SetName::from);

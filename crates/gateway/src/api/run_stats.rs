@@ -174,5 +174,5 @@ fn running_jobs(state: &State, actions: Option<&BTreeSet<ActionName>>) -> Vec<Ar
     let actions = Some(Arc::new(actions.clone()));
     let filter = Filter { actions, is_running: Some(true), ..Filter::default() };
     let jobs = state.scan(&filter, Order::NewestFirst, None, usize::MAX, usize::MAX).jobs;
-    jobs.into_iter().filter(|job| job.run().is_some()).take(TIMELINE_JOBS_MAX).collect()
+    jobs.into_iter().filter(|job| job.running_attempt().is_some()).take(TIMELINE_JOBS_MAX).collect()
 }

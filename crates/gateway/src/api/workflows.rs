@@ -14,14 +14,18 @@ use crate::limits::{RUNS_PAGE_DEFAULT, RUNS_PAGE_MAX, STEPS_NAMED_MAX};
 use crate::parse::quoted;
 
 /// A run as clients see it.
-pub(crate) struct RunView {
+pub(crate) struct WorkflowRunView {
     pub(crate) view: JobView,
     /// The records of its steps, with the progress of unfinished ones.
     pub(crate) steps: Vec<StepRecord>,
 }
 
 impl Api {
-    pub(crate) async fn get_run(&self, caller: &Caller, id: JobId) -> Result<RunView, ApiError> {
+    pub(crate) async fn get_run(
+        &self,
+        caller: &Caller,
+        id: JobId,
+    ) -> Result<WorkflowRunView, ApiError> {
         let view = self.get_job(caller, id).await?;
         require_run(&view.job)?;
         Ok(self.run_view(view))
@@ -32,7 +36,7 @@ impl Api {
         &self,
         caller: &Caller,
         request: v0::ListRunsRequest,
-    ) -> Result<(Vec<RunView>, String), ApiError> {
+    ) -> Result<(Vec<WorkflowRunView>, String), ApiError> {
         let v0::ListRunsRequest { action, cron, limit, after } = request;
         let filter = selection::read(v0::JobFilter { action, cron, ..v0::JobFilter::default() })?;
         let limit = match limit.unwrap_or(RUNS_PAGE_DEFAULT) {
@@ -54,8 +58,8 @@ impl Api {
         Ok((runs, rest.map(format_cursor).unwrap_or_default()))
     }
 
-    fn run_view(&self, view: JobView) -> RunView {
-        RunView { steps: self.replica.with_state(|state| state.steps_of(&view.job)), view }
+    fn run_view(&self, view: JobView) -> WorkflowRunView {
+        WorkflowRunView { steps: self.replica.with_state(|state| state.steps_of(&view.job)), view }
     }
 
     /// Starts a new run that adopts the successful work of a finished one.

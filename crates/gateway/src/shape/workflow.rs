@@ -5,10 +5,10 @@ use stint_core::{Approval, ItemCounts, Job, JobRole, StepKind, StepRecord, Workf
 use stint_proto::v0;
 
 use super::timestamp;
-use crate::api::{RunView, cursor_after};
+use crate::api::{WorkflowRunView, cursor_after};
 use crate::limits::GRPC_LIST_BYTES_MAX;
 
-pub(crate) fn run(view: &RunView) -> v0::Run {
+pub(crate) fn run(view: &WorkflowRunView) -> v0::Run {
     let job = &*view.view.job;
     let run = job.workflow_run();
     let definitions = run.map(|run| steps(&run.workflow)).unwrap_or_default();
@@ -25,7 +25,7 @@ pub(crate) fn run(view: &RunView) -> v0::Run {
 }
 
 /// Converts a page of runs. It ends early if it would exceed the message size of gRPC clients.
-pub(crate) fn runs(views: &[RunView], next: String) -> v0::ListRunsResponse {
+pub(crate) fn runs(views: &[WorkflowRunView], next: String) -> v0::ListRunsResponse {
     let (mut runs, mut bytes, mut last) = (Vec::new(), 0, None);
     for view in views {
         let run = run(view);
@@ -86,7 +86,7 @@ fn run_step((definition, record): (v0::StepDefinition, &StepRecord)) -> v0::RunS
 pub(super) fn role(job: &Job) -> &'static str {
     match job.flow.as_ref().map(|flow| &flow.role) {
         None | Some(JobRole::Process) => "",
-        Some(JobRole::Run(_)) => "run",
+        Some(JobRole::WorkflowRun(_)) => "run",
         Some(JobRole::FanOut(_)) => "fan_out",
         Some(JobRole::Approval(_)) => "approval",
     }

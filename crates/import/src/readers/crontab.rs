@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::limits::ENVIRONMENT_BYTES_MAX;
 use crate::names::{self, Names};
-use crate::options::{Cron, Options, Source};
+use crate::options::{Cron, InputFile, Options};
 use crate::plan::{Action, Item, Keys, Plan, Schedule, Value};
 use crate::readers::timing::{self, Dialect, Timing};
 
@@ -31,7 +31,7 @@ const MISSED_WINDOW: &str = "5m";
 ///
 /// # Errors
 /// Returns a message for every invalid line.
-pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
+pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {
     let (mut tables, mut problems) = (Vec::new(), Vec::new());
     for source in sources {
         match Table::new(source, options) {
@@ -135,7 +135,7 @@ impl Reader<'_> {
     }
 
     /// Adds the pending comments to the plan as a standalone comment.
-    fn comments(&mut self, source: &Source, comments: &mut Vec<(usize, String)>) {
+    fn comments(&mut self, source: &InputFile, comments: &mut Vec<(usize, String)>) {
         let texts = self.without_templates(source, std::mem::take(comments));
         if texts.iter().any(|text| !text.trim_matches(['#', ' ']).is_empty()) {
             self.plan.parts.push(Item::Comment(texts));
@@ -145,7 +145,7 @@ impl Reader<'_> {
     /// Drops the boilerplate comments that explain crontab syntax.
     fn without_templates(
         &mut self,
-        source: &Source,
+        source: &InputFile,
         comments: Vec<(usize, String)>,
     ) -> Vec<String> {
         let is_template = |(_, text): &(usize, String)| comment::is_template(text);

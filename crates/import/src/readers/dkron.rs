@@ -1,7 +1,7 @@
 //! Imports Dkron jobs in the JSON format of its API: one object, an array, or one object per line.
 
 use crate::names::Names;
-use crate::options::{Options, Source};
+use crate::options::{InputFile, Options};
 use crate::plan::shared::Mail;
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
 use crate::readers::node::{self, Name, Node};
@@ -23,7 +23,7 @@ struct ServerZone {
 ///
 /// # Errors
 /// Returns every problem found.
-pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
+pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
     let (mut names, mut problems) = (Names::for_actions(options), Vec::new());
     let mut jobs = Vec::new();
@@ -65,7 +65,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
 }
 
 /// Returns a warning if the job uses an executor plugin that stint does not support.
-fn unsupported_executor(job: &Node, source: &Source) -> Option<String> {
+fn unsupported_executor(job: &Node, source: &InputFile) -> Option<String> {
     let executor = job.get_text("executor")?;
     if ["", "shell", "http"].contains(&executor) {
         return None;
@@ -79,7 +79,7 @@ fn unsupported_executor(job: &Node, source: &Source) -> Option<String> {
 
 fn action(
     mut job: Node,
-    source: &Source,
+    source: &InputFile,
     server: &ServerZone,
     names: &mut Names,
 ) -> Result<Action, String> {
@@ -122,7 +122,7 @@ fn action(
 fn report_unsupported_field(
     name: &Name,
     value: &Node,
-    source: &Source,
+    source: &InputFile,
     unsupported: &mut Unsupported,
 ) {
     let why = match name.text.as_str() {
@@ -151,7 +151,7 @@ fn schedule(
     job: &mut Node,
     id: &str,
     action: &mut Action,
-    source: &Source,
+    source: &InputFile,
     server: &ServerZone,
 ) -> Result<(), String> {
     let mut zone = job.take_text("timezone").map(|(zone, _)| zone).filter(|zone| !zone.is_empty());
@@ -232,7 +232,7 @@ fn tags(job: &mut Node, action: &mut Action) {
 }
 
 /// Translates `concurrency` and `disabled`.
-fn concurrency_and_pause(job: &mut Node, action: &mut Action, source: &Source) {
+fn concurrency_and_pause(job: &mut Node, action: &mut Action, source: &InputFile) {
     if job.take_text("concurrency").is_some_and(|(text, _)| text == "forbid") {
         match action.schedules.first_mut() {
             Some(schedule) => schedule.keys.set("overlap", "skip"),

@@ -1,7 +1,7 @@
 //! Imports the `CronJob` objects in Kubernetes manifests, including those inside lists.
 
 use crate::names::Names;
-use crate::options::{Options, Source};
+use crate::options::{InputFile, Options};
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
 use crate::readers::duration;
 use crate::readers::node::{self, Comments, Node};
@@ -24,7 +24,7 @@ const WINDOW_MAX: u64 = 24 * 60 * 60;
 ///
 /// # Errors
 /// Returns every problem found.
-pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
+pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
     let (mut names, mut problems) = (Names::for_actions(options), Vec::new());
     for source in sources {
@@ -72,7 +72,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
 }
 
 struct Reader<'a> {
-    source: &'a Source,
+    source: &'a InputFile,
     options: &'a Options,
     comments: Comments,
     plan: &'a mut Plan,

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
 
 use crate::limits::{ALIAS_BYTES_MAX, DEPTH_MAX, NODES_MAX};
-use crate::options::Source;
+use crate::options::InputFile;
 
 mod comments;
 pub(crate) use comments::Comments;
@@ -123,7 +123,7 @@ impl Node {
     }
 
     /// Describes this field for a warning: its name, its lines, and its value if that fits on one short line.
-    pub(crate) fn describe(&self, name: &Name, source: &Source) -> String {
+    pub(crate) fn describe(&self, name: &Name, source: &InputFile) -> String {
         const CHARS_MAX: usize = 60;
         let is_short = |text: &&str| text.chars().count() <= CHARS_MAX && !text.contains('\n');
         let shown =

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::names::{self, Names};
-use crate::options::{Options, Source};
+use crate::options::{InputFile, Options};
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
 use crate::readers::duration;
 use crate::readers::timing::{self, Dialect, Timing};
@@ -23,7 +23,7 @@ use unit::{Entry, Unit};
 ///
 /// # Errors
 /// Returns every problem found.
-pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
+pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
     let (mut names, mut problems) = (Names::for_actions(options), Vec::new());
     let mut units: Vec<_> =

@@ -160,7 +160,7 @@ fi = { shell = "if [ -x /opt/alpha ]; then /opt/alpha; fi", schedules = [{ sched
 sync = { shell = "/opt/copy", user = "kim", schedules = [{ schedule = "0 * * * *" }] }
 other = { shell = "/opt/other", where = "host == db1", schedules = [{ schedule = "0 2 * * *" }] }
 "#;
-    let old = stint_declare::read(&[stint_declare::Source::of_text("", old)]).unwrap();
+    let old = stint_declare::read(&[stint_declare::SourceFile::of_text("", old)]).unwrap();
     assert_eq!(duplicates(&new.file, &old), [("web1-kim-alpha", "fi"), ("web1-kim-sync", "sync")]);
     assert_eq!(duplicates(&new.file, &new.file), []);
 }

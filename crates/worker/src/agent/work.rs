@@ -135,7 +135,7 @@ impl Agent {
 
     /// Records a claimed job's lease. Returns false for duplicates and claims of other epochs.
     fn accept_claimed(&mut self, job: &Job) -> bool {
-        let Some(attempt) = job.run() else { return false };
+        let Some(attempt) = job.running_attempt() else { return false };
         let is_ours = attempt.worker == self.me && Some(attempt.epoch) == self.phase.epoch();
         if !is_ours || attempt.lease <= self.last_lease {
             return false;
@@ -145,7 +145,7 @@ impl Agent {
     }
 
     fn start_job(&mut self, job: &Arc<Job>, is_notification: bool) {
-        let Some(attempt) = job.run() else { return };
+        let Some(attempt) = job.running_attempt() else { return };
         let run_id = RunId { lease: attempt.lease, job: job.id };
         if self.decline_if_expired(run_id) {
             return;

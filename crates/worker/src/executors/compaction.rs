@@ -18,7 +18,7 @@ use crate::run::orders::{self, Orders};
 use crate::run::stop::Stop;
 
 /// One run of the action.
-struct Run {
+struct CompactionRun {
     sink: OutputSink,
     orders: watch::Receiver<Orders>,
     stop: Stop,
@@ -34,7 +34,7 @@ pub(crate) async fn compact(
     orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let now = Instant::now();
-    let mut run = Run {
+    let mut run = CompactionRun {
         sink,
         orders,
         stop: Stop::new(now, run::deadline(&job), STOP_TIMEOUT_DEFAULT),
@@ -45,7 +45,7 @@ pub(crate) async fn compact(
     run.run().await.ok()
 }
 
-impl Run {
+impl CompactionRun {
     async fn run(&mut self) -> Result<Exit, LeaseLost> {
         let (mut pause, mut has_logged_rule) = (Duration::ZERO, false);
         while self.continues_after(pause).await? {

@@ -26,7 +26,9 @@ use crate::run::input::InputFiles;
 use crate::run::orders::{self, Orders, unless_lease_lost, until_stopped};
 use crate::run::parking::ParkPermit;
 use crate::run::stop::{Due, Stop};
-use crate::run::{self, Context, Lines, NotStarted, Run, RunOutcome, Running, SIGKILL, SIGNALED};
+use crate::run::{
+    self, Context, Lines, NotStarted, RunInputs, RunOutcome, Running, SIGKILL, SIGNALED,
+};
 
 mod api;
 mod attached;
@@ -44,13 +46,13 @@ use plan::Plan;
 
 /// Runs the job in a container. The pull counts toward its deadline.
 pub(crate) async fn run(
-    run: &Arc<Run>,
+    run: &Arc<RunInputs>,
     spec: &Container,
     input_files: InputFiles,
     input_volumes: Vec<Volume>,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
-    let Run { context, job, action, .. } = &**run;
+    let RunInputs { context, job, action, .. } = &**run;
     let mut stop = Stop::new(Instant::now(), run::deadline(job), run::stop_timeout(job));
     let owned_spec = spec.clone();
     let plan = run.blocking(move |run| Plan::new(run, &owned_spec, input_volumes)).await?;

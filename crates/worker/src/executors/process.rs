@@ -17,7 +17,9 @@ use crate::run::result::{self, ResultFile};
 use crate::run::start::Guardian;
 use crate::run::stop::Stop;
 use crate::run::warm::{self, Warm};
-use crate::run::{Context, Lines, NotStarted, Run, Running, deadline, guard, launch, stop_timeout};
+use crate::run::{
+    Context, Lines, NotStarted, RunInputs, Running, deadline, guard, launch, stop_timeout,
+};
 
 mod follow;
 mod supervisor;
@@ -40,11 +42,11 @@ struct Started {
 }
 
 pub(super) async fn run(
-    run: &Arc<Run>,
+    run: &Arc<RunInputs>,
     input_files: InputFiles,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
-    let Run { context, job, action, .. } = &**run;
+    let RunInputs { context, job, action, .. } = &**run;
     let (spare_generation, warm_generation) =
         (context.spare.generation(), context.warm.generation());
     // This can block on files, the user database and the spawn.
@@ -62,7 +64,7 @@ pub(super) async fn run(
 }
 
 /// Gives the job to a warm process, or to a new one.
-fn start(run: &Run) -> Result<Started, NotStarted> {
+fn start(run: &RunInputs) -> Result<Started, NotStarted> {
     let Context { lease, records, program, roots, .. } = &run.context;
     let mut invocation = run.invocation().map_err(service::with_sandbox)?;
     let result_file =

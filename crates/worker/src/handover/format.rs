@@ -28,14 +28,14 @@ pub(crate) struct Worker {
     pub(crate) renewed_at: Time,
     pub(crate) last_lease: u64,
     pub(crate) offer_number: u64,
-    pub(crate) runs: Vec<Run>,
+    pub(crate) runs: Vec<ParkedRun>,
     /// The `disconnect_timeout` of each run that has one, by lease.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) disconnect_timeouts_ms: BTreeMap<u64, u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Run {
+pub(crate) struct ParkedRun {
     #[serde(rename = "mark")]
     pub(crate) id: RunId,
     /// The number of descriptors that belong to this run. They follow those of the previous run.
@@ -140,7 +140,7 @@ pub(crate) struct Pump {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Output {
-    pub(crate) sources: [Option<Source>; 2],
+    pub(crate) sources: [Option<SavedStream>; 2],
     pub(crate) allowance: Allowance,
     pub(crate) waiting: Vec<Line>,
     /// The values to mask. The files that they came from may have changed since the run started.
@@ -149,7 +149,7 @@ pub(crate) struct Output {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Source {
+pub(crate) struct SavedStream {
     pub(crate) pipe: FileIndex,
     #[serde(default, skip_serializing_if = "HeldBytes::is_empty")]
     pub(crate) held: HeldBytes,

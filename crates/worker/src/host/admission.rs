@@ -38,7 +38,7 @@ use sample::{Stalls, Usage};
 #[derive(Debug)]
 pub(crate) struct Admission {
     /// The runs that have processes.
-    runs: BTreeMap<LeaseId, Run>,
+    runs: BTreeMap<LeaseId, RunLoad>,
     /// The limit on busy runs, from [`BUSY_MIN_IO`] to `busy_ceiling`.
     busy_max: usize,
     busy_ceiling: usize,
@@ -69,7 +69,7 @@ pub(crate) struct Admission {
 }
 
 #[derive(Debug)]
-struct Run {
+struct RunLoad {
     started_at: Instant,
     sample_at: Instant,
     is_busy: bool,
@@ -142,7 +142,7 @@ impl Admission {
             (self.busy_max, self.pressure, self.stalls) = (BUSY_MIN, None, None);
             (self.sampled_at, self.adjusted_at) = (now, now);
         }
-        let run = Run {
+        let run = RunLoad {
             started_at: now,
             sample_at: now + SAMPLE_INTERVAL_MIN,
             is_busy: true,

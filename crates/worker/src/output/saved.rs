@@ -5,7 +5,7 @@ use std::io;
 use stint_core::Line;
 use tokio::net::unix::pipe;
 
-use super::{Output, Pipe, Source, Splitter};
+use super::{Output, Pipe, Splitter, StreamReader};
 use crate::handover::{Files, format};
 use crate::limits::READ_BYTES;
 use crate::output::mask::Mask;
@@ -26,7 +26,7 @@ impl Output {
             progress: _,
         } = self;
         let mut save =
-            |source: Option<&Source>| source.map(|source| source.save(files)).transpose();
+            |source: Option<&StreamReader>| source.map(|source| source.save(files)).transpose();
         Ok(format::Output {
             sources: [save(out.as_ref())?, save(err.as_ref())?],
             allowance: allowance.clone(),
@@ -36,7 +36,7 @@ impl Output {
     }
 
     pub(crate) fn restore(saved: format::Output, files: &mut Files) -> io::Result<Self> {
-        let mut restore = |source| Source::restore(source, files);
+        let mut restore = |source| StreamReader::restore(source, files);
         let [out, err] = saved.sources.map(|source| source.map(&mut restore).transpose());
         let waiting: Vec<Line> = saved.waiting.into_iter().map(Into::into).collect();
         Ok(Self {
@@ -50,14 +50,14 @@ impl Output {
     }
 }
 
-impl Source {
-    fn save(&self, files: &mut Files) -> io::Result<format::Source> {
+impl StreamReader {
+    fn save(&self, files: &mut Files) -> io::Result<format::SavedStream> {
         let pipe = match &self.pipe {
             Pipe::Open(pipe) => files.add(pipe)?,
             Pipe::Closing { end, .. } => files.add(end)?,
         };
         let piece_at = self.piece_at.map(Into::into);
-        Ok(format::Source {
+        Ok(format::SavedStream {
             pipe,
             held: self.held.clone(),
             splitter: self.splitter.save(),
@@ -65,7 +65,7 @@ impl Source {
         })
     }
 
-    fn restore(saved: format::Source, files: &mut Files) -> io::Result<Self> {
+    fn restore(saved: format::SavedStream, files: &mut Files) -> io::Result<Self> {
         Ok(Self {
             pipe: Pipe::Open(pipe::Receiver::from_owned_fd(files.take(saved.pipe)?)?),
             buffer: vec![0; READ_BYTES],

@@ -131,7 +131,9 @@ mod tests {
 
     fn invocation(action: &Action, parameters: &[(&str, &str)]) -> Result<Invocation, String> {
         let job = job("print", parameters);
-        Invocation::new(action, &job, job.run().unwrap(), &|name| Secrets::default().get(name))
+        Invocation::new(action, &job, job.running_attempt().unwrap(), &|name| {
+            Secrets::default().get(name)
+        })
     }
 
     #[test]
@@ -169,9 +171,10 @@ mod tests {
     fn the_attempt_number_counts_earlier_retries() {
         let mut job = Job::clone(&job("print", &[]));
         job.retry_chain = Some(RetryChain { first: JobId::from_bytes([1; 16]), attempts: 4 });
-        let found = Invocation::new(&action(&["sh"]), &job, job.run().unwrap(), &|name| {
-            Secrets::default().get(name)
-        });
+        let found =
+            Invocation::new(&action(&["sh"]), &job, job.running_attempt().unwrap(), &|name| {
+                Secrets::default().get(name)
+            });
         let found = found.unwrap();
         assert_eq!(found.environment["STINT_ATTEMPT"], "5");
     }
@@ -184,14 +187,16 @@ mod tests {
         let mut action = action(&["sh", "--password={secret:smtp}"]);
         action.environment.insert("URL".to_owned(), "smtp://me:{secret:smtp}@host".to_owned());
         let job = job("print", &[]);
-        let found =
-            Invocation::new(&action, &job, job.run().unwrap(), &|name| secrets.get(name)).unwrap();
+        let found = Invocation::new(&action, &job, job.running_attempt().unwrap(), &|name| {
+            secrets.get(name)
+        })
+        .unwrap();
         assert_eq!(found.arguments, ["--password=hunter2"]);
         assert_eq!(found.environment["URL"], "smtp://me:hunter2@host");
         let shown = crate::Preview::new("print", &action, Parameters::new()).unwrap();
         assert_eq!(shown.arguments, ["sh", "--password=<the secret smtp>"]);
         assert_eq!(shown.environment["URL"], "smtp://me:<the secret smtp>@host");
-        let missing = Invocation::new(&action, &job, job.run().unwrap(), &|name| {
+        let missing = Invocation::new(&action, &job, job.running_attempt().unwrap(), &|name| {
             Secrets::default().get(name)
         });
         assert!(missing.unwrap_err().contains("the secret \"smtp\""));

@@ -23,7 +23,7 @@ pub(crate) struct ParkPermit(mpsc::UnboundedSender<Parked>);
 #[derive(Debug)]
 pub(crate) struct Parked {
     pub(crate) lease: LeaseId,
-    pub(crate) saved: io::Result<format::Run>,
+    pub(crate) saved: io::Result<format::ParkedRun>,
     pub(crate) files: Files,
     /// Tells the run that the upgraded executable owns it now.
     pub(crate) release: oneshot::Sender<()>,
@@ -61,7 +61,7 @@ impl ParkPermit {
         save: impl FnOnce(&mut Files) -> io::Result<format::Work>,
     ) -> bool {
         let mut files = Files::default();
-        let saved = save(&mut files).map(|work| format::Run {
+        let saved = save(&mut files).map(|work| format::ParkedRun {
             id: run_id.into(),
             file_count: files.count(),
             stop: stop.save(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use stint_failpoint::failpoint;
 use stint_guardian::Launch;
 
-use super::{Context, Run, disconnect_timeout};
+use super::{Context, RunInputs, disconnect_timeout};
 use crate::host::proc::RunId;
 use crate::run::handle::Process;
 use crate::run::lease::Subscription;
@@ -39,7 +39,7 @@ impl From<String> for NotStarted {
 
 /// Records the run, and hands it to a guardian with its standard streams.
 pub(crate) fn guard(
-    run: &Run,
+    run: &RunInputs,
     mut launch: Launch,
     files: &[OwnedFd],
 ) -> Result<Guardian, NotStarted> {

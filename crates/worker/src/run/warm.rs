@@ -18,7 +18,7 @@ use tokio::net::UnixStream;
 
 use super::handle::{Descendants, clean_up};
 use super::start::Guardian;
-use super::{Context, Run};
+use super::{Context, RunInputs};
 use crate::handover::Files;
 use crate::handover::format::{self, WarmState};
 use crate::host::orphans::RunRecords;
@@ -54,7 +54,7 @@ struct Reuse {
 }
 
 /// Gives the job to an idle warm process of its action, if one matches.
-pub(crate) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Warm, Pipes)> {
+pub(crate) fn resume(run: &RunInputs, invocation: &Invocation) -> Option<(Guardian, Warm, Pipes)> {
     loop {
         let is_same_action = |reuse: &Reuse| reuse.action_name == run.job.spec.action;
         let (guardian, mut warm) =
@@ -113,7 +113,7 @@ impl Reuse {
 impl Warm {
     /// Creates the connection for a new process, and returns its standard input too.
     pub(crate) fn new(
-        run: &Run,
+        run: &RunInputs,
         invocation: &Invocation,
         pipes: &Pipes,
     ) -> io::Result<(Self, OwnedFd)> {

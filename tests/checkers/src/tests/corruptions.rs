@@ -40,7 +40,7 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("output under a stale lease is accepted", LEASE, stale_lines, "its lease is"),
     ("a lease expires early", LEASE, early_expiry, "expired after"),
     ("a result differs from its run", RESULTS, change_exit_code, "has exit code"),
-    ("a result is logged before its run ends", RESULTS, early_result, "run is Some(Run"),
+    ("a result is logged before its run ends", RESULTS, early_result, "run is Some(ObservedRun"),
     ("a run outlives its expired lease", RESULTS, outlive_lease, "its lease expired"),
     ("a run is logged as not started", RESULTS, log_as_not_started, "logged as not started"),
     ("too many jobs run", LIMITS, rules::exceed_max_running, "max_running of"),

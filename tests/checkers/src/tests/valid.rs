@@ -13,8 +13,8 @@ use stint_core::{
 };
 
 use crate::{
-    Call, CallKind, CallResult, Entry, FinalJob, History, JobResponse, JobSnapshot, KEY, Run,
-    Sizes, WORKFLOW,
+    Call, CallKind, CallResult, Entry, FinalJob, History, JobResponse, JobSnapshot, KEY,
+    ObservedRun, Sizes, WORKFLOW,
 };
 
 const EPOCH_MS: u64 = 1_800_000_000_000;
@@ -134,7 +134,7 @@ impl Scenario {
         let job = claimed.expect("a job is due");
         let lease = job.lease().unwrap_or_default();
         self.now += STEP / 10;
-        let run = Run {
+        let run = ObservedRun {
             job: job.id,
             lease,
             worker: worker(worker_number),

@@ -1,6 +1,6 @@
 //! Warns if an imported job duplicates an earlier import, in which case both would run.
 
-use stint_declare::{File, Source};
+use stint_declare::{File, SourceFile};
 
 use crate::command::Caller;
 use crate::print;
@@ -10,7 +10,7 @@ const PAIRS_MAX: usize = 20;
 
 /// Prints a warning for each scheduled action of an exclusive file that the cluster seems to run under another
 /// name. `pruned` is the `--set` argument if the apply prunes, where an empty one means the file's own set.
-pub(super) async fn warn(caller: &Caller, sent: &Source, pruned: Option<&str>) {
+pub(super) async fn warn(caller: &Caller, sent: &SourceFile, pruned: Option<&str>) {
     // Only check files with `exclusive`, which the importers write. This avoids parsing other large files
     // twice.
     if !sent.text.lines().any(|line| line.starts_with("exclusive")) {
@@ -45,5 +45,5 @@ pub(super) async fn warn(caller: &Caller, sent: &Source, pruned: Option<&str>) {
 
 async fn exported(caller: &Caller, set: &str) -> Option<File> {
     let text = caller.client.declarations(set).await.ok()?;
-    stint_declare::read(&[Source::of_text("", &text)]).ok()
+    stint_declare::read(&[SourceFile::of_text("", &text)]).ok()
 }

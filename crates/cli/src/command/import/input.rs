@@ -6,18 +6,22 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use stint_console::usage::Usage;
-use stint_import::{Options, Source, Tool};
+use stint_import::{InputFile, Options, Tool};
 
 use crate::print;
 
 /// Reads the input files, sorted by name. Records the input's name and any skipped files in `options`.
-pub(super) fn read(tool: Tool, file: &Path, options: &mut Options) -> Result<Vec<Source>, Usage> {
+pub(super) fn read(
+    tool: Tool,
+    file: &Path,
+    options: &mut Options,
+) -> Result<Vec<InputFile>, Usage> {
     if file == Path::new("-") {
         if io::stdin().is_terminal() {
             print::note("reading from the terminal; press Ctrl-D to finish");
         }
         let text = stint_text::read_from(io::stdin()).map_err(|error| unreadable(file, &error))?;
-        return Ok(vec![Source { text, ..Source::default() }]);
+        return Ok(vec![InputFile { text, ..InputFile::default() }]);
     }
     // Resolve only the directory, because cron and systemd use a symlink's own name.
     let absolute = match file.parent().filter(|_| !file.is_dir()) {
@@ -36,10 +40,10 @@ pub(super) fn read(tool: Tool, file: &Path, options: &mut Options) -> Result<Vec
     let label = (tool == Tool::Systemd).then(|| name(file));
     let text = stint_text::read(file).map_err(|error| unreadable(file, &error))?;
     let path = Some(absolute.to_string_lossy().into_owned());
-    Ok(vec![Source { name: label, path, text }])
+    Ok(vec![InputFile { name: label, path, text }])
 }
 
-fn directory(tool: Tool, dir: &Path, options: &mut Options) -> Result<Vec<Source>, Usage> {
+fn directory(tool: Tool, dir: &Path, options: &mut Options) -> Result<Vec<InputFile>, Usage> {
     let mut sources = Vec::new();
     for file in entries(dir)? {
         let label = name(&file);
@@ -75,9 +79,9 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>, Usage> {
     Ok(files)
 }
 
-fn source(file: &Path, label: String) -> Result<Source, Usage> {
+fn source(file: &Path, label: String) -> Result<InputFile, Usage> {
     let text = stint_text::read(file).map_err(|error| unreadable(file, &error))?;
-    Ok(Source { name: Some(label), path: Some(file.to_string_lossy().into_owned()), text })
+    Ok(InputFile { name: Some(label), path: Some(file.to_string_lossy().into_owned()), text })
 }
 
 fn name(file: &Path) -> String {

@@ -20,7 +20,7 @@ use crate::limits::{
 };
 use crate::requests::disk_space::SpaceClass;
 use crate::requests::handle::Requests;
-use crate::requests::memory::Source;
+use crate::requests::memory::WorkSource;
 
 mod days;
 
@@ -39,7 +39,7 @@ pub(super) async fn fire(
 ) -> Duration {
     invalid.retain(|_, until| *until > Instant::now());
     // When disk or memory is full, only the compaction cron may fire.
-    let has_space = requests.check_space(SpaceClass::Memory(Source::Schedules)).is_ok();
+    let has_space = requests.check_space(SpaceClass::Memory(WorkSource::Schedules)).is_ok();
     let due: Vec<_> = {
         let view = requests.node.applied.read();
         let due = view.state.crons_due(now);

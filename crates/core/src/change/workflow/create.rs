@@ -9,7 +9,7 @@ use crate::change::workflow::check;
 use crate::change::{new_job, offer};
 use crate::record::{
     Adopted, Approval, Events, FanOut, Flow, Item, Job, JobId, JobRole, JobSpec, Policy, Refusal,
-    Run, Step, StepKind, StepLink, StepRecord, Workflow, limits,
+    Step, StepKind, StepLink, StepRecord, Workflow, WorkflowRun, limits,
 };
 use crate::state::State;
 
@@ -65,7 +65,7 @@ pub(crate) fn mark_resumed(state: &State, job: &mut Job) -> Result<(), Refusal> 
     if let Some(other) = others.find(|other| other.spec.action == job.spec.action) {
         return Err(Refusal::BeingResumed(other.id));
     }
-    job.run_mut().is_resumed = true;
+    job.workflow_run_mut().is_resumed = true;
     Ok(())
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn default_bytes(state: &State, workflow: &Workflow) -> u64 {
 }
 
 fn new_run(workflow: &Arc<Workflow>) -> JobRole {
-    JobRole::Run(Box::new(Run {
+    JobRole::WorkflowRun(Box::new(WorkflowRun {
         workflow: Arc::clone(workflow),
         steps: Vec::new(),
         failure: None,
@@ -96,7 +96,7 @@ pub(crate) fn insert_run(
     mut job: Job,
     adopted: &[Adopted],
 ) -> Arc<Job> {
-    let (id, run) = (job.id, job.run_mut());
+    let (id, run) = (job.id, job.workflow_run_mut());
     let workflow = Arc::clone(&run.workflow);
     let mut parts = Vec::with_capacity(workflow.steps().len());
     for (index, step) in workflow.steps().iter().enumerate() {
@@ -140,7 +140,7 @@ fn step_job(state: &State, parent: &Job, index: usize, part: Option<&Adopted>) -
     let mut spec = JobSpec::of(step.action.clone());
     let (retries, given) = match role {
         JobRole::Approval(_) => (0, offer::AppliedDefaults::default()),
-        JobRole::Process | JobRole::Run(_) | JobRole::FanOut(_) => {
+        JobRole::Process | JobRole::WorkflowRun(_) | JobRole::FanOut(_) => {
             offer::complete(state, &mut spec, None)
         }
     };

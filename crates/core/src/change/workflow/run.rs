@@ -8,8 +8,8 @@ use crate::change::workflow::{approval, fan_out};
 use crate::change::{cancellation, ending};
 use crate::record::bounds::count;
 use crate::record::{
-    Alarm, Conclusion, ConsequenceKind, EndKind, EndReason, Event, Events, FanOut, Job, JobId, Run,
-    Span, Status, Step, StepFailure, StepKind, StepRecord, StepState, When,
+    Alarm, Conclusion, ConsequenceKind, EndKind, EndReason, Event, Events, FanOut, Job, JobId,
+    Span, Status, Step, StepFailure, StepKind, StepRecord, StepState, When, WorkflowRun,
 };
 use crate::state::State;
 
@@ -104,7 +104,7 @@ fn judge(
     }
     let Some(input) = input_of(state, parent, job, step) else { return true };
     let results =
-        parent.workflow_run().filter(|_| step.reads_results()).map_or(0, Run::result_bytes);
+        parent.workflow_run().filter(|_| step.reads_results()).map_or(0, WorkflowRun::result_bytes);
     let (bytes, shortage) = match &input {
         Ok(Input::List(list)) => {
             (count(list.bytes()), Some((ConsequenceKind::AwaitListMemory, state.flows.list_bytes)))
@@ -128,7 +128,7 @@ fn judge(
         state.change(id, |job| job.flow_mut().uses_reserve = true);
     }
     state.change(run, |job| {
-        if let Some(record) = job.run_mut().steps.get_mut(index) {
+        if let Some(record) = job.workflow_run_mut().steps.get_mut(index) {
             (record.state, record.released_at) = (StepState::Waiting, Some(now));
         }
     });

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::truncated;
 use crate::record::{
-    Conclusion, EndKind, Item, Job, JobId, Run, Status, Step, StepError, StepRecord, StepState,
-    Workflow,
+    Conclusion, EndKind, Item, Job, JobId, Status, Step, StepError, StepRecord, StepState,
+    Workflow, WorkflowRun,
 };
 
 /// The part of one step that a resumed run does not repeat.
@@ -68,7 +68,7 @@ impl Workflow {
     fn adopt_step(
         &self,
         index: usize,
-        earlier: &Run,
+        earlier: &WorkflowRun,
         jobs: &Jobs,
         from: Option<&str>,
     ) -> Result<Option<Adopted>, StepError> {
@@ -97,7 +97,7 @@ impl Workflow {
     }
 
     /// Checks that the steps that had bad input in the earlier run can read the result of `source` now.
-    fn can_read(&self, source: &Step, record: &StepRecord, earlier: &Run) -> bool {
+    fn can_read(&self, source: &Step, record: &StepRecord, earlier: &WorkflowRun) -> bool {
         let failed = earlier.records().filter(|(_, it)| it.reason == Some(EndKind::BadInput));
         let readers = failed.filter_map(|(step, _)| self.steps.get(self.position(&step.name)?));
         readers.flat_map(Step::templates).all(|(key, template)| {
@@ -108,7 +108,7 @@ impl Workflow {
 
 /// Checks whether a step's outcome stands. A tolerated failure does if a later step has built on it, because
 /// repeating it would repeat that step too.
-fn is_kept(step: &Step, record: &StepRecord, earlier: &Run) -> bool {
+fn is_kept(step: &Step, record: &StepRecord, earlier: &WorkflowRun) -> bool {
     let has_successful_dependant = || {
         let Some(own) = earlier.workflow.position(&step.name) else { return false };
         earlier.steps.iter().enumerate().any(|(index, other)| {

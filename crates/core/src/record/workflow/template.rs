@@ -4,7 +4,7 @@
 
 use super::json::{self, JsonReader};
 use crate::record::bounds::{count, truncated};
-use crate::record::{Parameters, Run, ScheduledTime, limits};
+use crate::record::{Parameters, ScheduledTime, WorkflowRun, limits};
 
 /// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
 /// `{scheduled:time}`, and `{NAME}` for a parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so
@@ -28,7 +28,7 @@ enum Part {
 /// The values that the templates of a run refer to.
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
-    pub(crate) run: &'a Run,
+    pub(crate) run: &'a WorkflowRun,
     pub(crate) parameters: Option<&'a Parameters>,
     pub(crate) time: ScheduledTime,
     /// Whether a result may have been dropped because the cluster was full, as from feature level 7.

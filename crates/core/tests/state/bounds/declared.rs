@@ -145,7 +145,8 @@ fn refused_and_local_actions_override_declared_ones() {
     cluster.submit(of(3, "report"));
     let claimed = cluster.claim(9);
     assert_eq!(ids(&claimed), [job(2), job(3)]);
-    let backoffs = claimed.iter().map(|job| job.run().expect("the job is running").traits.backoff);
+    let backoffs =
+        claimed.iter().map(|job| job.running_attempt().expect("the job is running").traits.backoff);
     assert_eq!(backoffs.collect::<Vec<_>>(), [Backoff::default(), slow]);
 }
 

@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     fn timeout_of(&self, id: JobId) -> Option<Span> {
-        self.live(id).run().expect("it exists").traits.disconnect_timeout
+        self.live(id).running_attempt().expect("it exists").traits.disconnect_timeout
     }
 }
 

@@ -103,7 +103,7 @@ impl Cluster {
     }
 
     pub(super) fn ending(&self, job: JobId, code: i32) -> Command {
-        let run = self.live(job).run().expect("the job is running");
+        let run = self.live(job).running_attempt().expect("the job is running");
         let runs =
             vec![Finished { job, lease: run.lease, exit: exit(code), result: None, usage: None }];
         Command::Finish { worker: run.worker, epoch: run.epoch, runs }

@@ -145,8 +145,8 @@ impl Play {
     }
 
     fn finish(&mut self) {
-        let Some(job) = self.any_job(|job| job.run().is_some()) else { return };
-        let run = job.run().expect("the job is running");
+        let Some(job) = self.any_job(|job| job.running_attempt().is_some()) else { return };
+        let run = job.running_attempt().expect("the job is running");
         let exit = exit(self.rng.one_in(2).into());
         let runs =
             vec![Finished { job: job.id, lease: run.lease, exit, result: None, usage: None }];

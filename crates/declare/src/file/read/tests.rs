@@ -3,10 +3,10 @@
 use super::*;
 use stint_core::ActionName;
 
-use crate::{Source, write};
+use crate::{SourceFile, write};
 
 fn read_one(text: &str) -> Result<File, Vec<String>> {
-    read(&[Source::of_text("jobs.toml", text)])
+    read(&[SourceFile::of_text("jobs.toml", text)])
         .map_err(|problems| problems.iter().map(ToString::to_string).collect())
 }
 
@@ -187,8 +187,8 @@ fn placement_is_exported_and_diffed() {
         a = { shell = 'a', reuse = 100, schedules = [{ schedule = '@daily', everywhere = true }] }\n\
         b = { container.image = 'alpine', where = 'gpu' }\n\
         c = { shell = 'c', where = '', prefer = '' }";
-    let other = Source::of_text("other.toml", "actions.d.shell = 'd'");
-    let file = read(&[Source::of_text("jobs.toml", text), other]).unwrap();
+    let other = SourceFile::of_text("other.toml", "actions.d.shell = 'd'");
+    let file = read(&[SourceFile::of_text("jobs.toml", text), other]).unwrap();
     let places = file.actions.values().map(|action| {
         let placement = action.offer().placement?;
         Some(format!("{} {}", placement.selector.as_ref()?, placement.prefer?))
@@ -205,11 +205,11 @@ fn placement_is_exported_and_diffed() {
 
 #[test]
 fn several_files_are_merged() {
-    let action = Source::of_text("a.toml", "[actions.a]\nshell = 'a'\n");
-    let schedule = Source::of_text("b.toml", "[[actions.a.schedules]]\nschedule = '@daily'\n");
+    let action = SourceFile::of_text("a.toml", "[actions.a]\nshell = 'a'\n");
+    let schedule = SourceFile::of_text("b.toml", "[[actions.a.schedules]]\nschedule = '@daily'\n");
     let file = read(&[action.clone(), schedule]).unwrap();
     assert_eq!((file.actions.len(), file.schedules.len()), (1, 1));
-    let again = Source { name: "c.toml".to_owned(), ..action.clone() };
+    let again = SourceFile { name: "c.toml".to_owned(), ..action.clone() };
     let problems = read(&[action, again]).unwrap_err();
     assert_eq!(
         problems[0].to_string(),

@@ -6,10 +6,10 @@ use proptest::prelude::*;
 use stint_core::{KeyPart, Rule, RuleKey, Span};
 
 use super::*;
-use crate::{File, Source, differences, read, write};
+use crate::{File, SourceFile, differences, read, write};
 
 fn read_one(text: &str) -> Result<File, Vec<String>> {
-    read(&[Source::of_text("", text)])
+    read(&[SourceFile::of_text("", text)])
         .map_err(|problems| problems.iter().map(ToString::to_string).collect())
 }
 
@@ -137,7 +137,8 @@ fn a_changed_rule_diffs_as_one_line() {
 fn files_of_one_set_cannot_contradict_each_other() {
     let text = "[defaults]\nnotify.failure = 'a'\n[actions.a]\nmax_running = 1";
     let other = text.replace("'a'", "'b'");
-    let found = read(&[Source::of_text("a", text), Source::of_text("b", &other)]).unwrap_err();
+    let found =
+        read(&[SourceFile::of_text("a", text), SourceFile::of_text("b", &other)]).unwrap_err();
     let places: Vec<_> = found.iter().map(|one| (one.file.as_str(), one.line)).collect();
     assert_eq!(places, [("b", 2), ("b", 3)], "{found:?}");
 }

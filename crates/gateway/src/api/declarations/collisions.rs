@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{Level, Rule, RuleKey};
-use stint_declare::{File, Source, Subject};
+use stint_declare::{File, SourceFile, Subject};
 use stint_schedule::day_of;
 
 use super::current::CurrentDeclarations;
@@ -31,7 +31,7 @@ pub(super) fn check<'a>(
     wanted: &'a File,
     prune: &Prune,
     take_over: bool,
-    source: &Source,
+    source: &SourceFile,
 ) -> Result<Checked<'a>, ApiError> {
     let stays_exclusive = current.is_exclusive(&wanted.set) && *prune != Prune::All;
     let is_exclusive = wanted.exclusive.unwrap_or(stays_exclusive);

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use stint_core::{ActionName, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, StepKind, Team, TeamName};
-use stint_declare::{Action, File, Source, Subject};
+use stint_declare::{Action, File, SourceFile, Subject};
 
 use super::collisions::{keys_of, taken};
 use super::current::{CurrentDeclarations, read};
@@ -17,7 +17,7 @@ use crate::api::{ApiError, View};
 /// A request to apply a file.
 pub(super) struct Request {
     pub(super) file: File,
-    pub(super) source: Source,
+    pub(super) source: SourceFile,
     pub(super) prune: Prune,
     pub(super) take_over: bool,
     pub(super) view: View,

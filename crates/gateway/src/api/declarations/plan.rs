@@ -7,7 +7,7 @@ use stint_core::{
     ActionConfig, ActionConfigId, ActionName, Cron, CronId, CronKey, DeclaredChange, Firing,
     NewCron, SENDER_PREFIX, SetName, Timestamp,
 };
-use stint_declare::{File, Schedule, Source, Subject, differences};
+use stint_declare::{File, Schedule, SourceFile, Subject, differences};
 use stint_proto::v0;
 use stint_schedule::{ScheduleError, day_of};
 use uuid::Uuid;
@@ -38,7 +38,7 @@ impl Plan {
         wanted: &File,
         prune: &Prune,
         now: Timestamp,
-        source: &Source,
+        source: &SourceFile,
     ) -> Result<Self, ApiError> {
         let previous = current.baseline_for(wanted, prune)?;
         references::check(current, &previous, wanted, source)?;

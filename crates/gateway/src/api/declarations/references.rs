@@ -7,7 +7,7 @@ use stint_core::{
     Alerts, Declarations, DeclaredRule, KeyPart, Notification, Notifier, Occasion, Parameters,
     PerKey, Rule, RuleKey, Step, StepKind, Subject,
 };
-use stint_declare::{File, Source, validate_parameters};
+use stint_declare::{File, SourceFile, validate_parameters};
 
 use super::current::CurrentDeclarations;
 use super::problems_error;
@@ -18,7 +18,7 @@ pub(super) fn check(
     current: &CurrentDeclarations,
     previous: &File,
     wanted: &File,
-    source: &Source,
+    source: &SourceFile,
 ) -> Result<(), ApiError> {
     let mut check = ReferenceCheck { current, previous, wanted, problems: BTreeSet::new() };
     for schedule in &wanted.schedules {

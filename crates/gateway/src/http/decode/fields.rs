@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use stint_core::Refusal;
 use stint_core::limits::CAPACITY_AMOUNT_MAX;
-use stint_proto::schema::{Field, Request, Source};
+use stint_proto::schema::{Field, FieldSource, Request};
 use stint_proto::v0;
 
 use crate::api::ApiError;
@@ -107,7 +107,7 @@ impl Fields {
     }
 }
 
-impl Source for Fields {
+impl FieldSource for Fields {
     type Error = ApiError;
 
     fn string(&mut self, field: &Field) -> Result<Option<String>, ApiError> {

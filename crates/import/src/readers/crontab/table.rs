@@ -1,13 +1,13 @@
 //! One crontab file: its lines, its form and its owner.
 
-use crate::options::{Form, Options, Source};
+use crate::options::{Form, InputFile, Options};
 
 use super::form;
 use super::line::{self, Parsed};
 
 /// A parsed crontab.
 pub(super) struct Table<'a> {
-    pub(super) source: &'a Source,
+    pub(super) source: &'a InputFile,
     pub(super) lines: Vec<Parsed<'a>>,
     /// Whether each entry has a user before its command.
     is_system: bool,
@@ -23,7 +23,7 @@ impl<'a> Table<'a> {
     ///
     /// # Errors
     /// Fails if the entries mix both forms.
-    pub(super) fn new(source: &'a Source, options: &Options) -> Result<Self, String> {
+    pub(super) fn new(source: &'a InputFile, options: &Options) -> Result<Self, String> {
         let lines: Vec<_> = source.text.lines().map(line::read).collect();
         let path = source.path.as_deref().unwrap_or_default();
         let (directory, file) = path.rsplit_once('/').unwrap_or_default();

@@ -1,6 +1,6 @@
 //! Dkron's `shell` and `http` executors.
 
-use crate::options::Source;
+use crate::options::InputFile;
 use crate::plan::{Action, Unsupported, Value};
 use crate::readers::node::{self, Node};
 use crate::shell;
@@ -26,7 +26,7 @@ pub(super) fn run(
     name: &str,
     action: &mut Action,
     unsupported: &mut Unsupported,
-    source: &Source,
+    source: &InputFile,
 ) -> Result<(), String> {
     let executor = text(job, "executor");
     let mut config = job.take("executor_config").unwrap_or_default();

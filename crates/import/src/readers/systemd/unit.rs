@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::options::Source;
+use crate::options::InputFile;
 
 use super::manager;
 
@@ -99,7 +99,7 @@ impl Unit {
 
 /// Parses the units and drop-ins in a source. A comment with a file name starts a new one, as in the output
 /// of `systemctl cat`. Without such comments, a repeated section does.
-pub(super) fn units(source: &Source, problems: &mut Vec<String>) -> Vec<Unit> {
+pub(super) fn units(source: &InputFile, problems: &mut Vec<String>) -> Vec<Unit> {
     let text = source.text.as_str();
     let of_file = source.path.as_deref().or(source.name.as_deref()).and_then(Unit::of_file);
     let mut units: Vec<(usize, Unit)> = vec![(1, of_file.unwrap_or_default())];

@@ -16,7 +16,7 @@ use super::{AUDITED, CHUNK, END, FRAME_HEAD_BYTES, HEAD, RECORD, STATS, Tally, V
 /// transaction until it is dropped.
 pub struct SnapshotReader {
     pinned: Pinned,
-    source: Source,
+    source: CheckpointSource,
     stage: Stage,
     tally: Tally,
     /// Encoded bytes that are not yet in a frame.
@@ -25,7 +25,7 @@ pub struct SnapshotReader {
 }
 
 /// The source of the checkpoint. Everything else always comes from the transaction.
-enum Source {
+enum CheckpointSource {
     /// The checkpoint stored in the file.
     Stored(Stored),
     /// A checkpoint from the caller, taken at the same moment as the transaction.
@@ -47,7 +47,7 @@ impl SnapshotReader {
     pub(crate) fn new(database: &Arc<Database>) -> Result<Option<Self>, Error> {
         let pinned = database.pin()?;
         let Some(stored) = pinned.read(stored)? else { return Ok(None) };
-        Ok(Some(Self::of(pinned, Source::Stored(stored))))
+        Ok(Some(Self::of(pinned, CheckpointSource::Stored(stored))))
     }
 
     pub(crate) fn given(
@@ -55,10 +55,10 @@ impl SnapshotReader {
         header: CheckpointHeader,
         chunks: Box<dyn Iterator<Item = Vec<u8>> + Send>,
     ) -> Result<Self, Error> {
-        Ok(Self::of(database.pin()?, Source::Given(header, chunks)))
+        Ok(Self::of(database.pin()?, CheckpointSource::Given(header, chunks)))
     }
 
-    fn of(pinned: Pinned, source: Source) -> Self {
+    fn of(pinned: Pinned, source: CheckpointSource) -> Self {
         let (tally, buffer) = (Tally::default(), Vec::new());
         Self { pinned, source, stage: Stage::Head, tally, buffer, frames: 0 }
     }
@@ -66,8 +66,8 @@ impl SnapshotReader {
     /// Returns the header of the snapshot's checkpoint.
     pub fn checkpoint(&self) -> &CheckpointHeader {
         match &self.source {
-            Source::Stored(stored) => &stored.header,
-            Source::Given(header, _) => header,
+            CheckpointSource::Stored(stored) => &stored.header,
+            CheckpointSource::Given(header, _) => header,
         }
     }
 
@@ -158,11 +158,11 @@ impl SnapshotReader {
 
     fn next_chunk(&mut self, number: u32) -> Result<Option<Vec<u8>>, Error> {
         match &mut self.source {
-            Source::Stored(stored) if number < stored.chunks => {
+            CheckpointSource::Stored(stored) if number < stored.chunks => {
                 self.pinned.read(|txn| chunk(txn, stored, number)).map(Some)
             }
-            Source::Stored(_) => Ok(None),
-            Source::Given(_, chunks) => Ok(chunks.next()),
+            CheckpointSource::Stored(_) => Ok(None),
+            CheckpointSource::Given(_, chunks) => Ok(chunks.next()),
         }
     }
 

@@ -8,11 +8,11 @@ use stint_core::LeaseId;
 
 use super::api::{Api, Error, text};
 use super::plan::owner;
-use crate::run::Run;
+use crate::run::RunInputs;
 use crate::run::result::ResultFile;
 
 /// Starts a collection in the background, unless one ran recently.
-pub(super) fn start(run: &Arc<Run>, api: &Api) {
+pub(super) fn start(run: &Arc<RunInputs>, api: &Api) {
     let (owned, api) = (Arc::clone(run), api.clone());
     run.context.images.collect_if_due(async move {
         if let Err(error) = containers(&owned, &api).await.and(images(&owned, &api).await) {
@@ -21,7 +21,7 @@ pub(super) fn start(run: &Arc<Run>, api: &Api) {
     });
 }
 
-async fn containers(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
+async fn containers(run: &Arc<RunInputs>, api: &Api) -> Result<(), Error> {
     // {"label":["stint.owner=..."]}
     let filters = format!("%7B%22label%22:%5B%22stint.owner%3D{}%22%5D%7D", owner(run));
     let found = api.get(format!("/containers/json?all=1&filters={filters}")).await?;
@@ -36,7 +36,7 @@ async fn containers(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
     Ok(())
 }
 
-async fn images(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
+async fn images(run: &Arc<RunInputs>, api: &Api) -> Result<(), Error> {
     let old = run.blocking(|run| run.context.images.unused_for(run.context.containers.keep_images));
     for id in old.await.unwrap_or_default() {
         // Without `force`, the engine keeps an image that is in use or has a second tag.

@@ -14,7 +14,7 @@ use super::plan::Plan;
 use crate::limits::PULL_PROGRESS_INTERVAL;
 use crate::output::lines_of;
 use crate::output::pump::{OutputSink, append_lines};
-use crate::run::Run;
+use crate::run::RunInputs;
 
 /// Writes notes to a job's output before its container starts.
 pub(super) struct Progress {
@@ -37,7 +37,7 @@ impl Progress {
 
 /// Ensures that the engine has the image, following the pull policy.
 pub(super) async fn ensure_present(
-    run: &Arc<Run>,
+    run: &Arc<RunInputs>,
     spec: &Container,
     plan: &Plan,
     progress: &mut Progress,

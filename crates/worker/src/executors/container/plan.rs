@@ -10,7 +10,7 @@ use stint_guardian::engine::ContainerRef;
 
 use super::api::Api;
 use super::launcher::Launcher;
-use crate::run::Run;
+use crate::run::RunInputs;
 use crate::run::invocation::Invocation;
 use crate::run::result::{self, ResultFile};
 
@@ -38,8 +38,12 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Resolves the container of a run. Reads the disk.
-    pub(super) fn new(run: &Run, spec: &Container, inputs: Vec<Volume>) -> Result<Self, String> {
-        let Run { context, job, attempt, action, .. } = run;
+    pub(super) fn new(
+        run: &RunInputs,
+        spec: &Container,
+        inputs: Vec<Volume>,
+    ) -> Result<Self, String> {
+        let RunInputs { context, job, attempt, action, .. } = run;
         let (socket, mut volumes) = context.containers.admit(spec)?;
         let Invocation { name, arguments, mut environment, confinement, .. } = run.invocation()?;
         let result_file =
@@ -105,7 +109,7 @@ impl Plan {
 
 /// Returns the owner label. It includes the worker's key, since workers of two clusters can share an ID and
 /// an engine.
-pub(super) fn owner(run: &Run) -> String {
+pub(super) fn owner(run: &RunInputs) -> String {
     format!("{}-{}", run.attempt.worker, run.context.records.key)
 }
 
@@ -139,7 +143,7 @@ fn host_config(spec: &Container, volumes: &[Volume], confinement: &Confinement) 
     })
 }
 
-fn credentials(run: &Run, secret: &str, image: &str) -> Result<String, String> {
+fn credentials(run: &RunInputs, secret: &str, image: &str) -> Result<String, String> {
     let text = run.context.secrets.get(secret)?;
     let (user, password) = text.split_once(':').ok_or_else(|| {
         format!("the secret \"{secret}\" must hold USER:PASSWORD for the registry")

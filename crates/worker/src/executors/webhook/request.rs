@@ -237,7 +237,7 @@ mod tests {
         let mut webhooks = Webhooks::default();
         webhooks.secrets.insert("main".to_owned(), Secret::new(b"0123456789abcdef".to_vec()));
         let job = job("webhook", parameters);
-        Delivery::of(&job, job.run().unwrap(), &webhooks, None)
+        Delivery::of(&job, job.running_attempt().unwrap(), &webhooks, None)
     }
 
     fn header<'a>(sent: &'a Delivery, name: &str) -> Option<&'a str> {
@@ -249,7 +249,9 @@ mod tests {
         let mut retry = Job::clone(&job("webhook", &[("url", "https://a")]));
         let first = JobId::from_bytes([1; 16]);
         retry.retry_chain = Some(RetryChain { first, attempts: 2 });
-        let sent = Delivery::of(&retry, retry.run().unwrap(), &Webhooks::default(), None).unwrap();
+        let sent =
+            Delivery::of(&retry, retry.running_attempt().unwrap(), &Webhooks::default(), None)
+                .unwrap();
         assert_eq!(header(&sent, "idempotency-key"), Some(&*first.to_string()));
         assert_eq!(header(&sent, "stint-job-id"), Some(&*retry.id.to_string()));
         assert_eq!(header(&sent, "stint-attempt"), Some("3"));

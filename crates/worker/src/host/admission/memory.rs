@@ -20,7 +20,7 @@ pub(super) struct Memory {
     /// The last memory reading, or `None` while the worker is idle.
     space: Option<MemorySpace>,
     sizes: BTreeMap<Arc<str>, Size>,
-    runs: BTreeMap<LeaseId, Run>,
+    runs: BTreeMap<LeaseId, RunMemory>,
     started_at: Option<Instant>,
     /// The actions that the cluster skips in this worker's claims.
     pub(super) skipped: BTreeSet<String>,
@@ -35,7 +35,7 @@ struct Size {
 }
 
 #[derive(Debug)]
-struct Run {
+struct RunMemory {
     action: Arc<str>,
     started_at: Instant,
     peak_bytes: u64,
@@ -83,7 +83,7 @@ impl Memory {
         let action = Arc::<str>::from(action);
         let new = Size { bytes: 1, running: 0, ended_at: now };
         self.sizes.entry(Arc::clone(&action)).or_insert(new).running += 1;
-        self.runs.insert(lease, Run { action, started_at: now, peak_bytes: 0 });
+        self.runs.insert(lease, RunMemory { action, started_at: now, peak_bytes: 0 });
         self.started_at = Some(now);
     }
 

@@ -78,7 +78,7 @@ impl Cluster {
                 self.now_ms += 10_000;
             }
             let runs: Vec<_> =
-                self.state.jobs().filter(|job| job.run().is_some()).cloned().collect();
+                self.state.jobs().filter(|job| job.running_attempt().is_some()).cloned().collect();
             let notification = |job: &Job| self.state.notification_of(job);
             let runs: Vec<_> = runs.into_iter().map(|job| (notification(&job), job)).collect();
             most = most.max(runs.iter().filter(|(notification, _)| notification.is_none()).count());
@@ -243,7 +243,7 @@ fn random_prunes_keep_the_invariants_and_leave_nothing() {
         let (mut rng, mut cluster) = (Rng::new(seed), cluster(Level::SIXTH));
         for step in 0..200 {
             let name = rng.weighted(&[(1, "a"), (1, "b"), (1, "page")]);
-            let running = cluster.state.jobs().find(|job| job.run().is_some()).cloned();
+            let running = cluster.state.jobs().find(|job| job.running_attempt().is_some()).cloned();
             let command = match rng.below(40) {
                 0 => cluster.declare_command(SET_DEFAULT, prune_all(&cluster)),
                 1..16 => cluster.declare_command(SET_DEFAULT, random_changes(&mut rng, step)),
