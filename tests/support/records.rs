@@ -173,7 +173,7 @@ fn job(received: &v0::Job) -> Arc<Job> {
         retries_total: received.retries_total,
         from_config: Names::default(),
         defaulted: DefaultedFields::default(),
-        more: extra.into(),
+        extra: extra.into(),
     })
 }
 

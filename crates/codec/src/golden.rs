@@ -84,7 +84,7 @@ fn delete_cron_without_ticks_keeps_its_old_encoding() {
 fn level_two_features_use_new_fields() {
     let previous = Some(RetryChain { first: samples::JOB, attempts: 7 });
     let mut job = samples::job();
-    job.retry_chain = previous;
+    job.extra_mut().retry_chain = previous;
     let encoded = encode_job(&job);
     let added = encoded.strip_prefix(encode_job(&samples::job()).as_slice());
     assert_eq!(added.map(hex).as_deref(), Some("aa10140a10303132333435363738396162636465661007"));

@@ -379,7 +379,7 @@ pub(crate) fn job() -> Job {
         from_config: ["in".to_owned()].into_iter().collect(),
         defaulted: [DefaultedField::Deadline, DefaultedField::Retries].into_iter().collect(),
         policy: policy(),
-        more: JobExtra {
+        extra: JobExtra {
             flow: None,
             worker: Some(worker_id()),
             cron: Some(CronLink {

@@ -182,7 +182,7 @@ macro_rules! encode_row {
         place!($message, $field $(: $wire)?) = ($format.encode)($field);
     };
     ($message:ident, $field:ident as $nested:ident $table:tt) => {{
-        let shape!([$nested] $table): &$nested = $field;
+        let shape!([$nested] $table): &$nested = std::borrow::Borrow::borrow($field);
         each_row!(encode_row, $message, $table);
     }};
     ($message:ident, $field:ident = $value:expr) => { let _ = $field; };

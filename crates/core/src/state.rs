@@ -243,12 +243,12 @@ impl State {
         self.parameter_bytes += job.parameter_bytes();
         let previous = self.jobs.insert(job.id, Arc::clone(&job));
         assert!(previous.is_none(), "job {}: created twice", job.id);
-        if let Some(parent) = job.parent {
+        if let Some(parent) = job.extra().parent {
             self.family.insert(self.root_of(job.id), parent, job.id);
             self.change(parent, |parent| {
                 // A retry replaces the child that it retries, so the total stays the same.
-                parent.children.total += u32::from(job.retry_from == job.id);
-                parent.children.left += 1;
+                parent.extra_mut().children.total += u32::from(job.retry_from == job.id);
+                parent.extra_mut().children.left += 1;
             });
         }
         events.push(Event::Submitted(Arc::clone(&job)));
@@ -261,9 +261,9 @@ impl State {
     /// Updates a live job, and keeps the indexes and the queue in sync.
     pub(crate) fn change(&mut self, id: JobId, f: impl FnOnce(&mut Job)) -> Arc<Job> {
         let slot = self.jobs.get_mut(&id).expect("the caller checked that the job is live");
-        let (worker, was_claimable) = (slot.worker, slot.is_claimable());
-        let before = (slot.token, slot.ending.is_some());
-        let (status, alarm, had_run) = (slot.status, slot.alarm, slot.holds_slot());
+        let (worker, was_claimable) = (slot.extra().worker, slot.is_claimable());
+        let before = (slot.extra().token, slot.extra().ending.is_some());
+        let (status, alarm, had_run) = (slot.status, slot.extra().alarm, slot.holds_slot());
         let (was_running, flow_keys) = (slot.counts_as_running(), FlowKeys::of(slot));
         let had_lease = slot.running_attempt().is_some();
         f(Arc::make_mut(slot));
@@ -271,7 +271,7 @@ impl State {
         self.teams.count(&job.spec.action, Some(had_lease), Some(job.running_attempt().is_some()));
         self.index.set_running(&job.spec.action, was_running, job.counts_as_running());
         self.index.set_status(&job.spec.action, Some(status), Some(job.status));
-        self.index.set_worker(ListKey::of(&job), worker, job.worker);
+        self.index.set_worker(ListKey::of(&job), worker, job.extra().worker);
         self.family.update(before, &job);
         self.flows.update(flow_keys, &job);
         self.alarms.update(alarm, &job);
@@ -310,11 +310,11 @@ impl State {
         let now = self.now;
         let root = self.root_of(id);
         let job = self.change(id, |job| {
-            (job.ending, job.alarm) = (None, Alarm::Off);
+            (job.extra_mut().ending, job.extra_mut().alarm) = (None, Alarm::Off);
             if job.status != status {
                 job.set_status(status, now);
             }
-            if job.delete_requested && job.status != Status::Deleted {
+            if job.extra().delete_requested && job.status != Status::Deleted {
                 job.set_status(Status::Deleted, now);
             }
         });
@@ -324,9 +324,9 @@ impl State {
         self.index.remove(&job);
         self.teams.count(&job.spec.action, Some(job.running_attempt().is_some()), None);
         self.flows.remove(&job);
-        self.consequences.remove(id, job.retried_by);
+        self.consequences.remove(id, job.extra().retried_by);
         self.jobs.remove(&id);
-        if let Some(parent) = job.parent {
+        if let Some(parent) = job.extra().parent {
             self.family.remove(root, parent, id);
         }
         self.parameter_bytes -= job.parameter_bytes();

@@ -45,7 +45,7 @@ pub(crate) fn describe(end: &AttemptEnd) -> Cow<'static, str> {
 
 /// Returns the job's `endReason`, if it ended without running to completion or being canceled by a client.
 pub(crate) fn end_reason(job: &Job) -> Option<&'static str> {
-    job.is_expired.then_some("expired").or_else(|| Some(job.end_reason()?.kind.name()))
+    job.extra().is_expired.then_some("expired").or_else(|| Some(job.end_reason()?.kind.name()))
 }
 
 /// Returns the API name of a wait reason.

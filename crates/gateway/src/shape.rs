@@ -130,12 +130,16 @@ fn amounts(map: &CapacityMap) -> v0::CapacityMap {
 pub(crate) fn job(view: &JobView) -> v0::Job {
     let job = &*view.job;
     let (r#where, prefer) = placement(job.policy.placement.as_deref());
-    let (result, result_reference) = job_result(job.result.as_deref());
+    let (result, result_reference) = job_result(job.extra().result.as_deref());
     v0::Job {
         id: job.id.to_string(),
         retry_from_id: job.retry_from.to_string(),
-        worker_id: or_empty(job.worker),
-        worker_host: job.attempts.last().map_or_else(String::new, |last| view.hosts.get(last)),
+        worker_id: or_empty(job.extra().worker),
+        worker_host: job
+            .extra()
+            .attempts
+            .last()
+            .map_or_else(String::new, |last| view.hosts.get(last)),
         short_id: view.short_id.clone(),
         status: job.status.name().to_owned(),
         scheduled_at: Some(timestamp(job.scheduled_at)),
@@ -147,24 +151,24 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         parameters: job.spec.parameters.as_ref().map(strings),
         deadline: text(job.spec.deadline.as_ref()),
         stop_timeout: text(job.spec.stop_timeout.as_ref()),
-        attempt: job.attempt_count,
+        attempt: job.extra().attempt_count,
         attempts: latest(job).iter().map(|one| attempt(one, &view.hosts)).collect(),
         wait_reason: view.wait_reason.as_ref().map_or_else(String::new, ToString::to_string),
-        line_count: job.line_count,
-        cron_id: job.cron.map_or_else(String::new, |link| link.id.to_string()),
-        cron_tick: job.cron.and_then(|link| link.tick).map(timestamp),
-        scheduled_for: job.scheduled.map(|time| timestamp(time.at)),
-        scheduled_date: job.scheduled.map_or_else(String::new, |time| time.date()),
+        line_count: job.extra().line_count,
+        cron_id: job.extra().cron.map_or_else(String::new, |link| link.id.to_string()),
+        cron_tick: job.extra().cron.and_then(|link| link.tick).map(timestamp),
+        scheduled_for: job.extra().scheduled.map(|time| timestamp(time.at)),
+        scheduled_date: job.extra().scheduled.map_or_else(String::new, |time| time.date()),
         backfill: job.is_backfill(),
-        parent_id: or_empty(job.parent),
-        children_left: has_children(job).then_some(job.children.left),
-        children_failed: has_children(job).then_some(job.children.failed),
+        parent_id: or_empty(job.extra().parent),
+        children_left: has_children(job).then_some(job.extra().children.left),
+        children_failed: has_children(job).then_some(job.extra().children.failed),
         wait_detail: view.wait_reason.as_ref().map(wait_detail),
         priority: u32::from(job.policy.priority.level()),
         unique_key: job.policy.unique_key.clone().unwrap_or_default(),
         expires_at: job.policy.expires_at.map(timestamp),
         end_reason: reason::end_reason(job).unwrap_or_default().to_owned(),
-        retried_by_id: or_empty(job.retried_by),
+        retried_by_id: or_empty(job.extra().retried_by),
         existing: view.is_existing,
         finished_at: job.finished_at().map(timestamp),
         r#where,
@@ -182,7 +186,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         when: job.after().map_or("", |after| after.when.name()).to_owned(),
         approval: job.approval().map(workflow::approval),
         started_at: job.started_at().filter(|_| !job.has_process()).map(timestamp),
-        progress: job.progress.as_deref().map(run_stats::progress),
+        progress: job.extra().progress.as_deref().map(run_stats::progress),
     }
 }
 
@@ -211,13 +215,13 @@ pub(crate) fn waited(batch: Vec<api::Waited>) -> v0::WaitJobsResponse {
 
 pub(crate) fn attempts(view: &JobView) -> v0::ListJobAttemptsResponse {
     let job = &*view.job;
-    let attempts = job.attempts.iter().map(|one| attempt(one, &view.hosts)).collect();
-    v0::ListJobAttemptsResponse { attempts, total: job.attempt_count }
+    let attempts = job.extra().attempts.iter().map(|one| attempt(one, &view.hosts)).collect();
+    v0::ListJobAttemptsResponse { attempts, total: job.extra().attempt_count }
 }
 
 /// Returns whether the job's process has ever submitted a job.
 fn has_children(job: &Job) -> bool {
-    job.children.total > 0
+    job.extra().children.total > 0
 }
 
 fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {

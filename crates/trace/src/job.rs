@@ -13,7 +13,7 @@ pub(crate) fn export(exporter: &Exporter, event: &Event) {
     let Some(job) = event.job().filter(|job| identity::is_sampled(job.id, exporter.share)) else {
         return;
     };
-    if let (Event::Claimed(_), Some(attempt)) = (event, job.attempts.last()) {
+    if let (Event::Claimed(_), Some(attempt)) = (event, job.extra().attempts.last()) {
         exporter.export(wait(job, attempt));
     }
     if let Some((attempt, end)) = event.ended_run() {
@@ -30,17 +30,17 @@ fn job_span(job: &Job) -> Span {
         KeyValue::new("stint.job.id", job.id.to_string()),
         KeyValue::new("stint.job.action", job.spec.action.to_string()),
         KeyValue::new("stint.job.status", job.status.name()),
-        KeyValue::new("stint.job.attempts", i64::from(job.attempt_count)),
+        KeyValue::new("stint.job.attempts", i64::from(job.extra().attempt_count)),
         KeyValue::new("stint.job.priority", i64::from(job.policy.priority.level())),
     ];
     if job.retry_from != job.id {
         attributes.push(KeyValue::new("stint.job.retry_from", job.retry_from.to_string()));
     }
-    if let Some(parent) = job.parent {
+    if let Some(parent) = job.extra().parent {
         attributes.push(KeyValue::new("stint.job.parent", parent.to_string()));
     }
     // Link to the separate trace of the parent job, or of the job that this one retries.
-    let first = job.parent.or((job.retry_from != job.id).then_some(job.retry_from));
+    let first = job.extra().parent.or((job.retry_from != job.id).then_some(job.retry_from));
     Span {
         name: format!("job {}", job.spec.action),
         parent: SpanId::INVALID,
@@ -53,7 +53,7 @@ fn job_span(job: &Job) -> Span {
 
 /// Builds the span from when the job became claimable to its claim.
 fn wait(job: &Job, attempt: &Attempt) -> Span {
-    let lost = job.attempts.iter().rev().nth(1).and_then(|before| before.end.as_ref());
+    let lost = job.extra().attempts.iter().rev().nth(1).and_then(|before| before.end.as_ref());
     let since = lost.map_or(job.due_since().max(job.created_at), |(at, _)| *at);
     Span {
         name: "wait".to_owned(),

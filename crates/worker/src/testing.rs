@@ -59,7 +59,7 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
         policy: Policy::default(),
         from_config: Names::default(),
         defaulted: DefaultedFields::default(),
-        more: JobExtra {
+        extra: JobExtra {
             worker: Some(worker),
             attempt_count: 1,
             attempts: vec![Attempt {

@@ -112,7 +112,7 @@ impl Progress {
         if !self.unfinished.remove(&job.id) {
             return;
         }
-        match (job.retried_by, job.status) {
+        match (job.extra().retried_by, job.status) {
             (Some(retry), _) => drop(self.unfinished.insert(retry)),
             (None, Status::Done) => self.counts.succeeded += 1,
             (None, _) => self.counts.failed += 1,

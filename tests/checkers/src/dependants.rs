@@ -96,6 +96,6 @@ impl Dependants {
     /// Returns the last job of a retry chain, or `None` if that job is unfinished.
     fn last_try(&self, id: JobId) -> Option<&Job> {
         let job = self.ended.get(&id)?;
-        job.retried_by.map_or(Some(job), |retry| self.last_try(retry))
+        job.extra().retried_by.map_or(Some(job), |retry| self.last_try(retry))
     }
 }

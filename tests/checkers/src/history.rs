@@ -238,9 +238,9 @@ impl JobSnapshot {
             job: job.id,
             status: job.status,
             updated: Some(job.last_updated),
-            attempt: job.attempt_count,
-            is_canceling: job.cancel_requested,
-            is_deleting: job.delete_requested || job.status == Status::Deleted,
+            attempt: job.extra().attempt_count,
+            is_canceling: job.extra().cancel_requested,
+            is_deleting: job.extra().delete_requested || job.status == Status::Deleted,
         }
     }
 
@@ -266,7 +266,7 @@ impl HeldLease {
     /// Returns the lease of every unfinished attempt.
     pub fn collect_from<'a>(jobs: impl Iterator<Item = &'a Arc<Job>>) -> Vec<Self> {
         let open = jobs.flat_map(|job| {
-            let open = job.attempts.iter().filter(|attempt| attempt.end.is_none());
+            let open = job.extra().attempts.iter().filter(|attempt| attempt.end.is_none());
             open.map(|attempt| Self {
                 job: job.id,
                 lease: attempt.lease,

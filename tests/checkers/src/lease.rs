@@ -43,9 +43,11 @@ impl Leases {
         self.has_gap |= entry.follows_gap;
         for event in entry.events.iter() {
             let Some(job) = event.job() else { continue };
-            let live = job.attempts.iter().filter(|attempt| attempt.end.is_none()).count();
+            let live = job.extra().attempts.iter().filter(|attempt| attempt.end.is_none()).count();
             if live
-                != usize::from(job.status.is_running() && job.ending.is_none() && job.has_process())
+                != usize::from(
+                    job.status.is_running() && job.extra().ending.is_none() && job.has_process(),
+                )
             {
                 report(format!("job {} is {}, and has {live} leases", job.id, job.status));
             }

@@ -57,10 +57,11 @@ fn logged_lines<'a>(
                 .push(format!("entry {index}: job {} has {count} lines, then {first}", job.id));
         }
         job_lines.extend(lines.iter().map(|line| line.text.as_str()));
-        if job.line_count != u64::try_from(job_lines.len()).unwrap_or(u64::MAX) {
+        if job.extra().line_count != u64::try_from(job_lines.len()).unwrap_or(u64::MAX) {
             violations.push(format!(
                 "entry {index}: job {} has wrong line count {}",
-                job.id, job.line_count
+                job.id,
+                job.extra().line_count
             ));
         }
     }

@@ -14,7 +14,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     let mut checked = BTreeSet::new();
     for (index, entry, event) in history.events() {
         let Some(job) = event.job() else { continue };
-        for attempt in &job.attempts {
+        for attempt in &job.extra().attempts {
             let Some((_, end)) = &attempt.end else { continue };
             if !checked.insert(attempt.lease) {
                 continue;

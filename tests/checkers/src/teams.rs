@@ -70,7 +70,7 @@ impl Teams {
     }
 
     fn is_on_own_worker(&self, team: &Team, job: &Job) -> bool {
-        let labels = job.worker.and_then(|worker| self.invitations.get(&worker));
+        let labels = job.extra().worker.and_then(|worker| self.invitations.get(&worker));
         team.workers.as_ref().is_none_or(|workers| labels.is_some_and(|it| workers.matches(it)))
     }
 }

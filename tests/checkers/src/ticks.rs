@@ -42,7 +42,7 @@ pub fn check_jobs(events: &[Event], report: Reporter<'_>) {
         if let Event::Submitted(job) = event
             && job.retry_from == job.id
             && !job.is_backfill()
-            && let Some(tick) = job.cron.and_then(|cron| cron.tick)
+            && let Some(tick) = job.extra().cron.and_then(|cron| cron.tick)
         {
             jobs.insert(job.id, tick);
         }

@@ -98,13 +98,13 @@ fn is_valid_event(before: Status, status: Status, event: &Event) -> bool {
     match event {
         Event::Submitted(_) => false,
         // One event covers two transitions: a job deleted while running ends and is removed immediately.
-        Event::Ended(job) if status == Deleted && job.delete_requested => {
+        Event::Ended(job) if status == Deleted && job.extra().delete_requested => {
             is_allowed(before, status) || matches!(before, CancelRequest | WorkerResurrection)
         }
         // A step can end without a process, and a process can skip its step. Both pass a status within one entry.
-        Event::Ended(job) if job.flow.is_some() && !is_allowed(before, status) => {
+        Event::Ended(job) if job.extra().flow.is_some() && !is_allowed(before, status) => {
             let is_skipped = job.end_reason().is_some_and(|reason| reason.kind.is_skip());
-            let is_at_once = before == Waiting && job.attempts.is_empty();
+            let is_at_once = before == Waiting && job.extra().attempts.is_empty();
             is_at_once && is_allowed(Running, status)
                 || is_skipped && (before, status) == (Running, Cancel)
         }

@@ -158,7 +158,7 @@ impl WorkflowProgress {
             Event::Claimed(_) | Event::Started(_) if !is_released => {
                 Some("started without being released".to_owned())
             }
-            Event::Ended(_) if job.retried_by.is_none() => {
+            Event::Ended(_) if job.extra().retried_by.is_none() => {
                 let reason = job.end_reason().map(|reason| reason.kind);
                 let end = StepEnd::new(job.status == Status::Done, reason);
                 if self.ended.insert(name.to_owned(), end).is_some() {

@@ -183,7 +183,7 @@ impl Coverage {
                 }
                 Event::Submitted(job) if job.retry_from != job.id => {
                     self.words.insert("retried");
-                    if job.parent.is_some() {
+                    if job.extra().parent.is_some() {
                         self.words.insert("a child was retried");
                     }
                 }
@@ -202,7 +202,7 @@ impl Coverage {
                 Event::Claimed(job) if job.spec.action == "unheard" => {
                     self.words.insert("ran a declared action");
                 }
-                Event::Claimed(job) if job.attempts.len() > DOZENS => {
+                Event::Claimed(job) if job.extra().attempts.len() > DOZENS => {
                     self.words.insert("had dozens of attempts");
                 }
                 _ => {}
@@ -211,10 +211,10 @@ impl Coverage {
     }
 
     fn see_end(&mut self, command: &Command, job: &Job) {
-        if let Some((_, end)) = job.attempts.last().and_then(|run| run.end.as_ref()) {
+        if let Some((_, end)) = job.extra().attempts.last().and_then(|run| run.end.as_ref()) {
             self.see_name("=", end);
         }
-        if job.parent.is_some() && job.children.total > 0 {
+        if job.extra().parent.is_some() && job.extra().children.total > 0 {
             self.words.insert("a child with children ended");
         }
         self.see_policy(job);
@@ -223,20 +223,20 @@ impl Coverage {
             && runs
                 .iter()
                 .any(|run| run.job == job.id && matches!(run.exit.cause, ExitCause::AskedToWait(_)))
-            && job.retried_by.is_some()
+            && job.extra().retried_by.is_some()
         {
             self.words.insert("its retry was asked to wait");
         }
         match job.status {
             Status::Error if is_lost => self.words.insert("failed after too many worker deaths"),
             Status::WorkerDead => self.words.insert("abandoned"),
-            Status::Done if job.children.total > 0 => {
+            Status::Done if job.extra().children.total > 0 => {
                 self.words.insert("a parent ended with its last child")
             }
-            Status::Error if job.children.failed > 0 => {
+            Status::Error if job.extra().children.failed > 0 => {
                 self.words.insert("a parent failed because of a child")
             }
-            Status::Cancel if job.children.total > 0 => {
+            Status::Cancel if job.extra().children.total > 0 => {
                 self.words.insert("a parent was canceled with its last child")
             }
             _ => false,
@@ -244,13 +244,13 @@ impl Coverage {
     }
 
     fn see_policy(&mut self, job: &Job) {
-        if job.is_expired {
+        if job.extra().is_expired {
             self.words.insert("expired");
         }
-        if job.is_expired && !job.attempts.is_empty() {
+        if job.extra().is_expired && !job.extra().attempts.is_empty() {
             self.words.insert("a reclaimed job expired");
         }
-        if job.retried_by.is_some() && job.policy.unique_key.is_some() {
+        if job.extra().retried_by.is_some() && job.policy.unique_key.is_some() {
             self.words.insert("failed and kept its key");
         }
     }

@@ -70,7 +70,7 @@ impl Disk {
             id: job.id.to_bytes(),
             scheduled_at: job.scheduled_at.as_ms(),
             action: job.spec.action.to_string(),
-            worker: job.worker.map(WorkerId::get),
+            worker: job.extra().worker.map(WorkerId::get),
             ended_at: job.last_updated.as_ms(),
             output: None,
             listed: true,

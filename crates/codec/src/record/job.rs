@@ -38,7 +38,7 @@ record! {
         retries_total,
         from_config,
         defaulted: left_out,
-        more as JobExtra {
+        extra as JobExtra {
             worker,
             delete_requested,
             cancel_requested,

@@ -104,9 +104,10 @@ mod tests {
     #[test]
     fn measurements_survive_a_checkpoint() {
         let mut job = samples::job();
-        job.attempts[0].usage = Some(USAGE);
-        job.attempts[0].host = "web1".to_owned();
-        job.progress = Some(ReportedProgress { progress: Progress::default(), at: at(1) }.into());
+        job.extra_mut().attempts[0].usage = Some(USAGE);
+        job.extra_mut().attempts[0].host = "web1".to_owned();
+        job.extra_mut().progress =
+            Some(ReportedProgress { progress: Progress::default(), at: at(1) }.into());
         round_trip::<_, pb::Job>(&job);
         let subject = Subject::Action("a".into());
         let durations = vec![Span::from_ms(1), Span::from_ms(2)];

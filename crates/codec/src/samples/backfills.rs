@@ -39,7 +39,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         BackfillTicks { id, cron: cron.clone(), after, until, ticks: vec![TIME], skipped: 5 };
     let parameters = [("shop".to_owned(), "7".to_owned())].into();
     let options = Some(Box::new(RunOptions { time: TIME, parameters }));
-    let origin = Some(Box::new(Origin { cron: super::job().cron, time: Some(TIME) }));
+    let origin = Some(Box::new(Origin { cron: super::job().extra().cron, time: Some(TIME) }));
     let firing = Firing {
         cron: cron.clone(),
         generation,
@@ -66,7 +66,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
 
 pub(crate) fn parts() -> Parts {
     let mut job = super::job();
-    job.scheduled = Some(TIME);
+    job.extra_mut().scheduled = Some(TIME);
     let stopped = BackfillStatus::Stopped(SkipReason::QueueFull);
     let all = [BackfillStatus::Running, BackfillStatus::Done, BackfillStatus::Canceled, stopped];
     let backfills = all.into_iter().zip(Rerun::ALL.into_iter().cycle()).map(|(status, rerun)| {

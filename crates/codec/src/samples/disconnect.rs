@@ -40,6 +40,6 @@ pub(crate) fn parts() -> Parts {
     let worker = Arc::make_mut(&mut parts.workers[0]);
     (worker.inherited_up_to, worker.claims) =
         (LeaseId(7), Claims { applied: 9, at_last_timeout: 8 });
-    Arc::make_mut(&mut parts.jobs[0]).attempts[0].traits.disconnect_timeout = TIMEOUT;
+    Arc::make_mut(&mut parts.jobs[0]).extra_mut().attempts[0].traits.disconnect_timeout = TIMEOUT;
     parts
 }

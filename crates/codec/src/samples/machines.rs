@@ -80,7 +80,8 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
 pub(crate) fn parts() -> Parts {
     let mut job = super::job();
     let result = JobResult::Reference { location: "/r/1".into(), bytes: 70_000, sha256: [5; 32] };
-    (job.result, job.policy.placement) = (Some(Arc::new(result)), Some(placement(Prefer::Same)));
+    (job.extra_mut().result, job.policy.placement) =
+        (Some(Arc::new(result)), Some(placement(Prefer::Same)));
     let mut worker = Arc::unwrap_or_clone(super::parts().workers.remove(0));
     let machine = RemoteIdentity {
         token: TOKEN,

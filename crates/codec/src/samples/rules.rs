@@ -79,7 +79,7 @@ pub(crate) fn parts() -> Parts {
         ..Notification::new(Occasion::Failure, weekly(), at(10))
     };
     let mut job = super::job();
-    (job.alarm, job.slow) = (Alarm::Set(at(11)), Some(Span::from_ms(12)));
+    (job.extra_mut().alarm, job.extra_mut().slow) = (Alarm::Set(at(11)), Some(Span::from_ms(12)));
     let declared = |rule| Arc::new(DeclaredRule { set: "studio".into(), rule });
     let of = RuleKey::Pool("database".into());
     Parts {

@@ -27,7 +27,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
 
 pub(crate) fn parts() -> Parts {
     let mut job = super::job();
-    job.first_day = Some(20_812);
+    job.extra_mut().first_day = Some(20_812);
     let mut cron = super::machines::cron();
     cron.history.fired_early = vec![EARLY];
     cron.history.counts.skipped.insert(SkipReason::FiredEarly, 3);

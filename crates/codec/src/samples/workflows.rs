@@ -136,8 +136,8 @@ pub(crate) fn parts() -> Parts {
     let flows = roles.map(|role| Flow { role, ..Flow::default() }).into_iter().chain([process]);
     let jobs = flows.map(|flow| {
         let mut job = super::job();
-        job.attempts.clear();
-        job.flow = Some(Box::new(flow));
+        job.extra_mut().attempts.clear();
+        job.extra_mut().flow = Some(Box::new(flow));
         Arc::new(job)
     });
     Parts { jobs: jobs.collect(), level: Level::SIXTH, ..Parts::default() }

@@ -104,7 +104,7 @@ fn of_job(job: &Job) -> usize {
         retries_total: _,
         from_config,
         defaulted: _,
-        more,
+        extra: _,
     } = job;
     let JobExtra {
         worker: _,
@@ -129,7 +129,7 @@ fn of_job(job: &Job) -> usize {
         result,
         flow,
         progress,
-    } = &**more;
+    } = job.extra();
     size_of::<Job>()
         + size_of::<JobExtra>()
         + of_spec(spec)

@@ -68,7 +68,7 @@ impl Applied {
     }
 
     fn delete_output(&self, job: &Job) -> Result<(), io::Error> {
-        if job.line_count == 0 {
+        if job.extra().line_count == 0 {
             return Ok(());
         }
         let (period, id) = (job.output_day(), job.id.to_bytes());
@@ -115,7 +115,7 @@ impl Applied {
         buffer: &mut HistoryBuffer,
     ) -> Result<(), io::Error> {
         let Some(mut job) = self.read_from_history(id, buffer)? else { return Ok(()) };
-        job.retried_by = Some(by);
+        job.extra_mut().retried_by = Some(by);
         buffer.push(record(&job));
         Ok(())
     }
@@ -211,8 +211,8 @@ fn truncated(job: &Job, bytes: usize) -> Vec<u8> {
     let parameters = Some([("stint_truncated".to_owned(), note)].into());
     job.spec = JobSpec { parameters, ..JobSpec::of(job.spec.action.clone()) };
     job.from_config = std::iter::empty().collect();
-    (job.result, job.flow) = (None, None);
-    job.attempts = job.attempts.last().cloned().into_iter().collect();
+    (job.extra_mut().result, job.extra_mut().flow) = (None, None);
+    job.extra_mut().attempts = job.extra().attempts.last().cloned().into_iter().collect();
     encode_job(&job)
 }
 
@@ -222,8 +222,8 @@ fn record(job: &Job) -> Record {
     let body = if is_deleted {
         let mut tombstone = job.clone();
         tombstone.spec.parameters = None;
-        tombstone.line_count = 0;
-        tombstone.result = None;
+        tombstone.extra_mut().line_count = 0;
+        tombstone.extra_mut().result = None;
         encode_job(&tombstone)
     } else {
         encode_job(job)
@@ -235,9 +235,9 @@ fn record(job: &Job) -> Record {
         id: job.id.to_bytes(),
         scheduled_at: job.scheduled_at.as_ms(),
         action,
-        worker: job.worker.map(stint_core::WorkerId::get),
+        worker: job.extra().worker.map(stint_core::WorkerId::get),
         ended_at: job.last_updated.as_ms(),
-        output: (!is_deleted && job.line_count > 0).then(|| job.output_day()),
+        output: (!is_deleted && job.extra().line_count > 0).then(|| job.output_day()),
         listed: !is_deleted,
         body,
     }

@@ -106,7 +106,8 @@ impl WorkflowRuns<'_> {
             let status = self.status_of(step.root)?;
             return Ok(status.is_none() || is_outdated && status == Some(Status::Deleted));
         }
-        let Some(next) = job.retried_by.filter(|_| is_outdated && job.workflow_run().is_some())
+        let Some(next) =
+            job.extra().retried_by.filter(|_| is_outdated && job.workflow_run().is_some())
         else {
             return Ok(is_outdated);
         };
@@ -142,7 +143,7 @@ fn records(state: &StateStore, ids: &[[u8; 16]]) -> Result<Vec<Sizes>, stint_sto
     for id in ids {
         // Another compaction job may have removed it concurrently.
         let Some(body) = state.get(id)? else { continue };
-        records.push((body.len(), decoded(&body).map(|job| job.line_count)));
+        records.push((body.len(), decoded(&body).map(|job| job.extra().line_count)));
     }
     Ok(records)
 }

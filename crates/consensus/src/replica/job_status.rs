@@ -21,7 +21,7 @@ impl Replica {
             if pending.is_empty() {
                 break;
             }
-            let map = |slot, job: &Job| (slot, job.status, job.retried_by);
+            let map = |slot, job: &Job| (slot, job.status, job.extra().retried_by);
             let found = self.map_jobs(pending, map).await?;
             let retries = found.into_iter().filter_map(|(slot, status, retried_by)| {
                 *statuses.get_mut(slot)? = Some(status);

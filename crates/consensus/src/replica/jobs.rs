@@ -129,7 +129,7 @@ impl Replica {
         let (period, id) = (job.output_day(), job.id.to_bytes());
         let mut first = first;
         for _ in 0..GAPS_PER_READ_MAX {
-            if first >= job.line_count || lines_max == 0 {
+            if first >= job.extra().line_count || lines_max == 0 {
                 break;
             }
             let output = requests.node.applied.store().output.clone();

@@ -87,7 +87,7 @@ fn result_of(applied: &Applied, item: &Item) -> Result<Option<String>, Error> {
         return Ok(Some(null()));
     };
     let job = find_job(applied, id)?.filter(|job| job.status != Status::Deleted);
-    Ok(job.map(|job| job.result.as_ref().map_or_else(null, |result| result.to_json())))
+    Ok(job.map(|job| job.extra().result.as_ref().map_or_else(null, |result| result.to_json())))
 }
 
 /// Looks up a job in the order in which it moves from the state to history, so that it cannot be missed.

@@ -124,11 +124,11 @@ impl BackupPoint {
             ..pb::BackupAbout::default()
         };
         describe_secrets(&mut about, &parts);
-        let live = parts.jobs.iter().filter(|job| job.line_count > 0);
+        let live = parts.jobs.iter().filter(|job| job.extra().line_count > 0);
         let live = live.map(|job| Lines {
             period: job.output_day(),
             job: job.id.to_bytes(),
-            count: job.line_count,
+            count: job.extra().line_count,
         });
         let live = live.collect();
         let header = CheckpointHeader { index, header };
@@ -169,7 +169,7 @@ impl Writer {
                 let Some(period) = record.output else { continue };
                 let job = decode_job(&record.body);
                 let job = job.map_err(Error::failed)?;
-                let lines = Lines { period, job: record.id, count: job.line_count };
+                let lines = Lines { period, job: record.id, count: job.extra().line_count };
                 self.lines(&lines, &mut output, &mut encoder)?;
             }
         }

@@ -100,7 +100,7 @@ fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Arc<Job>>,
                 // The job is already in memory, but its size still counts, to bound the rendered response.
                 let parameters = job.spec.parameters.iter().flatten();
                 bytes += parameters.map(|(name, value)| name.len() + value.len()).sum::<usize>();
-                bytes += job.result.as_ref().map_or(0, |result| result.text_bytes());
+                bytes += job.extra().result.as_ref().map_or(0, |result| result.text_bytes());
                 job
             }
             // The job may have been deleted since its key was read.

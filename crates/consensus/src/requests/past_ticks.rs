@@ -73,7 +73,7 @@ impl Requests {
 impl CronJobs {
     /// Records a job, and returns whether it belongs to the cron.
     fn add(&mut self, job: &Job) -> bool {
-        let is_own = job.cron.is_some_and(|link| link.id == self.cron.id);
+        let is_own = job.extra().cron.is_some_and(|link| link.id == self.cron.id);
         if is_own && job.status != Status::Deleted {
             let jobs = self.by_tick.entry(job.scheduled_time().at).or_default();
             jobs.latest = jobs.latest.max((job.sequence, job.status == Status::Done));
@@ -110,7 +110,7 @@ impl CronJobs {
                 Err(error) => return Ok(Err(error)),
             };
             if self.add(&job) {
-                ids.extend(job.retried_by);
+                ids.extend(job.extra().retried_by);
             }
         }
         Ok(Ok(()))

@@ -52,7 +52,7 @@ impl Requests {
 
 impl EarlyTicks {
     fn add(&mut self, job: &Job) {
-        let Some(link) = job.cron else { return };
+        let Some(link) = job.extra().cron else { return };
         if let Some(tick) = link.tick.filter(|tick| *tick > self.after) {
             self.by_cron.entry(link.id).or_default().push(TickRange { first: tick, last: tick });
         }

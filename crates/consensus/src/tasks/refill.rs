@@ -28,7 +28,7 @@ enum Scope {
 impl Scope {
     fn contains(&self, job: &Job) -> bool {
         let period = job.output_day();
-        job.line_count > 0
+        job.extra().line_count > 0
             && match self {
                 Self::All => true,
                 Self::Periods(periods) => periods.contains(&period),
@@ -143,7 +143,7 @@ impl Requests {
     async fn refill_job(&self, job: &Job, incomplete: &mut BTreeSet<u32>) -> Result<(), Error> {
         let (period, id) = (job.output_day(), job.id.to_bytes());
         let mut next = 0;
-        while next < job.line_count {
+        while next < job.extra().line_count {
             let output = self.node.applied.store().output.clone();
             let local =
                 self.node.blocking(move || output.read(period, &id, next, LINES_BYTES_MAX)).await?;

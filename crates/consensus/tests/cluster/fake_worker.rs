@@ -134,6 +134,7 @@ pub(crate) async fn read(replica: &Replica, id: JobId) -> Arc<Job> {
 /// Asserts that a replica serves all lines of a job.
 pub(crate) async fn assert_all_lines(replica: &Replica, job: &Job) {
     let found = replica.lines(job, 0, 10_000).await.expect("lines");
-    let expected: Vec<_> = (0..job.line_count).map(|number| (number, line(number))).collect();
+    let expected: Vec<_> =
+        (0..job.extra().line_count).map(|number| (number, line(number))).collect();
     assert_eq!(found, expected, "the lines of {} on {replica:?}", job.id);
 }

@@ -54,7 +54,7 @@ async fn output_is_refilled_after_a_snapshot() {
     let (purged, _) = cluster.node(absent).log.purged().expect("a snapshot was installed");
     assert!(first.is_none_or(|first| first > purged), "{first:?} after {purged}");
     until("the output to be fetched", async || {
-        jobs.iter().all(|job| cluster.local_lines(absent, job) == job.line_count)
+        jobs.iter().all(|job| cluster.local_lines(absent, job) == job.extra().line_count)
     })
     .await;
     let other = 3 - absent - here;
@@ -78,7 +78,7 @@ async fn an_unfinished_refill_resumes_after_a_restart() {
     }
     cluster.start_one(absent).await;
     until("the rest to be fetched", async || {
-        jobs.iter().skip(1).all(|job| cluster.local_lines(absent, job) == job.line_count)
+        jobs.iter().skip(1).all(|job| cluster.local_lines(absent, job) == job.extra().line_count)
     })
     .await;
     cluster.stop(absent).await;
@@ -89,8 +89,10 @@ async fn an_unfinished_refill_resumes_after_a_restart() {
             .expect("storage works");
     }
     cluster.start_one(absent).await;
-    until("the lines to be fetched", async || cluster.local_lines(absent, &job) == job.line_count)
-        .await;
+    until("the lines to be fetched", async || {
+        cluster.local_lines(absent, &job) == job.extra().line_count
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,7 +119,7 @@ async fn lost_output_is_reported_until_it_is_refilled() {
     until("the warning to go away", async || warnings().is_empty()).await;
     for job in jobs.iter().filter(|job| job.output_day() == day) {
         let here = cluster.local_lines(damaged, job);
-        assert_eq!(here, job.line_count, "lines of {} are back", job.id);
+        assert_eq!(here, job.extra().line_count, "lines of {} are back", job.id);
         let found = cluster.replica(damaged).lines(job, 0, 1).await.expect("a line");
         assert_eq!(found, [(0, line(0))]);
     }

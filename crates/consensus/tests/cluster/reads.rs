@@ -22,7 +22,7 @@ async fn a_write_is_immediately_visible_on_every_replica() {
         let lease = fake.claim(replica, id).await;
         assert_everywhere(&cluster, id, |job| job.lease() == Some(lease)).await;
         fake.print(replica, (id, lease), 0, 3).await;
-        assert_everywhere(&cluster, id, |job| job.line_count == 3).await;
+        assert_everywhere(&cluster, id, |job| job.extra().line_count == 3).await;
         fake.finish(replica, (id, lease)).await;
         assert_everywhere(&cluster, id, |job| job.status == Status::Done).await;
         propose(replica, Command::Delete { job: id }).await;

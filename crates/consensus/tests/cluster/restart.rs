@@ -66,7 +66,7 @@ async fn restart(cluster: &mut Cluster, jobs: &[Job]) {
         for job in jobs {
             assert_eq!(*read(replica, job.id).await, *job, "on replica {number}");
             if job.status != Status::Deleted {
-                assert_eq!(cluster.local_lines(number, job), job.line_count, "of {job:?}");
+                assert_eq!(cluster.local_lines(number, job), job.extra().line_count, "of {job:?}");
                 assert_all_lines(replica, job).await;
             }
         }

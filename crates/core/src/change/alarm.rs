@@ -45,7 +45,7 @@ pub(crate) fn raise_due(state: &mut State, events: &mut Events) {
 }
 
 fn raise_of_job(state: &mut State, events: &mut Events, id: JobId, at: Timestamp) {
-    let job = state.change(id, |job| job.alarm = Alarm::Raised(at));
+    let job = state.change(id, |job| job.extra_mut().alarm = Alarm::Raised(at));
     let of_workflow = || job.started_at().filter(|_| job.is_started_workflow());
     let started_at = job.running_attempt().map(|attempt| attempt.started_at).or_else(of_workflow);
     let (occasion, detail) = match started_at {

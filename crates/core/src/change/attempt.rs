@@ -47,35 +47,36 @@ pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Option<A
     });
     Some(state.change(id, |job| {
         job.end_attempt(now, end);
-        job.token = None;
+        job.extra_mut().token = None;
     }))
 }
 
 /// Removes one run from its worker. The job either ends or becomes claimable again.
 pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
     let Some(job) = end_run(state, id, loss.attempt_end()) else { return };
-    let worker = job.worker.filter(|_| loss != Loss::Shutdown);
+    let worker = job.extra().worker.filter(|_| loss != Loss::Shutdown);
     let what = if loss == Loss::Outage { "lost its lease" } else { "died" };
     let worker = worker.map(|id| notify::worker_name(state, id));
     let detail = worker.map(|worker| format!("worker {worker} {what} while it ran the job"));
     if let Some(detail) = &detail {
         notify::notify_job(state, events, &job, Occasion::WorkerLost, detail.clone());
     }
-    let on_loss = job.attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
+    let on_loss =
+        job.extra().attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
     let (status, now) = (loss.status(), state.now);
     if job.status == Status::CancelRequest {
         state.change(id, |job| job.set_status(status, now));
         ending::end(state, events, id, Status::Cancel);
     } else if on_loss == OnWorkerLoss::Abandon {
         ending::end(state, events, id, status);
-    } else if job.attempt_count >= limits::ATTEMPTS_MAX
-        || loss == Loss::Death && job.reclaims >= limits::RECLAIMS_MAX
+    } else if job.extra().attempt_count >= limits::ATTEMPTS_MAX
+        || loss == Loss::Death && job.extra().reclaims >= limits::RECLAIMS_MAX
     {
         ending::conclude(state, events, id, Ending::Failure);
     } else {
         let job = state.change(id, |job| {
             job.set_status(status, now);
-            job.reclaims += u32::from(loss == Loss::Death);
+            job.extra_mut().reclaims += u32::from(loss == Loss::Death);
         });
         events.push(Event::WorkerLost(Arc::clone(&job)));
         events.push(Event::Due(Arc::clone(&job)));
@@ -90,7 +91,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
 /// Notifies the `failure` notifiers that a run was lost in spite of its timeout, unless `worker_lost` is set.
 fn notify_lost(state: &mut State, events: &mut Events, job: &Job, detail: String) {
     let had_timeout =
-        job.attempts.last().is_some_and(|run| run.traits.disconnect_timeout.is_some());
+        job.extra().attempts.last().is_some_and(|run| run.traits.disconnect_timeout.is_some());
     if !had_timeout || state.notification_of(job).is_some() {
         return;
     }

@@ -113,7 +113,7 @@ impl Batch {
             new.insert(shape);
             submit::fits_shapes(state, action, new.len())?;
         }
-        if let Some(root) = job.parent.map(|parent| state.root_of(parent)) {
+        if let Some(root) = job.extra().parent.map(|parent| state.root_of(parent)) {
             let live = state.family.descendants.get(&root).copied().unwrap_or(0);
             let all = self.descendants.entry(root).or_insert(live);
             *all += 1 + steps;

@@ -31,7 +31,9 @@ pub(crate) fn delete(state: &mut State, events: &mut Events, id: JobId) -> Reply
         None => events.push(Event::Deleted(id)),
         Some(job) if job.is_unstarted() => ending::end(state, events, id, Status::Deleted),
         Some(_) => {
-            let is_run = state.change(id, |job| job.delete_requested = true).is_started_workflow();
+            let is_run = state
+                .change(id, |job| job.extra_mut().delete_requested = true)
+                .is_started_workflow();
             cancellation::stop(state, events, id);
             if is_run {
                 state.consequences.push(ConsequenceKind::CancelDescendants.of(id));

@@ -31,7 +31,7 @@ pub(crate) fn cancel_if_needed(state: &mut State, events: &mut Events, id: JobId
 pub(crate) fn stop(state: &mut State, events: &mut Events, id: JobId) {
     let now = state.now;
     let job = state.change(id, |job| {
-        job.cancel_requested = true;
+        job.extra_mut().cancel_requested = true;
         if job.status == Status::Running {
             job.set_status(Status::CancelRequest, now);
         }
@@ -75,7 +75,7 @@ pub(crate) fn cancel_descendants(state: &mut State, id: JobId) {
 pub(crate) fn canceled_with(run: &Job) -> EndReason {
     let detail = if run.started_at().is_none() {
         "its run did not start"
-    } else if run.cancel_requested {
+    } else if run.extra().cancel_requested {
         "its run was canceled"
     } else {
         "its run reached its deadline"

@@ -47,7 +47,7 @@ pub(crate) fn claim(
         let job = state.change(*job, |job| {
             job.set_status(Status::Running, now);
             job.begin_attempt(Attempt {
-                number: job.attempt_count + 1,
+                number: job.extra().attempt_count + 1,
                 worker: id,
                 host: host.clone(),
                 epoch,

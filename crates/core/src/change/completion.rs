@@ -35,7 +35,7 @@ fn complete_one(
     // Holding the record makes the changes below copy it, so hold it only for a retry.
     let failed = retry.map(|retry| (Arc::clone(job), retry));
     if retry.is_some() {
-        state.change(id, |job| job.retried_by = retry);
+        state.change(id, |job| job.extra_mut().retried_by = retry);
     }
     let ended = state.leave(events, id, status);
     match failed {
@@ -47,11 +47,11 @@ fn complete_one(
     // `status` is from before a requested deletion, which does not undo a success.
     let is_skipped = ended.conclusion() == Conclusion::Skipped;
     let has_failed = status != Status::Done && !is_skipped && retry.is_none();
-    let parent = state.change(ended.parent?, |parent| {
-        parent.children.left -= 1;
-        parent.children.failed += u32::from(has_failed);
+    let parent = state.change(ended.extra().parent?, |parent| {
+        parent.extra_mut().children.left -= 1;
+        parent.extra_mut().children.failed += u32::from(has_failed);
     });
-    Some((parent.id, parent.ending.filter(|_| parent.children.left == 0)?))
+    Some((parent.id, parent.extra().ending.filter(|_| parent.extra().children.left == 0)?))
 }
 
 /// Drops the data that a job needed only while it was unfinished, so that history does not store it.
@@ -65,7 +65,7 @@ fn drop_working_data(job: &mut Job) {
 
 fn final_status(job: &Job, ending: Ending) -> Status {
     match ending {
-        Ending::Success if job.children.failed == 0 => Status::Done,
+        Ending::Success if job.extra().children.failed == 0 => Status::Done,
         Ending::Success | Ending::Final(Status::WorkerDead | Status::WorkerShutdown)
             if job.status == Status::CancelRequest =>
         {

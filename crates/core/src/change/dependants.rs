@@ -28,13 +28,13 @@ fn predecessor_ended(state: &mut State, ended: &Job) {
         state.change(id, |job| {
             let all = job.flow_mut().after.iter_mut().flat_map(|after| &mut after.jobs);
             for predecessor in all.filter(|one| one.job == ended.id) {
-                match ended.retried_by {
+                match ended.extra().retried_by {
                     Some(retry) => predecessor.job = retry,
                     None => predecessor.conclusion = Some(ended.conclusion()),
                 }
             }
         });
-        state.flows.dependencies.extend(ended.retried_by.map(|retry| (retry, id)));
+        state.flows.dependencies.extend(ended.extra().retried_by.map(|retry| (retry, id)));
         state.consequences.defer(ConsequenceKind::Review.of(id));
     }
 }
@@ -42,7 +42,7 @@ fn predecessor_ended(state: &mut State, ended: &Job) {
 /// Records the end of a step's job in its run. If the job is retried, the step continues with the retry.
 fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
     let now = state.now;
-    let bytes = job.result.as_deref().map_or(0, JobResult::text_bytes);
+    let bytes = job.extra().result.as_deref().map_or(0, JobResult::text_bytes);
     let has_space = state.parameter_bytes <= limits::LIVE_PARAMETER_BYTES_MAX
         || state.meter.is_small(count(bytes));
     state.resize(link.run, |parent| {
@@ -51,14 +51,14 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
         let step = run.workflow.steps().get(link.index).zip(run.steps.get_mut(link.index));
         let (step, record) = step.expect("a step's index is valid in its run");
         record.started_at = record.started_at.or_else(|| job.started_at());
-        if let Some(retry) = job.retried_by {
+        if let Some(retry) = job.extra().retried_by {
             record.job = retry;
             return;
         }
         (record.state, record.ended_at) = (job.final_step_state(), Some(now));
         record.reason = job.end_reason().map(|reason| reason.kind);
         record.items = job.fan_out().filter(|_| job.started_at().is_some()).map(|own| own.counts);
-        record.set_result(job.result.as_deref());
+        record.set_result(job.extra().result.as_deref());
         if record.state.is_failure() && !step.may_fail && !is_canceled && run.failure.is_none() {
             run.failure = Some(failure_of(job, link.name.clone()));
         }
@@ -69,10 +69,10 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
 
 /// Records the end of an item's job in its fan-out. If the job is retried, the item continues with the retry.
 fn item_ended(state: &mut State, job: &Job, link: &StepLink, index: usize) {
-    let parent = job.parent.expect("an item is a child of its fan-out");
+    let parent = job.extra().parent.expect("an item is a child of its fan-out");
     state.change(parent, |parent| {
         let own = parent.fan_out_mut();
-        if let Some(retry) = job.retried_by {
+        if let Some(retry) = job.extra().retried_by {
             return own.items.set(index, Item { job: Some(retry), conclusion: None });
         }
         let conclusion = job.conclusion();
@@ -100,7 +100,7 @@ fn failure_of(job: &Job, step: String) -> StepFailure {
         let detail = format!("{detail} ({failed} of {total} items failed)");
         return StepFailure { detail, ..item.clone() };
     }
-    let detail = if job.is_expired {
+    let detail = if job.extra().is_expired {
         "it expired before it started".to_owned()
     } else if matches!(job.status, Status::Cancel | Status::Deleted) {
         "it was canceled".to_owned()
@@ -112,7 +112,7 @@ fn failure_of(job: &Job, step: String) -> StepFailure {
 
 /// Counts a finished job for its backfill, or lets its retry take its place.
 fn backfill_job_ended(state: &mut State, job: &Job) {
-    let link = job.cron.filter(|_| job.is_backfill());
+    let link = job.extra().cron.filter(|_| job.is_backfill());
     let Some(cron) = link.and_then(|link| state.crons.key_of(&job.spec.action, link.id)) else {
         return;
     };
@@ -120,7 +120,7 @@ fn backfill_job_ended(state: &mut State, job: &Job) {
         if !backfill.jobs.remove(&job.id) {
             return;
         }
-        if let Some(retry) = job.retried_by {
+        if let Some(retry) = job.extra().retried_by {
             backfill.jobs.insert(retry);
         } else if job.status == Status::Done {
             backfill.counts.succeeded += 1;

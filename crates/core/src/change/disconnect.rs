@@ -23,7 +23,7 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, command: Disconnect)
         Disconnect::Expire(seen) => {
             let is_current = state.disconnected_run(seen.job).is_some_and(|(run, _)| run == seen);
             let worker =
-                state.jobs.get(&seen.job).filter(|_| is_current).and_then(|job| job.worker);
+                state.jobs.get(&seen.job).filter(|_| is_current).and_then(|job| job.extra().worker);
             let worker = worker.ok_or(Refusal::StaleLease { job: seen.job, lease: seen.lease })?;
             release(state, events, worker, [seen.job]);
             Ok(Reply::Ok)

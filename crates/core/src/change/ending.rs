@@ -13,11 +13,11 @@ use crate::state::State;
 /// Ends a job once all its children have finished. Unless the job succeeded, its children are canceled.
 pub(crate) fn conclude(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
     let Some(job) = state.jobs.get(&id) else { return };
-    if job.children.left == 0 {
+    if job.extra().children.left == 0 {
         return completion::complete(state, events, id, ending);
     }
-    let job = state.change(id, |job| job.ending = Some(ending));
-    if ending != Ending::Success || job.cancel_requested {
+    let job = state.change(id, |job| job.extra_mut().ending = Some(ending));
+    if ending != Ending::Success || job.extra().cancel_requested {
         state.consequences.push(ConsequenceKind::CancelChildren.of(id));
     }
     events.push(Event::AwaitsChildren(job));
@@ -30,7 +30,7 @@ pub(crate) fn end(state: &mut State, events: &mut Events, id: JobId, status: Sta
 
 /// Cancels a claimable or blocked job and marks it as expired.
 pub(crate) fn expire(state: &mut State, events: &mut Events, id: JobId) {
-    state.change(id, |job| job.is_expired = true);
+    state.change(id, |job| job.extra_mut().is_expired = true);
     end(state, events, id, Status::Cancel);
 }
 

@@ -37,7 +37,7 @@ pub(crate) fn note_success(state: &mut State, subject: &Subject, job: &Job) {
         if !is_everywhere {
             health.workers.clear();
         } else if let Some(alarm) =
-            job.attempts.last().and_then(|run| health.workers.get_mut(&run.worker))
+            job.extra().attempts.last().and_then(|run| health.workers.get_mut(&run.worker))
         {
             *alarm = next;
         }

@@ -22,7 +22,7 @@ pub(crate) fn give_token(
     if belongs_to_other || state.tokens.contains_key(&token) {
         return Err(Refusal::TokenTaken(token));
     }
-    state.change(id, |job| job.token = Some(hash));
+    state.change(id, |job| job.extra_mut().token = Some(hash));
     Ok(Reply::Ok)
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn may_have_child(state: &State, parent: Parent) -> Result<(), Refusa
     if job.status != Status::Running {
         return Err(Refusal::NoMoreChildren(id));
     }
-    job.worker.map_or(Ok(()), |worker| state.check_not_revoked_or_forgotten(worker))?;
+    job.extra().worker.map_or(Ok(()), |worker| state.check_not_revoked_or_forgotten(worker))?;
     at_most("number of ancestors", state.ancestors(id).count() + 1, limits::GENERATIONS_MAX)?;
     let root = state.root_of(id);
     if state.family.descendants.get(&root).is_some_and(|count| *count >= limits::DESCENDANTS_MAX) {

@@ -29,11 +29,11 @@ pub(crate) fn finish(
             if let Some(result) = run.result.filter(|_| !is_cut_short) {
                 result_within_limits(&result, bytes_max)?;
                 state.parameter_bytes += count(result.text_bytes());
-                state.change(run.job, |job| job.result = Some(result));
+                state.change(run.job, |job| job.extra_mut().result = Some(result));
             }
             if run.usage.is_some() {
                 state.change(run.job, |job| {
-                    if let Some(attempt) = job.attempts.last_mut() {
+                    if let Some(attempt) = job.extra_mut().attempts.last_mut() {
                         attempt.usage = run.usage;
                     }
                 });
@@ -85,7 +85,7 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit) {
 fn wait_at_least(state: &mut State, id: JobId, span: Span) {
     state.change(id, |job| {
         let wait = retry::backoff_of(job).max(span);
-        if let Some(run) = job.attempts.last_mut() {
+        if let Some(run) = job.extra_mut().attempts.last_mut() {
             run.traits.backoff = Backoff::constant(wait);
         }
     });

@@ -24,7 +24,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         return step_ended(state, events, job, run);
     }
     let retried =
-        job.retry_chain.and_then(|previous| state.healths.failing_subject(previous.first));
+        job.extra().retry_chain.and_then(|previous| state.healths.failing_subject(previous.first));
     let repeats_failure = retried.is_some();
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
     let is_reported = state.notification_of(job).is_none();
@@ -40,7 +40,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         }
     // An expired retry counts as a failure, because the failure before it was not final and was never
     // reported.
-    } else if job.has_failed_permanently() || job.is_expired && job.retry_from != job.id {
+    } else if job.has_failed_permanently() || job.extra().is_expired && job.retry_from != job.id {
         let what = fail(state, subject, run, Some(job.first()));
         if is_reported {
             let host = notify::host_of(state, job);
@@ -48,7 +48,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         }
     } else {
         state.healths.change(&subject, |health| health.last = Some(run));
-        if job.is_expired {
+        if job.extra().is_expired {
             let detail = "the job expired before it started".to_owned();
             notify::notify_job(state, events, job, Occasion::Skipped, detail);
         }
@@ -82,7 +82,7 @@ fn step_ended(state: &mut State, events: &mut Events, job: &Job, run: LastRun) {
 /// with the last job of a tick that failed on no worker. Jobs that wait for an unavailable worker are
 /// ignored.
 fn may_fail_elsewhere(state: &State, subject: &Subject, job: &Job) -> bool {
-    let Some(link) = job.policy.pinned_to().and(job.cron) else { return false };
+    let Some(link) = job.policy.pinned_to().and(job.extra().cron) else { return false };
     let Some(failing) = state.health(subject).and_then(|health| health.failing) else {
         return false;
     };
@@ -90,7 +90,7 @@ fn may_fail_elsewhere(state: &State, subject: &Subject, job: &Job) -> bool {
     let is_open = |other: &JobId| {
         let Some(other) = state.jobs.get(other) else { return false };
         let worker = other.policy.pinned_to().and_then(|id| state.workers.get(&id));
-        other.cron == job.cron && worker.is_some_and(|worker| worker.is_ready())
+        other.extra().cron == job.extra().cron && worker.is_some_and(|worker| worker.is_ready())
     };
     failing.last.at >= link.tick.unwrap_or(job.created_at)
         || others.take(limits::WORKERS_MAX).any(is_open)
@@ -169,10 +169,12 @@ pub(crate) fn cause(job: &Job) -> String {
     if let Some(reason) = job.end_reason() {
         return reason.detail.clone();
     }
-    let end = job.attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
-    match end.filter(|_| !job.is_expired) {
+    let end = job.extra().attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
+    match end.filter(|_| !job.extra().is_expired) {
         None => format!("job {} failed, and its retry expired before it started", job.retry_from),
-        Some(AttemptEnd::Exited(0)) => format!("{} of its children failed", job.children.failed),
+        Some(AttemptEnd::Exited(0)) => {
+            format!("{} of its children failed", job.extra().children.failed)
+        }
         Some(AttemptEnd::Exited(code)) => format!("exit code {code}"),
         Some(AttemptEnd::Signaled(signal)) => format!("killed by signal {signal}"),
         Some(AttemptEnd::DeadlineExceeded) => "stopped at its deadline".to_owned(),

@@ -265,14 +265,14 @@ fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
     for job in jobs_of(state, id, Status::WorkerResurrection) {
         let now = state.now;
         let Some(record) = state.jobs.get(&job) else { continue };
-        if record.cancel_requested {
+        if record.extra().cancel_requested {
             ending::end(state, events, job, Status::Cancel);
             consequence::follow(state, events);
             continue;
         }
         let job = state.change(job, |job| {
             job.set_status(Status::Waiting, now);
-            job.worker = None;
+            job.extra_mut().worker = None;
         });
         events.push(Event::Resurrected(Arc::clone(&job)));
         events.push(Event::Due(job));
@@ -284,7 +284,7 @@ fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
 fn jobs_of(state: &State, worker: WorkerId, status: Status) -> Vec<JobId> {
     let keys = state.index.keys(None, Some(worker)).into_iter().flatten();
     keys.filter_map(|key| state.jobs.get(&key.id))
-        .filter(|job| job.status == status && job.ending.is_none())
+        .filter(|job| job.status == status && job.extra().ending.is_none())
         .map(|job| job.id)
         .collect()
 }

@@ -25,7 +25,7 @@ pub(crate) fn append(
     NewLines { first, mut lines }: NewLines,
 ) -> Answer {
     let job = state.job_under_lease(worker, epoch, id, lease)?;
-    let known = job.line_count;
+    let known = job.extra().line_count;
     if first > known {
         return Err(Refusal::LineGap { job: id, expected: known, got: first });
     }
@@ -40,7 +40,7 @@ pub(crate) fn append(
     if end > known {
         let skipped = usize::try_from(known - first).unwrap_or(usize::MAX);
         lines.drain(..skipped.min(lines.len()));
-        let job = state.change(id, |job| job.line_count = end);
+        let job = state.change(id, |job| job.extra_mut().line_count = end);
         events.push(Event::LinesAppended { job, first: known, lines });
     }
     Ok(Reply::LinesAppended { line_count: end.max(known) })

@@ -32,7 +32,7 @@ pub(crate) fn waiting_job(
         retries_total: retries,
         from_config: given.parameters.into_iter().collect(),
         defaulted: given.defaulted,
-        more: JobExtra::default().into(),
+        extra: JobExtra::default().into(),
     }
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn inherited_time(state: &State, job: &Job) -> Option<ScheduledTime> 
 /// Sets the `late` and `slow` alarms of a new job from its schedule or action. A blocked job gets them at its release.
 pub(crate) fn set_alarms(state: &State, job: &mut Job) {
     if let Some(alarms) = alarms_of(state, job) {
-        (job.alarm, job.slow) = alarms;
+        (job.extra_mut().alarm, job.extra_mut().slow) = alarms;
     }
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn alarms_of(state: &State, job: &Job) -> Option<(Alarm, Option<Span>
 /// Returns the time from which lateness is measured: the tick for a cron job, even when catching up. A job
 /// that a client backdates is only due from its creation.
 pub(crate) fn due_at(job: &Job) -> Timestamp {
-    if job.cron.is_some() && !job.is_for_past_tick() {
+    if job.extra().cron.is_some() && !job.is_for_past_tick() {
         job.scheduled_at
     } else {
         job.due_since().max(job.created_at)

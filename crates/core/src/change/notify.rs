@@ -51,7 +51,7 @@ pub(crate) fn host_of(state: &State, job: &Job) -> String {
     let worker = placements.find(|one| one.is_for_one_host()).and_then(|placement| {
         let mut allowed = state.workers().filter(|it| state.team_allows(it, &job.spec.action));
         let selected = || allowed.find(|worker| placement.allows(worker)).map(|it| it.id);
-        placement.worker.or(job.attempts.last().map(|run| run.worker)).or_else(selected)
+        placement.worker.or(job.extra().attempts.last().map(|run| run.worker)).or_else(selected)
     });
     worker.map(|id| host_name(state, id)).unwrap_or_default()
 }

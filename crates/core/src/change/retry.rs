@@ -11,7 +11,7 @@ use crate::state::State;
 pub(crate) fn id_for(state: &State, failing: &Job) -> Option<JobId> {
     let is_due = failing.retries_left > 0 && failing.status != Status::CancelRequest;
     let has_worker = failing.policy.pinned_to().is_none_or(|id| state.workers.contains_key(&id));
-    let end = failing.attempts.last().and_then(|run| run.end.as_ref());
+    let end = failing.extra().attempts.last().and_then(|run| run.end.as_ref());
     let is_refused = state.level >= Level::SIXTH
         && failing.spec.action.starts_with(SENDER_PREFIX)
         && matches!(end, Some((_, AttemptEnd::Exited(SENDER_EXIT_REFUSED))));
@@ -26,7 +26,8 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
     let mut spec = failed.spec.clone();
     if state.level >= Level::SIXTH
         && spec.action.starts_with(SENDER_PREFIX)
-        && let (Some(parameters), Some(run)) = (&mut spec.parameters, failed.attempts.last())
+        && let (Some(parameters), Some(run)) =
+            (&mut spec.parameters, failed.extra().attempts.last())
     {
         parameters.insert(State::FAILED_ON.to_owned(), run.worker.to_string());
     }
@@ -35,15 +36,15 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
     job.retry_from = failed.id;
     job.scheduled_at = state.now.plus(backoff_of(failed));
     job.retries_left = failed.retries_left - 1;
-    job.more = JobExtra {
+    job.extra = JobExtra {
         retry_chain,
-        parent: failed.parent,
-        cron: failed.cron,
+        parent: failed.extra().parent,
+        cron: failed.extra().cron,
         scheduled: new_job::inherited_time(state, failed),
         ..JobExtra::default()
     }
     .into();
-    if let Some(flow) = failed.flow.as_ref().filter(|flow| flow.step.is_some()) {
+    if let Some(flow) = failed.extra().flow.as_ref().filter(|flow| flow.step.is_some()) {
         let (step, inputs) = (flow.step.clone(), flow.inputs.clone());
         *job.flow_mut() = Flow { step, inputs, uses_reserve: flow.uses_reserve, ..Flow::default() };
     }
@@ -53,6 +54,6 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
 
 /// Returns the delay before this job's retry.
 pub(crate) fn backoff_of(failed: &Job) -> Span {
-    let backoff = failed.attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
+    let backoff = failed.extra().attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
     backoff.wait(failed.retries_total.saturating_sub(failed.retries_left), failed.id)
 }

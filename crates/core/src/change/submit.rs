@@ -92,7 +92,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
     let mut job = waiting_job(state, new.id, new.spec, new.policy, retries, given);
     job.retry_from = new.retry_from.unwrap_or(new.id);
     job.scheduled_at = new.scheduled_at.unwrap_or(state.now);
-    job.more =
+    job.extra =
         JobExtra { retry_chain: new.retry_chain, parent, cron, scheduled, ..JobExtra::default() }
             .into();
     workflow::create::prepare(state, &mut job)?;

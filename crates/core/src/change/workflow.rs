@@ -49,7 +49,7 @@ pub(crate) fn time_out(state: &mut State, events: &mut Events, id: JobId) {
 /// released or skipped a blocked job.
 pub(crate) fn update_reply(state: &State, events: &[Event], reply: &mut Answer) {
     if let Ok(Reply::Submitted(job)) = reply
-        && job.flow.is_some()
+        && job.extra().flow.is_some()
     {
         let id = job.id;
         let ended = || events.iter().rev().filter_map(Event::job).find(|other| other.id == id);

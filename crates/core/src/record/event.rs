@@ -148,7 +148,7 @@ impl Event {
             Self::Resurrected(job) => ("job_resurrected", Topic::Job(job)),
             Self::AwaitsChildren(job) => ("job_awaits_children", Topic::Job(job)),
             Self::Ended(job) if job.status == Status::Deleted => ("job_deleted", Topic::Job(job)),
-            Self::Ended(job) if job.is_expired => ("job_expired", Topic::Job(job)),
+            Self::Ended(job) if job.extra().is_expired => ("job_expired", Topic::Job(job)),
             Self::Ended(job) => ("job_ended", Topic::Job(job)),
             Self::Deleted(id) => ("job_deleted", Topic::Deleted(*id)),
             Self::Compacted(_) => ("jobs_compacted", Topic::Internal),
@@ -209,7 +209,7 @@ impl Event {
         let (Self::WorkerLost(job) | Self::AwaitsChildren(job) | Self::Ended(job)) = self else {
             return None;
         };
-        let last = job.attempts.last()?;
+        let last = job.extra().attempts.last()?;
         let end = last.end.as_ref()?;
         // The attempt may have ended earlier, when its worker was lost, so compare the times. That does not
         // work for a job that waits for its children, because its run ends without a status change to set

@@ -178,32 +178,44 @@ pub struct Predecessor {
 impl Job {
     /// Checks whether the job is waiting for its predecessors.
     pub fn is_blocked(&self) -> bool {
-        self.flow.as_ref().is_some_and(|flow| flow.is_blocked) && self.is_unstarted()
+        self.extra().flow.as_ref().is_some_and(|flow| flow.is_blocked) && self.is_unstarted()
     }
 
     /// Checks whether a worker runs the job. Runs, fan-outs and approvals have no attempts and no output.
     pub fn has_process(&self) -> bool {
-        self.flow.as_ref().is_none_or(|flow| matches!(flow.role, JobRole::Process))
+        self.extra().flow.as_ref().is_none_or(|flow| matches!(flow.role, JobRole::Process))
     }
 
     pub fn step(&self) -> Option<&StepLink> {
-        self.flow.as_ref()?.step.as_ref()
+        self.extra().flow.as_ref()?.step.as_ref()
     }
 
     pub fn after(&self) -> Option<&After> {
-        self.flow.as_ref()?.after.as_ref()
+        self.extra().flow.as_ref()?.after.as_ref()
     }
 
     pub fn workflow_run(&self) -> Option<&WorkflowRun> {
-        if let JobRole::WorkflowRun(run) = &self.flow.as_ref()?.role { Some(run) } else { None }
+        if let JobRole::WorkflowRun(run) = &self.extra().flow.as_ref()?.role {
+            Some(run)
+        } else {
+            None
+        }
     }
 
     pub fn fan_out(&self) -> Option<&FanOut> {
-        if let JobRole::FanOut(fan_out) = &self.flow.as_ref()?.role { Some(fan_out) } else { None }
+        if let JobRole::FanOut(fan_out) = &self.extra().flow.as_ref()?.role {
+            Some(fan_out)
+        } else {
+            None
+        }
     }
 
     pub fn approval(&self) -> Option<&Approval> {
-        if let JobRole::Approval(own) = &self.flow.as_ref()?.role { Some(own) } else { None }
+        if let JobRole::Approval(own) = &self.extra().flow.as_ref()?.role {
+            Some(own)
+        } else {
+            None
+        }
     }
 
     /// Checks whether the job is a released approval step that has no decision yet.
@@ -212,19 +224,23 @@ impl Job {
     }
 
     pub fn end_reason(&self) -> Option<&EndReason> {
-        self.flow.as_ref()?.end_reason.as_ref()
+        self.extra().flow.as_ref()?.end_reason.as_ref()
     }
 
     /// Returns the start of its first attempt, or of a run or fan-out.
     pub fn started_at(&self) -> Option<Timestamp> {
-        let first = self.attempts.first().map(|attempt| attempt.started_at);
-        first.or_else(|| self.flow.as_ref()?.started_at)
+        let first = self.extra().attempts.first().map(|attempt| attempt.started_at);
+        first.or_else(|| self.extra().flow.as_ref()?.started_at)
     }
 
     /// Returns the parameters that the worker replaces by the path of a file, each with the fan-out whose gathered
     /// results the file holds.
     pub fn inputs(&self) -> impl Iterator<Item = (&str, JobId)> {
-        self.flow.iter().flat_map(|flow| &flow.inputs).map(|(name, job)| (name.as_str(), *job))
+        self.extra()
+            .flow
+            .iter()
+            .flat_map(|flow| &flow.inputs)
+            .map(|(name, job)| (name.as_str(), *job))
     }
 
     /// Returns the size of the largest result that is stored in the job's record.
@@ -235,7 +251,7 @@ impl Job {
 
     /// Returns the time from which it has been waiting for a worker or a limit.
     pub fn due_since(&self) -> Timestamp {
-        let released_at = self.flow.as_ref().and_then(|flow| flow.released_at);
+        let released_at = self.extra().flow.as_ref().and_then(|flow| flow.released_at);
         self.scheduled_at.max(released_at.unwrap_or_default())
     }
 
@@ -255,7 +271,7 @@ impl Job {
 
     /// Returns the time at which a blocked job expires, an approval times out, or a run reaches its deadline.
     pub(crate) fn times_out_at(&self) -> Option<Timestamp> {
-        let flow = self.flow.as_ref()?;
+        let flow = self.extra().flow.as_ref()?;
         if self.is_blocked() {
             return self.policy.expires_at;
         }
@@ -272,7 +288,7 @@ impl Job {
     }
 
     pub(crate) fn flow_mut(&mut self) -> &mut Flow {
-        self.flow.get_or_insert_default()
+        self.extra_mut().flow.get_or_insert_default()
     }
 
     pub(crate) fn workflow_run_mut(&mut self) -> &mut WorkflowRun {

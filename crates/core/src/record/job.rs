@@ -1,6 +1,6 @@
 //! The job record, which lives in the state until the job finishes and in history afterwards.
 
-use std::ops::{Deref, DerefMut};
+use std::borrow::Borrow;
 use std::sync::Arc;
 
 use crate::record::bounds::count;
@@ -38,7 +38,7 @@ impl JobSpec {
 ///
 /// Every replica may hold hundreds of thousands of queued jobs. Fields that most of them do not use are in
 /// [`JobExtra`], which is allocated on demand.
-#[derive(Debug, Clone, PartialEq, Eq, derive_more::Deref, derive_more::DerefMut)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
     pub id: JobId,
     /// The job that this one retries, or its own id if it is not a retry.
@@ -61,10 +61,8 @@ pub struct Job {
     pub from_config: Names,
     /// The other fields that came from the action's defaults.
     pub defaulted: DefaultedFields,
-    /// The rarely used fields, accessible directly on the job through `Deref`.
-    #[deref(forward)]
-    #[deref_mut(forward)]
-    pub more: LazyExtra,
+    /// The rarely used fields. Access them with [`Job::extra()`] and [`Job::extra_mut`].
+    pub extra: LazyExtra,
 }
 
 /// The fields that a plain queued job does not need.
@@ -154,33 +152,31 @@ impl JobExtra {
 #[derive(Debug, Clone, Default)]
 pub struct LazyExtra(Option<Box<JobExtra>>);
 
+impl LazyExtra {
+    fn get(&self) -> &JobExtra {
+        static NONE: JobExtra = JobExtra::NONE;
+        self.0.as_deref().unwrap_or(&NONE)
+    }
+}
+
 impl From<JobExtra> for LazyExtra {
-    fn from(more: JobExtra) -> Self {
-        Self((more != JobExtra::NONE).then(|| Box::new(more)))
+    fn from(extra: JobExtra) -> Self {
+        Self((extra != JobExtra::NONE).then(|| Box::new(extra)))
     }
 }
 
 impl PartialEq for LazyExtra {
     /// Compares by value, so an allocated default equals an unallocated one.
     fn eq(&self, other: &Self) -> bool {
-        **self == **other
+        self.get() == other.get()
     }
 }
 
 impl Eq for LazyExtra {}
 
-impl Deref for LazyExtra {
-    type Target = JobExtra;
-
-    fn deref(&self) -> &JobExtra {
-        static NONE: JobExtra = JobExtra::NONE;
-        self.0.as_deref().unwrap_or(&NONE)
-    }
-}
-
-impl DerefMut for LazyExtra {
-    fn deref_mut(&mut self) -> &mut JobExtra {
-        self.0.get_or_insert_default()
+impl Borrow<JobExtra> for LazyExtra {
+    fn borrow(&self) -> &JobExtra {
+        self.get()
     }
 }
 
@@ -234,34 +230,47 @@ pub enum AttemptEnd {
 }
 
 impl Job {
+    /// Returns the rarely used fields, which have their defaults until the first write.
+    pub fn extra(&self) -> &JobExtra {
+        self.extra.get()
+    }
+
+    /// Returns the rarely used fields for writing. The first call allocates them.
+    pub fn extra_mut(&mut self) -> &mut JobExtra {
+        self.extra.0.get_or_insert_default()
+    }
+
     /// Returns the size of the parameter names and values, plus the results that it holds for its steps
     /// or while waiting for children.
     pub(crate) fn parameter_bytes(&self) -> u64 {
-        let result = self.result.as_deref().map_or(0, JobResult::text_bytes);
+        let result = self.extra().result.as_deref().map_or(0, JobResult::text_bytes);
         let of_steps = self.workflow_run().map_or(0, WorkflowRun::result_bytes);
         self.spec.parameters.as_ref().map_or(0, Parameters::bytes) + count(result + of_steps)
     }
 
     /// Returns the first job of its retry chain, which may be this job.
     pub fn first(&self) -> JobId {
-        self.retry_chain.as_ref().map_or(self.id, |chain| chain.first)
+        self.extra().retry_chain.as_ref().map_or(self.id, |chain| chain.first)
     }
 
     /// Returns the number of an attempt within the whole retry chain, from 1.
     pub fn attempt_in_chain(&self, attempt: &Attempt) -> u32 {
-        let before = self.retry_chain.as_ref().map_or(0, |chain| chain.attempts);
+        let before = self.extra().retry_chain.as_ref().map_or(0, |chain| chain.attempts);
         before.saturating_add(attempt.number)
     }
 
     /// Returns the retry-chain summary for a retry of this job.
     pub fn chain_for_retry(&self) -> RetryChain {
-        let before = self.retry_chain.as_ref().map_or(0, |chain| chain.attempts);
-        RetryChain { first: self.first(), attempts: before.saturating_add(self.attempt_count) }
+        let before = self.extra().retry_chain.as_ref().map_or(0, |chain| chain.attempts);
+        RetryChain {
+            first: self.first(),
+            attempts: before.saturating_add(self.extra().attempt_count),
+        }
     }
 
     /// Returns the running attempt. A job that is waiting for its children has none.
     pub fn running_attempt(&self) -> Option<&Attempt> {
-        self.attempts.last().filter(|run| self.status.is_running() && run.end.is_none())
+        self.extra().attempts.last().filter(|run| self.status.is_running() && run.end.is_none())
     }
 
     /// Returns the lease of the running attempt.
@@ -325,7 +334,7 @@ impl Job {
     /// Checks whether `new` describes this job, ignoring the scheduled time.
     pub(crate) fn matches_ignoring_time(&self, new: &NewJob) -> bool {
         self.is_submitted_as(&new.spec, new.retries)
-            && self.parent == new.parent.map(|parent| parent.job)
+            && self.extra().parent == new.parent.map(|parent| parent.job)
             && self.policy == new.policy
             && self.retry_from == new.retry_from.unwrap_or(new.id)
     }
@@ -336,8 +345,9 @@ impl Job {
         match self.status {
             Status::Done | Status::Error | Status::Cancel | Status::Deleted => true,
             // A job that lost its worker while it was being canceled can still be waiting for its children.
-            Status::WorkerDead | Status::WorkerShutdown if self.ending.is_some() => false,
+            Status::WorkerDead | Status::WorkerShutdown if self.extra().ending.is_some() => false,
             Status::WorkerDead | Status::WorkerShutdown => self
+                .extra()
                 .attempts
                 .last()
                 .is_some_and(|run| run.traits.on_worker_loss == OnWorkerLoss::Abandon),
@@ -356,29 +366,30 @@ impl Job {
     /// Checks whether the job is waiting for a claim, whether or not it is due yet. For a run, the start takes the
     /// place of the claim.
     pub fn is_claimable(&self) -> bool {
-        self.is_unstarted() && self.flow.as_ref().is_none_or(|flow| flow.is_queued())
+        self.is_unstarted() && self.extra().flow.as_ref().is_none_or(|flow| flow.is_queued())
     }
 
     /// Checks whether the job is claimable, blocked or waiting for an approval. Nothing has to be stopped to end it.
     pub(crate) fn is_unstarted(&self) -> bool {
         matches!(self.status, Status::Waiting | Status::WorkerDead | Status::WorkerShutdown)
-            && self.ending.is_none()
+            && self.extra().ending.is_none()
     }
 
     /// Checks whether the job is being canceled, or is already bound to end without success.
     pub(crate) fn is_unwanted(&self) -> bool {
-        self.cancel_requested || self.ending.is_some_and(|ending| ending != Ending::Success)
+        self.extra().cancel_requested
+            || self.extra().ending.is_some_and(|ending| ending != Ending::Success)
     }
 
     /// Checks whether the job has yet to be canceled when its parent is. A step that is about to fail has, or it would
     /// be retried.
     pub(crate) fn needs_cancel(&self) -> bool {
-        if self.step().is_some() { !self.cancel_requested } else { !self.is_unwanted() }
+        if self.step().is_some() { !self.extra().cancel_requested } else { !self.is_unwanted() }
     }
 
     /// Returns the exit code of its last attempt, if that process exited.
     pub(crate) fn exit_code(&self) -> Option<i32> {
-        let (_, end) = self.attempts.last()?.end.as_ref()?;
+        let (_, end) = self.extra().attempts.last()?.end.as_ref()?;
         if let AttemptEnd::Exited(code) = end { Some(*code) } else { None }
     }
 
@@ -397,7 +408,7 @@ impl Job {
     pub fn has_failed_permanently(&self) -> bool {
         let is_failure =
             matches!(self.status, Status::Error | Status::WorkerDead | Status::WorkerShutdown);
-        is_failure && self.is_finished() && self.retried_by.is_none()
+        is_failure && self.is_finished() && self.extra().retried_by.is_none()
     }
 
     /// Changes the status. Panics if the transition table does not allow it.
@@ -413,19 +424,19 @@ impl Job {
     }
 
     pub(crate) fn begin_attempt(&mut self, attempt: Attempt) {
-        self.worker = Some(attempt.worker);
-        self.attempt_count = attempt.number;
-        self.alarm = Alarm::after(attempt.started_at, self.slow);
-        self.progress = None;
+        self.extra_mut().worker = Some(attempt.worker);
+        self.extra_mut().attempt_count = attempt.number;
+        self.extra_mut().alarm = Alarm::after(attempt.started_at, self.extra().slow);
+        self.extra_mut().progress = None;
         // Most jobs have one attempt, and a plain `push` would allocate four.
-        self.attempts.reserve_exact(1);
-        self.attempts.push(attempt);
+        self.extra_mut().attempts.reserve_exact(1);
+        self.extra_mut().attempts.push(attempt);
     }
 
     pub(crate) fn end_attempt(&mut self, now: Timestamp, end: AttemptEnd) {
         let id = self.id;
-        self.alarm = Alarm::Off;
-        if let Some(attempt) = self.attempts.last_mut() {
+        self.extra_mut().alarm = Alarm::Off;
+        if let Some(attempt) = self.extra_mut().attempts.last_mut() {
             assert!(attempt.end.is_none(), "job {id}: its attempt ended twice");
             attempt.end = Some((now, end));
         }

@@ -94,8 +94,8 @@ impl Rewind {
     pub(crate) fn job(self, job: &mut Job) {
         let (created_at, output_day) = (job.created_at, job.output_day());
         self.events([&mut job.created_at, &mut job.last_updated]);
-        if job.line_count > 0 && job.output_day() != output_day {
-            job.first_day = Some(output_day);
+        if job.extra().line_count > 0 && job.output_day() != output_day {
+            job.extra_mut().first_day = Some(output_day);
         }
         // A retry has used up one of the retries of its chain, and waits for its backoff.
         if job.retries_left < job.retries_total {
@@ -104,15 +104,15 @@ impl Rewind {
             job.scheduled_at = job.created_at;
         }
         // A write would allocate the extra fields of a plain queued job.
-        if job.attempts.is_empty() && job.flow.is_none() {
+        if job.extra().attempts.is_empty() && job.extra().flow.is_none() {
             return;
         }
-        for attempt in &mut job.attempts {
+        for attempt in &mut job.extra_mut().attempts {
             self.event(&mut attempt.started_at);
             self.events(attempt.end.as_mut().map(|(at, _)| at));
         }
-        self.events(job.progress.as_mut().map(|it| &mut Arc::make_mut(it).at));
-        if let Some(flow) = &mut job.flow {
+        self.events(job.extra_mut().progress.as_mut().map(|it| &mut Arc::make_mut(it).at));
+        if let Some(flow) = &mut job.extra_mut().flow {
             self.flow(flow);
         }
     }
@@ -122,7 +122,8 @@ impl Rewind {
     /// for a step, which only waits for its run.
     fn was_due_at_once(self, job: &Job, created_at: Timestamp) -> bool {
         let is_undelayed = job.scheduled_at.plus(limits::SUBMIT_DELAY_MAX) >= created_at;
-        let is_from_wrong_clock = created_at > self.to && (job.cron.is_some() || is_undelayed);
+        let is_from_wrong_clock =
+            created_at > self.to && (job.extra().cron.is_some() || is_undelayed);
         self.to < job.scheduled_at
             && job.scheduled_at <= self.from
             && (is_from_wrong_clock || job.step().is_some())
@@ -150,7 +151,7 @@ impl Rewind {
 impl Job {
     /// Returns the day under which the job's output is stored.
     pub fn output_day(&self) -> u32 {
-        self.first_day.unwrap_or_else(|| self.created_at.day())
+        self.extra().first_day.unwrap_or_else(|| self.created_at.day())
     }
 
     /// Moves the record of a job that finished after `to` back, so that it ends at `to`. Returns whether it changed.

@@ -116,25 +116,28 @@ impl Job {
     /// Returns the moment that the job runs for. Without a stored one, that is its tick or its `scheduled_at`,
     /// in UTC.
     pub fn scheduled_time(&self) -> ScheduledTime {
-        self.scheduled.unwrap_or_else(|| {
-            ScheduledTime::utc(self.cron.and_then(|link| link.tick).unwrap_or(self.scheduled_at))
+        self.extra().scheduled.unwrap_or_else(|| {
+            ScheduledTime::utc(
+                self.extra().cron.and_then(|link| link.tick).unwrap_or(self.scheduled_at),
+            )
         })
     }
 
     /// Returns the origin for a manual retry of this job.
     pub fn origin(&self) -> Origin {
-        Origin { cron: self.cron, time: Some(self.scheduled_time()) }
+        Origin { cron: self.extra().cron, time: Some(self.scheduled_time()) }
     }
 
     /// Checks whether a backfill created this job, or the job that it retries or descends from.
     pub fn is_backfill(&self) -> bool {
-        self.scheduled.is_some_and(|time| time.is_backfill)
+        self.extra().scheduled.is_some_and(|time| time.is_backfill)
     }
 
     /// Checks whether an operator asked for this job of a past tick. It is listed at that tick, but has only been
     /// due since its creation.
     pub(crate) fn is_for_past_tick(&self) -> bool {
-        let is_requested = self.cron.is_some_and(|link| link.tick.is_none() || self.is_backfill());
+        let is_requested =
+            self.extra().cron.is_some_and(|link| link.tick.is_none() || self.is_backfill());
         is_requested && self.scheduled_at < self.created_at
     }
 }

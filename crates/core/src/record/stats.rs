@@ -153,7 +153,7 @@ impl FinishedRun {
         if job.fan_out().is_some() {
             return None;
         }
-        let last = job.attempts.last();
+        let last = job.extra().attempts.last();
         let last_start = last.map(|attempt| attempt.started_at).or_else(|| job.started_at());
         // A job that a client backdates is only due from its creation.
         let due = job.due_since().max(job.created_at);

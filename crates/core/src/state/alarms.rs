@@ -15,7 +15,7 @@ pub(crate) struct Alarms {
 impl Alarms {
     /// Updates the index after a job's alarm changed from `before`.
     pub(crate) fn update(&mut self, before: Alarm, job: &Job) {
-        if before == job.alarm {
+        if before == job.extra().alarm {
             return;
         }
         match before {
@@ -23,8 +23,8 @@ impl Alarms {
             Alarm::Set(at) => self.set.remove(&(at, job.id)),
             Alarm::Raised(at) => self.raised.remove(&(at, job.id)),
         };
-        self.set.extend(job.alarm.due().map(|at| (at, job.id)));
-        self.raised.extend(job.alarm.raised().map(|at| (at, job.id)));
+        self.set.extend(job.extra().alarm.due().map(|at| (at, job.id)));
+        self.raised.extend(job.extra().alarm.raised().map(|at| (at, job.id)));
     }
 
     pub(crate) fn first_due(&self) -> Option<(Timestamp, JobId)> {

@@ -48,25 +48,25 @@ impl Family {
     /// `ending`.
     pub(crate) fn update(&mut self, before: (Option<TokenHash>, bool), job: &Job) {
         let (token, was_ending) = before;
-        if token != job.token {
+        if token != job.extra().token {
             if let Some(hash) = token {
                 self.tokens.remove(&TokenId::of(hash));
             }
             self.index_token(job);
         }
-        if was_ending != job.ending.is_some() {
+        if was_ending != job.extra().ending.is_some() {
             self.index_ending(job);
         }
     }
 
     pub(crate) fn index_token(&mut self, job: &Job) {
-        if let Some(hash) = job.token {
+        if let Some(hash) = job.extra().token {
             self.tokens.insert(TokenId::of(hash), job.id);
         }
     }
 
     pub(crate) fn index_ending(&mut self, job: &Job) {
-        if job.ending.is_some() {
+        if job.extra().ending.is_some() {
             self.ending.insert(job.id);
         } else {
             self.ending.remove(&job.id);
@@ -77,7 +77,7 @@ impl Family {
 impl State {
     /// Returns the ancestors of a job, nearest first. Stops one past the nesting limit.
     pub fn ancestors(&self, id: JobId) -> impl Iterator<Item = &Arc<Job>> {
-        let parent = |job: &&Arc<Job>| job.parent.and_then(|id| self.jobs.get(&id));
+        let parent = |job: &&Arc<Job>| job.extra().parent.and_then(|id| self.jobs.get(&id));
         let first = self.jobs.get(&id).and_then(|job| parent(&job));
         std::iter::successors(first, parent).take(limits::GENERATIONS_MAX + 1)
     }

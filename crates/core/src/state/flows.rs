@@ -41,8 +41,9 @@ pub(crate) struct FlowKeys {
 
 impl FlowKeys {
     pub(crate) fn of(job: &Job) -> Self {
-        let Some(flow) = &job.flow else { return Self::default() };
-        let is_running = !job.has_process() && job.status.is_running() && job.ending.is_none();
+        let Some(flow) = &job.extra().flow else { return Self::default() };
+        let is_running =
+            !job.has_process() && job.status.is_running() && job.extra().ending.is_none();
         let list_bytes = count(job.fan_out().filter(|_| is_running).map_or(0, FanOut::bytes));
         let released = job.step().filter(|_| job.fan_out().is_none() && !flow.is_blocked);
         let step_bytes = released.map_or(0, |link| {
@@ -181,7 +182,7 @@ impl State {
     /// Returns the first job whose workflow fields are inconsistent, or that waits for something impossible.
     pub(crate) fn invalid_flow(&self) -> Option<JobId> {
         let mut flows = Flows::default();
-        for job in self.jobs.values().filter(|job| job.flow.is_some()) {
+        for job in self.jobs.values().filter(|job| job.extra().flow.is_some()) {
             flows.insert(job);
             if !self.is_linked(job) || !self.can_progress(job) {
                 return Some(job.id);
@@ -195,14 +196,14 @@ impl State {
     /// Checks that the parent of a step or item knows the job, and agrees about its release.
     fn is_linked(&self, job: &Job) -> bool {
         let Some(link) = job.step() else { return true };
-        let parent = job.parent.and_then(|id| self.jobs.get(&id));
+        let parent = job.extra().parent.and_then(|id| self.jobs.get(&id));
         let run = self.jobs.get(&link.run).and_then(|run| run.workflow_run());
         let Some((parent, record)) = parent.zip(run.and_then(|run| run.steps.get(link.index)))
         else {
             return false;
         };
         let Some(index) = link.item else {
-            let is_blocked = job.flow.as_ref().is_some_and(|flow| flow.is_blocked);
+            let is_blocked = job.extra().flow.as_ref().is_some_and(|flow| flow.is_blocked);
             let state = if is_blocked { StepState::Blocked } else { StepState::Waiting };
             return parent.id == link.run && record.job == job.id && record.state == state;
         };
@@ -220,11 +221,12 @@ impl State {
                 return false;
             }
         }
-        match job.flow.as_ref().map(|flow| &flow.role) {
+        match job.extra().flow.as_ref().map(|flow| &flow.role) {
             Some(JobRole::WorkflowRun(run)) => {
                 let mut unfinished = run.steps.iter().filter(|record| !record.state.is_final());
                 let has_active = run.steps.iter().any(|record| record.state == StepState::Waiting);
-                let is_own = |id| self.jobs.get(&id).is_some_and(|it| it.parent == Some(job.id));
+                let is_own =
+                    |id| self.jobs.get(&id).is_some_and(|it| it.extra().parent == Some(job.id));
                 // A nested run that was skipped stays blocked until its own steps have been canceled.
                 let is_ending = |id| self.family.ending.contains(&id);
                 let continues = has_active || awaits_review || self.children(job.id).any(is_ending);
@@ -233,7 +235,8 @@ impl State {
                     && if job.is_started_workflow() { continues } else { !has_active }
             }
             Some(JobRole::FanOut(own)) => {
-                let (has_items, is_running) = (job.children.left > 0, job.status.is_running());
+                let (has_items, is_running) =
+                    (job.extra().children.left > 0, job.status.is_running());
                 own.pending.iter().all(|(index, _)| index < own.items.len())
                     && if is_running { has_items || awaits_review } else { !has_items }
             }

@@ -13,7 +13,7 @@ type Keys = BTreeSet<ListKey>;
 type Pin = (WorkerId, Option<CronId>, JobId);
 
 fn pin_of(job: &Job) -> Option<Pin> {
-    Some((job.policy.pinned_to()?, job.cron.map(|cron| cron.id), job.id))
+    Some((job.policy.pinned_to()?, job.extra().cron.map(|cron| cron.id), job.id))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -54,10 +54,10 @@ impl Index {
         } else {
             self.by_action.insert(job.spec.action.clone(), BTreeSet::from([key]));
         }
-        if let Some(worker) = job.worker {
+        if let Some(worker) = job.extra().worker {
             self.by_worker.entry(worker).or_default().insert(key);
         }
-        if let Some(cron) = job.cron {
+        if let Some(cron) = job.extra().cron {
             let crons = self.by_cron.entry(job.spec.action.clone()).or_default();
             crons.entry(cron.id).or_default().insert(job.id);
         }
@@ -80,11 +80,11 @@ impl Index {
     pub(crate) fn remove(&mut self, job: &Job) {
         let key = ListKey::of(job);
         remove_member(&mut self.by_action, &job.spec.action, &key);
-        self.set_worker(key, job.worker, None);
+        self.set_worker(key, job.extra().worker, None);
         if let Some(pin) = pin_of(job) {
             self.pinned.remove(&pin);
         }
-        if let Some(cron) = job.cron
+        if let Some(cron) = job.extra().cron
             && let Some(crons) = self.by_cron.get_mut(&job.spec.action)
         {
             remove_member(crons, &cron.id, &job.id);

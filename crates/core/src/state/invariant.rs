@@ -108,7 +108,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
         claimable += usize::from(job.is_claimable());
         running += usize::from(job.counts_as_running());
         expiring += usize::from(job.is_claimable() && job.policy.expires_at.is_some());
-        of_crons += usize::from(job.cron.is_some());
+        of_crons += usize::from(job.extra().cron.is_some());
         if let Some(lease) = job.lease()
             && (lease > state.last_lease || !leases.insert(lease))
         {
@@ -176,15 +176,15 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     check_policy(state, job)?;
     // A job that was blocked when its worker was forgotten is canceled at its release, or not at all below level 7.
     let needs_worker =
-        || job.ending.is_none() && job.after().is_none() && !state.may_be_canceled(job.id);
+        || job.extra().ending.is_none() && job.after().is_none() && !state.may_be_canceled(job.id);
     if let Some(id) = job.policy.pinned_to()
-        && (job.worker.is_some_and(|worker| worker != id)
+        && (job.extra().worker.is_some_and(|worker| worker != id)
             || !state.workers.contains_key(&id) && needs_worker())
     {
         return Err(Violation::Pinned(job.id));
     }
-    let is_open = job.attempts.last().is_some_and(|attempt| attempt.end.is_none());
-    if is_open != (job.status.is_running() && job.ending.is_none() && job.has_process()) {
+    let is_open = job.extra().attempts.last().is_some_and(|attempt| attempt.end.is_none());
+    if is_open != (job.status.is_running() && job.extra().ending.is_none() && job.has_process()) {
         return Err(Violation::Attempt(job.id, job.status));
     }
     if let Some(run) = job.running_attempt() {
@@ -194,7 +194,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
                 && (run.epoch == worker.epoch || run.lease <= worker.inherited_up_to);
             (worker.is_alive_in(run.epoch) || may_be_disconnected)
                 && worker.runs.get(&job.id) == Some(&run.lease)
-                && job.worker == Some(worker.id)
+                && job.extra().worker == Some(worker.id)
         });
         if !is_held {
             return Err(Violation::RunWithoutWorker(job.id));
@@ -205,8 +205,8 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     let is_for_cron =
         |id| state.index.of_cron(&job.spec.action, id).is_some_and(|jobs| jobs.contains(&job.id));
     let is_listed = in_list(Some(job.spec.action.as_str()), None)
-        && job.worker.is_none_or(|worker| in_list(None, Some(worker)))
-        && job.cron.is_none_or(|cron| is_for_cron(cron.id));
+        && job.extra().worker.is_none_or(|worker| in_list(None, Some(worker)))
+        && job.extra().cron.is_none_or(|cron| is_for_cron(cron.id));
     if !is_listed {
         return Err(Violation::Listed(job.id));
     }
@@ -225,20 +225,20 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
 /// Checks the links between parents and children, and the run tokens.
 fn check_family(state: &State) -> Result<(), Violation> {
     for job in state.jobs.values() {
-        if job.ending.is_some() != state.family.ending.contains(&job.id)
-            || (job.ending.is_some() && job.children.left == 0)
+        if job.extra().ending.is_some() != state.family.ending.contains(&job.id)
+            || (job.extra().ending.is_some() && job.extra().children.left == 0)
         {
             return Err(Violation::Ending(job.id));
         }
         let children = state.children(job.id);
-        let is_right = job.parent.is_none_or(|parent| state.family.has(parent, job.id))
-            && u32::try_from(children.len()) == Ok(job.children.left)
-            && job.children.failed <= job.children.total
+        let is_right = job.extra().parent.is_none_or(|parent| state.family.has(parent, job.id))
+            && u32::try_from(children.len()) == Ok(job.extra().children.left)
+            && job.extra().children.failed <= job.extra().children.total
             && state.ancestors(job.id).count() <= limits::GENERATIONS_MAX;
         if !is_right {
             return Err(Violation::Family(job.id));
         }
-        let token = job.token.map(TokenId::of);
+        let token = job.extra().token.map(TokenId::of);
         let is_found = token
             .is_none_or(|token| state.job_of_token(token).is_some_and(|found| found.id == job.id));
         if !is_found || (token.is_some() && job.running_attempt().is_none()) {
@@ -248,7 +248,8 @@ fn check_family(state: &State) -> Result<(), Violation> {
     if let Some(parent) = state.family.parents().find(|parent| !state.jobs.contains_key(parent)) {
         return Err(Violation::Family(parent));
     }
-    let has_token = |job: &JobId| state.jobs.get(job).is_some_and(|job| job.token.is_some());
+    let has_token =
+        |job: &JobId| state.jobs.get(job).is_some_and(|job| job.extra().token.is_some());
     let without = state.family.tokens.values().copied().find(|job| !has_token(job));
     without.map_or(Ok(()), |job| Err(Violation::RunToken(job)))
 }
@@ -264,7 +265,10 @@ fn check_policy(state: &State, job: &Job) -> Result<(), Violation> {
     let is_expiring =
         job.policy.expires_at.is_some_and(|at| state.expiring.contains(&(at, job.id)));
     let is_right = is_expiring == (job.is_claimable() && job.policy.expires_at.is_some());
-    if is_right && (!job.is_expired || job.ending.is_some()) && job.retried_by.is_none() {
+    if is_right
+        && (!job.extra().is_expired || job.extra().ending.is_some())
+        && job.extra().retried_by.is_none()
+    {
         Ok(())
     } else {
         Err(Violation::Expiring(job.id))

@@ -185,7 +185,9 @@ impl State {
         for job in parts.jobs {
             state.restore_job(job)?;
         }
-        for (child, parent) in state.jobs.values().filter_map(|job| Some((job.id, job.parent?))) {
+        for (child, parent) in
+            state.jobs.values().filter_map(|job| Some((job.id, job.extra().parent?)))
+        {
             state.family.insert(state.root_of(child), parent, child);
         }
         for health in parts.healths {

@@ -106,19 +106,23 @@ impl Filter {
     pub fn matches(&self, job: &Job) -> bool {
         self.action.as_ref().is_none_or(|action| *action == job.spec.action)
             && self.actions.as_ref().is_none_or(|all| all.contains(&job.spec.action))
-            && self.worker.is_none_or(|worker| Some(worker) == job.worker)
+            && self.worker.is_none_or(|worker| Some(worker) == job.extra().worker)
             && self.is_running.is_none_or(|running| running == job.status.is_running())
             && (self.statuses.is_empty() || self.statuses.contains(&job.status))
             && self.since.is_none_or(|since| job.scheduled_at >= since)
             && self.until.is_none_or(|until| job.scheduled_at <= until)
             && within(self.started_since, self.started_until, || {
-                job.attempts.last().map(|attempt| attempt.started_at).or_else(|| job.started_at())
+                job.extra()
+                    .attempts
+                    .last()
+                    .map(|attempt| attempt.started_at)
+                    .or_else(|| job.started_at())
             })
             && within(self.ended_since, self.ended_until, || {
                 job.is_finished().then_some(job.last_updated)
             })
-            && (self.parent.is_none() || self.parent == job.parent)
-            && self.cron.is_none_or(|cron| job.cron.is_some_and(|link| link.id == cron))
+            && (self.parent.is_none() || self.parent == job.extra().parent)
+            && self.cron.is_none_or(|cron| job.extra().cron.is_some_and(|link| link.id == cron))
             && self.text.as_ref().is_none_or(|text| has_text(job, text))
             && self.priority.is_none_or(|priority| priority == job.policy.priority)
             && (self.unique_key.is_none() || self.unique_key == job.policy.unique_key)

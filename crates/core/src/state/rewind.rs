@@ -56,17 +56,17 @@ impl State {
         for slot in self.jobs.values_mut() {
             let mut job = Job::clone(slot);
             by.job(&mut job);
-            let mut alarm = job.alarm;
+            let mut alarm = job.extra().alarm;
             let with_start = Rewind { from: alarm_start(slot), to: alarm_start(&job) };
             by.alarm(&mut alarm, |at| with_start.shift(at));
-            if alarm != job.alarm {
-                job.alarm = alarm;
+            if alarm != job.extra().alarm {
+                job.extra_mut().alarm = alarm;
             }
             if job != **slot {
                 self.index.remove(slot);
                 self.index.insert(&job);
                 self.flows.update(FlowKeys::of(slot), &job);
-                self.alarms.update(slot.alarm, &job);
+                self.alarms.update(slot.extra().alarm, &job);
                 *slot = Arc::new(job);
             }
         }

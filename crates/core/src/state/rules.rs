@@ -57,7 +57,7 @@ impl State {
     /// action.
     pub fn subject_of(&self, job: &Job) -> Subject {
         let action = &job.spec.action;
-        let cron = job.cron.and_then(|link| {
+        let cron = job.extra().cron.and_then(|link| {
             let retained = || self.retained.schedules_of(action, link.id).next().cloned();
             self.crons.key_of(action, link.id).or_else(retained)
         });
@@ -74,7 +74,7 @@ impl State {
                 .is_some_and(|one| one.action == *action);
         // Exclude children. Otherwise a run could read any job's output by submitting a child that imitates a
         // notification.
-        (is_one && job.parent.is_none()).then_some(notification)
+        (is_one && job.extra().parent.is_none()).then_some(notification)
     }
 
     /// Returns an alert setting from the subject, falling back to its action.

@@ -40,7 +40,7 @@ impl Shape {
             Some(own) if own.worker.is_some() => own.unpinned(),
             own => own.clone(),
         };
-        let runner = match &job.flow {
+        let runner = match &job.extra().flow {
             Some(_) if job.workflow_run().is_some() => Runner::Cluster,
             Some(flow) if !flow.inputs.is_empty() => Runner::WorkerWithInputs,
             Some(_) | None => Runner::AnyWorker,

@@ -23,7 +23,7 @@ impl Shared {
         share(&mut self.capacity_maps, &mut spec.capacity_map);
         share(&mut self.timeouts, &mut spec.deadline);
         share(&mut self.timeouts, &mut spec.stop_timeout);
-        if job.flow.is_some()
+        if job.extra().flow.is_some()
             && let JobRole::WorkflowRun(run) = &mut job.flow_mut().role
         {
             share_value(&mut self.workflows, &mut run.workflow);

@@ -170,7 +170,8 @@ pub(super) async fn notification_context(
 }
 
 async fn last_note(replica: &Replica, job: &Job) -> Option<String> {
-    let (_, line) = replica.lines(job, job.line_count.checked_sub(1)?, 1).await.ok()?.pop()?;
+    let (_, line) =
+        replica.lines(job, job.extra().line_count.checked_sub(1)?, 1).await.ok()?.pop()?;
     (line.stream == Stream::Note).then_some(line.text)
 }
 
@@ -182,7 +183,7 @@ async fn last_lines(replica: &Replica, mut job: Option<Arc<Job>>) -> Result<Vec<
         job = replica.job(step).await.map_err(failed)?;
     }
     let Some(job) = job else { return Ok(texts) };
-    let mut next = job.line_count.saturating_sub(BACKGROUND_LINES_MAX.into());
+    let mut next = job.extra().line_count.saturating_sub(BACKGROUND_LINES_MAX.into());
     loop {
         let wanted = usize::from(BACKGROUND_LINES_MAX) - texts.len();
         let lines = replica.lines(&job, next, wanted).await.map_err(failed)?;

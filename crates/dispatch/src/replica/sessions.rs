@@ -178,7 +178,7 @@ impl Sessions {
     }
 
     fn notify_holder(&mut self, job: &Job, update: impl Fn(LeaseId) -> Update) {
-        let Some(attempt) = job.attempts.last() else { return };
+        let Some(attempt) = job.extra().attempts.last() else { return };
         for session in self.of(attempt.worker) {
             self.send(session, update(attempt.lease));
         }

@@ -233,7 +233,7 @@ impl Api {
     fn run_of(&self, hash: TokenHash) -> Option<RunIdentity> {
         let token = TokenId::of(hash);
         let job = self.replica.with_state(|state| state.job_of_token(token).map(Arc::clone))?;
-        let is_match = job.token.is_some_and(|known| bool::from(known.0.ct_eq(&hash.0)));
+        let is_match = job.extra().token.is_some_and(|known| bool::from(known.0.ct_eq(&hash.0)));
         let lease = job.lease().filter(|_| is_match)?;
         let team = self.replica.with_state(|state| state.team_of_action(&job.spec.action).cloned());
         Some(RunIdentity {

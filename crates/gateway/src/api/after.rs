@@ -117,7 +117,7 @@ impl Api {
     async fn predecessor(&self, id: JobId) -> Result<Predecessor, ApiError> {
         let mut job = self.existing(id).await?;
         for _ in 0..RETRIES_MAX {
-            let Some(retry) = job.retried_by.filter(|_| job.is_finished()) else { break };
+            let Some(retry) = job.extra().retried_by.filter(|_| job.is_finished()) else { break };
             job = self.existing(retry).await?;
         }
         if job.status == Status::Deleted {

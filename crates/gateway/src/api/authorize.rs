@@ -125,10 +125,10 @@ impl Api {
             return Ok(());
         }
         // A finished job's ancestors may be in history. `GENERATIONS_MAX` bounds the chain.
-        let mut parent = self.existing(id).await?.parent;
+        let mut parent = self.existing(id).await?.extra().parent;
         for _ in 0..GENERATIONS_MAX {
             let Some(id) = parent.filter(|id| *id != own) else { break };
-            parent = self.existing(id).await?.parent;
+            parent = self.existing(id).await?.extra().parent;
         }
         if parent == Some(own) {
             return Ok(());

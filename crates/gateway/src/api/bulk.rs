@@ -42,8 +42,8 @@ impl BulkOperation {
     /// Returns whether the operation would change the job.
     fn applies_to(self, job: &Job) -> bool {
         match self {
-            Self::Cancel => !job.is_finished() && !job.cancel_requested,
-            Self::Delete => !job.delete_requested,
+            Self::Cancel => !job.is_finished() && !job.extra().cancel_requested,
+            Self::Delete => !job.extra().delete_requested,
             Self::Retry => {
                 job.is_finished() && job.status != Status::Deleted && job.step().is_none()
             }

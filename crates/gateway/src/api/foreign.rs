@@ -107,6 +107,6 @@ fn placeholder(job: &Job) -> Job {
         retries_total: 0,
         ..job.clone()
     };
-    drop(std::mem::take(&mut placeholder.more));
+    drop(std::mem::take(&mut placeholder.extra));
     placeholder
 }

@@ -118,7 +118,7 @@ fn match_existing(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
 
 /// Checks that `new` repeats the submission of the job that has its key.
 pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
-    if job.status == Status::Deleted || job.delete_requested {
+    if job.status == Status::Deleted || job.extra().delete_requested {
         Err(conflict(job.id, "which was deleted"))
     } else if job.matches_submission(new) && super::after::is_same(job, new) {
         Ok(())

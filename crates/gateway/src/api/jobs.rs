@@ -289,7 +289,7 @@ impl Api {
     /// Looks up the host names that a job does not record. Usually there are none, and the state is not locked.
     pub(super) fn hosts(&self, job: &Job) -> Hosts {
         let is_pinned = job.policy.pinned_to().is_some();
-        if !is_pinned && job.attempts.iter().all(|attempt| !attempt.host.is_empty()) {
+        if !is_pinned && job.extra().attempts.iter().all(|attempt| !attempt.host.is_empty()) {
             return Hosts::default();
         }
         self.replica.with_state(|state| Hosts::of(state, job))
@@ -298,8 +298,8 @@ impl Api {
 
 /// Returns the last few attempts. A job's JSON includes only these, to keep lists small.
 pub(crate) fn latest(job: &Job) -> &[Attempt] {
-    let surplus = job.attempts.len().saturating_sub(limits::ATTEMPTS_SHOWN);
-    job.attempts.get(surplus..).unwrap_or_default()
+    let surplus = job.extra().attempts.len().saturating_sub(limits::ATTEMPTS_SHOWN);
+    job.extra().attempts.get(surplus..).unwrap_or_default()
 }
 
 /// Converts the refusal of a submission. A stale lease means that the submitting run has ended.

@@ -173,7 +173,7 @@ impl LogReader {
 
     /// Returns the job's line count, or 0 if it was deleted.
     fn known_line_count(&self) -> u64 {
-        if self.job.status == Status::Deleted { 0 } else { self.job.line_count }
+        if self.job.status == Status::Deleted { 0 } else { self.job.extra().line_count }
     }
 
     async fn wait(&mut self) -> Result<(), ApiError> {

@@ -17,7 +17,7 @@ pub(crate) struct Hosts(Vec<(WorkerId, String)>);
 
 impl Hosts {
     pub(super) fn of(state: &State, job: &Job) -> Self {
-        let unnamed = job.attempts.iter().filter(|attempt| attempt.host.is_empty());
+        let unnamed = job.extra().attempts.iter().filter(|attempt| attempt.host.is_empty());
         let mut ids: Vec<_> =
             unnamed.map(|attempt| attempt.worker).chain(job.policy.pinned_to()).collect();
         ids.sort_unstable();
@@ -37,7 +37,10 @@ impl Hosts {
     pub(crate) fn pinned(&self, job: &Job) -> String {
         let Some(worker) = job.policy.pinned_to() else { return String::new() };
         let current = self.0.iter().find(|(id, _)| *id == worker).map(|(_, host)| host);
-        current.or_else(|| job.attempts.last().map(|last| &last.host)).cloned().unwrap_or_default()
+        current
+            .or_else(|| job.extra().attempts.last().map(|last| &last.host))
+            .cloned()
+            .unwrap_or_default()
     }
 }
 

@@ -139,7 +139,8 @@ impl Api {
         jobs.retain(|job| !finished_ids.contains(&job.id));
         jobs.extend(finished.into_iter().map(Arc::new));
         let hosts = self.replica.with_state(|state| {
-            let used = jobs.iter().flat_map(|job| &job.attempts).map(|attempt| attempt.worker);
+            let used =
+                jobs.iter().flat_map(|job| &job.extra().attempts).map(|attempt| attempt.worker);
             let used = used.collect::<BTreeSet<_>>().into_iter();
             used.filter_map(|id| Some((id, state.worker(id)?.host()?.to_owned()))).collect()
         });

@@ -229,7 +229,7 @@ impl WaitReader {
             }
             api.waiters.unregister(id, ticket);
         }
-        if let Some(retry) = job.as_ref().and_then(|job| job.retried_by)
+        if let Some(retry) = job.as_ref().and_then(|job| job.extra().retried_by)
             && self.follows_retries
             && awaited.retries_followed < limits::WAIT_RETRIES_MAX
         {
@@ -264,7 +264,7 @@ impl Drop for WaitReader {
 
 /// Returns the size of the parts of a job that can be large.
 fn variable_bytes(job: &Job) -> usize {
-    let result = match job.result.as_deref() {
+    let result = match job.extra().result.as_deref() {
         Some(JobResult::Inline(text)) => text.len(),
         Some(JobResult::Reference { .. }) | None => 0,
     };

@@ -143,7 +143,8 @@ fn check_resumable(run: &Job, from: Option<&str>, keyed: Option<JobId>) -> Resul
         format!("it has not finished; its status is {}", run.status)
     } else if run.status == Status::Done && from.is_none() {
         "it has succeeded; name the step to repeat from, or retry the whole run".to_owned()
-    } else if let Some(next) = run.retried_by.filter(|next| from.is_none() && Some(*next) != keyed)
+    } else if let Some(next) =
+        run.extra().retried_by.filter(|next| from.is_none() && Some(*next) != keyed)
     {
         format!(
             "it was already resumed or retried as {next}; resume that run, or name the step to repeat from"

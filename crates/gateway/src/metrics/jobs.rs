@@ -116,14 +116,14 @@ impl Jobs {
         match event {
             Event::Submitted(job) if is_leader => self.submitted(job),
             Event::CronTicked(ticked) if is_leader => self.ticked(ticked),
-            Event::Claimed(job) if job.worker.is_some_and(&counts) => self.claimed(job),
+            Event::Claimed(job) if job.extra().worker.is_some_and(&counts) => self.claimed(job),
             Event::Ended(job) if is_leader => {
                 let metrics = self.for_action(&job.spec.action);
                 *metrics.ended.entry(job.status.name()).or_default() += 1;
                 metrics.failed += u64::from(job.has_failed_permanently());
             }
-            Event::LinesAppended { job, first, .. } if job.worker.is_some_and(&counts) => {
-                self.for_action(&job.spec.action).lines += job.line_count - first;
+            Event::LinesAppended { job, first, .. } if job.extra().worker.is_some_and(&counts) => {
+                self.for_action(&job.spec.action).lines += job.extra().line_count - first;
             }
             Event::Compacted(ids) if is_leader => {
                 self.compacted += u64::try_from(ids.len()).unwrap_or(u64::MAX);
@@ -140,7 +140,7 @@ impl Jobs {
             return;
         }
         metrics.submitted += 1;
-        if job.cron.is_some_and(|cron| cron.tick.is_some()) && !job.is_backfill() {
+        if job.extra().cron.is_some_and(|cron| cron.tick.is_some()) && !job.is_backfill() {
             metrics.ticks.lateness.record(job.created_at.since(job.scheduled_at).into());
         }
     }
@@ -158,8 +158,8 @@ impl Jobs {
     fn claimed(&mut self, job: &Job) {
         let metrics = self.for_action(&job.spec.action);
         metrics.claimed += 1;
-        if let [first] = job.attempts.as_slice()
-            && job.attempt_count == 1
+        if let [first] = job.extra().attempts.as_slice()
+            && job.extra().attempt_count == 1
         {
             metrics
                 .waits

@@ -82,7 +82,7 @@ impl Overdue {
     }
 
     fn add(&mut self, job: &Arc<Job>) {
-        let Some(since) = job.alarm.raised() else { return };
+        let Some(since) = job.extra().alarm.raised() else { return };
         let new = || Group { count: 0, first: Arc::clone(job), since };
         let group = self.groups_for(job).entry(job.spec.action.clone()).or_insert_with(new);
         group.count += 1;

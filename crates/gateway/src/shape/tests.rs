@@ -35,7 +35,7 @@ fn finished() -> Job {
         policy: Policy::default(),
         from_config: Names::default(),
         defaulted: DefaultedFields::default(),
-        more: JobExtra {
+        extra: JobExtra {
             worker: Some(worker),
             attempt_count: 1,
             attempts: vec![Attempt {
@@ -85,9 +85,9 @@ fn finished_job_matches_the_documented_json() {
 fn waiting_job_has_a_reason_and_no_worker() {
     let mut job = finished();
     job.status = Status::Waiting;
-    job.worker = None;
-    job.attempts.clear();
-    job.attempt_count = 0;
+    job.extra_mut().worker = None;
+    job.extra_mut().attempts.clear();
+    job.extra_mut().attempt_count = 0;
     job.spec.parameters = None;
     job.spec.capacity_map = None;
     job.spec.deadline = Timeout::parse("1.50h").unwrap();
@@ -106,7 +106,7 @@ fn running_attempt_has_no_end_time() {
     let mut job = finished();
     job.status = Status::Running;
     job.spec.capacity_map = Some(CapacityMap::default());
-    for attempt in &mut job.attempts {
+    for attempt in &mut job.extra_mut().attempts {
         attempt.end = None;
     }
     let json = json(job, None);
@@ -141,7 +141,7 @@ fn every_attempt_end_has_a_description() {
         let described = stint_proto::schema::rule("Attempt", "end").unwrap().values;
         assert!(described.contains(&reason::name(&end)), "{end:?} is not described");
         let mut job = finished();
-        for attempt in &mut job.attempts {
+        for attempt in &mut job.extra_mut().attempts {
             attempt.end = Some((Timestamp::ZERO, end.clone()));
         }
         let json = json(job, None);

@@ -84,7 +84,7 @@ fn run_step((definition, record): (v0::StepDefinition, &StepRecord)) -> v0::RunS
 
 /// Returns the `role` of a job.
 pub(super) fn role(job: &Job) -> &'static str {
-    match job.flow.as_ref().map(|flow| &flow.role) {
+    match job.extra().flow.as_ref().map(|flow| &flow.role) {
         None | Some(JobRole::Process) => "",
         Some(JobRole::WorkflowRun(_)) => "run",
         Some(JobRole::FanOut(_)) => "fan_out",

@@ -38,7 +38,7 @@ pub(crate) async fn compact(
         sink,
         orders,
         stop: Stop::new(now, run::deadline(&job), STOP_TIMEOUT_DEFAULT),
-        next_line: job.line_count,
+        next_line: job.extra().line_count,
         started: now,
         removed: Removed::default(),
     };

@@ -56,7 +56,7 @@ pub(crate) async fn run(
     let mut stop = Stop::new(Instant::now(), run::deadline(job), run::stop_timeout(job));
     let owned_spec = spec.clone();
     let plan = run.blocking(move |run| Plan::new(run, &owned_spec, input_volumes)).await?;
-    let mut progress = Progress { sink: run.sink(), line_count: job.line_count };
+    let mut progress = Progress { sink: run.sink(), line_count: job.extra().line_count };
     let creating = async {
         let image = image::ensure_present(run, spec, &plan, &mut progress).await;
         // Clean up after a failed pull too, since a full disk may be the cause.

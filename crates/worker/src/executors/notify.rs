@@ -97,7 +97,9 @@ pub(crate) async fn send(
         let (notifier, why) = (&message.notification.notifier, reason(&outcome));
         tracing::warn!(notifier, job = %job.id, why, "a notification could not be sent");
     }
-    outcome.record(OutputSink::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
+    outcome
+        .record(OutputSink::of(cluster, job.id, &attempt), job.extra().line_count, &mut orders)
+        .await
 }
 
 /// Runs the command of an action that is a notifier, with the message in its parameters.
@@ -192,7 +194,7 @@ async fn build_message(
         Err(_) => "(stint could not read the output in time)".to_owned(),
     };
     // The subject's state may have changed while this retry waited.
-    if job.retry_chain.is_some() {
+    if job.extra().retry_chain.is_some() {
         notification.is_failing = details
             .as_ref()
             .and_then(|details| details.is_failing)

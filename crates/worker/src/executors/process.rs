@@ -51,9 +51,9 @@ pub(super) async fn run(
         (context.spare.generation(), context.warm.generation());
     // This can block on files, the user database and the spawn.
     let Started { guardian, pipes, warm, result_file } = run.blocking(start).await?;
-    let output = Output::new(pipes, action.output, job.line_count)
+    let output = Output::new(pipes, action.output, job.extra().line_count)
         .map_err(|error| format!("cannot read the job's output: {error}"))?;
-    let pump = Pump::new(run.sink(), output.masked(run.mask()), job.line_count);
+    let pump = Pump::new(run.sink(), output.masked(run.mask()), job.extra().line_count);
     let lines = Lines::new(pump.paced_by(&context.progress_pacer));
     let running = Running { run_id: run.run_id(), guardian, lines, result_file, input_files };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));

@@ -64,13 +64,13 @@ pub(crate) async fn command(
         Ok(pipes) => pipes,
         Err(error) => return Some(could_not_start(format!("cannot create a pipe: {error}"))),
     };
-    let lines = match Output::new(pipes, limits, job.line_count) {
+    let lines = match Output::new(pipes, limits, job.extra().line_count) {
         Ok(lines) => lines,
         Err(error) => {
             return Some(could_not_start(format!("cannot read the job's output: {error}")));
         }
     };
-    let mut lines = Lines::new(Pump::new(sink, lines, job.line_count));
+    let mut lines = Lines::new(Pump::new(sink, lines, job.extra().line_count));
     let left = until.since(context.lease.now());
     let guarded = SimulatedGuardian { context: &context, inbox, killed_at: Instant::now() + left };
     let running = runner.run(&job, &attempt, output);

@@ -58,7 +58,7 @@ pub(crate) async fn deliver(
         return Some(Exit { cause: stop.cause(), code: 0, signal: None });
     };
     let sink = OutputSink::of(&context.cluster, job.id, &attempt);
-    result.unwrap_or_else(Outcome::failure).record(sink, job.line_count, &mut orders).await
+    result.unwrap_or_else(Outcome::failure).record(sink, job.extra().line_count, &mut orders).await
 }
 
 /// Fetches the signing key from the cluster, if the job names one that is not among the worker's files.

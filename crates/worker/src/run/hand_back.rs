@@ -31,13 +31,14 @@ pub(crate) async fn after_failed_start(
     tracing::error!(job = %job.id, %dir, %error, "cannot write to the worker's disk; pausing claims");
     // The cluster would not requeue an `abandon` job, and a failure at least allows its retries.
     if attempt.traits.on_worker_loss == OnWorkerLoss::Abandon
-        || job.attempt_count >= HAND_BACK_ATTEMPTS_MAX
+        || job.extra().attempt_count >= HAND_BACK_ATTEMPTS_MAX
     {
         return Some(could_not_start(reason));
     }
     let text = format!("the worker cannot write to its disk, so the job waits again: {reason}");
     let sink = OutputSink::of(&context.cluster, job.id, attempt);
-    let note = append_lines(sink, job.line_count, vec![Line { stream: Stream::Note, text }]);
+    let note =
+        append_lines(sink, job.extra().line_count, vec![Line { stream: Stream::Note, text }]);
     orders::unless_lease_lost(note, orders).await.ok()?.ok()?;
     Some(Exit { cause: ExitCause::Shutdown, code: 0, signal: None })
 }

@@ -170,7 +170,8 @@ mod tests {
     #[test]
     fn the_attempt_number_counts_earlier_retries() {
         let mut job = Job::clone(&job("print", &[]));
-        job.retry_chain = Some(RetryChain { first: JobId::from_bytes([1; 16]), attempts: 4 });
+        job.extra_mut().retry_chain =
+            Some(RetryChain { first: JobId::from_bytes([1; 16]), attempts: 4 });
         let found =
             Invocation::new(&action(&["sh"]), &job, job.running_attempt().unwrap(), &|name| {
                 Secrets::default().get(name)

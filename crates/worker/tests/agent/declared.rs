@@ -113,7 +113,7 @@ async fn only_accepting_workers_run_declared_actions() {
         drop(other.transfer_leader(&Origin::default(), next).await);
         let (job, output) = output(other, "report").await;
         assert_eq!(output, [text]);
-        assert_ne!(job.worker, Some(id(3)), "worker 3 accepts no declared actions");
+        assert_ne!(job.extra().worker, Some(id(3)), "worker 3 accepts no declared actions");
     }
     for worker in workers {
         stop(worker).await;

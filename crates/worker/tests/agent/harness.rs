@@ -234,14 +234,14 @@ pub(crate) async fn wait_for_job(
 
 /// Returns how the job's last attempt ended.
 pub(crate) fn attempt_end(job: &Job) -> AttemptEnd {
-    let attempt = job.attempts.last().expect("the job has no attempt");
+    let attempt = job.extra().attempts.last().expect("the job has no attempt");
     attempt.end.clone().expect("the attempt has not ended").1
 }
 
 /// Returns all lines of a job, checking that their numbers have no gap.
 pub(crate) async fn lines(replica: &Replica, job: &Job) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
-    let count = usize::try_from(job.line_count).expect("too many lines");
+    let count = usize::try_from(job.extra().line_count).expect("too many lines");
     while lines.len() < count {
         let first = u64::try_from(lines.len()).expect("too many lines");
         let page = replica.lines(job, first, 1_000).await.expect("cannot read the output");

@@ -155,7 +155,7 @@ async fn run_hostile_jobs(private_pids: Option<bool>) {
         let outcome = if is_guardian_protected { &Outcome::Canceled } else { outcome };
         let job = submit(&cluster.replica, spec(name), 0).await;
         wait_for_job(&cluster.replica, job, |job| {
-            job.line_count > 0 || job.status == Status::Error
+            job.extra().line_count > 0 || job.status == Status::Error
         })
         .await;
         let (started, stalls_before) = (Instant::now(), stalls());

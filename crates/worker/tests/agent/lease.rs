@@ -43,11 +43,11 @@ async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
 
     let other = other_node.start_again().await;
     let found = finished(&replica, job).await;
-    assert_eq!((found.status, found.attempt_count), (Status::Done, 2), "{found:?}");
-    let first = found.attempts.first().and_then(|attempt| attempt.end.clone());
+    assert_eq!((found.status, found.extra().attempt_count), (Status::Done, 2), "{found:?}");
+    let first = found.extra().attempts.first().and_then(|attempt| attempt.end.clone());
     let first = first.map(|(_, end)| end);
     assert_eq!(first, Some(AttemptEnd::WorkerDead), "reported after its lease expired");
-    let leases: Vec<_> = found.attempts.iter().map(|attempt| attempt.lease).collect();
+    let leases: Vec<_> = found.extra().attempts.iter().map(|attempt| attempt.lease).collect();
     assert!(leases.is_sorted() && leases.first() < leases.last(), "{leases:?}");
     stop(worker).await;
     replica.shutdown().await.expect("the shutdown failed");
@@ -76,7 +76,7 @@ async fn an_expired_worker_starts_a_new_epoch() {
     }
     wait_until_gone(pid).await;
     let found = finished(&cluster.replica, job).await;
-    assert_eq!((found.status, found.attempt_count), (Status::Done, 2));
+    assert_eq!((found.status, found.extra().attempt_count), (Status::Done, 2));
     let worker_now = cluster.replica.with_state(|state| state.worker(id).cloned());
     let worker_now = worker_now.expect("the worker is missing");
     assert_eq!((worker_now.epoch.0, worker_now.status), (epoch.0 + 1, WorkerStatus::Running));
@@ -199,7 +199,7 @@ async fn a_guardian_is_locked_in_memory() {
     let script = script.replace("$0", &pipe.display().to_string());
     let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
-    let job = wait_for_job(&cluster.replica, job, |job| job.line_count == 2).await;
+    let job = wait_for_job(&cluster.replica, job, |job| job.extra().line_count == 2).await;
     let output_lines = output_lines(&cluster.replica, &job).await;
     let [guardian, locked] = output_lines.as_slice() else { panic!("{output_lines:?}") };
     assert!(locked.ends_with(" 0 kB"), "the job's program has {locked}");

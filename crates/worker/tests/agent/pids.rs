@@ -61,7 +61,7 @@ async fn killing_the_guardian_kills_its_namespace() {
     let job = submit(&cluster.replica, spec("wait"), 0).await;
     eventually("the pipe to be created", || async { pipe.exists().then_some(()) }).await;
     let reader = std::fs::File::open(&pipe).expect("cannot use the pipe");
-    wait_for_job(&cluster.replica, job, |job| job.line_count == 1).await;
+    wait_for_job(&cluster.replica, job, |job| job.extra().line_count == 1).await;
     let guardian = guardian(&cluster).expect("cannot access the run record");
     let killed = std::process::Command::new("kill").args(["-9", &guardian]).status();
     assert!(killed.expect("kill").success());

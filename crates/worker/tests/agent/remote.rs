@@ -215,7 +215,7 @@ async fn offers_rotate_past_a_frozen_worker() {
     assert_eq!(finished(replica, job_for_frozen_worker).await.status, Status::Done);
     let (before, mut ran) = (remote.entries(), BTreeSet::new());
     for _ in 0..10 {
-        ran.insert(finished(replica, submit(replica, spec("noop"), 0).await).await.worker);
+        ran.insert(finished(replica, submit(replica, spec("noop"), 0).await).await.extra().worker);
     }
     assert!(ran.len() > 5, "{ran:?}");
     // About 30 on an idle host, and 320 if every worker claimed.

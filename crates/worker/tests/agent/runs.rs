@@ -42,7 +42,7 @@ async fn a_process_gets_a_clean_environment() {
     let job = finished(&cluster.replica, job).await;
     assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
     let output_lines = output_lines(&cluster.replica, &job).await;
-    let attempt = job.attempts.last().expect("the job has no attempt");
+    let attempt = job.extra().attempts.last().expect("the job has no attempt");
     for expected in [
         "GREETING=hello".to_owned(),
         "STINT_ACTION=print".to_owned(),
@@ -136,7 +136,7 @@ async fn jobs_share_the_capacity_of_their_worker() {
     let mut spans = Vec::new();
     for job in jobs {
         let job = finished(&cluster.replica, job).await;
-        let attempt = job.attempts.last().expect("the job has no attempt");
+        let attempt = job.extra().attempts.last().expect("the job has no attempt");
         spans.push((attempt.started_at, attempt.end.as_ref().expect("no end was observed").0));
     }
     spans.sort();

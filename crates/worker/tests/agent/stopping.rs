@@ -52,7 +52,7 @@ async fn a_job_that_ignores_sigterm_is_killed() {
     let (cluster, worker) = TestCluster::with(&[("stubborn", script)]).await;
     let spec = JobSpec { stop_timeout: timeout("3s"), ..spec("stubborn") };
     let job = submit(&cluster.replica, spec, 0).await;
-    wait_for_job(&cluster.replica, job, |job| job.line_count == 1).await;
+    wait_for_job(&cluster.replica, job, |job| job.extra().line_count == 1).await;
     let canceled_at = Instant::now();
     cancel(&cluster, job).await;
     let job = finished(&cluster.replica, job).await;
@@ -206,7 +206,7 @@ async fn shutdown_stops_and_reports_running_jobs() {
     // The next worker reclaims the job, and the new attempt appends to its output.
     let worker = cluster.start_worker(cluster.node.config(&[("wait", "echo again")]));
     let found = finished(&cluster.replica, job).await;
-    assert_eq!((found.status, found.attempt_count), (Status::Done, 2));
+    assert_eq!((found.status, found.extra().attempt_count), (Status::Done, 2));
     assert_eq!(output_lines(&cluster.replica, &found).await, ["bye", "again"]);
     stop(worker).await;
 }
@@ -264,7 +264,7 @@ async fn a_run_and_its_guardian_have_separate_cgroups() {
     let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
     let pid = wait_for_pid(&file).await.as_raw_nonzero().to_string();
-    let running = wait_for_job(&cluster.replica, job, |job| job.line_count == 1).await;
+    let running = wait_for_job(&cluster.replica, job, |job| job.extra().line_count == 1).await;
     let guardian = output_lines(&cluster.replica, &running).await.remove(0);
     let unified = |pid: &str| {
         let text = cgroups(pid);

@@ -141,7 +141,7 @@ fn lose_job(history: &mut History) {
 fn submit_twice(history: &mut History) {
     edit_events(history, |events| {
         let duplicate = events.iter().find_map(|event| match event {
-            Event::Submitted(job) if job.cron.is_none() => Some(modified(job, |job| {
+            Event::Submitted(job) if job.extra().cron.is_none() => Some(modified(job, |job| {
                 job.id = job.id.derive(job.created_at, "again");
                 job.retry_from = job.id;
             })),
@@ -199,7 +199,7 @@ fn keep_lease_after_finish(history: &mut History) {
         for event in events {
             if let Event::Ended(job) = event {
                 *job = modified(job, |job| {
-                    job.attempts.iter_mut().for_each(|attempt| attempt.end = None);
+                    job.extra_mut().attempts.iter_mut().for_each(|attempt| attempt.end = None);
                 });
             }
         }
@@ -276,7 +276,7 @@ fn replace_attempt_results(history: &mut History, end: &AttemptEnd) {
         for event in events {
             if let Event::Ended(job) = event {
                 *job = modified(job, |job| {
-                    for attempt in &mut job.attempts {
+                    for attempt in &mut job.extra_mut().attempts {
                         attempt.end = attempt.end.take().map(|(at, _)| (at, end.clone()));
                     }
                 });

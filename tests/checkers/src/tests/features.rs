@@ -116,7 +116,7 @@ fn fail_predecessor(history: &mut History) {
 
 fn change_reason(history: &mut History) {
     change_end(history, 8, |job| {
-        for reason in job.flow.iter_mut().filter_map(|flow| flow.end_reason.as_mut()) {
+        for reason in job.extra_mut().flow.iter_mut().filter_map(|flow| flow.end_reason.as_mut()) {
             reason.kind = EndKind::UpstreamFailed;
         }
     });
@@ -159,6 +159,6 @@ fn read(history: &mut History, value: Option<&str>) {
 fn fail_to_fetch(history: &mut History) {
     change_end(history, 5, |job| {
         let end = AttemptEnd::CouldNotStart("cannot fetch the secret".to_owned());
-        job.attempts[0].end = Some((job.last_updated, end));
+        job.extra_mut().attempts[0].end = Some((job.last_updated, end));
     });
 }

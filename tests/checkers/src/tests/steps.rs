@@ -47,12 +47,14 @@ pub(super) fn fail_predecessor(history: &mut History) {
 }
 
 pub(super) fn drop_reason(history: &mut History) {
-    change_end(history, "alert", |job| job.flow.iter_mut().for_each(|flow| flow.end_reason = None));
+    change_end(history, "alert", |job| {
+        job.extra_mut().flow.iter_mut().for_each(|flow| flow.end_reason = None);
+    });
 }
 
 pub(super) fn change_reason(history: &mut History) {
     change_end(history, "alert", |job| {
-        for reason in job.flow.iter_mut().filter_map(|flow| flow.end_reason.as_mut()) {
+        for reason in job.extra_mut().flow.iter_mut().filter_map(|flow| flow.end_reason.as_mut()) {
             reason.kind = EndKind::UpstreamFailed;
         }
     });

@@ -95,7 +95,7 @@ impl Scenario {
 
     fn read(&mut self, job: &Job) {
         let (status, updated) = (job.status.name().to_owned(), job.last_updated);
-        let response = JobResponse { status, updated, attempt: job.attempt_count };
+        let response = JobResponse { status, updated, attempt: job.extra().attempt_count };
         self.call(job.id, CallKind::Read, CallResult::Success(Some(response)));
     }
 

@@ -21,7 +21,7 @@ fn watched_history() -> History {
         events.retain(|event| !matches!(event, Event::LinesAppended { .. }));
         for event in events {
             if let Event::CancelRequested(job) | Event::Ended(job) = event {
-                *job = modified(job, |job| job.cancel_requested = false);
+                *job = modified(job, |job| job.extra_mut().cancel_requested = false);
             }
         }
     });

@@ -169,7 +169,8 @@ impl Generator<'_> {
     /// Picks jobs, with a preference for those in a short-lived status or with children.
     pub(super) fn some_jobs(&self, count: usize) -> Vec<JobId> {
         let live: Vec<_> = self.state().jobs().collect();
-        let is_special = |job: &&&Arc<Job>| job.status != Status::Waiting || job.children.left > 0;
+        let is_special =
+            |job: &&&Arc<Job>| job.status != Status::Waiting || job.extra().children.left > 0;
         let special: Vec<_> = live.iter().filter(is_special).copied().collect();
         let is_lost = |job: &&&Arc<Job>| !job.status.is_running();
         let lost: Vec<_> = special.iter().filter(is_lost).copied().collect();

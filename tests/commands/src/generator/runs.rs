@@ -27,7 +27,7 @@ impl Generator<'_> {
         let running = self.pick(self.state().workers().flat_map(|worker| worker.runs.keys()));
         let job = running.and_then(|id| self.state().job(*id)).filter(|_| !self.is_faulty(20));
         let job = job.or_else(|| self.ended_job());
-        let attempts = job.map_or(&[][..], |job| &job.attempts);
+        let attempts = job.map_or(&[][..], |job| &job.extra().attempts);
         let attempt = if self.is_faulty(10) { attempts.first() } else { attempts.last() };
         let (Some(job), Some(attempt)) = (job, attempt) else {
             let (worker, epoch) = self.caller();
@@ -124,7 +124,7 @@ impl Generator<'_> {
 
     pub(super) fn append_lines(&mut self) {
         let Held { worker, epoch, job, lease } = self.some_run();
-        let next = self.state().job(job).map_or(0, |job| job.line_count);
+        let next = self.state().job(job).map_or(0, |job| job.extra().line_count);
         let first = if self.is_faulty(8) { next + 1 } else { next.saturating_sub(self.below(3)) };
         let most = limits::LINES_PER_ENTRY_MAX;
         let count = if self.is_faulty(60) { most + 1 } else { self.count(0..=4, most) };

@@ -29,7 +29,8 @@ impl Generator<'_> {
     fn cron_reset(&self, cron: &Cron, to: Timestamp) -> CronReset {
         let mut fired = Vec::new();
         if cron.history.counts.fired > 0 {
-            let links = self.state().jobs().chain(&self.cluster.ended).filter_map(|job| job.cron);
+            let links =
+                self.state().jobs().chain(&self.cluster.ended).filter_map(|job| job.extra().cron);
             let ticks = links.filter(|link| link.id == cron.id).filter_map(|link| link.tick);
             fired.extend(ticks.map(|tick| TickRange { first: tick, last: tick }));
         }

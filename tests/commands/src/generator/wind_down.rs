@@ -74,7 +74,7 @@ impl Generator<'_> {
         let mut stuck: Vec<_> =
             queued().filter(|job| job.has_process()).map(|job| job.id).collect();
         if stuck.is_empty() {
-            let may_be_stuck = |job: &Job| job.parent.is_some() || job.scheduled_at > now;
+            let may_be_stuck = |job: &Job| job.extra().parent.is_some() || job.scheduled_at > now;
             stuck.extend(queued().filter(|job| may_be_stuck(job)).map(|job| job.id));
         }
         for job in stuck {
@@ -84,8 +84,9 @@ impl Generator<'_> {
 
     /// Cancels all jobs, because a large history has too many to run.
     fn cancel_crowds(&mut self) {
-        let roots = self.state().jobs().filter(|job| job.parent.is_none());
-        let (parents, others): (Vec<_>, Vec<_>) = roots.partition(|job| job.children.left > 0);
+        let roots = self.state().jobs().filter(|job| job.extra().parent.is_none());
+        let (parents, others): (Vec<_>, Vec<_>) =
+            roots.partition(|job| job.extra().children.left > 0);
         let others: Vec<_> = others.iter().map(|job| job.id).collect();
         for job in parents.iter().map(|job| job.id).collect::<Vec<_>>() {
             let is_forced = self.is_at(stint_core::Level::SIXTH);

@@ -29,7 +29,7 @@ pub(super) fn check_memory(budget: Budget, events: &[Event], state: &State) {
         }
         let (mut sizes, mut reserve) = (Vec::new(), BTreeSet::new());
         for job in state.jobs().filter(|job| is_large(job) && !is_item(job)) {
-            let flow = job.flow.as_ref().expect("a step has a flow");
+            let flow = job.extra().flow.as_ref().expect("a step has a flow");
             let run = state.ancestors(job.id).next().expect("a step has a run");
             if flow.uses_reserve {
                 let group = (&run.spec.action, state.ancestors(job.id).count());
@@ -50,7 +50,7 @@ fn is_item(job: &Job) -> bool {
 }
 
 fn list_bytes(job: &Job) -> usize {
-    let own = job.fan_out().filter(|_| job.ending.is_none());
+    let own = job.fan_out().filter(|_| job.extra().ending.is_none());
     own.map_or(0, |own| own.pending.iter().map(|(_, text)| 8 + text.len()).sum())
 }
 

@@ -178,7 +178,7 @@ impl Model {
     /// Returns whether the job can be claimed once it is due.
     pub(crate) fn is_claimable_status(job: &Job) -> bool {
         [Status::Waiting, Status::WorkerDead, Status::WorkerShutdown].contains(&job.status)
-            && job.ending.is_none()
+            && job.extra().ending.is_none()
     }
 
     pub(crate) fn is_due(&self, job: &Job) -> bool {
@@ -213,7 +213,7 @@ impl Model {
             let retries = new.retries.or(written.filter(|retries| *retries == 0));
             let is_same = self.jobs[i].submitted == new.spec
                 && written == retries
-                && job.parent == new.parent.map(|parent| parent.job)
+                && job.extra().parent == new.parent.map(|parent| parent.job)
                 && job.policy == new.policy
                 && job.retry_from == new.retry_from.unwrap_or(new.id);
             let same = Reply::Submitted(Arc::new(job.clone()));
@@ -261,12 +261,13 @@ impl Model {
         }
         self.jobs[i].job.policy = new.policy.clone();
         self.jobs[i].job.from_config = from_config.into_iter().collect();
-        self.jobs[i].job.parent = new.parent.map(|parent| parent.job);
+        self.jobs[i].job.extra_mut().parent = new.parent.map(|parent| parent.job);
         let parent =
             new.parent.and_then(|parent| self.live(parent.job)).filter(|_| self.level >= 6);
-        self.jobs[i].job.scheduled = parent.map(|parent| self.jobs[parent].job.scheduled_time());
+        self.jobs[i].job.extra_mut().scheduled =
+            parent.map(|parent| self.jobs[parent].job.scheduled_time());
         self.jobs[i].job.defaulted = defaulted;
-        self.jobs[i].job.retry_chain = new.retry_chain;
+        self.jobs[i].job.extra_mut().retry_chain = new.retry_chain;
         Ok(i)
     }
 
@@ -327,7 +328,7 @@ impl Model {
             from_config: Names::default(),
             defaulted: DefaultedFields::default(),
             policy: Policy::default(),
-            more: LazyExtra::default(),
+            extra: LazyExtra::default(),
         };
         let submitted_retries = Some(retries_total);
         self.jobs.push(Entry { job, is_finished: false, submitted, submitted_retries });
@@ -358,7 +359,7 @@ impl Model {
             None => self.events.push(Event::Deleted(id)),
             Some(i) if Self::is_claimable_status(&self.jobs[i].job) => self.end(i, Status::Deleted),
             Some(i) => {
-                self.jobs[i].job.delete_requested = true;
+                self.jobs[i].job.extra_mut().delete_requested = true;
                 self.ask_to_stop(i);
             }
         }
@@ -367,7 +368,7 @@ impl Model {
 
     /// Asks the worker to stop the job. Every request emits the event again.
     fn ask_to_stop(&mut self, i: usize) {
-        self.jobs[i].job.cancel_requested = true;
+        self.jobs[i].job.extra_mut().cancel_requested = true;
         if self.jobs[i].job.status == Status::Running {
             self.set_status(i, Status::CancelRequest);
         }
@@ -395,7 +396,7 @@ impl Model {
     /// Finishes the job with `status`, and deletes it if that was requested.
     fn finish_job(&mut self, i: usize, status: Status) {
         self.set_status(i, status);
-        if self.jobs[i].job.delete_requested && status != Status::Deleted {
+        if self.jobs[i].job.extra().delete_requested && status != Status::Deleted {
             self.set_status(i, Status::Deleted);
         }
         self.jobs[i].is_finished = true;
@@ -407,21 +408,25 @@ impl Model {
     fn retry(&mut self, i: usize) {
         let failed = self.jobs[i].job.clone();
         let now = Timestamp::from_ms(self.now);
-        let backoff = failed.attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
+        let backoff =
+            failed.extra().attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
         let wait = backoff.wait(failed.retries_total - failed.retries_left, failed.id);
         let id = failed.id.derive(now, "retry");
         let (left, total) = (failed.retries_left - 1, failed.retries_total);
         let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), left, total);
-        self.jobs[retry].job.cron = failed.cron;
-        self.jobs[retry].job.scheduled = (self.level >= 6).then(|| failed.scheduled_time());
-        self.jobs[retry].job.parent = failed.parent;
+        self.jobs[retry].job.extra_mut().cron = failed.extra().cron;
+        self.jobs[retry].job.extra_mut().scheduled =
+            (self.level >= 6).then(|| failed.scheduled_time());
+        self.jobs[retry].job.extra_mut().parent = failed.extra().parent;
         self.jobs[retry].job.policy = failed.policy.clone();
         if self.level > 1 {
-            let runs = u32::try_from(failed.attempts.len()).expect("a small number");
-            let previous =
-                failed.retry_chain.map_or((failed.id, 0), |line| (line.first, line.attempts));
+            let runs = u32::try_from(failed.extra().attempts.len()).expect("a small number");
+            let previous = failed
+                .extra()
+                .retry_chain
+                .map_or((failed.id, 0), |line| (line.first, line.attempts));
             let (first, attempts) = (previous.0, previous.1 + runs);
-            self.jobs[retry].job.retry_chain = Some(RetryChain { first, attempts });
+            self.jobs[retry].job.extra_mut().retry_chain = Some(RetryChain { first, attempts });
         }
         self.announce_new(retry);
     }

@@ -190,7 +190,9 @@ impl Observer {
 fn as_reported(event: &Event) -> Option<Event> {
     match event {
         Event::Ended(job) if job.step().is_some() => None,
-        Event::Ended(job) if job.is_expired && job.retry_from != job.id && !job.is_backfill() => {
+        Event::Ended(job)
+            if job.extra().is_expired && job.retry_from != job.id && !job.is_backfill() =>
+        {
             let status = if job.status == Status::Deleted { job.status } else { Status::Error };
             Some(Event::Ended(Arc::new(Job { status, ..Job::clone(job) })))
         }
@@ -225,10 +227,11 @@ fn watch_families(outcome: &Outcome, after: &State) -> Checked {
         ensure(left == 0, || format!("{} finished with {left} live children", job.id))?;
         // A run may tolerate the failure of a step.
         let is_done = job.status == Status::Done && job.workflow_run().is_none();
-        let failed = job.children.failed;
+        let failed = job.extra().children.failed;
         ensure(!is_done || failed == 0, || format!("{}: done, {failed} children failed", job.id))?;
     }
-    let orphan = after.jobs().find(|job| job.parent.is_some_and(|id| after.job(id).is_none()));
+    let orphan =
+        after.jobs().find(|job| job.extra().parent.is_some_and(|id| after.job(id).is_none()));
     ensure(orphan.is_none(), || format!("{orphan:?} has no live parent"))
 }
 
@@ -252,7 +255,7 @@ fn watch_retries(outcome: &Outcome, after: &State) -> Checked {
     for event in &outcome.events {
         let Event::Ended(job) = event else { continue };
         let has_failed = job.status == Status::Error && job.end_reason().is_none();
-        let is_due = has_failed && job.retries_left > 0 && !job.cancel_requested;
+        let is_due = has_failed && job.retries_left > 0 && !job.extra().cancel_requested;
         // A server can refuse a notification for good, and the only worker of a job can be gone.
         let is_sender = job.spec.action.starts_with(SENDER_PREFIX);
         let is_optional =
@@ -266,9 +269,9 @@ fn watch_retries(outcome: &Outcome, after: &State) -> Checked {
                 && retry.retries_total == job.retries_total
                 && (retry.spec == job.spec || is_sender)
                 && retry.policy == job.policy
-                && job.retried_by == Some(retry.id)
+                && job.extra().retried_by == Some(retry.id)
                 && retry.status == Status::Waiting
-                && retry.attempts.is_empty()
+                && retry.extra().attempts.is_empty()
                 && retry.scheduled_at >= job.last_updated;
             ensure(is_right, || format!("{retry:?} is not a valid retry of {job:?}"))?;
         }
@@ -300,7 +303,7 @@ fn watch_definitions(outcome: &Outcome, after: &State) -> Checked {
     for event in &outcome.events {
         let Event::Claimed(job) = event else { continue };
         let name = &job.spec.action;
-        let worker = job.worker.and_then(|id| after.worker(id));
+        let worker = job.extra().worker.and_then(|id| after.worker(id));
         let worker = worker.ok_or_else(|| format!("{} has no worker", job.id))?;
         let declared = after.declared_actions().chain(after.leaving_actions());
         let number = declared.filter(|action| action.name == *name).map(|action| action.number);
@@ -315,13 +318,13 @@ fn watch_definitions(outcome: &Outcome, after: &State) -> Checked {
 /// Checks that no job waits for a confirmation that can never come.
 fn watch_waking(after: &State) -> Checked {
     let is_returning =
-        |job: &&Arc<Job>| job.status == Status::WorkerResurrection && job.ending.is_none();
+        |job: &&Arc<Job>| job.status == Status::WorkerResurrection && job.extra().ending.is_none();
     let returning = after.jobs().filter(is_returning);
     for job in returning {
-        let worker = job.worker.and_then(|id| after.worker(id));
+        let worker = job.extra().worker.and_then(|id| after.worker(id));
         let is_awaited =
             worker.is_some_and(|w| w.status == WorkerStatus::Running && !w.is_confirmed);
-        ensure(is_awaited, || format!("{} waits for {:?} forever", job.id, job.worker))?;
+        ensure(is_awaited, || format!("{} waits for {:?} forever", job.id, job.extra().worker))?;
     }
     Ok(())
 }

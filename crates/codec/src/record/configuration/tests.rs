@@ -174,10 +174,10 @@ fn a_checkpoint_restores_all_configuration() {
     assert!(
         fired.is_paused()
             && fired.next_run.is_none()
-            && parts.jobs.iter().any(|job| job.cron.is_some())
+            && parts.jobs.iter().any(|job| job.extra().cron.is_some())
     );
     assert_eq!(parts.settings.job_history_max_age, age("24h"));
-    let submitted = parts.jobs.iter().find(|job| job.cron.is_none()).unwrap();
+    let submitted = parts.jobs.iter().find(|job| job.extra().cron.is_none()).unwrap();
     assert_eq!(submitted.from_config.len(), 1);
 
     let header = encode_header(&parts, None, pb::StoredMembership::default());

@@ -37,7 +37,7 @@ pub(crate) fn run(
     options: Option<&RunOptions>,
 ) -> Answer {
     let is_same = |job: &Job| {
-        job.spec.action == key.action && job.cron.is_some_and(|link| link.tick.is_none())
+        job.spec.action == key.action && job.extra().cron.is_some_and(|link| link.tick.is_none())
     };
     if let Some(reply) = new_job::find_duplicate(state, id, id_sequence, is_same)? {
         return Ok(reply);

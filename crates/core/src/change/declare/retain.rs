@@ -131,7 +131,7 @@ pub(crate) fn release(state: &mut State, events: &[Event]) {
         let Event::Ended(job) = event else { continue };
         let action = &job.spec.action;
         let schedules =
-            job.cron.iter().flat_map(|link| state.retained.schedules_of(action, link.id));
+            job.extra().cron.iter().flat_map(|link| state.retained.schedules_of(action, link.id));
         let mut keys: Vec<_> =
             schedules.map(|key| RuleKey::Alerts(Subject::Schedule(key.clone()))).collect();
         if !state.index.has_jobs_of(action) {

@@ -21,7 +21,9 @@ pub(crate) fn block(state: &State, job: &mut Job, mut after: After) -> Result<()
         match state.jobs.get(&id) {
             None if predecessor.conclusion.is_none() => return Err(Refusal::PredecessorEnded(id)),
             None => {}
-            Some(other) if job.parent.is_some() && other.parent != job.parent => {
+            Some(other)
+                if job.extra().parent.is_some() && other.extra().parent != job.extra().parent =>
+            {
                 let problem = "a child job can wait only for other children of its parent";
                 return Err(Refusal::BadPredecessor { job: id, problem: problem.to_owned() });
             }

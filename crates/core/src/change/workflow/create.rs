@@ -38,13 +38,13 @@ pub(crate) fn prepare(state: &State, job: &mut Job) -> Result<(), Refusal> {
             });
         }
     }
-    let ancestors = job.parent.map_or(0, |parent| state.ancestors(parent).count() + 1);
+    let ancestors = job.extra().parent.map_or(0, |parent| state.ancestors(parent).count() + 1);
     let steps = check::step_count(state, &job.spec.action, ancestors)?;
     if state.jobs.len() + steps >= limits::LIVE_JOBS_MAX {
         return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });
     }
     state.check_team_has_space(&job.spec.action, 1 + steps)?;
-    if let Some(root) = job.parent.map(|parent| state.root_of(parent)) {
+    if let Some(root) = job.extra().parent.map(|parent| state.root_of(parent)) {
         let live = state.family.descendants.get(&root).copied().unwrap_or(0);
         if live + steps >= limits::DESCENDANTS_MAX {
             return Err(Refusal::TooManyChildren { root, limit: limits::DESCENDANTS_MAX });
@@ -167,8 +167,8 @@ fn step_job(state: &State, parent: &Job, index: usize, part: Option<&Adopted>) -
         inputs: inputs.collect(),
         ..Flow::default()
     };
-    (job.parent, job.scheduled_at) = (Some(parent.id), parent.scheduled_at);
-    job.scheduled = Some(time);
+    (job.extra_mut().parent, job.scheduled_at) = (Some(parent.id), parent.scheduled_at);
+    job.extra_mut().scheduled = Some(time);
     Some(job)
 }
 

@@ -54,7 +54,7 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
         state.meter.charge(0, source.bind_bytes);
         create_items(state, events, id, &source);
     }
-    let idle = state.jobs.get(&id).filter(|job| job.children.left == 0);
+    let idle = state.jobs.get(&id).filter(|job| job.extra().children.left == 0);
     let Some(own) = idle.and_then(|job| job.fan_out()) else { return };
     if is_canceled {
         ending::end(state, events, id, Status::Cancel);
@@ -106,7 +106,7 @@ fn create_items(state: &mut State, events: &mut Events, id: JobId, source: &Item
         // A fan-out with an unfinished item needs no other reason to be reviewed again. One without gets an item even
         // if the queue is full, unless that item is large.
         let (unfinished, has_memory) =
-            (parent.children.left, state.meter.has_memory(state.flows.step_bytes));
+            (parent.extra().children.left, state.meter.has_memory(state.flows.step_bytes));
         let may_add =
             has_memory && state.meter.may_release() && !is_full(state, source.root, parent);
         if unfinished > 0 && (unfinished >= source.at_once || !may_add) {
@@ -115,7 +115,7 @@ fn create_items(state: &mut State, events: &mut Events, id: JobId, source: &Item
         let (item, problem) = item_job(state, parent, source, index, value);
         let bytes = item.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes);
         state.meter.charge(1, source.item_bytes + count(value.len()) + bytes);
-        let uses_reserve = parent.flow.as_ref().is_some_and(|flow| flow.uses_reserve);
+        let uses_reserve = parent.extra().flow.as_ref().is_some_and(|flow| flow.uses_reserve);
         if !has_memory && !state.meter.is_small(bytes) && !uses_reserve {
             if !state.has_reserve_for(source.link.run) {
                 return state.await_memory(ConsequenceKind::AwaitStepMemory.of(id));
@@ -160,7 +160,8 @@ fn item_job(
     let given = offer::AppliedDefaults::default();
     let mut job = new_job::waiting_job(state, id, spec, policy, parent.retries_total, given);
     (job.from_config, job.defaulted) = (parent.from_config.clone(), parent.defaulted);
-    (job.parent, job.scheduled) = (Some(parent.id), parent.scheduled);
+    (job.extra_mut().parent, job.extra_mut().scheduled) =
+        (Some(parent.id), parent.extra().scheduled);
     let inputs = parent.inputs().map(|(name, job)| (name.to_owned(), job)).collect();
     let link = StepLink { item: Some(index), ..source.link.clone() };
     *job.flow_mut() = Flow { step: Some(link), inputs, ..Flow::default() };

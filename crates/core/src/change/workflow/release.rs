@@ -20,7 +20,7 @@ pub(super) fn release(state: &mut State, events: &mut Events, id: JobId) {
     let job = match new_job::alarms_of(state, &job) {
         Some(alarms) => {
             drop(job);
-            state.change(id, |job| (job.alarm, job.slow) = alarms)
+            state.change(id, |job| (job.extra_mut().alarm, job.extra_mut().slow) = alarms)
         }
         None => job,
     };

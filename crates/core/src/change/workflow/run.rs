@@ -29,7 +29,7 @@ pub(crate) fn start_next(state: &mut State, events: &mut Events) -> bool {
     }
     let job = state.change(id, |job| {
         job.set_status(Status::Running, now);
-        job.alarm = Alarm::after(now, job.slow);
+        job.extra_mut().alarm = Alarm::after(now, job.extra().slow);
         job.flow_mut().started_at = Some(now);
     });
     state.limiters.count_start(&job.spec.action, now);
@@ -176,7 +176,7 @@ fn release_with(state: &mut State, events: &mut Events, id: JobId, input: Result
 /// Returns the reason for not running a step whose predecessors have finished.
 fn obstacle(job: &Job, index: usize, step: &Step) -> Option<EndReason> {
     let run = job.workflow_run()?;
-    if step.when != When::Always && (job.cancel_requested || run.is_past_deadline) {
+    if step.when != When::Always && (job.extra().cancel_requested || run.is_past_deadline) {
         return Some(cancellation::canceled_with(job));
     }
     let predecessors = run.workflow.predecessors(index).iter();

@@ -106,7 +106,7 @@ impl Job {
         match self.end_reason() {
             _ if self.status == Status::Done => StepState::Succeeded,
             Some(reason) if reason.kind.is_skip() => StepState::Skipped,
-            _ if is_canceled && !self.is_expired => StepState::Canceled,
+            _ if is_canceled && !self.extra().is_expired => StepState::Canceled,
             Some(_) | None => StepState::Failed,
         }
     }

@@ -120,6 +120,6 @@ fn an_attempt_records_its_host_from_level_six() {
         cluster.ok(put_everywhere(Overlap::Allow, 0));
         tick(&mut cluster);
         cluster.claim_for(1, 1);
-        assert_eq!(cluster.state.jobs().next().unwrap().attempts[0].host, host);
+        assert_eq!(cluster.state.jobs().next().unwrap().extra().attempts[0].host, host);
     }
 }

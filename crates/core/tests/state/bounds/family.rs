@@ -59,5 +59,5 @@ fn a_child_that_succeeds_while_deleted_has_not_failed() {
     let child = cluster.claim(1).remove(0);
     cluster.ok(Command::Delete { job: child.id });
     cluster.finish(&child, exit(0));
-    assert_eq!(cluster.state.job(parent.id).unwrap().children.failed, 0);
+    assert_eq!(cluster.state.job(parent.id).unwrap().extra().children.failed, 0);
 }

@@ -43,7 +43,8 @@ fn repeated_shutdowns_end_a_job_at_the_attempt_limit() {
         let is_last = number == limits::ATTEMPTS_MAX;
         assert_eq!(ended.map(|job| job.status), is_last.then_some(Status::Error), "{number}");
         if let Some(job) = ended {
-            let numbers: Vec<_> = job.attempts.iter().map(|attempt| attempt.number).collect();
+            let numbers: Vec<_> =
+                job.extra().attempts.iter().map(|attempt| attempt.number).collect();
             assert_eq!(numbers, (1..=limits::ATTEMPTS_MAX).collect::<Vec<_>>());
         }
     }
@@ -197,7 +198,7 @@ fn output_lines_are_limited_per_entry_and_per_job() {
     // Use a checkpoint to bring the job close to its output limit.
     let mut parts = cluster.state.parts();
     for job in &mut parts.jobs {
-        Arc::make_mut(job).line_count = limits::LINES_PER_JOB_MAX - 1;
+        Arc::make_mut(job).extra_mut().line_count = limits::LINES_PER_JOB_MAX - 1;
     }
     cluster.state = State::from_parts(parts).expect("a valid checkpoint");
     let next = limits::LINES_PER_JOB_MAX - 1;

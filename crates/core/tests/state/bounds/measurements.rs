@@ -84,7 +84,7 @@ fn progress_is_limited_to_valid_values() {
     cluster.assert_over_limit("message", report(&run, 0, Progress::MESSAGE_BYTES_MAX + 1));
     let (_, events) = cluster.ok(report(&run, 100, Progress::MESSAGE_BYTES_MAX));
     let [Event::Progressed(job)] = events.as_slice() else { panic!("{events:?}") };
-    assert_eq!(job.progress.as_ref().unwrap().progress.percent, Some(100));
+    assert_eq!(job.extra().progress.as_ref().unwrap().progress.percent, Some(100));
     cluster.check();
 }
 
@@ -104,7 +104,7 @@ fn a_new_attempt_starts_without_progress() {
         "{late:?}"
     );
     let second = cluster.state.job(first.id).unwrap();
-    assert_eq!((second.attempt_count, &second.progress), (2, &None));
+    assert_eq!((second.extra().attempt_count, &second.extra().progress), (2, &None));
 }
 
 #[test]
@@ -115,5 +115,5 @@ fn an_attempt_keeps_its_resource_use() {
     let (lease, usage) = (run.lease().unwrap(), Some(Usage { cpu_us: 7, ..Usage::default() }));
     let runs = vec![Finished { job: run.id, lease, exit: exit(1), result: None, usage }];
     let (_, events) = cluster.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
-    assert_eq!(events[0].job().unwrap().attempts[0].usage, usage);
+    assert_eq!(events[0].job().unwrap().extra().attempts[0].usage, usage);
 }

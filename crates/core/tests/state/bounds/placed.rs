@@ -150,7 +150,10 @@ fn random_histories_respect_placement_and_never_starve() {
             };
             for event in &events {
                 let Event::Claimed(job) = event else { continue };
-                assert!(may_have(job.worker.unwrap(), job), "seed {seed}, step {step}: {job:?}");
+                assert!(
+                    may_have(job.extra().worker.unwrap(), job),
+                    "seed {seed}, step {step}: {job:?}"
+                );
                 claims += 1;
             }
             let free = || state.workers().filter(|one| one.runs.len() < 3).map(|one| one.id);

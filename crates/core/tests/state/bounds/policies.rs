@@ -22,7 +22,7 @@ fn expiring(n: u64, at_ms: u64) -> NewJob {
 
 /// Counts the jobs that expired.
 fn expired(events: &[Event]) -> usize {
-    let is_one = |event: &&Event| matches!(event, Event::Ended(job) if job.is_expired && job.status == Status::Cancel);
+    let is_one = |event: &&Event| matches!(event, Event::Ended(job) if job.extra().is_expired && job.status == Status::Cancel);
     events.iter().filter(is_one).count()
 }
 

@@ -36,7 +36,7 @@ fn a_bounded_result_survives_waiting_for_children() {
     cluster.check();
     let child = cluster.claim(1).remove(0);
     let (_, events) = cluster.ok(finish(&child, exit(0), 2));
-    let results = events.iter().filter_map(|event| event.job()?.result.as_deref());
+    let results = events.iter().filter_map(|event| event.job()?.extra().result.as_deref());
     assert!(results.map(JobResult::text_bytes).eq([2, most]));
     cluster.check();
 }
@@ -48,7 +48,7 @@ fn no_later_run_inherits_a_result() {
     for exit in [Exit { cause: ExitCause::Shutdown, ..exit(1) }, exit(1)] {
         let run = cluster.claim(1).remove(0);
         cluster.ok(finish(&run, exit, 5));
-        assert_eq!(cluster.state.jobs().next().unwrap().result, None);
+        assert_eq!(cluster.state.jobs().next().unwrap().extra().result, None);
         cluster.check();
     }
 }

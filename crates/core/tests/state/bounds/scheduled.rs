@@ -55,7 +55,7 @@ fn placeholders_stay_text_below_level_six() {
     let job = fire(&mut cluster, Vec::new());
     assert_eq!(job.spec, cluster.state.cron(ACTION).unwrap().spec);
     cluster.finish(&job, exit(1));
-    assert_eq!(cluster.claim(1)[0].scheduled, None);
+    assert_eq!(cluster.claim(1)[0].extra().scheduled, None);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn retries_and_children_keep_the_scheduled_time() {
     let manual = cluster.submit(NewJob { retry_from: Some(first.id), origin, ..new_job(2) });
 
     assert_eq!([&retry, &child, &manual].map(|job| job.scheduled_time()), [TIME; 3]);
-    assert_eq!((child.cron, manual.cron), (None, first.cron));
+    assert_eq!((child.extra().cron, manual.extra().cron), (None, first.extra().cron));
     cluster.check();
 }
 

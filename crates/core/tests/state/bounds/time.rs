@@ -197,7 +197,7 @@ fn a_reset_sets_false_alarms_again() {
     cluster.claim(1);
     assert_eq!(cluster.notifications_after(YEAR_MS).len(), 2);
     assert_eq!(cluster.reset_time(1_000), ["ops recovery"]);
-    assert_eq!(cluster.live(job(1)).alarm, Alarm::Set(at(HOUR_MS)));
+    assert_eq!(cluster.live(job(1)).extra().alarm, Alarm::Set(at(HOUR_MS)));
     assert!(cluster.state.storms().all(|storm| storm.until <= at(61_000)));
     assert_eq!(cluster.notifications_after(HOUR_MS - 1_001), NOTHING);
     assert_eq!(cluster.notifications_after(1), ["ops slow still running after 1h"]);

@@ -41,7 +41,7 @@ impl Names {
         for event in &outcome.events {
             if let Event::Submitted(job) = event
                 && job.retry_from == job.id
-                && let Some(tick) = job.cron.and_then(|link| link.tick)
+                && let Some(tick) = job.extra().cron.and_then(|link| link.tick)
             {
                 let name = format!("{}@{}", job.spec.action, Self::time(tick));
                 self.by_id.insert(job.id, name);
@@ -179,24 +179,24 @@ impl Names {
     }
 
     fn job(&self, job: &Job) -> String {
-        let expired = if job.is_expired { ", expired" } else { "" };
+        let expired = if job.extra().is_expired { ", expired" } else { "" };
         let text = format!("{}: {}{expired}", self.of(job.id), job.status);
-        let Some(run) = job.attempts.last() else { return text };
+        let Some(run) = job.extra().attempts.last() else { return text };
         let (number, lease, worker) = (run.number, run.lease, run.worker);
         let end = run.end.as_ref().map_or("runs".to_owned(), |(at, end)| {
             format!("{} at {}", end_of_run(end), Self::time(*at))
         });
-        let deaths = match job.reclaims {
+        let deaths = match job.extra().reclaims {
             0 => String::new(),
             deaths => format!(", deaths {deaths}"),
         };
-        let children = match job.children {
+        let children = match job.extra().children {
             Children { total: 0, .. } => String::new(),
             Children { total, left, failed } => {
                 format!(", {left} of {total} children left, {failed} failed")
             }
         };
-        let token = if job.token.is_some() { ", with a token" } else { "" };
+        let token = if job.extra().token.is_some() { ", with a token" } else { "" };
         format!(
             "{text}, attempt {number} on {worker} under lease {lease} {end}{deaths}{children}{token}"
         )
@@ -290,7 +290,8 @@ pub(crate) fn spec(job: &Job) -> String {
     let needs = job.spec.capacity_map.as_ref().map_or("null".to_owned(), list);
     let (left, total) = (job.retries_left, job.retries_total);
     let actual = parameters(job.spec.parameters.as_ref());
-    let tried = job.retry_chain.map_or(String::new(), |f| format!(", tried {} times", f.attempts));
+    let tried =
+        job.extra().retry_chain.map_or(String::new(), |f| format!(", tried {} times", f.attempts));
     format!(
         "deadline {deadline}, stop {stop}, retries {left}/{total}, needs {needs}, parameters {actual}{tried}"
     )

@@ -75,7 +75,7 @@ fn a_blocked_job_expires_on_time() {
     new.policy.expires_at = Some(Timestamp::from_ms(cluster.now_ms + 10));
     let second = cluster.submit(new);
     cluster.wait(10);
-    assert!(cluster.job(second).is_expired);
+    assert!(cluster.job(second).extra().is_expired);
 }
 
 #[test]

@@ -97,7 +97,8 @@ fn a_retry_does_not_escape_a_pending_cancellation() {
     cluster.ok(Command::Cancel { job: parent });
     cluster.exit(children[3], 1, "");
     cluster.drain();
-    let retry = cluster.job(children[3]).retried_by.expect("it failed before it was canceled");
+    let retry =
+        cluster.job(children[3]).extra().retried_by.expect("it failed before it was canceled");
     assert_eq!(cluster.job(retry).status, Status::Cancel);
 }
 

@@ -121,5 +121,5 @@ fn a_canceled_fan_out_creates_no_more_items() {
     let run = cluster.start(FLOW);
     cluster.ok(Command::Cancel { job: run });
     assert_eq!(cluster.describe(run), "cancel: each=canceled");
-    assert_eq!(cluster.step(run, "each").children.total, 2);
+    assert_eq!(cluster.step(run, "each").extra().children.total, 2);
 }

@@ -141,7 +141,7 @@ fn an_ordinary_run_does_not_wait_behind_large_ones() {
     assert!(cluster.step(runs[249], "a").is_blocked());
     cluster.declare(vec![put_workflow("small", vec![fan_out("a", "[1, 2]", 0)])]);
     let small = cluster.start("small");
-    assert_eq!(cluster.step(small, "a").children.left, 2);
+    assert_eq!(cluster.step(small, "a").extra().children.left, 2);
 }
 
 #[test]

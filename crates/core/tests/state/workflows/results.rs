@@ -150,7 +150,7 @@ fn a_fan_out_creates_items_as_slots_open() {
     }
     let each = cluster.step(run, "each");
     let result = |item: &stint_core::Item| {
-        cluster.job(item.job.unwrap()).result.as_deref().map(JobResult::to_json)
+        cluster.job(item.job.unwrap()).extra().result.as_deref().map(JobResult::to_json)
     };
     let results: Vec<_> = each.fan_out().unwrap().items.iter().filter_map(result).collect();
     assert_eq!(results, ["\"a\"", "\"second\"", "3"]);
@@ -206,7 +206,7 @@ fn a_fan_out_runs_the_longest_list() {
     let run = cluster.start(FLOW);
     let list: Vec<_> = (0..limits::ITEMS_MAX).map(|n| format!("customer-{n:020}")).collect();
     cluster.run(run, "list", 0, &format!("{list:?}"));
-    assert_eq!(cluster.step(run, "each").children.left, limits::ITEMS_AT_ONCE_DEFAULT);
+    assert_eq!(cluster.step(run, "each").extra().children.left, limits::ITEMS_AT_ONCE_DEFAULT);
     cluster.is_checked = false;
     let mut seen = Vec::new();
     while cluster.state.live_count() > 0 {

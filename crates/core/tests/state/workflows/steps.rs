@@ -85,7 +85,7 @@ fn a_declared_exit_code_skips_without_a_retry() {
         cluster.describe(run),
         "done: a=skipped(skipped) b=skipped(upstream_skipped) c=skipped(nothing_failed)"
     );
-    assert_eq!(cluster.job(run).children.failed, 0);
+    assert_eq!(cluster.job(run).extra().children.failed, 0);
 }
 
 #[test]

@@ -248,7 +248,7 @@ mod tests {
     fn a_retry_keeps_the_idempotency_key() {
         let mut retry = Job::clone(&job("webhook", &[("url", "https://a")]));
         let first = JobId::from_bytes([1; 16]);
-        retry.retry_chain = Some(RetryChain { first, attempts: 2 });
+        retry.extra_mut().retry_chain = Some(RetryChain { first, attempts: 2 });
         let sent =
             Delivery::of(&retry, retry.running_attempt().unwrap(), &Webhooks::default(), None)
                 .unwrap();

@@ -28,10 +28,10 @@ impl Model {
             let host = host.unwrap_or_default().to_owned();
             self.set_status(*i, Status::Running);
             let job = &mut self.jobs[*i].job;
-            job.worker = Some(id);
-            job.attempt_count += 1;
-            let number = job.attempt_count;
-            job.attempts.push(Attempt {
+            job.extra_mut().worker = Some(id);
+            job.extra_mut().attempt_count += 1;
+            let number = job.extra().attempt_count;
+            job.extra_mut().attempts.push(Attempt {
                 number,
                 worker: id,
                 host,

@@ -20,7 +20,7 @@ impl Model {
             // A child ends with its parent, which may have expired first.
             let is_queued = |i: &usize| Self::is_claimable_status(&self.jobs[*i].job);
             let Some(i) = self.live(id).filter(is_queued) else { continue };
-            self.jobs[i].job.is_expired = true;
+            self.jobs[i].job.extra_mut().is_expired = true;
             self.end(i, Status::Cancel);
         }
     }

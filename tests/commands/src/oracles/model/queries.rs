@@ -32,7 +32,7 @@ impl Model {
         let mut jobs: Vec<_> = self
             .live_jobs()
             .filter(|job| filter.action.is_none() || filter.action == Some(job.spec.action.clone()))
-            .filter(|job| filter.worker.is_none() || filter.worker == job.worker)
+            .filter(|job| filter.worker.is_none() || filter.worker == job.extra().worker)
             .filter(|job| filter.is_running.is_none() || filter.is_running == Some(runs(job)))
             .filter(|job| filter.statuses.is_empty() || filter.statuses.contains(&job.status))
             .filter(|job| filter.since.is_none_or(|since| since <= job.scheduled_at))

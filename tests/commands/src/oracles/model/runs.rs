@@ -13,11 +13,11 @@ impl Model {
     /// Returns the indexes of the jobs that a worker runs, in id order.
     pub(crate) fn runs_of(&self, id: WorkerId) -> Vec<usize> {
         let mut places: Vec<_> = (0..self.jobs.len())
-            .filter(|i| !self.jobs[*i].is_finished && self.jobs[*i].job.worker == Some(id))
+            .filter(|i| !self.jobs[*i].is_finished && self.jobs[*i].job.extra().worker == Some(id))
             .filter(|i| {
                 [Status::Running, Status::CancelRequest].contains(&self.jobs[*i].job.status)
             })
-            .filter(|i| self.jobs[*i].job.ending.is_none())
+            .filter(|i| self.jobs[*i].job.extra().ending.is_none())
             .collect();
         places.sort_by_key(|i| self.jobs[*i].job.id);
         places
@@ -32,7 +32,8 @@ impl Model {
     ) -> Result<usize, Refusal> {
         let is_match = |i: &usize| {
             let job_here = &self.jobs[*i].job;
-            job_here.id == job && job_here.attempts.last().is_some_and(|run| run.lease == lease)
+            job_here.id == job
+                && job_here.extra().attempts.last().is_some_and(|run| run.lease == lease)
         };
         self.runs_of(worker).into_iter().find(is_match).ok_or(Refusal::StaleLease { job, lease })
     }
@@ -48,7 +49,7 @@ impl Model {
     ) -> Answer {
         self.holding(worker, epoch)?;
         let i = self.held(worker, job, lease)?;
-        let had = self.jobs[i].job.line_count;
+        let had = self.jobs[i].job.extra().line_count;
         if first > had {
             return Err(Refusal::LineGap { job, expected: had, got: first });
         }
@@ -58,8 +59,8 @@ impl Model {
         // Skip duplicate lines and append the rest.
         let mut new = Vec::new();
         for (number, line) in (first..).zip(lines) {
-            if number == self.jobs[i].job.line_count {
-                self.jobs[i].job.line_count += 1;
+            if number == self.jobs[i].job.extra().line_count {
+                self.jobs[i].job.extra_mut().line_count += 1;
                 new.push(line.clone());
             }
         }
@@ -67,7 +68,7 @@ impl Model {
             let job = Arc::new(self.jobs[i].job.clone());
             self.events.push(Event::LinesAppended { job, first: had, lines: new });
         }
-        Ok(Reply::LinesAppended { line_count: self.jobs[i].job.line_count })
+        Ok(Reply::LinesAppended { line_count: self.jobs[i].job.extra().line_count })
     }
 
     pub(super) fn finish(&mut self, worker: WorkerId, epoch: Epoch, runs: &[Finished]) -> Answer {
@@ -85,7 +86,7 @@ impl Model {
         if let ExitCause::AskedToWait(span) = exit.cause {
             let job = &mut self.jobs[i].job;
             let (tried, id) = (job.retries_total - job.retries_left, job.id);
-            let run = job.attempts.last_mut().expect("the job is running");
+            let run = job.extra_mut().attempts.last_mut().expect("the job is running");
             let own = run.traits.backoff.wait(tried, id);
             run.traits.backoff = Backoff::constant(if own > span { own } else { span });
         }
@@ -135,19 +136,19 @@ impl Model {
         let is_death = how == Status::WorkerDead;
         self.close(i, if is_death { AttemptEnd::WorkerDead } else { AttemptEnd::WorkerShutdown });
         let job = &self.jobs[i].job;
-        let run = job.attempts.last().expect("a run was lost");
+        let run = job.extra().attempts.last().expect("a run was lost");
         if job.status == Status::CancelRequest {
             self.set_status(i, how);
             self.end(i, Status::Cancel);
         } else if run.traits.on_worker_loss == OnWorkerLoss::Abandon {
             self.end(i, how);
-        } else if job.attempt_count >= limits::ATTEMPTS_MAX
-            || counts && job.reclaims == limits::RECLAIMS_MAX
+        } else if job.extra().attempt_count >= limits::ATTEMPTS_MAX
+            || counts && job.extra().reclaims == limits::RECLAIMS_MAX
         {
             self.fail(i);
         } else {
             self.set_status(i, how);
-            self.jobs[i].job.reclaims += u32::from(counts);
+            self.jobs[i].job.extra_mut().reclaims += u32::from(counts);
             self.emit(Event::WorkerLost, i);
             self.emit(Event::Due, i);
         }
@@ -155,7 +156,8 @@ impl Model {
 
     fn close(&mut self, i: usize, end: AttemptEnd) {
         let now = Timestamp::from_ms(self.now);
-        self.jobs[i].job.attempts.last_mut().expect("the job is running").end = Some((now, end));
-        self.jobs[i].job.token = None;
+        self.jobs[i].job.extra_mut().attempts.last_mut().expect("the job is running").end =
+            Some((now, end));
+        self.jobs[i].job.extra_mut().token = None;
     }
 }

@@ -233,7 +233,7 @@ impl Model {
         let mut previous: Vec<JobId> = self
             .live_jobs()
             .filter(|job| job.spec.action == *action)
-            .filter(|job| job.cron.is_some_and(|link| overlaps(link.id)))
+            .filter(|job| job.extra().cron.is_some_and(|link| overlaps(link.id)))
             .map(|job| job.id)
             .collect();
         previous.sort();
@@ -275,7 +275,7 @@ impl Model {
         tick: Option<Timestamp>,
     ) -> Answer {
         let i = self.create_with_defaults(new)?;
-        self.jobs[i].job.cron = Some(CronLink { id: cron.id, tick });
+        self.jobs[i].job.extra_mut().cron = Some(CronLink { id: cron.id, tick });
         self.announce_new(i);
         Ok(Reply::Submitted(Arc::new(self.jobs[i].job.clone())))
     }
@@ -283,8 +283,8 @@ impl Model {
     pub(super) fn run_cron(&mut self, key: &CronKey, id: JobId, id_sequence: u64) -> Answer {
         if let Some(i) = self.live(id) {
             let job = &self.jobs[i].job;
-            let is_same =
-                job.spec.action == key.action && job.cron.is_some_and(|link| link.tick.is_none());
+            let is_same = job.spec.action == key.action
+                && job.extra().cron.is_some_and(|link| link.tick.is_none());
             let same = Reply::Submitted(Arc::new(job.clone()));
             return if is_same { Ok(same) } else { Err(Refusal::IdTaken(id)) };
         }

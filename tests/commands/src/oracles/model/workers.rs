@@ -29,7 +29,7 @@ impl Model {
     pub(crate) fn record_of(&self, w: usize) -> Worker {
         let mut worker = self.workers[w].clone();
         worker.capacity_in_use = self.used_by(worker.id).into_iter().collect();
-        let lease = |job: &Job| job.attempts.last().expect("the job is running").lease;
+        let lease = |job: &Job| job.extra().attempts.last().expect("the job is running").lease;
         let runs = self.runs_of(worker.id).into_iter().map(|i| &self.jobs[i].job);
         worker.runs = runs.map(|job| (job.id, lease(job))).collect();
         worker
@@ -94,8 +94,8 @@ impl Model {
             else {
                 continue;
             };
-            let is_lost = job.status == Status::WorkerDead && job.ending.is_none();
-            if job.worker == Some(new.worker) && is_lost {
+            let is_lost = job.status == Status::WorkerDead && job.extra().ending.is_none();
+            if job.extra().worker == Some(new.worker) && is_lost {
                 returned.push(i);
             }
         }
@@ -166,7 +166,7 @@ impl Model {
     fn end_epoch(&mut self, w: usize, as_what: WorkerStatus, jobs_as: Status) {
         let id = self.workers[w].id;
         for i in self.runs_of(id) {
-            let run = self.jobs[i].job.attempts.last().expect("the job is running");
+            let run = self.jobs[i].job.extra().attempts.last().expect("the job is running");
             if as_what == WorkerStatus::Shutdown || run.traits.disconnect_timeout.is_none() {
                 self.lose(i, jobs_as, as_what == WorkerStatus::Dead);
             }
@@ -189,7 +189,7 @@ impl Model {
     /// Releases the worker's resurrected jobs in list order. Any order would do if it is deterministic.
     fn free_resurrected(&mut self, id: WorkerId) {
         let is_match = |job: &Job| {
-            let is_here = job.worker == Some(id) && job.ending.is_none();
+            let is_here = job.extra().worker == Some(id) && job.extra().ending.is_none();
             is_here && job.status == Status::WorkerResurrection
         };
         let mut found: Vec<_> = (0..self.jobs.len())
@@ -197,11 +197,11 @@ impl Model {
             .collect();
         found.sort_by_key(|i| (self.jobs[*i].job.scheduled_at, self.jobs[*i].job.id));
         for i in found {
-            if self.jobs[i].job.cancel_requested {
+            if self.jobs[i].job.extra().cancel_requested {
                 self.end(i, Status::Cancel);
             } else {
                 self.set_status(i, Status::Waiting);
-                self.jobs[i].job.worker = None;
+                self.jobs[i].job.extra_mut().worker = None;
                 self.emit(Event::Resurrected, i);
                 self.emit(Event::Due, i);
             }
