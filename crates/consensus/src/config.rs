@@ -80,7 +80,7 @@ pub struct Timing {
     pub election_min: Duration,
     /// The upper bound of the random election timeout, and the length of the leader lease.
     pub election_max: Duration,
-    /// How long a proposal or a read waits for a leader and a result.
+    /// How long a proposal or a read waits for a leader and a result. Proposals from 1 MiB wait longer.
     pub request: Duration,
     /// The grace period after a worker's lease TTL, before the leader expires the lease.
     pub lease_margin: Duration,

@@ -137,6 +137,10 @@ pub(crate) const FORWARD_BATCH_MAX: usize = 256;
 /// The size limit of a proposal batch. A single larger proposal is sent alone.
 pub(crate) const FORWARD_BYTES_MAX: usize = 1024 * 1024;
 
+/// The size for which a proposal gets one more request timeout. A timeout aborts the transfer to the leader, so
+/// with a fixed one, every attempt at a large proposal would fail on a slow host or link.
+pub(crate) const PROPOSAL_MIB_PER_TIMEOUT: u32 = 4;
+
 /// The number of proposal batches in flight, unless one takes longer than [`FORWARD_DELAY_MAX`]: one being
 /// written to the disks, and one in transit.
 pub(crate) const FORWARD_IN_FLIGHT_TARGET: usize = 2;

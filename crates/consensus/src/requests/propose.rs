@@ -3,6 +3,7 @@
 //! A command is encoded once, and the same bytes go to followers and disks.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -21,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::limits::{FORWARD_BYTES_MAX, LEADER_RETRY_DELAY};
+use crate::limits::{FORWARD_BYTES_MAX, LEADER_RETRY_DELAY, PROPOSAL_MIB_PER_TIMEOUT};
 use crate::peers::Lane;
 use crate::peers::failures::unanswered;
 use crate::raft_types::Payload;
@@ -94,7 +95,7 @@ fn is_idempotent(command: &Command) -> bool {
 }
 
 impl Requests {
-    /// Proposes a command through the leader, within the request timeout.
+    /// Proposes a command through the leader, within the timeout for its size.
     pub(crate) fn propose<'a>(
         &'a self,
         command: Command,
@@ -148,7 +149,7 @@ impl Requests {
             Ok(encoded) => encoded,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let end = Instant::now() + self.node.timing.request;
+        let end = Instant::now() + self.timeout_for(command.len());
         let mut unknown = None;
         loop {
             let ready =
@@ -183,6 +184,12 @@ impl Requests {
             }
             tokio::time::sleep(LEADER_RETRY_DELAY).await;
         }
+    }
+
+    /// Returns the request timeout, extended by the time to send and store a proposal of this size.
+    fn timeout_for(&self, bytes: usize) -> Duration {
+        let (request, mib) = (self.node.timing.request, u32::try_from(bytes >> 20).unwrap_or(0));
+        request + request * mib / PROPOSAL_MIB_PER_TIMEOUT
     }
 
     /// Rejects a remote worker that uses a member's ID. The state cannot check this, because it does not know
@@ -318,11 +325,12 @@ impl Requests {
 
     async fn send_to_leader(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         let count = commands.len();
+        let timeout = self.timeout_for(commands.iter().map(Bytes::len).sum());
         if self.node.raft.is_leader() {
             // The callers time out after the same duration.
             let answers = self.propose_as_leader(commands);
             let reason = "the request timed out".to_owned();
-            let answers = tokio::time::timeout(self.node.timing.request, answers).await;
+            let answers = tokio::time::timeout(timeout, answers).await;
             return answers.unwrap_or_else(|_| vec![Proposed::Unknown(reason); count]);
         }
         let Some((leader, address)) = self.node.leader() else {
@@ -334,7 +342,7 @@ impl Requests {
         let message =
             pb::ProposeRequest { cluster: self.node.cluster.to_vec(), proposals: commands };
         let mut request = tonic::Request::new(message);
-        request.set_timeout(self.node.timing.request);
+        request.set_timeout(timeout);
         if failpoint!("consensus::forward::send").is_err() {
             return vec![Proposed::NotLeader; count];
         }

@@ -1,5 +1,8 @@
 //! Tests that declarations, the largest kind of entry, reach every replica and its checkpoints.
 
+use std::time::{Duration, Instant};
+
+use stint_consensus::Timing;
 use stint_core::{ActionOffer, Command, Declare, DeclaredChange, Level, Refusal, Reply};
 
 use crate::fake_worker::propose;
@@ -14,6 +17,22 @@ fn large(revision: u64) -> Command {
     };
     let changes = (0..60).map(put).collect();
     Command::Declare(Box::new(Declare { set: "reports".into(), revision, changes }))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_proposal_has_a_longer_timeout() {
+    // A replica without a leader fails requests after five times `election_max`, which must not come first.
+    let (request, election_max) = (Duration::from_secs(1), Duration::from_secs(4));
+    let cluster = Cluster::with_relays(Timing { election_max, request, ..timing() }, SHORT).await;
+    let follower = cluster.follower().await;
+    let (replica, command) = (cluster.replica(follower), large(0));
+    until("the level", async || replica.with_state(stint_core::State::level) >= Level::THIRD).await;
+    cluster.cut_off(follower);
+
+    let began = Instant::now();
+    let error = replica.propose(command).await.expect_err("the leader is unreachable");
+
+    assert!(began.elapsed() > 3 * request, "after {:?}: {error}", began.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
