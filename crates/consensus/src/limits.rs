@@ -380,10 +380,6 @@ pub(crate) const FIRING_TICKS_MAX: usize = 128;
 /// The approximate size limit of the jobs that one entry creates from ticks.
 pub(crate) const FIRE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The maximum number of ticks of a cron computed at a time, which takes tens of milliseconds. After a longer
-/// outage the oldest ticks are skipped in several steps.
-pub(crate) const TICKS_SCANNED_MAX: usize = 20_000;
-
 /// How long a cron is ignored after this replica fails to parse its schedule.
 pub(crate) const SCHEDULE_RETRY_DELAY: Duration = Duration::from_mins(1);
 

@@ -13,6 +13,8 @@ use crate::values::Values;
 pub(crate) struct Calendar {
     /// A time matches if any of these alternatives matches.
     branches: Vec<Branch>,
+    /// The hours, minutes and seconds, which all branches share.
+    time_fields: Box<[Values; 3]>,
     is_interval: bool,
     needs_newer_level: bool,
 }
@@ -76,7 +78,8 @@ impl Calendar {
             let (days, months) = (truncated(day_of_month) + &weekdays, truncated(month));
             return Err(ScheduleError::NeverFires { days, months });
         }
-        Ok(Self { branches, is_interval, needs_newer_level })
+        let time_fields = Box::new([hours, minutes, seconds]);
+        Ok(Self { branches, time_fields, is_interval, needs_newer_level })
     }
 
     /// Checks whether the expression is an interval and not a fixed time: its seconds, minutes or hours start
@@ -97,6 +100,26 @@ impl Calendar {
 
     pub(crate) fn contains(&self, time: NaiveDateTime) -> bool {
         self.branches.iter().any(|branch| branch.contains(time))
+    }
+
+    /// Returns the number of matching times before this second of a matching day.
+    pub(crate) fn times_before(&self, second: u32) -> u32 {
+        let (mut count, mut has_matched) = (0, true);
+        let parts = [second / 3_600, second / 60 % 60, second % 60];
+        for (values, part) in self.time_fields.iter().zip(parts) {
+            count = count * values.count() + if has_matched { values.count_below(part) } else { 0 };
+            has_matched &= u8::try_from(part).is_ok_and(|part| values.contains(part));
+        }
+        count
+    }
+
+    /// Returns the matching second of a day that has `index` matching times before it.
+    pub(crate) fn time_at(&self, index: u32) -> u32 {
+        let [hours, minutes, seconds] = &*self.time_fields;
+        let minute_index = index / seconds.count();
+        hours.value_at(minute_index / minutes.count()) * 3_600
+            + minutes.value_at(minute_index % minutes.count()) * 60
+            + seconds.value_at(index % seconds.count())
     }
 }
 

@@ -62,6 +62,7 @@ use crate::field::Dialect;
 use crate::wall;
 use crate::zone::Zone;
 
+mod count;
 mod days;
 mod timeline;
 

@@ -59,6 +59,16 @@ impl Values {
     pub(crate) const fn count(&self) -> u32 {
         self.bits.count_ones()
     }
+
+    /// Returns the number of values below `value`.
+    pub(crate) const fn count_below(&self, value: u32) -> u32 {
+        (self.bits & ((1 << value) - 1)).count_ones()
+    }
+
+    /// Returns the value that has `index` values below it.
+    pub(crate) fn value_at(&self, index: u32) -> u32 {
+        (0..index).fold(self.bits, |bits, _| bits & bits.wrapping_sub(1)).trailing_zeros()
+    }
 }
 
 /// Parses a value, a range or `*` with an optional step. Returns its bits, and whether the range wraps

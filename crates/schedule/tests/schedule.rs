@@ -1,6 +1,7 @@
 //! Tests schedule syntax, clock changes and errors, and compares random schedules with another cron library.
 
 mod schedule {
+    mod count;
     mod days;
     mod dialect;
     mod differential;

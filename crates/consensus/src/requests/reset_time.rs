@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{Cron, CronId, CronReset, Job, Passed, TickRange, TimeReset, Timestamp};
+use stint_core::{Cron, CronId, CronReset, Job, TickRange, TimeReset, Timestamp};
 use stint_schedule::Schedule;
 use stint_storage::{Error as StorageError, Filter, Key, StateStore};
 
 use crate::error::Error;
-use crate::limits::{BACKFILL_KEYS_STEP, STANDSTILL_REPORT_MIN, TICKS_SCANNED_MAX};
+use crate::limits::{BACKFILL_KEYS_STEP, STANDSTILL_REPORT_MIN};
 use crate::requests::handle::Requests;
 use crate::requests::read::decoded;
 
@@ -85,15 +85,12 @@ impl EarlyTicks {
             ))
         })?;
         let (to, anchor) = (self.after, cron.anchor.min(self.after));
-        let next = |tick: &Timestamp| schedule.next_after(*tick, anchor);
-        let skipped = std::iter::successors(cron.record_around(to).map(|it| it.first), next);
-        let skipped =
-            skipped.take(TICKS_SCANNED_MAX).take_while(|tick| *tick <= to).zip(1..).last();
+        let around = cron.record_around(to);
         Ok(CronReset {
             generation: cron.generation,
             fired: cron.history.counts.fired,
-            next_run: next(&to),
-            skipped: skipped.map(|(last, count)| Passed { last, count }),
+            next_run: schedule.next_after(to, anchor),
+            skipped: around.and_then(|it| schedule.count_ticks(it.first, to, u64::MAX, anchor)),
             fired_early: cron.fired_after(to, &self.by_cron.remove(&cron.id).unwrap_or_default()),
         })
     }

@@ -40,7 +40,7 @@ impl Schedule {
     }
 
     /// Returns the last millisecond before `day` starts.
-    pub(super) fn before(&self, day: Day) -> Option<Timestamp> {
+    pub fn before(&self, day: Day) -> Option<Timestamp> {
         let begins = self.zone.start_of(date_of(day)?).timestamp_millis();
         Some(Timestamp::from_ms(u64::try_from(begins).ok()?.saturating_sub(1)))
     }

@@ -1,28 +1,25 @@
 //! Computes the cron ticks that are due. Only the leader evaluates schedules. The log contains plain
 //! timestamps, so replicas need not have the same time zone database.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::iter::successors;
 use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_CAUGHT_UP_MAX, TICKS_PER_ENTRY_MAX};
 use stint_core::{
-    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Firing, Generation, JobSpec, Level,
-    Passed, Timestamp,
+    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Day, Firing, Generation, JobSpec,
+    Level, Timestamp,
 };
 use stint_failpoint::failpoint;
 use stint_schedule::{Schedule, ScheduleError, Timeline};
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
-use crate::limits::{
-    FIRE_BYTES_MAX, FIRING_TICKS_MAX, LEASE_CHECK_INTERVAL, SCHEDULE_RETRY_DELAY, TICKS_SCANNED_MAX,
-};
+use crate::limits::{FIRE_BYTES_MAX, FIRING_TICKS_MAX, LEASE_CHECK_INTERVAL, SCHEDULE_RETRY_DELAY};
 use crate::requests::disk_space::SpaceClass;
 use crate::requests::handle::Requests;
 use crate::requests::memory::WorkSource;
-
-mod days;
 
 /// A due cron, and the days that its calendars allow, if it has any.
 type Due = (Arc<Cron>, Option<AllowedDays>);
@@ -118,7 +115,10 @@ fn plan_firings(due: &[Due], now: Timestamp) -> Plan {
 }
 
 /// Plans the due ticks of one cron. Skips those beyond the catch-up limit, and takes up to `ticks_max` of the
-/// rest. If the backlog exceeds the scan limit, this firing only skips the oldest ticks.
+/// rest.
+///
+/// Calendars allow or exclude whole days, so with `days` a firing covers one day and includes its date. The state
+/// machine decides whether the cron runs on that day; here the calendars only affect the catch-up count.
 fn plan_firing(
     cron: &Cron,
     days: Option<&AllowedDays>,
@@ -126,35 +126,35 @@ fn plan_firing(
     ticks_max: usize,
 ) -> Result<Firing, ScheduleError> {
     let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
-    if let Some(days) = days {
-        return Ok(days::plan(cron, &schedule, days, now, ticks_max));
-    }
     let cursor = cron.next_run.unwrap_or(now);
-    let is_due = |tick: &Timestamp| cron.with_jitter(*tick) <= now;
-    let mut latest = VecDeque::new();
-    let mut passed = None;
-    let mut next = Some(cursor);
-    for _ in 0..TICKS_SCANNED_MAX {
-        let Some(tick) = next.filter(is_due) else { break };
-        latest.push_back(tick);
-        if latest.len() > TICKS_CAUGHT_UP_MAX {
-            let count = passed.map_or(0, |passed: Passed| passed.count) + 1;
-            passed = latest.pop_front().map(|last| Passed { last, count });
-        }
-        next = schedule.next_after(tick, cron.anchor);
-    }
-    let has_backlog = next.is_some_and(|tick| is_due(&tick));
-    let taken = if has_backlog { 0 } else { ticks_max.min(latest.len()) };
-    let rest = latest.split_off(taken);
+    let jitter_ms = cron.with_jitter(Timestamp::ZERO).as_ms();
+    let due_until = Timestamp::from_ms(now.as_ms().saturating_sub(jitter_ms));
+    let day = days.map(|_| schedule.day(cursor));
+    // If a clock change repeats midnight, the first one may be before the cursor.
+    let day_end = day.and_then(|day| schedule.before(Day(day.0.saturating_add(1))));
+    let until = day_end.map_or(due_until, |end| end.max(cursor).min(due_until));
+    let count_ticks = |count_max| schedule.count_ticks(cursor, until, count_max, cron.anchor);
+    let next_after = |tick: &Timestamp| schedule.next_after(*tick, cron.anchor);
+    let on_later_days = days.filter(|_| until < due_until).map_or(0, |days| {
+        let next_allowed = |tick: &Timestamp| schedule.next_on(days, *tick, cron.anchor);
+        let later = successors(next_allowed(&until), next_allowed);
+        later.take_while(|tick| *tick <= due_until).take(TICKS_CAUGHT_UP_MAX).count()
+    });
+    let kept = u64::try_from(TICKS_CAUGHT_UP_MAX - on_later_days).unwrap_or(u64::MAX);
+    let passed = count_ticks(u64::MAX).and_then(|all| count_ticks(all.count.saturating_sub(kept)));
+    let first = passed.map_or(Some(cursor), |passed| next_after(&passed.last));
+    let ticks: Vec<_> =
+        successors(first, next_after).take(ticks_max).take_while(|tick| *tick <= until).collect();
+    let next_run = ticks.last().map_or(first, next_after);
     Ok(Firing {
         cron: cron.key(),
         generation: cron.generation,
         cursor,
         passed,
-        ticks: latest.into(),
-        has_more: has_backlog || !rest.is_empty(),
-        next_run: rest.front().copied().or(next),
-        day: None,
+        ticks,
+        has_more: on_later_days > 0 || next_run.is_some_and(|tick| tick <= until),
+        next_run,
+        day,
         times: Vec::new(),
     })
 }

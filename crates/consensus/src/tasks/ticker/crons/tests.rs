@@ -121,6 +121,16 @@ fn every_tick_of_a_one_day_outage_is_counted() {
 }
 
 #[test]
+fn one_firing_skips_a_backlog_of_any_length() {
+    for schedule in ["* * * * * *", "@every 1s"] {
+        let state = with_cron(schedule, CronPolicy::default());
+        let now = START + 400 * DAY;
+        let passed = planned(&state, now, 128).passed.unwrap();
+        assert_eq!((passed.last, passed.count), (at(now - 1_000 * SECOND), 400 * 86_400 - 1_000));
+    }
+}
+
+#[test]
 fn the_default_policy_runs_one_missed_tick() {
     let mut state = with_cron("@hourly", CronPolicy::default());
     // 35 minutes after the last tick.
