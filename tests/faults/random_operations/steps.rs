@@ -7,7 +7,7 @@ use std::process::Command;
 
 use rustix::process::Signal;
 
-use super::operator::{DESK, Member, Operator, json, output};
+use super::operator::{DESK, Member, Operator, output};
 use super::plan::{DAY, FOUNDER, Operation, Step};
 use crate::integration::setup::site::finish;
 use crate::support::faketime;
@@ -29,7 +29,7 @@ impl Operator {
         self.rotate_secret_key();
         self.run(&["apply", "--yes", &actions]);
         self.run(&["cron", "set", "noop", "@hourly", "--name=hourly", "--yes"]);
-        self.start_fast_schedule();
+        self.run(&["cron", "set", "noop", "* * * * * *", "--yes"]);
         if has_retention {
             let limits = ["--job-history-compaction", "true", "--job-history-max-age", "168h"];
             self.run(&[&["settings", "set"], &limits[..]].concat());
@@ -75,22 +75,6 @@ impl Operator {
             let id = self.run(&["job", "submit", "check", "--idempotency-key", &key]);
             self.accepted.push(id.trim().to_owned());
         }
-    }
-
-    fn start_fast_schedule(&mut self) {
-        self.run(&["cron", "set", "noop", "* * * * * *", "--yes"]);
-    }
-
-    /// Deletes the schedule that ticks every second, so that only the hourly one spans a gap in time. The leader
-    /// counts missed ticks one by one, which takes a debug build many minutes for a year of seconds.
-    fn delete_fast_schedule(&mut self) {
-        self.until("the schedule to be deleted", |operator| {
-            let deleted = operator.call(&["cron", "delete", "noop"]);
-            let crons = json(&operator.call(&["cron", "list", "--output=json"])?);
-            let mut crons = crons["crons"].as_array().into_iter().flatten();
-            let is_gone = !crons.any(|cron| cron["schedule"] == "* * * * * *");
-            is_gone.then_some(()).ok_or(format!("{deleted:?}"))
-        });
     }
 
     fn create(&mut self, host: usize, flags: &[&str]) {
@@ -179,9 +163,7 @@ impl Operator {
 
     fn back_up(&mut self) {
         let file = self.site.path(DESK, "backup.new");
-        self.delete_fast_schedule();
         self.run(&["backup", &file]);
-        self.start_fast_schedule();
         fs::rename(file, self.site.path(DESK, "backup")).expect("I/O error");
         self.copy((DESK, "recovery.key"), (DESK, "backup.key"));
         self.backed_up.clone_from(&self.accepted);
@@ -204,7 +186,6 @@ impl Operator {
         self.create(host, &flags);
         self.copy((DESK, "backup.key"), (DESK, "recovery.key"));
         self.accepted.clone_from(&self.backed_up);
-        self.start_fast_schedule();
     }
 
     fn copy_disk(&self, host: usize) {
@@ -232,18 +213,15 @@ impl Operator {
             self.jump = 0;
             return self.set_clocks();
         }
-        self.delete_fast_schedule();
         self.jump = seconds;
         self.set_clocks();
         self.until("log time to follow the clocks", |operator| {
             let ahead = operator.log_time_ahead()?;
             (ahead > -seconds / 2).then_some(()).ok_or(format!("it is {ahead} s ahead"))
         });
-        self.start_fast_schedule();
     }
 
     fn switch_off(&mut self, days: i64) {
-        self.delete_fast_schedule();
         let hosts = self.running();
         for host in &hosts {
             self.site.kill(*host);
@@ -256,7 +234,6 @@ impl Operator {
         for host in hosts {
             self.wait_until_serving(host);
         }
-        self.start_fast_schedule();
     }
 
     fn set_clocks(&self) {
