@@ -54,13 +54,24 @@ impl Operator {
     pub(super) fn wait_until_serving(&mut self, host: usize) {
         self.until(&format!("host {host} to serve"), |operator| {
             let status = operator.status(host)?;
-            let id = &operator.members[&host].id;
-            if !voters(&status).contains(id.as_str()) || status["replica_health"][id] != "OK" {
+            let id = operator.members[&host].id.clone();
+            let is_well = operator.is_expected_health(text(&status["replica_health"][&id]));
+            if !voters(&status).contains(id.as_str()) || !is_well {
                 return Err(status.to_string());
             }
             operator.call_on(&[host], &["queue", "list"])
         });
         self.check_certificate(host);
+    }
+
+    /// Returns whether a member has no problem, other than a rotation that waits for a member that was taken down.
+    fn is_expected_health(&mut self, health: &str) -> bool {
+        let running = self.running();
+        let mut down = self.members.iter().filter(|(host, _)| !running.contains(host));
+        let awaited = health
+            .strip_prefix("the rotation of the authority is waiting: replica ")
+            .and_then(|rest| rest.strip_suffix(" does not answer; start or remove it"));
+        health == "OK" || down.any(|(_, member)| awaited == Some(member.id.as_str()))
     }
 
     fn check_health(&self, host: usize) -> Attempt {
