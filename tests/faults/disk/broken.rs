@@ -8,9 +8,10 @@ use std::process::{Command, Stdio};
 
 use super::DiskCluster;
 use crate::support::disk::{Disk, corrupt_occurrences, garble};
+use crate::support::http::Response;
 use crate::support::program::stint;
 use crate::support::requests::wait_for_response;
-use crate::support::{Options, wait_for};
+use crate::support::{Cluster, Options, wait_for};
 
 #[test]
 #[ignore = "needs root and loop devices"]
@@ -57,14 +58,13 @@ const JOBS: usize = 100_000;
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn uncertain_writes_are_reported_as_unknown() {
+fn answers_during_a_disk_failure_are_true() {
     let mut setup = DiskCluster::start(1);
     setup.cluster.make_leader(0, 0);
     let cluster = &setup.cluster;
     let submit = |marker: String| {
-        let later = r#""scheduledAt":"2099-01-01T00:00:00Z""#;
-        let body = format!(r#"{{"action":"noop",{later},"parameters":{{"MARK":"{marker}"}}}}"#);
-        (marker, cluster.post(0, "/api/v0/jobs", &body))
+        let response = submit_marked(cluster, &marker);
+        (marker, response)
     };
     let responses = std::thread::scope(|scope| {
         let client = |client: usize| {
@@ -97,7 +97,6 @@ fn uncertain_writes_are_reported_as_unknown() {
     let jobs = wait_for("all jobs", || setup.cluster.list(1, "action=noop"));
     let listed: BTreeSet<_> =
         jobs.iter().filter_map(|job| job["parameters"]["MARK"].as_str()).collect();
-    let mut rejected = 0;
     for (marker, response) in responses {
         let Ok(response) = response else { continue };
         let exists = listed.contains(marker.as_str());
@@ -105,15 +104,50 @@ fn uncertain_writes_are_reported_as_unknown() {
             202 => assert!(exists, "{marker} was accepted but is missing"),
             _ if response.body.contains(r#""outcome":"unknown""#) => {
                 assert_eq!(response.status, 503, "{response:?}");
-                rejected += 1;
             }
-            _ => {
-                assert!(!exists, "{marker} was rejected but exists: {response:?}");
-                rejected += 1;
-            }
+            _ => assert!(!exists, "{marker} was rejected but exists: {response:?}"),
         }
     }
-    assert!(rejected > 0, "no request was in flight when the disk failed");
+}
+
+/// The followers can commit a write without the leader's disk, so only their absence keeps one in flight for certain.
+#[test]
+#[ignore = "needs root and loop devices"]
+fn uncertain_writes_are_reported_as_unknown() {
+    let mut setup = DiskCluster::prepare(1, "1m");
+    // Only the failure may end the request: not a timeout, and not the end of the leader's lease.
+    setup.cluster.append_config(0, "[raft]\nelection_max = '1m'\nrequest_timeout = '1m'\n");
+    setup.cluster.spawn_all();
+    setup.cluster.make_leader(0, 0);
+    setup.assert_runs_job(0);
+    setup.cluster.kill(1);
+    setup.cluster.kill(2);
+    let cluster = &setup.cluster;
+
+    let response = std::thread::scope(|scope| {
+        // Write the marker twice, because one copy may straddle a sector boundary.
+        let client = scope.spawn(|| submit_marked(cluster, "in-flight, in-flight"));
+        wait_for("the job to be in the leader's log", || {
+            let log = cluster.replicas[0].data_dir.join("log");
+            let status = Command::new("grep").args(["-rq", "in-flight"]).arg(log).status();
+            status.expect("grep").success().then_some(()).ok_or("no marker")
+        });
+        setup.disks[0].fail();
+        // The replica notices the failure at its next write, which need not be this one.
+        submit_marked(cluster, "next").ok();
+        client.join().expect("client failed").expect("no response")
+    });
+
+    assert_eq!(response.status, 503, "{response:?}");
+    assert!(response.body.contains(r#""outcome":"unknown""#), "{response:?}");
+    setup.wait_for_failure(0);
+}
+
+/// Submits a job that never becomes due to the first replica.
+fn submit_marked(cluster: &Cluster, marker: &str) -> Result<Response, String> {
+    let later = r#""scheduledAt":"2099-01-01T00:00:00Z""#;
+    let body = format!(r#"{{"action":"noop",{later},"parameters":{{"MARK":"{marker}"}}}}"#);
+    cluster.post(0, "/api/v0/jobs", &body)
 }
 
 #[test]
