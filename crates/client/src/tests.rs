@@ -7,7 +7,7 @@ mod route;
 mod watch;
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::TryStreamExt as _;
 use stint_proto::v0;
@@ -28,6 +28,28 @@ fn client(addresses: &[SocketAddr]) -> Client {
 fn short_deadline_client(addresses: &[SocketAddr]) -> Client {
     let endpoints = addresses.iter().map(ToString::to_string);
     Client::builder().endpoints(endpoints).deadline(Duration::from_millis(300)).build().unwrap()
+}
+
+/// Awaits a call, and moves the clock ahead by `timeout` once `is_due` holds. A short deadline would instead race with
+/// the answers that the call must receive first.
+async fn expiring<T>(
+    call: impl Future<Output = T>,
+    timeout: Duration,
+    is_due: impl Fn() -> bool,
+) -> T {
+    let expire = async {
+        while !is_due() {
+            tokio::task::yield_now().await;
+        }
+        tokio::time::pause();
+        tokio::time::advance(timeout).await;
+        tokio::time::resume();
+        std::future::pending().await
+    };
+    tokio::select! {
+        outcome = Box::pin(call) => outcome,
+        never = expire => never,
+    }
 }
 
 fn sleep() -> v0::SubmitJobRequest {
@@ -156,8 +178,9 @@ async fn refusal_has_code_message_and_endpoint() {
 async fn cluster_is_unreachable_after_the_deadline() {
     let fake = Fake::start(|_| no_leader());
     let dead = ClosedPort::take();
+    let client = client(&[dead.address, fake.address]);
     let error =
-        short_deadline_client(&[dead.address, fake.address]).get_job("a").await.unwrap_err();
+        expiring(client.get_job("a"), DEADLINE, || fake.calls("get") > 1).await.unwrap_err();
     let Error::Unreachable { failures, .. } = &error else { panic!("{error:?}") };
     let shown: Vec<_> = failures.iter().map(|failure| failure.endpoint.clone()).collect();
     assert_eq!(shown, [format!("http://{}", dead.address), format!("http://{}", fake.address)]);
@@ -168,8 +191,10 @@ async fn cluster_is_unreachable_after_the_deadline() {
 #[tokio::test]
 async fn replica_error_is_reported_over_a_later_timeout() {
     let fake = Fake::start(|call| if call.number == 0 { no_leader() } else { Answer::Silence });
-    let error = short_deadline_client(&[fake.address]).get_job("a").await.unwrap_err().to_string();
-    assert!(error.contains("an election is under way"), "{error}");
+    let client = client(&[fake.address]);
+    let error =
+        expiring(client.get_job("a"), DEADLINE, || fake.calls("get") > 1).await.unwrap_err();
+    assert!(error.to_string().contains("an election is under way"), "{error}");
 }
 
 #[tokio::test]
@@ -344,8 +369,11 @@ async fn waiting_for_many_jobs_polls_an_older_cluster() {
 #[tokio::test]
 async fn waiting_ends_with_its_timeout() {
     let fake = Fake::start(|_| job("running"));
-    let timeout = Some(Duration::from_millis(200));
-    let error = client(&[fake.address]).wait_job("a", timeout).await.unwrap_err();
+    let (client, began) = (client(&[fake.address]), Instant::now());
+    // The polls of the first 200 ms are counted below.
+    let is_due = || fake.calls("get") > 1 && began.elapsed() >= Duration::from_millis(200);
+    let timeout = DEADLINE / 2;
+    let error = expiring(client.wait_job("a", Some(timeout)), timeout, is_due).await.unwrap_err();
     let Error::StillWaiting { status, .. } = &error else { panic!("{error:?}") };
     assert_eq!(status, "running");
     assert!(fake.calls("get") < 15, "{} polls", fake.calls("get"));

@@ -5,7 +5,7 @@ use stint_proto::v0;
 use tonic::{Code as Grpc, Status};
 
 use super::fake::{Answer, Call, ClosedPort, Fake, refusal};
-use super::{client, no_leader, short_deadline_client};
+use super::{DEADLINE, client, expiring, no_leader, short_deadline_client};
 use crate::{Code, Error, WatchRange};
 
 /// Events as (index, number, next). Entry 4 has two events.
@@ -84,11 +84,10 @@ async fn compacted_events_come_from_another_replica() {
     assert_eq!(both.each_ref().map(|fake| fake.calls("watch")), [1, 1]);
 
     let dead = ClosedPort::take();
-    let error = short_deadline_client(&[fresh.address, dead.address])
-        .watch(range)
-        .next()
-        .await
-        .unwrap_err();
+    let mut watch = client(&[fresh.address, dead.address]).watch(range);
+    let before = fresh.calls("watch");
+    let is_repeated = || fresh.calls("watch") > before + 1;
+    let error = expiring(watch.next(), DEADLINE, is_repeated).await.unwrap_err();
     assert_eq!(error.code(), Some(&Code::Compacted), "the reachable replica's error is returned");
 }
 
