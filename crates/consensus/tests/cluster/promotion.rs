@@ -82,8 +82,6 @@ async fn a_stalled_learner_is_not_promoted() {
         let is_done = seen().is_some_and(|(it, last)| it.lag.is_some_and(|lag| lag < last));
         if is_waiting && !is_done {
             disk.permit(1);
-            // The acknowledgement needs time to arrive before the next sync is permitted.
-            tokio::time::sleep(timing().heartbeat).await;
         }
         is_done
     })
