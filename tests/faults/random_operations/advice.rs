@@ -28,8 +28,11 @@ impl Operator {
             self.note(&format!("  as advised, reset the time: {outcome:?}"));
         }
         // A replica that cannot tell which side has the outdated keys starts its advice with a condition.
-        for message in messages.iter().filter(|message| !message.contains("if the other replicas"))
-        {
+        let with_leader = statuses.iter().filter(|status| status["leaderID"] != "").count();
+        let others_have_leader = with_leader + 1 == self.members.len();
+        let applies =
+            |message: &&str| others_have_leader || !message.contains("if the other replicas");
+        for message in messages.into_iter().filter(applies) {
             self.copy_keyring_if_advised(message);
         }
     }
