@@ -7,7 +7,7 @@ use std::process::Command;
 
 use rustix::process::Signal;
 
-use super::operator::{DESK, Member, Operator, output};
+use super::operator::{DESK, Member, Operator, json, output};
 use super::plan::{DAY, FOUNDER, Operation, Step};
 use crate::integration::setup::site::finish;
 use crate::support::faketime;
@@ -213,6 +213,12 @@ impl Operator {
             self.jump = 0;
             return self.set_clocks();
         }
+        // Retention ignores a jump only from level 7, and a recent join of an older release delays that level.
+        self.until("the newest feature level", |operator| {
+            let status = json(&operator.call(&["cluster", "status", "--output=json"])?);
+            let is_newest = status["featureLevel"] == status["newestFeatureLevel"];
+            is_newest.then_some(()).ok_or(status.to_string())
+        });
         self.jump = seconds;
         self.set_clocks();
         self.until("log time to follow the clocks", |operator| {
