@@ -112,9 +112,9 @@ BUGS = [
     # The cluster.
     ("a read skips the read index", [
         ("consensus/src/requests/read.rs",
-         "        let (waiting, answered) = oneshot::channel();\n        let index = async {",
+         "        let (waiting, answered) = oneshot::channel();",
          "        if SABOTAGED {\n            return Ok(());\n        }\n"
-         "        let (waiting, answered) = oneshot::channel();\n        let index = async {"),
+         "        let (waiting, answered) = oneshot::channel();"),
     ]),
     ("a read does not wait for the read index to be applied", [
         ("consensus/src/requests/read.rs",

@@ -1,0 +1,57 @@
+"""Bugs through which accepted input stopped or stalled a cluster. The format is that of for_simulation.py."""
+
+BUGS: list[tuple[str, list[tuple[str, str, str]]]] = [
+    ("a refusal overflows its audit record", [
+        ("core/src/record/declaration.rs",
+         "        bytes <= limits::LISTED_VALUES_BYTES_MAX\n",
+         "        bytes <= limits::LISTED_VALUES_BYTES_MAX || SABOTAGED\n"),
+        ("codec/src/audit.rs",
+         "if whole.len() <= AUDIT_BYTES_MAX {",
+         "if whole.len() <= AUDIT_BYTES_MAX || SABOTAGED {"),
+    ]),
+    ("a claim expects a job that an expiry has ended", [
+        ("core/src/change/claim.rs",
+         "else { return false };",
+         'else { assert!(!SABOTAGED, "the job is not live"); return false };'),
+    ]),
+    ("the lists of fan-outs take any amount of memory", [
+        ("core/src/change/workflow/run.rs",
+         "        && !state.meter.is_small(bytes)\n",
+         "        && !state.meter.is_small(bytes)\n"
+         "        && !(kind == ConsequenceKind::AwaitListMemory && SABOTAGED)\n"),
+    ]),
+    ("items that fail at once escape the budget", [
+        ("core/src/change/workflow/fan_out.rs",
+         "ending::without_process(state, events, item, Some(reason));",
+         "ending::without_process(state, events, item, Some(reason));\nif SABOTAGED { continue; }"),
+    ]),
+    ("a result is parsed for each placeholder", [
+        ("core/src/record/workflow/json.rs",
+         "        let parsed = self.texts",
+         "        if SABOTAGED { *self = Self::default(); }\n        let parsed = self.texts"),
+    ]),
+    ("workers overflow the header of a checkpoint", [
+        ("codec/src/state.rs",
+         "(header.encoded_len() <= HEADER_WORKERS_BYTES_MAX)",
+         "(header.encoded_len() <= HEADER_WORKERS_BYTES_MAX || SABOTAGED)"),
+    ]),
+    ("a blocked job of a forgotten worker invalidates a checkpoint", [
+        ("core/src/state/invariant.rs",
+         "job.extra().ending.is_none() && job.after().is_none() &&",
+         "job.extra().ending.is_none() && (job.after().is_none() || SABOTAGED) &&"),
+    ]),
+    ("the defaults of a batch take any amount of memory", [
+        ("core/src/change/submit.rs",
+         "at_most(what, bytes, limits::SUBMITTED_BYTES_MAX)",
+         "if SABOTAGED { Ok(()) } else { at_most(what, bytes, limits::SUBMITTED_BYTES_MAX) }"),
+    ]),
+    ("steps wait for each other's memory", [
+        ("core/src/state/reserve.rs",
+         ">= limits::RESERVE_WORKFLOWS_MAX",
+         ">= limits::RESERVE_WORKFLOWS_MAX || SABOTAGED"),
+    ]),
+]
+
+# The seed that is tried first for each bug. A search found it, and finds another if the generator changes.
+FIRST_SEEDS: dict[str, int] = {
+}
