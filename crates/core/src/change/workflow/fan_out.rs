@@ -114,7 +114,8 @@ fn create_items(state: &mut State, events: &mut Events, id: JobId, source: &Item
         }
         let (item, problem) = item_job(state, parent, source, index, value);
         let bytes = item.spec.parameters.as_ref().map_or(0, Parameters::memory_bytes);
-        state.meter.charge(1, source.item_bytes + count(value.len()) + bytes);
+        let expanded = source.parameters.as_ref().map_or(0, |all| all.expanded_bytes(value));
+        state.meter.charge(1, source.item_bytes + count(value.len()) + bytes.max(expanded));
         let uses_reserve = parent.extra().flow.as_ref().is_some_and(|flow| flow.uses_reserve);
         if !has_memory && !state.meter.is_small(bytes) && !uses_reserve {
             if !state.has_reserve_for(source.link.run) {

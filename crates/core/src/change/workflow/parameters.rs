@@ -60,6 +60,12 @@ impl StepParameters {
         Ok(Self(all))
     }
 
+    /// Returns about the most text that [`Self::fill`] builds for an item. It may build that much and then fail.
+    pub(super) fn expanded_bytes(&self, item: &str) -> u64 {
+        let sizes = self.0.values().map(|one| one.text_bytes() + one.item_count() * item.len());
+        count(sizes.sum::<usize>().min(limits::ITEM_LIST_BYTES_MAX))
+    }
+
     /// Adds the parameters to the defaults of a step's job, and validates them like those of a submission. `item` is
     /// the JSON text of the item, or empty.
     pub(super) fn fill(&self, state: &State, job: &Job, item: &str) -> Result<Filled, String> {

@@ -3,6 +3,7 @@
 //! Values are copied as text and never converted to numbers, so they arrive exactly as they were written. The
 //! messages become part of the state, so they do not quote the parser, whose wording may differ between versions.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
@@ -32,14 +33,19 @@ fn location(text: &str) -> Location {
 
 impl<'a> JsonReader<'a> {
     /// Returns the value at a path of field names and array indexes. A string loses its quotes.
-    pub(super) fn value_at(&mut self, text: &'a str, path: &[String]) -> Result<String, String> {
+    pub(super) fn value_at(
+        &mut self,
+        text: &'a str,
+        path: &[String],
+    ) -> Result<Cow<'a, str>, String> {
         let parsed = self.texts.entry(location(text)).or_insert_with(|| from_str(text).ok());
         let mut value = parsed.ok_or_else(|| format!("is not JSON: {}", excerpt(text)))?;
         for name in path {
             let missing = || format!("has no field {name:?} in {}", excerpt(value.get()));
             value = self.member(value.get(), name).ok_or_else(missing)?;
         }
-        Ok(from_str(value.get()).unwrap_or_else(|_| value.get().to_owned()))
+        let string = value.get().starts_with('"').then(|| from_str(value.get()).ok()).flatten();
+        Ok(string.map_or(Cow::Borrowed(value.get()), Cow::Owned))
     }
 
     fn member(&mut self, text: &'a str, name: &str) -> Option<&'a RawValue> {

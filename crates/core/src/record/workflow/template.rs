@@ -231,10 +231,10 @@ fn read<'a>(
     path: &[String],
 ) -> Result<String, String> {
     if !path.is_empty() {
-        return reader.value_at(result, path);
+        return reader.value_at(result, path).map(String::from);
     }
     let string = result.starts_with('"').then(|| reader.value_at(result, path).ok()).flatten();
-    Ok(string.unwrap_or_else(|| json::without_last_newline(result).to_owned()))
+    Ok(string.map_or_else(|| json::without_last_newline(result).to_owned(), String::from))
 }
 
 impl BoundTemplate {
@@ -249,6 +249,11 @@ impl BoundTemplate {
             .iter()
             .map(|part| if let BoundPart::Text(text) = part { text.len() } else { 0 })
             .sum()
+    }
+
+    /// Returns the number of placeholders that read the item.
+    pub(crate) fn item_count(&self) -> usize {
+        self.0.iter().filter(|part| matches!(part, BoundPart::Item { .. })).count()
     }
 
     /// Returns the final text. `item` is the JSON text of the current item, or empty outside a fan-out.
