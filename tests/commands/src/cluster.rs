@@ -172,10 +172,11 @@ impl Cluster {
         }
     }
 
-    /// Proposes ticks, as the leader does, until no work is left over from earlier entries.
-    pub(crate) fn finish_pending_work(&mut self) {
+    /// Proposes ticks, as the leader does, until no work is left over from earlier entries or the load is reached.
+    /// A few runs can leave millions of items that fail at once.
+    pub(crate) fn finish_pending_work(&mut self, load_max: usize) {
         for entries in 0..DRAIN_ENTRIES_MAX {
-            if !work::is_pending(&self.state) {
+            if !work::is_pending(&self.state) || self.load > load_max {
                 return;
             }
             let budget = if entries < TINY_TICKS_MAX { self.plan.budget } else { Budget::DEFAULT };

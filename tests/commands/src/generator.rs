@@ -39,7 +39,7 @@ type Move = fn(&mut Generator<'_>);
 /// Each move with its weight, and the feature that enables it.
 const MOVES: &[(u64, Feature, Move)] = &[
     (3, Feature::Jobs, |it| it.propose(Command::Tick)),
-    (2, Feature::Jobs, |it| it.cluster.finish_pending_work()),
+    (2, Feature::Jobs, |it| it.cluster.finish_pending_work(2 * LOAD_MAX)),
     (20, Feature::Jobs, |it| it.submit()),
     (3, Feature::Jobs, |it| it.submit_again()),
     (20, Feature::Jobs, |it| it.claim()),

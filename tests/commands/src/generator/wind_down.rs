@@ -24,7 +24,7 @@ impl Generator<'_> {
             if self.plan.scale == Scale::Large {
                 self.cancel_crowds();
             }
-            self.cluster.finish_pending_work();
+            self.cluster.finish_pending_work(usize::MAX);
             if self.state().live_count() == 0 {
                 let has_senders = self.has(Feature::Alerts) || self.has(Feature::ChangingAlerts);
                 let leaving = self.state().leaving_actions().len();
