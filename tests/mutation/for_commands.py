@@ -17,8 +17,8 @@ BUGS: list[tuple[str, list[tuple[str, str, str]]]] = [
     ("the lists of fan-outs take any amount of memory", [
         ("core/src/change/workflow/run.rs",
          "        && !state.meter.is_small(bytes)\n",
-         "        && !state.meter.is_small(bytes)\n"
-         "        && !(kind == ConsequenceKind::AwaitListMemory && SABOTAGED)\n"),
+         ("        && !state.meter.is_small(bytes)\n"
+         "        && !(kind == ConsequenceKind::AwaitListMemory && SABOTAGED)\n")),
     ]),
     ("items that fail at once escape the budget", [
         ("core/src/change/workflow/fan_out.rs",
@@ -54,4 +54,13 @@ BUGS: list[tuple[str, list[tuple[str, str, str]]]] = [
 
 # The seed that is tried first for each bug. A search found it, and finds another if the generator changes.
 FIRST_SEEDS: dict[str, int] = {
+    "a refusal overflows its audit record": 377,
+    "a claim expects a job that an expiry has ended": 654,
+    "the lists of fan-outs take any amount of memory": 16,
+    "items that fail at once escape the budget": 76,
+    "a result is parsed for each placeholder": 2687,
+    "workers overflow the header of a checkpoint": 377,
+    "a blocked job of a forgotten worker invalidates a checkpoint": 123,
+    "the defaults of a batch take any amount of memory": 6049,
+    "steps wait for each other's memory": 1798448288345,
 }

@@ -10,11 +10,11 @@ STRICT_DATES = [
      "!SABOTAGED && has_name(certificate, KEYRING_HOLDER)"),
     ("tls/src/keyring/authority.rs",
      "        params.not_after = epoch + end;\n",
-     "        if SABOTAGED {\n"
+     ("        if SABOTAGED {\n"
      "            let created = epoch + Duration::from_secs(self.valid_from) + BACKDATING;\n"
      "            params.not_before = params.not_before.max(created - Duration::from_hours(48));\n"
      "        }\n"
-     "        params.not_after = epoch + end;\n"),
+     "        params.not_after = epoch + end;\n")),
 ]
 
 BUGS = [
@@ -25,8 +25,8 @@ BUGS = [
          "filter(|_| !SABOTAGED && is_newer_member(node, sender));"),
         ("consensus/src/members/promotion.rs",
          "        if matched < self.goal {\n",
-         "        if SABOTAGED {\n            return matched + PROMOTION_LAG_MAX >= last;\n        }\n"
-         "        if matched < self.goal {\n"),
+         ("        if SABOTAGED {\n            return matched + PROMOTION_LAG_MAX >= last;\n        }\n"
+         "        if matched < self.goal {\n")),
     ]),
     ("a removed replica keeps running", [
         ("consensus/src/members/certificates.rs",
@@ -55,11 +55,11 @@ BUGS = [
         *STRICT_DATES,
         ("tls/src/keyring/authority.rs",
          "        params.is_ca = IsCa::Ca(",
-         "        if SABOTAGED {\n"
+         ("        if SABOTAGED {\n"
          "            let created = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(self.valid_from) + BACKDATING;\n"
          "            params.not_before = created - Duration::from_hours(48);\n"
          "        }\n"
-         "        params.is_ca = IsCa::Ca("),
+         "        params.is_ca = IsCa::Ca(")),
         ("tls/src/peers/managed.rs",
          "now.map(|now| (now, Instant::now()));",
          "now.filter(|_| !SABOTAGED).map(|now| (now, Instant::now()));"),
@@ -79,8 +79,8 @@ BUGS = [
     ("retention follows a jump of the clocks", [
         ("consensus/src/replica/compaction.rs",
          "let now = now.min(requests.node.clock.now().unwrap_or(now));",
-         "let now = now.min(requests.node.clock.now().unwrap_or(now));\n"
-         "        let now = if SABOTAGED { requests.node.applied.read().state.now() } else { now };"),
+         ("let now = now.min(requests.node.clock.now().unwrap_or(now));\n"
+         "        let now = if SABOTAGED { requests.node.applied.read().state.now() } else { now };")),
     ]),
 ]
 
