@@ -3,6 +3,7 @@
 //! A replica with outdated keys never gets the new ones by itself, because a removed replica or a stolen copy of
 //! a disk could ask in the same way. An operator has to copy them, so both sides say how.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -76,15 +77,13 @@ pub(super) fn remote_warning(
 
 /// Returns the cause and the fix if this replica has outdated keys.
 fn local_warning(node: &Node, managed: &Managed) -> Option<String> {
-    let (mismatches, members) = (managed.mismatches(), node.other_nodes());
-    let find = |wanted| members.iter().find(|(id, _)| mismatches.get(id) == Some(&wanted));
-    let (condition, (peer, address)) = match find(KeyringMismatch::LocalOutdated) {
-        Some(peer) => ("", peer),
-        None if node.leader_outage().is_some() => {
-            ("if the other replicas have a leader, then ", find(KeyringMismatch::Unknown)?)
-        }
-        None => return None,
-    };
+    let members: BTreeMap<_, _> = node.other_nodes().into_iter().collect();
+    let mut mismatches = managed.mismatches();
+    mismatches.retain(|id, _| members.contains_key(id));
+    let leader = node.metrics().current_leader;
+    let (peer, is_certain) = newer_peer(&mismatches, leader, node.leader_outage().is_some())?;
+    let condition = if is_certain { "" } else { "if the other replicas have a leader, then " };
+    let address = members.get(&peer)?;
     Some(format!(
         "{condition}this replica's {KEYRING_FILE} is from before a rotation of the authority, as after a \
          rollback of its data, so the other replicas reject it. On its host, run \
@@ -94,6 +93,24 @@ fn local_warning(node: &Node, managed: &Managed) -> Option<String> {
         managed.keyring_file().display(),
         replacement(node.id.get())
     ))
+}
+
+/// Returns a member whose keys seem newer than this replica's, and whether that is certain.
+fn newer_peer(
+    mismatches: &BTreeMap<u64, KeyringMismatch>,
+    leader: Option<u64>,
+    has_outage: bool,
+) -> Option<(u64, bool)> {
+    let find = |wanted| mismatches.iter().find_map(|(id, it)| (*it == wanted).then_some(*id));
+    if let Some(peer) = find(KeyringMismatch::LocalOutdated) {
+        return Some((peer, true));
+    }
+    if has_outage {
+        return Some((find(KeyringMismatch::Unknown)?, false));
+    }
+    // After a rollback during a rotation, heartbeats can still arrive on a connection from before the leader's new
+    // certificate, while every new connection fails.
+    leader.filter(|id| mismatches.get(id) == Some(&KeyringMismatch::Unknown)).map(|id| (id, true))
 }
 
 /// Returns the instructions for replacing a replica.
@@ -126,4 +143,21 @@ fn removed_replicas(node: &Node) -> Vec<u64> {
 
 fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_untrusted_leader_shows_outdated_keys() {
+        let mismatches = [(2, KeyringMismatch::Unknown)].into();
+        assert_eq!(newer_peer(&mismatches, Some(2), false), Some((2, true)));
+        assert_eq!(
+            newer_peer(&mismatches, Some(3), false),
+            None,
+            "a follower may be the outdated one"
+        );
+        assert_eq!(newer_peer(&mismatches, None, true), Some((2, false)));
+    }
 }
