@@ -72,6 +72,7 @@ const MOVES: &[(u64, Feature, Move)] = &[
     (4, Feature::Batches, |it| it.submit_batch()),
     (3, Feature::Workflows, |it| it.declare_workflows()),
     (6, Feature::LargeRuns, |it| it.run_new_workflow()),
+    (12, Feature::LargeActions, |it| it.use_new_action()),
     (4, Feature::Workflows, |it| it.resume_run()),
     (4, Feature::Workflows, |it| it.decide()),
     (12, Feature::Workflows, |it| it.work(2)),

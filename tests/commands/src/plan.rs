@@ -65,6 +65,10 @@ pub(crate) enum Feature {
     Extremes,
     /// Runs whose graph and results are both at their limits, which come with workflows and [`Self::Extremes`].
     LargeRuns,
+    /// Many small jobs of an action whose declaration is at its limits, which come with [`Self::Extremes`].
+    LargeActions,
+    /// Nested workflows that take parameters, or run for each item.
+    NestedInputs,
     /// Thousands of jobs, workers or declarations.
     Crowds,
 }
@@ -171,6 +175,12 @@ impl Plan {
         }
         if scale != Scale::Modeled && matches!(seed / 10 % 10, 1 | 4 | 6 | 7 | 9) {
             features.push((Feature::Applications, Level::SEVENTH));
+        }
+        if matches!(seed / 10 % 10, 3 | 4 | 7 | 8) {
+            features.push((Feature::NestedInputs, Level::SEVENTH));
+            if always.contains(&Feature::Extremes) {
+                features.push((Feature::LargeActions, Level::SEVENTH));
+            }
         }
         let last_level = if scale == Scale::Modeled { Level::SIXTH } else { newest };
         let mut plan = Self {

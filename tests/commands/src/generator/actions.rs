@@ -95,7 +95,7 @@ impl Generator<'_> {
         }
     }
 
-    fn declarations(&self) -> Declarations {
+    pub(super) fn declarations(&self) -> Declarations {
         let mut parameters = BTreeMap::from([("a".to_owned(), self.declaration())]);
         if self.is_stretched() {
             let names = self.words(limits::DECLARATIONS_MAX - 1, limits::NAME_BYTES_MAX, 1 << 20);

@@ -1,8 +1,8 @@
 //! Multiplies the other moves: backlogs, wide families, fleets, full tables and large jobs files.
 
 use stint_core::{
-    ActionOffer, CapacityMap, Command, DeclaredChange, Level, NewJob, Step, StepKind, Workflow,
-    limits,
+    ActionOffer, CapacityMap, Command, DeclaredChange, JobSpec, Level, NewJob, Step, StepKind,
+    Workflow, limits,
 };
 
 use super::values::{wide, worker_id};
@@ -39,14 +39,33 @@ impl Generator<'_> {
         }
     }
 
+    /// Declares an action with large parameters, and submits small jobs of it. Separate moves rarely get that far,
+    /// because one of many stretched values is usually refused.
+    pub(super) fn use_new_action(&mut self) {
+        self.stretch = 6;
+        let offer = ActionOffer { declarations: self.declarations(), ..ActionOffer::default() };
+        self.stretch = 0;
+        let parameters = self.maybe(2, || self.parameters(limits::PARAMETER_BYTES_MAX));
+        let spec = JobSpec { parameters, ..JobSpec::of(self.named("unheard")) };
+        let (name, definition) = (spec.action.clone(), String::new());
+        self.declare(vec![DeclaredChange::PutAction { name, definition, offer: offer.into() }]);
+        self.submit_copies(NewJob::new(self.job_id(), self.id_sequence(), spec));
+    }
+
     /// Submits many copies of one job, which may be a run, a child or a dependant.
     pub(super) fn submit_crowd(&mut self) {
         let parent = self.uses(Feature::Families, 4).then(|| self.parent());
-        let mut model = NewJob { parent, ..self.new_job() };
+        self.submit_copies(NewJob { parent, ..self.new_job() });
+    }
+
+    fn submit_copies(&mut self, mut model: NewJob) {
         model.policy.unique_key = None;
         let bytes = stint_codec::encode_command(&Command::Submit(model.clone())).len() + 40;
-        let max =
-            if parent.is_some() { limits::DESCENDANTS_MAX * 3 / 4 } else { limits::BATCH_MAX };
+        let max = if model.parent.is_some() {
+            limits::DESCENDANTS_MAX * 3 / 4
+        } else {
+            limits::BATCH_MAX
+        };
         let (has_keys, has_shapes) = (self.one_in(8), self.one_in(10));
         self.grow(max.min(stint_codec::DECLARATIONS_BYTES_MAX / bytes), |it, count| {
             let copy = |number| {

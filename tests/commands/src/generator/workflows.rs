@@ -121,6 +121,11 @@ impl Generator<'_> {
         let sources = earlier.iter().filter(|step| !step.only_waits());
         let source = self.pick(sources).filter(|_| !self.one_in(3));
         let result = |step: &Step| format!("{{result:{}}}", step.name);
+        if let (1..5, Some(nested)) = (kind, &nested)
+            && self.uses(Feature::NestedInputs, 2)
+        {
+            step.action = nested.as_str().into();
+        }
         match (kind, nested) {
             (0, _) => {
                 let message = self.text(bytes_max.min(limits::APPROVAL_TEXT_BYTES_MAX));
