@@ -42,9 +42,9 @@ BUGS: list[tuple[str, list[tuple[str, str, str]]]] = [
         ("core/src/state/invariant.rs", "&& !job.is_blocked()", "&& (!job.is_blocked() || SABOTAGED)"),
     ]),
     ("the defaults of a batch take any amount of memory", [
-        ("core/src/change/submit.rs",
-         "at_most(what, bytes, limits::SUBMITTED_BYTES_MAX)",
-         "if SABOTAGED { Ok(()) } else { at_most(what, bytes, limits::SUBMITTED_BYTES_MAX) }"),
+        ("core/src/change/expansion.rs",
+         "total.memory_bytes()",
+         "if SABOTAGED { 0 } else { total.memory_bytes() }"),
     ]),
     ("steps wait for each other's memory", [
         ("core/src/state/reserve.rs",

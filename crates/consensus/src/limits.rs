@@ -441,6 +441,11 @@ pub(crate) const MEMORY_FULL_PERCENT: u64 = 75;
 /// The percentage of the memory limit at which cron ticks are delayed too.
 pub(crate) const MEMORY_CRITICAL_PERCENT: u64 = 85;
 
+/// The size of a submission's defaults from which it reserves memory. The headroom covers smaller ones.
+pub(crate) const RESERVED_DEFAULTS_BYTES_MIN: u64 = 1 << 20;
+/// The memory that defaults need, as a percentage of their size. It includes the allocator's rounding and a checkpoint.
+pub(crate) const DEFAULTS_MEMORY_PERCENT: u64 = 150;
+
 /// How long a memory usage reading is cached. Each reading opens files, and jobs arrive at only a few
 /// megabytes per second.
 pub(crate) const MEMORY_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);

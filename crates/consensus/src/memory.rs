@@ -56,11 +56,34 @@ impl MemoryUsage {
 pub(crate) struct Gauge {
     memory: Memory,
     sample: Mutex<Option<(Instant, u64)>>,
+    reserved_bytes: Mutex<u64>,
+}
+
+/// Memory that a proposal will use once it is applied. It keeps concurrent proposals from counting on the same memory.
+pub(crate) struct Reservation<'a> {
+    gauge: &'a Gauge,
+    bytes: u64,
+    /// The size of this reservation and of those that were held when it was made.
+    pub(crate) total_bytes: u64,
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        // The cached usage does not include the proposal.
+        *self.gauge.sample.lock() = None;
+        *self.gauge.reserved_bytes.lock() -= self.bytes;
+    }
 }
 
 impl Gauge {
     pub(crate) const fn new(memory: Memory) -> Self {
-        Self { memory, sample: Mutex::new(None) }
+        Self { memory, sample: Mutex::new(None), reserved_bytes: Mutex::new(0) }
+    }
+
+    pub(crate) fn reserve(&self, bytes: u64) -> Reservation<'_> {
+        let mut total = self.reserved_bytes.lock();
+        *total += bytes;
+        Reservation { gauge: self, bytes, total_bytes: *total }
     }
 
     pub(crate) fn usage(&self) -> MemoryUsage {

@@ -29,6 +29,7 @@ mod dependants;
 mod disconnect;
 mod ending;
 mod everywhere;
+mod expansion;
 mod expected;
 mod family;
 mod finish;

@@ -26,6 +26,9 @@ const DRAIN_ENTRIES_MAX: usize = 5_000;
 /// The number of those entries that have the seed's own budget, with which a crowd would take millions.
 const TINY_TICKS_MAX: usize = 500;
 
+/// The memory that a small replica has for the defaults of one submission.
+const DEFAULTS_BYTES_MAX: u64 = 64 << 20;
+
 pub(crate) struct Cluster {
     pub(crate) state: State,
     /// The leader's clock, in milliseconds.
@@ -92,7 +95,10 @@ impl Cluster {
         // Choosing a command may have scanned the state.
         self.load += 8 * self.records();
         if command.needs_level() <= self.state.level() {
-            self.commit(command, self.plan.budget);
+            let fits = self.state.level() < Level::SEVENTH
+                || self.state.memory_for_defaults(command) <= DEFAULTS_BYTES_MAX;
+            // Time also passes while a replica rejects a submission.
+            self.commit(if fits { command } else { &Command::Tick }, self.plan.budget);
         }
     }
 

@@ -57,11 +57,14 @@ impl PeerTable {
         self.reports.lock().get(&peer).cloned()
     }
 
-    /// Returns a peer that recently reported using at least `percent` of its memory limit.
-    pub(crate) fn find_memory_above(&self, percent: u64) -> Option<(u64, MemoryUsage)> {
+    /// Returns a peer whose recently reported memory usage is too high.
+    pub(crate) fn find_by_memory(
+        &self,
+        is_too_high: impl Fn(MemoryUsage) -> bool,
+    ) -> Option<(u64, MemoryUsage)> {
         self.reports.lock().iter().find_map(|(peer, report)| {
             let usage = report.condition.as_ref()?.memory;
-            let usage = usage.filter(|usage| usage.is_at(percent))?;
+            let usage = usage.filter(|usage| is_too_high(*usage))?;
             (report.at.elapsed() < REPORT_AGE_MAX).then_some((*peer, usage))
         })
     }

@@ -1,8 +1,14 @@
 //! Rejects new jobs before memory runs out. Every replica holds all unfinished jobs in memory, so a replica
 //! that was killed for using too much would need just as much after a restart.
 
+use stint_core::Command;
+
 use crate::error::Error;
-use crate::limits::{MEMORY_CRITICAL_PERCENT, MEMORY_FULL_PERCENT, MEMORY_WARN_PERCENT};
+use crate::limits::{
+    DEFAULTS_MEMORY_PERCENT, MEMORY_CRITICAL_PERCENT, MEMORY_FULL_PERCENT, MEMORY_WARN_PERCENT,
+    RESERVED_DEFAULTS_BYTES_MIN,
+};
+use crate::memory::{MemoryUsage, Reservation};
 use crate::requests::handle::Requests;
 
 /// The source of new work that will stay in memory.
@@ -21,9 +27,7 @@ impl Requests {
             WorkSource::Clients => MEMORY_FULL_PERCENT,
             WorkSource::Schedules => MEMORY_CRITICAL_PERCENT,
         };
-        let own = self.memory.usage();
-        let own = own.is_at(percent).then_some((self.node.id.get(), own));
-        let full = own.or_else(|| self.node.peer_table.find_memory_above(percent));
+        let full = self.find_by_memory(|usage| usage.is_at(percent));
         let Some((id, usage)) = full else { return Ok(()) };
         let jobs = self.node.applied.read().state.live_count();
         Err(Error::MemoryFull(format!(
@@ -31,6 +35,40 @@ impl Requests {
              memory. New jobs are accepted again when there are fewer, or when the replicas have more \
              memory"
         )))
+    }
+
+    /// Reserves memory for the defaults of a submission, if this replica and its reachable peers have enough.
+    pub(super) fn reserve_memory(
+        &self,
+        command: &Command,
+    ) -> Result<Option<Reservation<'_>>, Error> {
+        let defaults = self.node.applied.read().state.memory_for_defaults(command);
+        if defaults < RESERVED_DEFAULTS_BYTES_MIN {
+            return Ok(None);
+        }
+        let bytes = defaults / 100 * DEFAULTS_MEMORY_PERCENT;
+        let reservation = self.memory.reserve(bytes);
+        let total = reservation.total_bytes;
+        match self
+            .find_by_memory(|usage| usage.used_bytes.saturating_add(total) > usage.limit_bytes)
+        {
+            None => Ok(Some(reservation)),
+            Some((id, usage)) => Err(Error::MemoryFull(format!(
+                "replica {id:012x} uses {usage}, and the jobs that are being submitted need {} MiB \
+                 for their default parameters. Submit fewer jobs at once, or give the replicas more \
+                 memory",
+                total >> 20
+            ))),
+        }
+    }
+
+    fn find_by_memory(
+        &self,
+        is_too_high: impl Fn(MemoryUsage) -> bool,
+    ) -> Option<(u64, MemoryUsage)> {
+        let own = self.memory.usage();
+        let own = is_too_high(own).then_some((self.node.id.get(), own));
+        own.or_else(|| self.node.peer_table.find_by_memory(is_too_high))
     }
 
     /// Returns a warning if local memory is low or exhausted.

@@ -152,6 +152,7 @@ impl Requests {
         origin: Option<&Origin>,
     ) -> Result<Result<Reply, Refusal>, Error> {
         let repeatable = is_idempotent(command);
+        let _reservation = self.reserve_memory(command)?;
         let command = match self.prepare(command, origin).await? {
             Ok(encoded) => encoded,
             Err(refusal) => return Ok(Err(refusal)),

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::change::expansion::Expansion;
 use crate::change::{new_job, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
@@ -48,7 +49,7 @@ struct Batch {
     shapes: BTreeMap<ActionName, BTreeSet<Shape>>,
     /// The number of descendants of each root job, including those in the batch.
     descendants: BTreeMap<JobId, usize>,
-    parameter_bytes: u64,
+    size: Expansion,
     /// The number of jobs that its runs create for their steps.
     steps: usize,
     /// The number of unfinished jobs that its jobs wait for.
@@ -101,11 +102,12 @@ impl Batch {
         if state.jobs.len() + self.jobs.len() + self.steps >= limits::LIVE_JOBS_MAX {
             return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });
         }
+        let size = Expansion::of_job(state, job);
         if let Some(team) = state.team_of_action(&job.spec.action) {
             let added = self.of_teams.entry(team.clone()).or_default();
             added.jobs += 1 + steps;
             state.check_team_has_space(&job.spec.action, added.jobs)?;
-            added.parameter_bytes += submit::bytes_needed(state, job);
+            added.parameter_bytes += size.memory_bytes();
             state.check_team_quota(team, Quota::ParameterBytes, added.parameter_bytes)?;
             added.dependencies += job.dependency_count();
             state.check_team_quota(team, Quota::Dependencies, added.dependencies)?;
@@ -115,8 +117,8 @@ impl Batch {
             let all = state.flows.dependencies.len() + self.dependencies;
             at_most("number of dependencies on unfinished jobs", all, limits::DEPENDENCIES_MAX)?;
         }
-        self.parameter_bytes += submit::bytes_needed(state, job);
-        submit::has_free_space(state, self.parameter_bytes)?;
+        self.size = self.size + size;
+        submit::has_free_space(state, job, self.size)?;
         let (action, shape) = (&job.spec.action, Shape::unpinned(job));
         if !self.shapes.get(action).is_some_and(|new| new.contains(&shape))
             && !state.index.has_shape(action, &shape)

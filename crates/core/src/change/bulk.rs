@@ -1,5 +1,6 @@
 //! Cancels, deletes or retries several jobs in one entry.
 
+use crate::change::expansion::Expansion;
 use crate::change::{cancel, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{Answer, Bulk, Events, JobId, Level, NewJob, Refusal, Reply, limits};
@@ -20,17 +21,19 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, bulk: Bulk) -> Answe
             })
             .collect(),
         Bulk::Retry(jobs) => {
-            let before = QueueSize { last_job: state.last_job, bytes: state.parameter_bytes };
-            jobs.into_iter().map(|new| retry(state, events, new, &before)).collect()
+            let mut earlier = Retried { last_job: state.last_job, size: Expansion::default() };
+            jobs.into_iter().map(|new| retry(state, events, new, &mut earlier)).collect()
         }
     };
     Ok(Reply::Bulk(answers))
 }
 
-/// The size of the queue before a bulk retry.
-struct QueueSize {
+/// The progress of a bulk retry.
+struct Retried {
+    /// The number of the last job from before the command.
     last_job: u64,
-    bytes: u64,
+    /// The parameters of the steps that it has created.
+    size: Expansion,
 }
 
 /// Submits one retry, unless the earlier ones of the command have created too much.
@@ -38,14 +41,15 @@ fn retry(
     state: &mut State,
     events: &mut Events,
     new: NewJob,
-    before: &QueueSize,
+    earlier: &mut Retried,
 ) -> Result<JobId, Refusal> {
     if state.level >= Level::SEVENTH {
         let what = "number of jobs and steps that are retried at once";
-        at_most(what, state.last_job - before.last_job, count(limits::BULK_CREATED_MAX))?;
+        at_most(what, state.last_job - earlier.last_job, count(limits::BULK_CREATED_MAX))?;
+        submit::fits_one_entry(earlier.size)?;
     }
-    submit::fits_one_entry(state, state.parameter_bytes.saturating_sub(before.bytes))?;
-    let id = new.id;
+    let (id, action) = (new.id, new.spec.action.clone());
     let reply = submit::submit(state, events, new)?;
+    earlier.size = earlier.size + Expansion::of_run(state, &action);
     Ok(if let Reply::Submitted(job) = reply { job.id } else { id })
 }

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::record::bounds::{count, refused_within_limits, truncate_profile, truncated};
+use crate::record::bounds::{refused_within_limits, truncate_profile, truncated};
 use crate::record::{
     ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, JobOptions,
     JobSpec, Level, Mismatch, Offer, Parameters, Refusal, Reply, SENDER_PREFIX, check_environment,
-    limits, offers_within_limits,
+    offers_within_limits,
 };
 use crate::state::State;
 
@@ -69,12 +69,16 @@ pub(crate) fn complete(
     (retries.unwrap_or(0), given)
 }
 
-/// Returns the memory of the parameters that a job of this action gets if it sets none.
-pub(crate) fn default_bytes(state: &State, action: &str) -> u64 {
-    let defaults = state.offer(action).into_iter().flat_map(default_parameters);
-    let all = configured_parameters(state, action).chain(defaults);
-    all.map(|(name, value)| count(name.len() + value.len()) + limits::PARAMETER_OVERHEAD_BYTES)
-        .sum()
+/// Returns the parameters that a job of this action gets if it sets none.
+pub(crate) fn defaults<'a>(
+    state: &'a State,
+    action: &'a str,
+) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let config = state.action_configs.get(action).and_then(|config| config.parameters.as_ref());
+    let declared = state.offer(action).into_iter().flat_map(default_parameters);
+    let declared =
+        declared.filter(move |(name, _)| config.is_none_or(|all| !all.contains_key(name)));
+    config.into_iter().flatten().chain(declared)
 }
 
 fn configured_parameters<'a>(

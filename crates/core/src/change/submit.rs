@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use crate::change::expansion::Expansion;
 use crate::change::new_job::{self, find_duplicate, waiting_job};
 use crate::change::offer::{self, action_is_known, action_is_open};
 use crate::change::{family, workflow};
-use crate::record::bounds::{at_most, completed_within_limits, count, run_within_limits};
+use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
     Adopted, Answer, ConsequenceKind, Event, Events, Job, JobExtra, JobId, Level, NewJob, Origin,
     Quota, Refusal, Reply, ScheduledTime, Start, limits,
@@ -42,10 +43,10 @@ pub(crate) fn admit(
     if !state.index.has_shape(&job.spec.action, &Shape::unpinned(&job)) {
         fits_shapes(state, &job.spec.action, 1)?;
     }
-    let bytes = bytes_needed(state, &job);
-    state.check_quota(&job.spec.action, Quota::ParameterBytes, bytes)?;
+    let size = Expansion::of_job(state, &job);
+    state.check_quota(&job.spec.action, Quota::ParameterBytes, size.memory_bytes())?;
     state.check_quota(&job.spec.action, Quota::Dependencies, job.dependency_count())?;
-    has_free_space(state, bytes)?;
+    has_free_space(state, &job, size)?;
     Ok(insert_job(state, events, job, retried, &adopted))
 }
 
@@ -197,33 +198,22 @@ fn policy_within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     }
 }
 
-/// Returns the space that a new job needs. From level 7 this includes the memory of all defaults that the job and its
-/// steps get, because the size of the request does not limit those.
-pub(crate) fn bytes_needed(state: &State, job: &Job) -> u64 {
-    if state.level < Level::SEVENTH {
-        return job.parameter_bytes();
-    }
-    let of_steps =
-        job.workflow_run().map(|run| workflow::create::default_bytes(state, &run.workflow));
-    job.parameter_bytes()
-        + count(job.from_config.len()) * limits::PARAMETER_OVERHEAD_BYTES
-        + of_steps.unwrap_or(0)
-}
-
-/// Checks that `bytes` more bytes of parameters fit within the limit for all live jobs.
-pub(crate) fn has_free_space(state: &State, bytes: u64) -> Result<(), Refusal> {
+/// Checks that parameters fit the queue and one entry. `size` is that of `job` and of the earlier jobs of its batch.
+pub(crate) fn has_free_space(state: &State, job: &Job, size: Expansion) -> Result<(), Refusal> {
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
-    if state.shared_parameter_bytes() + bytes > limit {
+    if state.shared_parameter_bytes() + size.bytes > limit {
         return Err(Refusal::QueueTooLarge { limit });
     }
-    fits_one_entry(state, bytes)
+    if state.level >= Level::SEVENTH && job.extra().cron.is_some() && job.retry_from == job.id {
+        let what =
+            "bytes of parameters that a schedule starts at once, with the defaults of all steps";
+        at_most(what, size.memory_bytes(), limits::SCHEDULED_BYTES_MAX)?;
+    }
+    fits_one_entry(size)
 }
 
-/// Checks the size of the parameters that one entry submits. Defaults can make it far larger than the request.
-pub(crate) fn fits_one_entry(state: &State, bytes: u64) -> Result<(), Refusal> {
-    if state.level < Level::SEVENTH {
-        return Ok(());
-    }
-    let what = "bytes of parameters submitted at once, with the defaults of all jobs and steps";
-    at_most(what, bytes, limits::SUBMITTED_BYTES_MAX)
+/// Checks the number of defaults that one entry copies.
+pub(crate) fn fits_one_entry(size: Expansion) -> Result<(), Refusal> {
+    let what = "number of default parameters of all jobs and steps that are submitted at once";
+    at_most(what, size.defaults, limits::SUBMITTED_DEFAULTS_MAX)
 }

@@ -455,10 +455,6 @@ pub const PLACEHOLDER_FIELDS_MAX: usize = 128;
 /// The number of new jobs after which a bulk retry refuses its other jobs. Only nested workflows can reach it.
 pub const BULK_CREATED_MAX: usize = BULK_MAX * (1 + STEPS_MAX);
 
-/// The total size of the parameters that one submission or batch creates, including defaults: 6 KiB for each job of a
-/// full batch. A replica checks its memory before a request, so one request must not be able to exhaust it.
-pub const SUBMITTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
-
 /// The most allowed values of a parameter that a refusal lists, in bytes.
 pub const LISTED_VALUES_BYTES_MAX: usize = 1_024;
 

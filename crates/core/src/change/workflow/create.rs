@@ -75,15 +75,6 @@ fn with_only(state: &State, job: &Job, step: &str) -> Result<Arc<Workflow>, Refu
         .map_err(|error| refusal(error.to_string()))
 }
 
-/// Returns the memory of the default parameters of all steps of a prepared run.
-pub(crate) fn default_bytes(state: &State, workflow: &Workflow) -> u64 {
-    let of_step = |step: &Step| {
-        let nested = state.workflow(&step.action).map_or(0, |nested| default_bytes(state, nested));
-        offer::default_bytes(state, &step.action) + nested
-    };
-    workflow.steps().iter().filter(|step| !step.only_waits()).map(of_step).sum()
-}
-
 fn new_run(workflow: &Arc<Workflow>) -> JobRole {
     JobRole::WorkflowRun(Box::new(WorkflowRun {
         workflow: Arc::clone(workflow),

@@ -1,4 +1,4 @@
-//! The limits on follow-up jobs and trace contexts.
+//! The limits on defaults, follow-up jobs and trace contexts.
 
 /// The most actions in `submits`. Each running job of the action holds a copy of the list.
 pub const SUBMITS_MAX: usize = 64;
@@ -8,3 +8,10 @@ pub const TRACE_PARENT_BYTES_MAX: usize = 55;
 
 /// The longest `tracestate`, which is the length that W3C Trace Context asks vendors to propagate.
 pub const TRACE_STATE_BYTES_MAX: usize = 512;
+
+/// The most default parameters that one request gives to its jobs and steps. Copying more outlasts a request's timeout.
+pub const SUBMITTED_DEFAULTS_MAX: u64 = 5_000_000;
+
+/// The memory for the parameters of a run that a schedule starts, including those of its steps. The state machine
+/// creates such a run by itself, so no replica can check its memory for it first.
+pub const SCHEDULED_BYTES_MAX: u64 = 64 * 1024 * 1024;

@@ -151,7 +151,20 @@ fn a_batch_is_refused_if_its_defaults_are_too_large() {
     let parameters = Some([("text".to_owned(), "x".repeat(100_000))].into());
     let id = ActionConfigId::from_bytes([1; 16]);
     cluster.ok(Command::PutActionConfig(ActionConfig { id, action: WORK.into(), parameters }));
-    let batch = (0..100).map(|_| cluster.new_job(FLOW)).collect();
+    let batch = Command::SubmitAll((0..100).map(|_| cluster.new_job(FLOW)).collect());
+    assert_eq!(cluster.state.memory_for_defaults(&batch), 100 * 256 * 100_068);
+    let refusal = cluster.apply(batch).unwrap_err().to_string();
+    assert!(refusal.starts_with("jobs[10]: the queue is full"), "{refusal}");
+}
+
+#[test]
+fn a_batch_is_refused_if_it_has_too_many_defaults() {
+    let steps = (0..limits::STEPS_MAX).map(|number| step(&format!("s{number}"), &[]));
+    let mut cluster = Cluster::with(steps.collect());
+    let parameters = Some((0..1_000).map(|number| (format!("p{number}"), String::new())).collect());
+    let id = ActionConfigId::from_bytes([1; 16]);
+    cluster.ok(Command::PutActionConfig(ActionConfig { id, action: WORK.into(), parameters }));
+    let batch = (0..20).map(|_| cluster.new_job(FLOW)).collect();
     let refusal = cluster.apply(Command::SubmitAll(batch)).unwrap_err().to_string();
-    assert!(refusal.starts_with("jobs[2]: bytes of parameters submitted at once"), "{refusal}");
+    assert!(refusal.starts_with("jobs[19]: number of default parameters"), "{refusal}");
 }

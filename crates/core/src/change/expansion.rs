@@ -1,0 +1,103 @@
+//! Measures the parameters that a submission creates. Defaults can make them far larger than the request.
+
+use std::collections::BTreeMap;
+use std::ops::Add;
+
+use crate::change::{offer, workflow};
+use crate::record::bounds::count;
+use crate::record::{Bulk, Command, Job, Level, NewJob, Workflow, limits};
+use crate::state::State;
+
+/// The size of the parameters of new jobs and their steps.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Expansion {
+    /// The size of the names and values.
+    pub(crate) bytes: u64,
+    /// The number of parameters that come from defaults.
+    pub(crate) defaults: u64,
+}
+
+impl State {
+    /// Estimates the memory that defaults would add to the jobs that a client's command submits. The state machine does
+    /// not know the replicas' memory, so the proposer has to check that this fits.
+    pub fn memory_for_defaults(&self, command: &Command) -> u64 {
+        let jobs = if let Command::Submit(new) = command {
+            std::slice::from_ref::<NewJob>(new)
+        } else if let Command::SubmitAll(all) = command {
+            all
+        } else if let Command::Bulk(bulk) = command
+            && let Bulk::Retry(all) = &**bulk
+        {
+            all
+        } else {
+            return 0;
+        };
+        let (mut runs, mut steps, mut total) = (BTreeMap::new(), 0, Expansion::default());
+        for new in jobs.iter().filter(|new| !self.jobs.contains_key(&new.id)) {
+            let (action, own) = (new.spec.action.as_str(), new.spec.parameters.as_ref());
+            let defaults = offer::defaults(self, action)
+                .filter(|(name, _)| own.is_none_or(|own| !own.contains_key(name)));
+            total = total + Expansion::of_defaults(defaults);
+            if self.workflow(action).is_some() {
+                let measure = || {
+                    steps += workflow::check::step_count(self, action, 0)
+                        .unwrap_or(limits::DESCENDANTS_MAX);
+                    Expansion::of_run(self, action)
+                };
+                total = total + *runs.entry(action).or_insert_with(measure);
+            }
+            // The state machine refuses the other jobs.
+            if total.defaults > limits::SUBMITTED_DEFAULTS_MAX || steps > limits::BULK_CREATED_MAX {
+                break;
+            }
+        }
+        total.memory_bytes()
+    }
+}
+
+impl Expansion {
+    /// Measures a validated job. Its steps count from level 7.
+    pub(crate) fn of_job(state: &State, job: &Job) -> Self {
+        let bytes = job.parameter_bytes();
+        if state.level < Level::SEVENTH {
+            return Self { bytes, defaults: 0 };
+        }
+        let of_steps = job.workflow_run().map(|run| Self::of_steps(state, &run.workflow));
+        Self { bytes, defaults: count(job.from_config.len()) } + of_steps.unwrap_or_default()
+    }
+
+    /// Measures the steps of a run of this action, if it is a valid workflow.
+    pub(crate) fn of_run(state: &State, action: &str) -> Self {
+        let valid = state
+            .workflow(action)
+            .filter(|_| workflow::check::step_count(state, action, 0).is_ok());
+        valid.map(|workflow| Self::of_steps(state, workflow)).unwrap_or_default()
+    }
+
+    fn of_steps(state: &State, workflow: &Workflow) -> Self {
+        let steps = workflow.steps().iter().filter(|step| !step.only_waits());
+        steps.fold(Self::default(), |total, step| {
+            let nested = state.workflow(&step.action).map(|nested| Self::of_steps(state, nested));
+            total
+                + Self::of_defaults(offer::defaults(state, &step.action))
+                + nested.unwrap_or_default()
+        })
+    }
+
+    fn of_defaults<'a>(all: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
+        all.map(|(name, value)| Self { bytes: count(name.len() + value.len()), defaults: 1 })
+            .fold(Self::default(), Add::add)
+    }
+
+    pub(crate) const fn memory_bytes(self) -> u64 {
+        self.bytes + self.defaults * limits::PARAMETER_OVERHEAD_BYTES
+    }
+}
+
+impl Add for Expansion {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { bytes: self.bytes + other.bytes, defaults: self.defaults + other.defaults }
+    }
+}
