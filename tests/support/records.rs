@@ -14,9 +14,9 @@ use stint_checkers::{
 };
 use stint_client::{Timestamp as ApiTimestamp, v0};
 use stint_core::{
-    Attempt, AttemptEnd, CapacityMap, DefaultedFields, EndKind, EndReason, Epoch, Event, Flow, Job,
-    JobExtra, JobId, JobRole, JobSpec, LeaseId, Names, Policy, Skip, SkipReason, Status, StepLink,
-    TickOutcome, TickRecord, Timestamp, WorkerId, WorkerStatus,
+    Attempt, AttemptEnd, CapacityMap, DefaultedFields, Detail, EndKind, EndReason, Epoch, Event,
+    Flow, Job, JobExtra, JobId, JobRole, JobSpec, LeaseId, Names, Policy, Skip, SkipReason, Status,
+    StepLink, TickOutcome, TickRecord, Timestamp, WorkerId, WorkerStatus,
 };
 
 use super::{Cluster, watcher};
@@ -189,7 +189,8 @@ fn flow(received: &v0::Job) -> Option<Box<Flow>> {
         context: stint_core::StepContext::default(),
     });
     let kind = EndKind::ALL.into_iter().find(|kind| kind.name() == received.end_reason);
-    let end_reason = kind.map(|kind| EndReason { kind, detail: received.end_detail.clone() });
+    let end_reason =
+        kind.map(|kind| EndReason { kind, detail: Detail::verbatim(&received.end_detail) });
     // The checkers need to know only whether the job has a process.
     let role =
         if received.role.is_empty() { JobRole::Process } else { JobRole::FanOut(Box::default()) };

@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionConfigId, ActionName, BackfillId, CapacityMap, CronId, Day, Epoch, Generation,
+    ActionConfigId, ActionName, BackfillId, CapacityMap, CronId, Day, Detail, Epoch, Generation,
     Incarnation, JobId, LeaseId, Level, Parameters, Prefer, Refusal, ScheduleName, SetName, Span,
     TeamName, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
 };
@@ -151,6 +151,7 @@ convert! {
         |number| Self::new(number).ok_or_else(|| DecodeError::new("worker id", "more than 48 bits")),
     }
     NonZeroU32 => u32 { |limit| limit.get(), |number| Self::new(number).ok_or_else(|| missing("limit")) }
+    Detail => String { |detail| detail.as_stored().to_owned(), |wire| Ok(Self::from_stored(wire)) }
     /// A duration is stored as the user wrote it.
     Option<Timeout> => String {
         |timeout| timeout.as_ref().map(ToString::to_string).unwrap_or_default(),

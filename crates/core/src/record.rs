@@ -17,6 +17,7 @@ mod cron;
 mod declaration;
 mod declared;
 mod defaulted;
+mod detail;
 mod disconnect;
 mod environment;
 mod event;
@@ -87,6 +88,8 @@ pub use declaration::{Declaration, Declarations, Mismatch};
 pub(crate) use declaration::{InvalidParameter, ParameterProblem};
 pub use declared::{Declare, DeclaredAction, DeclaredChange, DeclaredOffer};
 pub use defaulted::{DefaultedField, DefaultedFields};
+pub use detail::Detail;
+pub(crate) use detail::Phrase;
 pub use disconnect::{
     Claims, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect, DisconnectedRun,
     Previous,

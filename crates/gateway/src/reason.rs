@@ -41,7 +41,7 @@ pub(crate) fn describe(end: &AttemptEnd) -> Cow<'static, str> {
             format!("its worker reported an error: {reason}").into()
         }
         AttemptEnd::Snoozed(delay) => format!("it snoozed for {}", delay.in_seconds()).into(),
-        AttemptEnd::BadResult(reason) => reason.clone().into(),
+        AttemptEnd::BadResult(reason) => reason.to_string().into(),
         AttemptEnd::WorkerDead => "its worker was declared dead".into(),
         AttemptEnd::WorkerShutdown => "its worker was stopped".into(),
     }

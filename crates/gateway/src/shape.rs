@@ -60,7 +60,7 @@ pub(crate) fn token(token: &Token) -> v0::Token {
         actions: token.grants.actions.iter().map(String::from).collect(),
         created_at: Some(timestamp(token.created_at)),
         expires_at: token.expires_at.map(timestamp),
-        description: token.description.clone(),
+        description: token.worded_description(),
     }
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         retries_left: job.retries_left,
         retries_total: job.retries_total,
         capacity_map: job.spec.capacity_map.as_ref().map(amounts),
-        parameters: job.spec.parameters.as_ref().map(strings),
+        parameters: job.worded_parameters().as_deref().map(strings),
         deadline: text(job.spec.deadline.as_ref()),
         stop_timeout: text(job.spec.stop_timeout.as_ref()),
         attempt: job.extra().attempt_count,
@@ -182,7 +182,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         pinned_worker_host: view.hosts.pinned(job),
         result,
         result_reference,
-        end_detail: job.end_reason().map(|reason| reason.detail.clone()).unwrap_or_default(),
+        end_detail: job.end_reason().map(|reason| reason.detail.to_string()).unwrap_or_default(),
         role: workflow::role(job).to_owned(),
         run_id: job.step().map_or_else(String::new, |link| link.run.to_string()),
         step: job.step().map(|link| link.name.clone()).unwrap_or_default(),

@@ -5,16 +5,18 @@ mod comparison;
 mod model;
 mod promises;
 mod steps;
+mod wording;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{Budget, Command, Job, JobId, Level, Outcome, Reply, State};
+use stint_core::{Budget, Command, Event, Job, JobId, Level, Outcome, Reply, State};
 
 use self::comparison::Comparison;
 use self::model::Model;
 use self::promises::Observer;
 use self::steps::Steps;
+use self::wording::Wording;
 use crate::coverage::Coverage;
 use crate::plan::{Plan, Scale};
 use crate::work::{self, Input};
@@ -26,6 +28,7 @@ pub(crate) struct Oracles {
     model: Option<Model>,
     observer: Option<Observer>,
     steps: Steps,
+    wording: Option<Wording>,
     /// A replica that was loaded from the last checkpoint, and applies the same entries.
     twin: Option<State>,
     /// Whether the state is small enough to copy for every entry.
@@ -40,6 +43,10 @@ impl Oracles {
             model: (plan.scale == Scale::Modeled).then(|| Model::starting_at(&state.parts())),
             observer: Some(Observer::new(plan, state)),
             steps: Steps::new(plan),
+            wording: (plan.scale == Scale::Small
+                && !plan.is_aged
+                && plan.first_level >= Level::SEVENTH)
+                .then(Wording::default),
             twin: None,
             is_copied: plan.scale != Scale::Large && !plan.is_aged,
             budget: (plan.first_level >= Level::SEVENTH).then_some(plan.budget),
@@ -72,6 +79,13 @@ impl Oracles {
             budget::check_releases(budget, &outcome.events);
             budget::check_memory(budget, &outcome.events, after);
         }
+        outcome.events.iter().for_each(wording::check_end_reason);
+        if let Some(wording) = &mut self.wording {
+            wording.allow(command);
+            for event in outcome.events.iter().filter(|event| matches!(event, Event::Ended(_))) {
+                wording.check(event);
+            }
+        }
         self.steps.watch(command, &outcome.events, is_pending);
         if let Some(model) = &mut self.model {
             expect(comparison::compare_outcomes(outcome, &model.apply(at.as_ms(), command)));
@@ -100,6 +114,9 @@ impl Oracles {
     }
 
     pub(crate) fn set_twin(&mut self, restored: State, state: &State) {
+        if let Some(wording) = &self.wording {
+            wording.check(&state.parts());
+        }
         let previous = self.twin.take();
         self.twin = self.is_copied.then_some(restored);
         assert!(previous.is_none_or(|twin| twin == *state), "the restored replica has diverged");

@@ -132,3 +132,40 @@ fn restricted_worker_sends_only_to_allowed_hosts() {
     }
     assert!(other.requests(0).is_empty());
 }
+
+#[test]
+fn processes_and_clients_get_reasons_in_words() {
+    let cluster = cluster(&["declared_actions = true"]);
+    let file = r#"
+        notifiers.ops.action = 'page'
+        actions.page.shell = 'printf %s "$STINT_PARAM_DETAIL" > "$STINT_RESULT"'
+        actions.clean.shell = 'printf %s "$STINT_FAILED_STEPS" > "$STINT_RESULT"'
+        [actions.etl]
+        notify.failure = 'ops'
+        steps.load.shell = 'exit 3'
+        steps.clean = { action = 'clean', after = ['load'], when = 'failure' }"#;
+    apply(&cluster, file);
+    let done = |query: &str, count: usize| {
+        let id = wait_for(query, || {
+            let list = cluster.get(0, &format!("/api/v0/jobs?status=done&{query}"))?.json();
+            if list["jobs"][count - 1].is_null() {
+                Err(list)
+            } else {
+                Ok(list["jobs"][0]["id"].clone())
+            }
+        });
+        cluster.get(0, &format!("/api/v0/jobs/{}", text(&id))).expect("request failed").json()
+    };
+    submit(&cluster, "etl");
+
+    let failed = done("action=clean", 1)["result"].clone();
+    assert!(
+        text(&failed).starts_with(r#"[{"step":"load","reason":"exit code 3","job":""#),
+        "{failed}"
+    );
+    let reason = "step \"load\" failed: exit code 3";
+    let page = done("action=page&text=exit%20code", 1);
+    assert_eq!([&page["result"], &page["parameters"]["detail"]], [reason; 2]);
+    cluster.assert_post(0, &format!("/api/v0/jobs/{}/retry", text(&page["id"])), "", 202);
+    assert_eq!(done("action=page", 2)["result"], reason);
+}

@@ -90,7 +90,7 @@ mod tests {
         };
         round_trip::<_, pb::Health>(&kept);
         let last = Notification::new(Occasion::Failure, subject, at(3));
-        let last = Notification { host: "db1".into(), ..last };
+        let last = Notification { host: stint_core::Detail::verbatim("db1"), ..last };
         let kept = Storm { until: at(4), sent: 1, last, is_of_changes: true };
         round_trip::<_, pb::Storm>(&kept);
         let kept = Rule::Cluster(ClusterAlerts {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stint_core::{
-    AttemptEnd, Command, Epoch, ExitCause, JobSpec, LeaseId, Level, NewJob, NewJobExtra, Parts,
-    Policy, Span, TokenHash, TraceContext, UniqueUntil,
+    AttemptEnd, Command, Detail, Epoch, ExitCause, JobSpec, LeaseId, Level, NewJob, NewJobExtra,
+    Parts, Policy, Span, TokenHash, TraceContext, UniqueUntil,
 };
 
 use super::{JOB, exit, worker_id};
@@ -38,7 +38,7 @@ pub(crate) fn parts() -> Parts {
     let extra = job.extra_mut();
     (extra.submits, extra.submitted_by) = (submits(), Some(JOB));
     (extra.trace, extra.snoozed_until) = (Some(trace()), Some(at(9)));
-    let ends = [AttemptEnd::Snoozed(DELAY), AttemptEnd::BadResult("large".to_owned())];
+    let ends = [AttemptEnd::Snoozed(DELAY), AttemptEnd::BadResult(Detail::verbatim("large"))];
     extra.attempts.truncate(ends.len());
     for (attempt, end) in extra.attempts.iter_mut().zip(ends) {
         attempt.end = Some((at(8), end));

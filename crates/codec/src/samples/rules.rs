@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionLimits, Alarm, Alerts, Bucket, Command, CronKey, Declare, DeclaredChange, DeclaredRule,
-    Failing, Health, KeyPart, LastRun, Limit, Notification, Notifier, Notify, Occasion, Parts,
-    PerKey, Rate, Report, Rule, RuleKey, Slow, Span, Status, Storm, Subject, Timestamp, TokenHash,
+    Detail, Failing, Health, KeyPart, LastRun, Limit, Notification, Notifier, Notify, Occasion,
+    Parts, PerKey, Rate, Report, Rule, RuleKey, Slow, Span, Status, Storm, Subject, Timestamp,
+    TokenHash,
 };
 
 use super::JOB;
@@ -73,7 +74,7 @@ pub(crate) fn parts() -> Parts {
         notifier: "ops".into(),
         job: Some(JOB),
         exit_code: Some(3),
-        detail: "exit code 3".into(),
+        detail: Detail::verbatim("exit code 3"),
         output: "no room".into(),
         folded: 9,
         ..Notification::new(Occasion::Failure, weekly(), at(10))

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, Adopted, After, Approval, Command, Conclusion, Decision, Declare, DeclaredChange,
-    EndKind, EndReason, FanOut, Flow, ForEach, Item, ItemCounts, JobId, JobRole, JobSpec, Level,
-    NewJob, Parts, Predecessor, Refusal, Resume, Span, Start, Step, StepContext, StepError,
+    Detail, EndKind, EndReason, FanOut, Flow, ForEach, Item, ItemCounts, JobId, JobRole, JobSpec,
+    Level, NewJob, Parts, Predecessor, Refusal, Resume, Span, Start, Step, StepContext, StepError,
     StepFailure, StepKind, StepLink, StepRecord, StepState, Template, Timestamp, When, Workflow,
     WorkflowRun,
 };
@@ -98,7 +98,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
 
 /// Returns one job of each role. Together they have every step state and every end reason of level 6.
 pub(crate) fn parts() -> Parts {
-    let (step, detail) = ("export[1]".to_owned(), "exit code 3".to_owned());
+    let (step, detail) = ("export[1]".to_owned(), Detail::verbatim("exit code 3"));
     let failure = Some(StepFailure { step, job: JOB, detail, exit_code: Some(3) });
     let states = StepState::ALL
         .into_iter()
@@ -149,7 +149,7 @@ pub(crate) fn parts() -> Parts {
         is_blocked: true,
         released_at: Some(Timestamp::from_ms(4)),
         started_at: Some(Timestamp::from_ms(5)),
-        end_reason: Some(EndReason { kind: EndKind::BadInput, detail: "no list".to_owned() }),
+        end_reason: Some(bad_input()),
         inputs: [("rows".to_owned(), root)].into(),
         uses_reserve: false,
     };
@@ -178,4 +178,8 @@ pub(super) fn refusals() -> [Refusal; 5] {
         Refusal::PredecessorEnded(JOB),
         Refusal::NotAwaitingApproval(JOB),
     ]
+}
+
+fn bad_input() -> EndReason {
+    EndReason { kind: EndKind::BadInput, detail: Detail::verbatim("no list") }
 }

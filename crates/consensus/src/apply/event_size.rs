@@ -164,9 +164,8 @@ fn of_attempt(attempt: &Attempt) -> usize {
         usage: _,
     } = attempt;
     let reason = match end {
-        Some((_, AttemptEnd::CouldNotStart(reason) | AttemptEnd::BadResult(reason))) => {
-            reason.len()
-        }
+        Some((_, AttemptEnd::CouldNotStart(reason))) => reason.len(),
+        Some((_, AttemptEnd::BadResult(reason))) => reason.as_stored().len(),
         Some(_) | None => 0,
     };
     size_of::<Attempt>() + host.len() + reason

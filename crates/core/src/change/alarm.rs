@@ -6,8 +6,8 @@
 use crate::change::new_job::due_at;
 use crate::change::{expected, notify};
 use crate::record::{
-    Alarm, Events, FinishedRun, Job, JobId, Level, LongRun, Notification, Occasion, Slow, Status,
-    Subject, Timestamp, limits,
+    Alarm, Events, FinishedRun, Job, JobId, Level, LongRun, Notification, Occasion, Phrase, Slow,
+    Status, Subject, Timestamp, limits,
 };
 use crate::state::State;
 
@@ -56,7 +56,7 @@ fn raise_of_job(state: &mut State, events: &mut Events, id: JobId, at: Timestamp
     let started_at = job.running_attempt().map(|attempt| attempt.started_at).or_else(of_workflow);
     let (occasion, detail) = match started_at {
         Some(started_at) => slow(started_at, at),
-        None => (Occasion::Late, format!("not started within {}", at.since(due_at(&job)))),
+        None => (Occasion::Late, Phrase::late(at.since(due_at(&job)))),
     };
     notify::notify_job(state, events, &job, occasion, detail);
 }
@@ -68,14 +68,15 @@ fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at
         .is_some_and(|health| health.workers.values().any(|alarm| alarm.due() == Some(at)));
     if has_due_worker {
         let Some(host) = expected::raise(state, &subject, at) else { return };
-        let detail = format!("no success within {every} on {host}");
+        let detail = Phrase::missing_on(every, host.clone()).store(state.level);
+        let host = host.store(state.level);
         let what = Notification::new(Occasion::Missing, subject, at);
         return notify::notify(state, events, &Notification { detail, host, ..what });
     }
     let (occasion, detail) = state.healths.change(&subject, |health| {
         if health.missing.due() == Some(at) {
             health.missing = Alarm::Raised(at);
-            (Occasion::Missing, format!("no success within {every}"))
+            (Occasion::Missing, Phrase::missing(every))
         } else {
             health.slow = Alarm::Raised(at);
             slow(health.started_at.unwrap_or(at), at)
@@ -84,10 +85,13 @@ fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at
     notify::notify(
         state,
         events,
-        &Notification { detail, ..Notification::new(occasion, subject, at) },
+        &Notification {
+            detail: detail.store(state.level),
+            ..Notification::new(occasion, subject, at)
+        },
     );
 }
 
-fn slow(started_at: Timestamp, at: Timestamp) -> (Occasion, String) {
-    (Occasion::Slow, format!("still running after {}", at.since(started_at)))
+fn slow(started_at: Timestamp, at: Timestamp) -> (Occasion, Phrase) {
+    (Occasion::Slow, Phrase::slow(at.since(started_at)))
 }

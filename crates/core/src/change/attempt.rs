@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::change::{consequence, ending, notify};
 use crate::record::{
-    AttemptEnd, Ending, Event, Events, Job, JobId, Notification, Occasion, OnWorkerLoss, Span,
-    Status, limits,
+    AttemptEnd, Ending, Event, Events, Job, JobId, Notification, Occasion, OnWorkerLoss, Phrase,
+    Span, Status, limits,
 };
 use crate::state::{ListKey, State};
 
@@ -79,9 +79,9 @@ pub(crate) fn snooze(state: &mut State, events: &mut Events, id: JobId, delay: S
 pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
     let Some(job) = end_run(state, id, loss.attempt_end()) else { return };
     let worker = job.extra().worker.filter(|_| loss != Loss::Shutdown);
-    let what = if loss == Loss::Outage { "lost its lease" } else { "died" };
+    let what = if loss == Loss::Outage { Phrase::lease_lost } else { Phrase::worker_lost };
     let worker = worker.map(|id| notify::worker_name(state, id));
-    let detail = worker.map(|worker| format!("worker {worker} {what} while it ran the job"));
+    let detail = worker.map(|worker| what(&worker));
     if let Some(detail) = &detail {
         notify::notify_job(state, events, &job, Occasion::WorkerLost, detail.clone());
     }
@@ -113,7 +113,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
 }
 
 /// Notifies the `failure` notifiers that a run was lost in spite of its timeout, unless `worker_lost` is set.
-fn notify_lost(state: &mut State, events: &mut Events, job: &Job, detail: String) {
+fn notify_lost(state: &mut State, events: &mut Events, job: &Job, detail: Phrase) {
     let had_timeout =
         job.extra().attempts.last().is_some_and(|run| run.traits.disconnect_timeout.is_some());
     if !had_timeout || state.notification_of(job).is_some() {
@@ -123,7 +123,7 @@ fn notify_lost(state: &mut State, events: &mut Events, job: &Job, detail: String
     if !state.alerts_in_effect(&subject).notify.contains_key(&Occasion::WorkerLost) {
         let names = state.notifiers_of(&subject, Occasion::Failure);
         let what = Notification::new(Occasion::WorkerLost, subject, state.now);
-        let host = notify::host_of(state, job);
+        let (detail, host) = (detail.store(state.level), notify::host_of(state, job));
         let what = Notification { job: Some(job.id), detail, host, ..what };
         notify::notify_via(state, events, &names, &what);
     }

@@ -2,7 +2,7 @@
 
 use crate::change::ending;
 use crate::record::{
-    ConsequenceKind, EndKind, EndReason, Event, Events, Job, JobId, Status, StepState, When,
+    ConsequenceKind, EndKind, Event, Events, Job, JobId, Phrase, Status, StepState, When,
 };
 use crate::state::State;
 
@@ -72,13 +72,13 @@ pub(crate) fn cancel_descendants(state: &mut State, id: JobId) {
 }
 
 /// Returns the reason for a blocked step of a run that is ending early.
-pub(crate) fn canceled_with(run: &Job) -> EndReason {
+pub(crate) fn canceled_with(run: &Job) -> ending::Reason {
     let detail = if run.started_at().is_none() {
-        "its run did not start"
+        Phrase::run_not_started()
     } else if run.extra().cancel_requested {
-        "its run was canceled"
+        Phrase::run_canceled()
     } else {
-        "its run reached its deadline"
+        Phrase::run_past_deadline()
     };
     ending::reason(EndKind::RunCanceled, detail)
 }

@@ -3,8 +3,8 @@
 use crate::change::{health, notify};
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    Alarm, Answer, CheckRun, Events, Health, LastRun, Level, Notification, Refusal, Reply, Report,
-    RuleKey, Span, Status, Subject, Timestamp, TokenHash, limits,
+    Alarm, Answer, CheckRun, Events, Health, LastRun, Level, Notification, Phrase, Refusal, Reply,
+    Report, RuleKey, Span, Status, Subject, Timestamp, TokenHash, limits,
 };
 use crate::state::State;
 
@@ -46,7 +46,9 @@ pub(crate) fn report(
         Report::Failure { exit_code, output } => {
             let run = LastRun { job: None, at: now, status: Status::Error, exit_code };
             let what = health::fail(state, subject, run, None);
-            let detail = exit_code.map(|code| format!("exit code {code}")).unwrap_or_default();
+            let detail = exit_code
+                .map(|code| Phrase::exit_code(code).store(state.level))
+                .unwrap_or_default();
             // The output becomes an environment variable, which cannot contain NUL.
             let output = output.replace('\0', "");
             notify::notify(state, events, &Notification { detail, output, ..what });

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::change::{health, notify};
 use crate::record::bounds::at_most;
 use crate::record::{
-    Answer, Events, LastRun, Notification, Occasion, Reply, Status, Subject, limits,
+    Answer, Detail, Events, LastRun, Notification, Occasion, Reply, Status, Subject, limits,
 };
 use crate::state::State;
 
@@ -38,8 +38,7 @@ pub(crate) fn report(
     let run = LastRun { job: None, at: state.now, status: Status::Error, exit_code: None };
     for (title, detail) in current {
         let what = health::fail(state, Subject::Condition(title), run, None);
-        // The parameters of a process cannot contain NUL.
-        let detail = detail.replace('\0', "");
+        let detail = Detail::verbatim(&detail);
         notify::notify_via(state, events, &names, &Notification { detail, ..what });
     }
     Ok(Reply::Ok)

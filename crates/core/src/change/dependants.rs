@@ -6,8 +6,8 @@
 use crate::change::health;
 use crate::record::bounds::count;
 use crate::record::{
-    Conclusion, ConsequenceKind, EndKind, Item, Job, JobResult, Level, Quota, Status, StepFailure,
-    StepLink, limits,
+    Conclusion, ConsequenceKind, EndKind, Item, Job, JobResult, Level, Phrase, Quota, Status,
+    StepFailure, StepLink, limits,
 };
 use crate::state::State;
 
@@ -52,7 +52,7 @@ fn predecessor_ended(state: &mut State, ended: &Job) {
 
 /// Records the end of a step's job in its run. If the job is retried, the step continues with the retry.
 fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
-    let (now, lists_failures) = (state.now, state.level >= Level::SEVENTH);
+    let (now, level) = (state.now, state.level);
     let result = job.extra().result.as_deref();
     let normalized = result.filter(|_| state.level >= Level::SEVENTH).map(JobResult::for_steps);
     let bytes = result.map_or(0, JobResult::text_bytes);
@@ -74,10 +74,10 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
         record.items = job.fan_out().filter(|_| job.started_at().is_some()).map(|own| own.counts);
         record.set_result(normalized.as_ref().or(result));
         if record.state.is_failure() && !step.may_fail && !is_canceled && run.failure.is_none() {
-            run.failure = Some(failure_of(job, link.name.clone()));
+            run.failure = Some(failure_of(level, job, link.name.clone()));
         }
-        if record.state.is_failure() && lists_failures {
-            run.list_failure(&failure_of(job, link.name.clone()));
+        if record.state.is_failure() && level >= Level::SEVENTH {
+            run.list_failure(&failure_of(level, job, link.name.clone()));
         }
         run.limit_results(link.index, has_space);
     });
@@ -87,6 +87,7 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
 /// Records the end of an item's job in its fan-out. If the job is retried, the item continues with the retry.
 fn item_ended(state: &mut State, job: &Job, link: &StepLink, index: usize) {
     let parent = job.extra().parent.expect("an item is a child of its fan-out");
+    let level = state.level;
     state.change(parent, |parent| {
         let own = parent.fan_out_mut();
         if let Some(retry) = job.extra().retried_by {
@@ -96,14 +97,14 @@ fn item_ended(state: &mut State, job: &Job, link: &StepLink, index: usize) {
         own.items.set(index, Item { job: Some(job.id), conclusion: Some(conclusion) });
         own.counts.add(conclusion);
         if conclusion == Conclusion::Failed && own.failure.is_none() {
-            own.failure = Some(failure_of(job, format!("{}[{index}]", link.name)));
+            own.failure = Some(failure_of(level, job, format!("{}[{index}]", link.name)));
         }
     });
     state.consequences.defer(ConsequenceKind::Review.of(parent));
 }
 
 /// Describes the failure of a step or item that is called `step`, down to the job that caused it.
-fn failure_of(job: &Job, step: String) -> StepFailure {
+fn failure_of(level: Level, job: &Job, step: String) -> StepFailure {
     let is_from_below = job.end_reason().is_some_and(|reason| reason.kind == EndKind::StepFailed);
     if let Some(inner) = job.workflow_run().and_then(|run| run.failure.as_ref())
         && is_from_below
@@ -114,17 +115,17 @@ fn failure_of(job: &Job, step: String) -> StepFailure {
         && is_from_below
     {
         let (detail, failed, total) = (&item.detail, own.counts.failed, own.counts.total);
-        let detail = format!("{detail} ({failed} of {total} items failed)");
+        let detail = Phrase::items_failed(detail.phrase(), failed, total).store(level);
         return StepFailure { detail, ..item.clone() };
     }
     let detail = if job.extra().is_expired {
-        "it expired before it started".to_owned()
+        Phrase::step_expired()
     } else if matches!(job.status, Status::Cancel | Status::Deleted) {
-        "it was canceled".to_owned()
+        Phrase::step_canceled()
     } else {
         health::cause(job)
     };
-    StepFailure { step, job: job.id, detail, exit_code: job.exit_code() }
+    StepFailure { step, job: job.id, detail: detail.store(level), exit_code: job.exit_code() }
 }
 
 /// Counts a finished job for its backfill, or lets its retry take its place.

@@ -6,7 +6,8 @@
 
 use crate::change::completion;
 use crate::record::{
-    ConsequenceKind, EndKind, EndReason, Ending, Event, Events, JobId, Status, limits,
+    ConsequenceKind, EndKind, EndReason, Ending, Event, Events, JobId, Level, Phrase, Status,
+    limits,
 };
 use crate::state::State;
 
@@ -35,8 +36,8 @@ pub(crate) fn expire(state: &mut State, events: &mut Events, id: JobId) {
 }
 
 /// Ends a job as `cancel`, because it need not or must not run.
-pub(crate) fn skip(state: &mut State, events: &mut Events, id: JobId, reason: EndReason) {
-    let now = state.now;
+pub(crate) fn skip(state: &mut State, events: &mut Events, id: JobId, reason: Reason) {
+    let (now, reason) = (state.now, reason.store(state.level));
     state.change(id, |job| {
         // The transition table has no direct way from `running` to `cancel`.
         if job.status == Status::Running {
@@ -52,8 +53,9 @@ pub(crate) fn without_process(
     state: &mut State,
     events: &mut Events,
     id: JobId,
-    failure: Option<EndReason>,
+    failure: Option<Reason>,
 ) {
+    let failure = failure.map(|reason| reason.store(state.level));
     let (now, status) = (state.now, if failure.is_some() { Status::Error } else { Status::Done });
     state.change(id, |job| {
         if job.status == Status::Waiting {
@@ -64,9 +66,19 @@ pub(crate) fn without_process(
     end(state, events, id, status);
 }
 
-/// Builds an end reason. The description can become the parameter of a notification, which must not contain NUL.
-pub(crate) fn reason(kind: EndKind, detail: &str) -> EndReason {
-    let mut detail = detail.replace('\0', "");
-    detail.truncate(detail.floor_char_boundary(limits::REASON_BYTES_MAX));
-    EndReason { kind, detail }
+/// An [`EndReason`] that is not stored yet.
+pub(crate) struct Reason {
+    kind: EndKind,
+    phrase: Phrase,
+}
+
+pub(crate) const fn reason(kind: EndKind, phrase: Phrase) -> Reason {
+    Reason { kind, phrase }
+}
+
+impl Reason {
+    fn store(self, level: Level) -> EndReason {
+        let detail = self.phrase.truncated(limits::REASON_BYTES_MAX).store(level);
+        EndReason { kind: self.kind, detail }
+    }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::change::{everywhere, notify};
-use crate::record::{Alarm, Job, Level, Span, Subject, Timestamp, WorkerId, limits};
+use crate::record::{Alarm, Job, Level, Phrase, Span, Subject, Timestamp, WorkerId, limits};
 use crate::state::State;
 
 /// Updates which workers are expected to succeed, for a schedule or an action.
@@ -45,7 +45,7 @@ pub(crate) fn note_success(state: &mut State, subject: &Subject, job: &Job) {
 }
 
 /// Raises the alarms of all workers whose deadline has passed, and returns their hosts. `at` is the first deadline.
-pub(crate) fn raise(state: &mut State, subject: &Subject, at: Timestamp) -> Option<String> {
+pub(crate) fn raise(state: &mut State, subject: &Subject, at: Timestamp) -> Option<Phrase> {
     update_workers(state, subject);
     let now = state.now;
     let overdue = state.healths.change(subject, |health| {
@@ -64,8 +64,8 @@ pub(crate) fn raise(state: &mut State, subject: &Subject, at: Timestamp) -> Opti
     let named = overdue.iter().take(limits::MISSING_HOSTS_MAX);
     let hosts = named.map(|id| notify::host_name(state, *id)).collect::<Vec<_>>().join(", ");
     match overdue.len().saturating_sub(limits::MISSING_HOSTS_MAX) {
-        0 => (!overdue.is_empty()).then_some(hosts),
-        more => Some(format!("{hosts} and {more} more")),
+        0 => (!overdue.is_empty()).then(|| Phrase::verbatim(&hosts)),
+        more => Some(Phrase::more_hosts(&hosts, more)),
     }
 }
 

@@ -4,13 +4,10 @@ use crate::change::attempt::{self, Loss};
 use crate::change::{consequence, ending, retry, workflow};
 use crate::record::bounds::result_within_limits;
 use crate::record::{
-    Answer, AttemptEnd, Backoff, Ending, Epoch, Events, Exit, ExitCause, Finished, JobId, Reply,
-    Span, Status, WorkerId, limits,
+    Answer, AttemptEnd, Backoff, Detail, Ending, Epoch, Events, Exit, ExitCause, Finished, JobId,
+    Phrase, Reply, Span, Status, WorkerId, limits,
 };
 use crate::state::State;
-
-const MASKED: &str =
-    "the job ran, but its result has ***, which may be a masked secret, and a later step reads it";
 
 /// Ends several runs of a worker. Each lease is checked separately, and a refused run does not affect the
 /// others.
@@ -24,7 +21,7 @@ pub(crate) fn finish(
     state.live_worker(worker, epoch)?;
     let answers = runs
         .into_iter()
-        .map(|mut run| {
+        .map(|run| {
             let bytes_max =
                 state.job_under_lease(worker, epoch, run.job, run.lease)?.result_bytes_max();
             // An interrupted run is repeated, and the result comes from the next run.
@@ -32,16 +29,14 @@ pub(crate) fn finish(
                 run.exit.cause,
                 ExitCause::Shutdown | ExitCause::LeaseLost | ExitCause::Snooze(_)
             );
+            let mut is_masked = false;
             if let Some(result) = run.result.filter(|_| !is_cut_short) {
                 result_within_limits(&result, bytes_max)?;
-                if run.exit == (Exit { cause: ExitCause::Own, code: 0, signal: None })
+                is_masked = run.exit == Exit { cause: ExitCause::Own, code: 0, signal: None }
                     && state
                         .jobs
                         .get(&run.job)
-                        .is_some_and(|job| state.may_be_masked(worker, job, &result))
-                {
-                    run.exit.cause = ExitCause::BadResult(MASKED.to_owned());
-                }
+                        .is_some_and(|job| state.may_be_masked(worker, job, &result));
                 state.resize(run.job, |job| job.extra_mut().result = Some(result));
             }
             if run.usage.is_some() {
@@ -51,22 +46,23 @@ pub(crate) fn finish(
                     }
                 });
             }
-            finish_one(state, events, run.job, run.exit);
+            finish_one(state, events, run.job, run.exit, is_masked);
             Ok(())
         })
         .collect();
     Ok(Reply::Finished(answers))
 }
 
-fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit) {
+fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit, is_masked: bool) {
     if let ExitCause::AskedToWait(span) = exit.cause {
         set_retry_delay(state, id, |backoff| backoff.max(span));
     } else if let ExitCause::RetryAfter(span) = exit.cause {
         set_retry_delay(state, id, |_| span);
-    } else if let ExitCause::NoRetry | ExitCause::BadResult(_) = exit.cause {
+    } else if is_masked || matches!(exit.cause, ExitCause::NoRetry | ExitCause::BadResult(_)) {
         state.change(id, |job| job.retries_left = 0);
     }
     let end = match exit.cause {
+        _ if is_masked => AttemptEnd::BadResult(Phrase::masked_result().store(state.level)),
         ExitCause::Own
         | ExitCause::AskedToWait(_)
         | ExitCause::RetryAfter(_)
@@ -79,7 +75,7 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit) {
         ExitCause::LeaseLost => return attempt::lose(state, events, id, Loss::Outage),
         ExitCause::Snooze(delay) => return attempt::snooze(state, events, id, delay),
         ExitCause::CouldNotStart(reason) => AttemptEnd::CouldNotStart(truncated(reason)),
-        ExitCause::BadResult(reason) => AttemptEnd::BadResult(truncated(reason)),
+        ExitCause::BadResult(reason) => AttemptEnd::BadResult(Detail::verbatim(&truncated(reason))),
     };
     let (is_success, was_stopped) = (end == AttemptEnd::Exited(0), end == AttemptEnd::Canceled);
     let Some(job) = attempt::end_run(state, id, end) else { return };

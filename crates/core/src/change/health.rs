@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::change::{expected, notify};
 use crate::record::{
     Alarm, AttemptEnd, BUILT_IN_ACTIONS, Event, Events, Failing, Job, JobId, LastRun, Level,
-    Notification, Occasion, Status, Subject, Timestamp, limits,
+    Notification, Occasion, Phrase, Status, Subject, Timestamp, limits,
 };
 use crate::state::State;
 
@@ -54,13 +54,13 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         });
         if is_reported {
             let host = notify::host_of(state, job);
-            notify::notify(state, events, &Notification { detail: cause(job), host, ..what });
+            let detail = cause(job).store(state.level);
+            notify::notify(state, events, &Notification { detail, host, ..what });
         }
     } else {
         state.healths.change(&subject, |health| health.last = Some(run));
         if job.extra().is_expired {
-            let detail = "the job expired before it started".to_owned();
-            notify::notify_job(state, events, job, Occasion::Skipped, detail);
+            notify::notify_job(state, events, job, Occasion::Skipped, Phrase::job_expired());
         }
     }
 }
@@ -79,7 +79,8 @@ fn repairs_failed_tick(state: &State, job: &Job) -> bool {
 fn report_backfill_failure(state: &mut State, events: &mut Events, job: &Job, run: LastRun) {
     if job.has_failed_permanently() && job.step().is_none() {
         let what = notification_for(Occasion::Failure, state.subject_of(job), run);
-        let detail = format!("{} (backfill of {})", cause(job), job.scheduled_time().time());
+        let detail =
+            Phrase::of_backfill(cause(job), &job.scheduled_time().time()).store(state.level);
         let host = notify::host_of(state, job);
         notify::notify(state, events, &Notification { detail, host, ..what });
     }
@@ -185,30 +186,24 @@ fn notification_for(occasion: Occasion, subject: Subject, run: LastRun) -> Notif
     Notification { job, exit_code, ..Notification::new(occasion, subject, at) }
 }
 
-/// Describes why a job failed. This text is stored in the state, so changing it needs a new feature level.
-pub(crate) fn cause(job: &Job) -> String {
+/// Describes why a job failed.
+pub(crate) fn cause(job: &Job) -> Phrase {
     if let Some(reason) = job.end_reason() {
-        return reason.detail.clone();
+        return reason.detail.phrase();
     }
     let end = job.extra().attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
     match end.filter(|_| !job.extra().is_expired) {
-        None => format!("job {} failed, and its retry expired before it started", job.retry_from),
-        Some(AttemptEnd::Exited(0)) => {
-            format!("{} of its children failed", job.extra().children.failed)
-        }
-        Some(AttemptEnd::Exited(code)) => format!("exit code {code}"),
-        Some(AttemptEnd::Signaled(signal)) => format!("killed by signal {signal}"),
-        Some(AttemptEnd::DeadlineExceeded) => "stopped at its deadline".to_owned(),
-        Some(AttemptEnd::Canceled) => "stopped by its worker".to_owned(),
-        Some(AttemptEnd::CouldNotStart(why)) => {
-            format!("could not start: {}", why.replace('\0', ""))
-        }
-        Some(AttemptEnd::Snoozed(_)) => {
-            format!("still snoozing at the limit of {} attempts", job.extra().attempt_count)
-        }
-        Some(AttemptEnd::BadResult(why)) => why.replace('\0', ""),
-        Some(AttemptEnd::WorkerDead) => "its worker died".to_owned(),
-        Some(AttemptEnd::WorkerShutdown) => "its worker was shut down".to_owned(),
+        None => Phrase::retry_expired(job.retry_from),
+        Some(AttemptEnd::Exited(0)) => Phrase::children_failed(job.extra().children.failed),
+        Some(AttemptEnd::Exited(code)) => Phrase::exit_code(*code),
+        Some(AttemptEnd::Signaled(signal)) => Phrase::signaled(*signal),
+        Some(AttemptEnd::DeadlineExceeded) => Phrase::deadline(),
+        Some(AttemptEnd::Canceled) => Phrase::stopped_by_worker(),
+        Some(AttemptEnd::CouldNotStart(why)) => Phrase::could_not_start(&why.replace('\0', "")),
+        Some(AttemptEnd::Snoozed(_)) => Phrase::still_snoozing(job.extra().attempt_count),
+        Some(AttemptEnd::BadResult(why)) => why.phrase(),
+        Some(AttemptEnd::WorkerDead) => Phrase::worker_died(),
+        Some(AttemptEnd::WorkerShutdown) => Phrase::worker_shut_down(),
     }
 }
 

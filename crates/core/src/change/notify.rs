@@ -14,8 +14,9 @@ use std::sync::Arc;
 use crate::change::{new_job, offer};
 use crate::record::bounds::truncated;
 use crate::record::{
-    Answer, Events, Job, JobId, JobSpec, Level, Notification, Notifier, Occasion, Parameters,
-    Policy, Priority, Quota, Refusal, Reply, RuleKey, Span, Storm, Subject, WorkerId, limits,
+    Answer, Detail, Events, Job, JobId, JobSpec, Level, Notification, Notifier, Occasion,
+    Parameters, Phrase, Policy, Priority, Quota, Refusal, Reply, RuleKey, Span, Storm, Subject,
+    WorkerId, limits,
 };
 use crate::state::State;
 
@@ -32,19 +33,19 @@ pub(crate) fn notify_job(
     events: &mut Events,
     job: &Job,
     occasion: Occasion,
-    detail: String,
+    detail: Phrase,
 ) {
     if state.notification_of(job).is_none() {
         let what = Notification::new(occasion, state.subject_of(job), state.now);
-        let host = host_of(state, job);
+        let (detail, host) = (detail.store(state.level), host_of(state, job));
         notify(state, events, &Notification { job: Some(job.id), detail, host, ..what });
     }
 }
 
 /// Returns the host of a job that is tied to one by `everywhere` or by `where`, or else an empty string.
-pub(crate) fn host_of(state: &State, job: &Job) -> String {
+pub(crate) fn host_of(state: &State, job: &Job) -> Detail {
     if state.level < Level::SIXTH || state.has_no_rules() {
-        return String::new();
+        return Detail::default();
     }
     let of_action = state.offer(&job.spec.action).and_then(|offer| offer.placement.as_ref());
     let mut placements = job.policy.placement.iter().chain(of_action);
@@ -53,7 +54,7 @@ pub(crate) fn host_of(state: &State, job: &Job) -> String {
         let selected = || allowed.find(|worker| placement.allows(worker)).map(|it| it.id);
         placement.worker.or(job.extra().attempts.last().map(|run| run.worker)).or_else(selected)
     });
-    worker.map(|id| host_name(state, id)).unwrap_or_default()
+    worker.map(|id| Detail::verbatim(&host_name(state, id))).unwrap_or_default()
 }
 
 /// Returns the `host` label of a worker, or else its id.

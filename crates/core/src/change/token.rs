@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::change::team;
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    Answer, Event, Events, FIRST_USER, Grants, NewToken, Refusal, Reply, Role, Token, TokenHash,
-    TokenId, limits,
+    Answer, Detail, Event, Events, FIRST_USER, Grants, NewToken, Phrase, Refusal, Reply, Role,
+    Token, TokenHash, TokenId, limits,
 };
 use crate::state::State;
 
@@ -19,8 +19,8 @@ pub(crate) fn close(state: &mut State, events: &mut Events, hash: TokenHash) -> 
         return Reply::Ok;
     }
     state.is_closed = true;
-    let description = "the first token of the cluster".to_owned();
-    insert(state, events, permanent_admin(hash, description));
+    let description = Phrase::first_token().store(state.level);
+    insert(state, events, permanent_admin(hash, &description));
     Reply::Ok
 }
 
@@ -68,13 +68,13 @@ pub(crate) fn reset_admin(state: &mut State, events: &mut Events, hash: TokenHas
         return Err(Refusal::TooManyTokens { limit });
     }
     state.is_closed = true;
-    let description = "drawn on the machine of a replica".to_owned();
-    insert(state, events, permanent_admin(hash, description));
+    let description = Phrase::reset_token().store(state.level);
+    insert(state, events, permanent_admin(hash, &description));
     Ok(Reply::Ok)
 }
 
 /// Returns a non-expiring admin token for [`FIRST_USER`].
-fn permanent_admin(hash: TokenHash, description: String) -> NewToken {
+fn permanent_admin(hash: TokenHash, description: &Detail) -> NewToken {
     let user = FIRST_USER.to_owned();
     NewToken {
         user,
@@ -82,7 +82,7 @@ fn permanent_admin(hash: TokenHash, description: String) -> NewToken {
         grants: Grants::default(),
         hash,
         expires_at: None,
-        description,
+        description: description.as_stored().to_owned(),
         sign_in: None,
     }
 }

@@ -94,7 +94,8 @@ pub struct WorkflowRun {
     /// The parameters that its submitter chose, which a resumed run keeps. It takes the others from the current
     /// declarations. `None` below feature level 7, where all are kept.
     pub own_parameters: Option<Names>,
-    /// The steps that have failed so far, as a JSON array. `None` if there are none, and below feature level 7.
+    /// The steps that have failed so far, as a JSON array of `[step, phrase, job]`. `None` if there are none, and below
+    /// feature level 7.
     pub failed_steps: Option<Arc<str>>,
     /// `None` if its workflow has no workspace, or if it uses that of an enclosing run.
     pub workspace: Option<Workspace>,

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use crate::record::bounds::count;
 use crate::record::{
     ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
-    DefaultedFields, Ending, Epoch, Flow, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss,
-    Parameters, Policy, ReportedProgress, ScheduledTime, Span, Status, Timeout, Timestamp,
-    TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
+    DefaultedFields, Detail, Ending, Epoch, Flow, JobId, JobResult, LeaseId, Names, NewJob,
+    OnWorkerLoss, Parameters, Policy, ReportedProgress, ScheduledTime, Span, Status, Timeout,
+    Timestamp, TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
 };
 
 /// The submitter's description of the work to run.
@@ -245,7 +245,7 @@ pub enum AttemptEnd {
     /// The process asked to run again after this delay.
     Snoozed(Span),
     /// The process succeeded, but its result cannot be kept, for the given reason.
-    BadResult(String),
+    BadResult(Detail),
     /// The worker's lease expired, or the worker restarted.
     WorkerDead,
     /// The worker shut down gracefully.

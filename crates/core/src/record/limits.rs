@@ -1,10 +1,12 @@
 //! The size limits of the state, each with its reason.
 
+mod details;
 mod secrets;
 mod submissions;
 mod time;
 mod workflows;
 
+pub use details::*;
 pub use secrets::*;
 pub use submissions::*;
 pub use time::*;

@@ -1,6 +1,8 @@
 //! Notifications, and their encoding as job parameters.
 
-use crate::record::{CronKey, JobId, Occasion, Parameters, Subject, Timestamp};
+use std::borrow::Cow;
+
+use crate::record::{CronKey, Detail, Job, JobId, Occasion, Parameters, Subject, Timestamp};
 
 /// The replicated content of a notification. The worker adds the job's last output lines and a link.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +19,7 @@ pub struct Notification {
     /// The exit code, if the job's process exited.
     pub exit_code: Option<i32>,
     /// A short description, such as `exit code 3` or `not started within 10m`. May be empty.
-    pub detail: String,
+    pub detail: Detail,
     /// The output that a check sent with its report.
     pub output: String,
     /// For a storm summary, the number of notifications that it replaces, of which this is the last.
@@ -26,7 +28,7 @@ pub struct Notification {
     /// Whether the subject was failing or missing when the notification job was created.
     pub is_failing: bool,
     /// The host of a job that is tied to one, or the hosts on which a success is missing; otherwise empty.
-    pub host: String,
+    pub host: Detail,
 }
 
 /// The notifications for one notifier, action and occasion within one time window.
@@ -70,11 +72,11 @@ impl Notification {
             at,
             job: None,
             exit_code: None,
-            detail: String::new(),
+            detail: Detail::default(),
             output: String::new(),
             folded: 0,
             is_failing: false,
-            host: String::new(),
+            host: Detail::default(),
         }
     }
 
@@ -96,13 +98,13 @@ impl Notification {
             &self.at.as_ms().to_string(),
             &self.job.map(|job| job.to_string()).unwrap_or_default(),
             &self.exit_code.map(|code| code.to_string()).unwrap_or_default(),
-            &self.detail,
+            self.detail.as_stored(),
             &self.output,
             &self.folded.to_string(),
             &self.is_failing.to_string(),
         ];
         // Only the sixth level creates these two, so jobs of earlier levels stay as they were.
-        let host = (!self.host.is_empty()).then_some(("job_host", self.host.as_str()));
+        let host = Some(("job_host", self.host.as_stored())).filter(|(_, host)| !host.is_empty());
         let condition = if let Subject::Condition(title) = &self.subject {
             Some(("condition", title.as_str()))
         } else {
@@ -133,11 +135,27 @@ impl Notification {
             at: Timestamp::from_ms(parameters.get("at_ms")?.parse().ok()?),
             job: parameters.get("job")?.parse().ok(),
             exit_code: parameters.get("exit_code")?.parse().ok(),
-            detail: text("detail")?,
+            detail: Detail::from_stored(text("detail")?),
             output: text("output")?,
             folded: parameters.get("folded")?.parse().ok()?,
             is_failing: parameters.get("failing")?.parse().ok()?,
-            host: text("job_host").unwrap_or_default(),
+            host: Detail::from_stored(text("job_host").unwrap_or_default()),
         })
+    }
+}
+
+impl Job {
+    /// Returns its parameters as clients and workers see them. Those of a notification get their wording here.
+    pub fn worded_parameters(&self) -> Option<Cow<'_, Parameters>> {
+        let stored = self.spec.parameters.as_ref()?;
+        let mut all = Cow::Borrowed(stored);
+        if Notification::PARAMETERS.iter().all(|name| stored.contains_key(name)) {
+            for name in ["detail", "job_host"] {
+                if let Some(Cow::Owned(text)) = stored.get(name).map(Detail::word) {
+                    all.to_mut().insert(name.to_owned(), text);
+                }
+            }
+        }
+        Some(all)
     }
 }

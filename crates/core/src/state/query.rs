@@ -195,8 +195,8 @@ fn within(
 }
 
 fn has_text(job: &Job, text: &str) -> bool {
-    let parameters = job.spec.parameters.iter().flatten();
-    parameters.into_iter().any(|(name, value)| name.contains(text) || value.contains(text))
+    let Some(parameters) = job.worded_parameters() else { return false };
+    parameters.iter().any(|(name, value)| name.contains(text) || value.contains(text))
 }
 
 /// One page of a job list.

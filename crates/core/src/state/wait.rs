@@ -282,7 +282,8 @@ impl State {
     fn why_limited(&self, job: &Job) -> Option<WaitReason> {
         let action = &job.spec.action;
         if let Some(limit) = self.queue.per_key(action).filter(|_| self.queue.is_parked(job)) {
-            let key = limit.pieces(job.spec.parameters.as_ref()).flat_map(str::chars);
+            let parameters = job.worded_parameters();
+            let key = limit.pieces(parameters.as_deref()).flat_map(str::chars);
             let key = key.take(limits::NAME_BYTES_MAX).collect();
             return Some(WaitReason::Key { key, max_running: limit.max_running.get() });
         }

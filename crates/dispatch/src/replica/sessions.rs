@@ -235,7 +235,7 @@ impl Sessions {
 
 fn claimed(state: &State, job: &Arc<Job>) -> Update {
     Update::Claimed {
-        job: Arc::clone(job),
+        job: job.worded(),
         is_notification: state.notification_of(job).is_some(),
         has_backlog: state.due_count_of(&job.spec.action) > 0,
     }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use crate::change::{cancel, everywhere, expected, new_job, notify, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
-    After, Answer, Cron, CronLink, Events, Firing, JobId, Level, Missed, NewJob, Notification,
-    Occasion, Origin, Overlap, Passed, Predecessor, Reply, ScheduledTime, Skip, SkipReason, Start,
-    Subject, TickOutcome, TickRecord, Timestamp, When, WorkerId, limits,
+    After, Answer, Cron, CronLink, Detail, Events, Firing, JobId, Level, Missed, NewJob,
+    Notification, Occasion, Origin, Overlap, Passed, Phrase, Predecessor, Reply, ScheduledTime,
+    Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, Timestamp, When, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -50,7 +50,7 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
         let Some(what) = skip_notification(state, cron, record) else { continue };
         let worker = record.worker.filter(|_| state.level >= Level::SIXTH);
         let host = worker.map(|id| notify::host_name(state, id)).unwrap_or_default();
-        notify::notify(state, events, &Notification { host, ..what });
+        notify::notify(state, events, &Notification { host: Detail::verbatim(&host), ..what });
     }
     if cron.policy.everywhere {
         let schedule = Subject::Schedule(cron.key());
@@ -79,10 +79,15 @@ fn skip_notification(state: &State, cron: &Cron, record: &TickRecord) -> Option<
     ) {
         return None;
     }
-    let ticks = if record.count == 1 { "tick" } else { "ticks" };
-    let worker = record.worker.map(|id| notify::worker_name(state, id));
-    let on = worker.map(|name| format!(" on worker {name}")).unwrap_or_default();
-    let detail = format!("{} {ticks} skipped{on}: {}", record.count, reason.name());
+    let mut skipped = if record.count == 1 {
+        Phrase::tick_skipped()
+    } else {
+        Phrase::ticks_skipped(record.count)
+    };
+    if let Some(id) = record.worker {
+        skipped = Phrase::on_worker(skipped, &notify::worker_name(state, id));
+    }
+    let detail = Phrase::with_note(skipped, reason.name()).store(state.level);
     let what = Notification::new(Occasion::Skipped, Subject::Schedule(cron.key()), record.last);
     Some(Notification { job, detail, ..what })
 }

@@ -7,7 +7,7 @@ use crate::change::ending;
 use crate::change::workflow::release::{release, skip_reason};
 use crate::record::bounds::at_most;
 use crate::record::{
-    After, Conclusion, EndKind, Events, Job, JobId, Level, Refusal, Status, limits,
+    After, Conclusion, EndKind, Events, Job, JobId, Level, Phrase, Refusal, Status, limits,
 };
 use crate::state::State;
 
@@ -52,6 +52,6 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
     let decisive =
         if kind == EndKind::UpstreamFailed { Conclusion::Failed } else { Conclusion::Skipped };
     let cause = after.jobs.iter().find(|one| one.conclusion == Some(decisive));
-    let cause = cause.map(|one| format!("job {}", one.job)).unwrap_or_default();
-    ending::skip(state, events, id, skip_reason(kind, &cause));
+    let cause = cause.map(|one| Phrase::job(one.job));
+    ending::skip(state, events, id, skip_reason(kind, cause));
 }

@@ -4,8 +4,8 @@ use crate::change::workflow::release;
 use crate::change::{ending, notify};
 use crate::record::bounds::at_most;
 use crate::record::{
-    Answer, Decision, EndKind, Events, JobId, JobRole, Notification, Occasion, Refusal, Reply,
-    Span, limits,
+    Answer, Decision, EndKind, Events, JobId, JobRole, Notification, Occasion, Phrase, Refusal,
+    Reply, Span, limits,
 };
 use crate::state::State;
 
@@ -20,10 +20,11 @@ pub(super) fn release(state: &mut State, events: &mut Events, id: JobId, timeout
     release::release(state, events, id);
     let Some(job) = state.jobs.get(&id) else { return };
     let Some((link, approval)) = job.step().zip(job.approval()) else { return };
-    let within = timeout.map(|timeout| format!(" within {timeout}")).unwrap_or_default();
-    let separator = if approval.message.is_empty() { "" } else { ": " };
-    let detail =
-        format!("step \"{}\" needs approval{within}{separator}{}", link.name, approval.message);
+    let request = match timeout {
+        Some(timeout) => Phrase::needs_approval_within(&link.name, timeout),
+        None => Phrase::needs_approval(&link.name),
+    };
+    let detail = with_any_note(request, &approval.message).store(state.level);
     let subject = state.subject_of(state.jobs.get(&link.root).unwrap_or(job));
     let what = Notification::new(Occasion::Approval, subject, state.now);
     notify::notify(state, events, &Notification { job: Some(id), detail, ..what });
@@ -42,10 +43,9 @@ pub(crate) fn decide(
     if !state.jobs.get(&id).ok_or(Refusal::NoSuchJob(id))?.awaits_approval() {
         return Err(Refusal::NotAwaitingApproval(id));
     }
-    let by = if by.is_empty() { String::new() } else { format!(" by {by}") };
-    let separator = if comment.is_empty() { "" } else { ": " };
-    let detail = format!("rejected{by}{separator}{comment}");
-    let failure = (!is_approved).then(|| ending::reason(EndKind::Rejected, &detail));
+    let rejection = if by.is_empty() { Phrase::rejected() } else { Phrase::rejected_by(by) };
+    let failure = (!is_approved)
+        .then(|| ending::reason(EndKind::Rejected, with_any_note(rejection, comment)));
     state.change(id, |job| {
         if let JobRole::Approval(approval) = &mut job.flow_mut().role {
             approval.decision = Some(decision);
@@ -56,6 +56,10 @@ pub(crate) fn decide(
 }
 
 pub(super) fn time_out(state: &mut State, events: &mut Events, id: JobId) {
-    let reason = ending::reason(EndKind::ApprovalTimeout, "it was not approved in time");
+    let reason = ending::reason(EndKind::ApprovalTimeout, Phrase::approval_timeout());
     ending::without_process(state, events, id, Some(reason));
+}
+
+fn with_any_note(what: Phrase, note: &str) -> Phrase {
+    if note.is_empty() { what } else { Phrase::with_note(what, note) }
 }

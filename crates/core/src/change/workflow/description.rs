@@ -1,28 +1,25 @@
 //! Describes why the parameters of a step or item are invalid.
-//!
-//! The description is stored in the job's record and in notifications, so it is part of the stored format, and changing
-//! it needs a new feature level. It is therefore never taken from the message of a refusal, which any release may reword.
 
 use crate::record::bounds::count;
 use crate::record::{
-    BUILT_IN_ACTIONS, InvalidParameter, JobSpec, ParameterProblem, Parameters, limits,
+    BUILT_IN_ACTIONS, InvalidParameter, JobSpec, ParameterProblem, Parameters, Phrase, limits,
     unpassable_parameter,
 };
 use crate::state::State;
 
 /// Validates parameters like those of a submission, and describes the first problem.
-pub(super) fn of_invalid_parameters(state: &State, spec: &JobSpec) -> Option<String> {
+pub(super) fn of_invalid_parameters(state: &State, spec: &JobSpec) -> Option<Phrase> {
     let none = Parameters::new();
     let parameters = spec.parameters.as_ref().unwrap_or(&none);
     let longest = parameters.keys().map(str::len).max().unwrap_or(0);
-    let sizes = [
-        ("number of parameters", count(parameters.len()), limits::PARAMETERS_MAX),
-        ("bytes of parameters", parameters.bytes(), limits::PARAMETER_BYTES_MAX),
-        ("length of a parameter name", count(longest), limits::NAME_BYTES_MAX),
-    ];
-    if let Some((what, got, limit)) = sizes.into_iter().find(|(_, got, limit)| *got > count(*limit))
-    {
-        return Some(format!("{what}: {got} exceeds the limit of {limit}"));
+    if parameters.len() > limits::PARAMETERS_MAX {
+        return Some(Phrase::too_many_parameters(parameters.len(), limits::PARAMETERS_MAX));
+    }
+    if parameters.bytes() > count(limits::PARAMETER_BYTES_MAX) {
+        return Some(Phrase::too_many_bytes(parameters.bytes(), limits::PARAMETER_BYTES_MAX));
+    }
+    if longest > limits::NAME_BYTES_MAX {
+        return Some(Phrase::name_too_long(longest, limits::NAME_BYTES_MAX));
     }
     let action = spec.action.as_str();
     let declared =
@@ -30,31 +27,24 @@ pub(super) fn of_invalid_parameters(state: &State, spec: &JobSpec) -> Option<Str
     let has_process = !BUILT_IN_ACTIONS.contains(&action);
     let InvalidParameter { name, problem } =
         declared.or_else(|| has_process.then(|| unpassable_parameter(parameters)).flatten())?;
-    Some(format!("action \"{action}\": the parameter {name:?} {}", phrase(problem)))
+    Some(Phrase::invalid_parameter(action, name, phrase(problem)))
 }
 
-fn phrase(problem: ParameterProblem<'_>) -> String {
+fn phrase(problem: ParameterProblem<'_>) -> Phrase {
     match problem {
-        ParameterProblem::Missing => "is missing".to_owned(),
-        ParameterProblem::Undeclared => "is not declared by this action".to_owned(),
-        ParameterProblem::TooLong { bytes, most } => format!("has {bytes} bytes, more than {most}"),
-        ParameterProblem::NotInteger => "is not an integer".to_owned(),
-        ParameterProblem::TooSmall { number, minimum } => {
-            format!("is {number}, less than {minimum}")
+        ParameterProblem::Missing => Phrase::required(),
+        ParameterProblem::Undeclared => Phrase::undeclared(),
+        ParameterProblem::TooLong { bytes, most } => Phrase::too_long(bytes, most),
+        ParameterProblem::NotInteger => Phrase::not_integer(),
+        ParameterProblem::TooSmall { number, minimum } => Phrase::too_small(number, minimum),
+        ParameterProblem::TooLarge { number, maximum } => Phrase::too_large(number, maximum),
+        ParameterProblem::NotAllowed { values } => Phrase::not_allowed(&values.join(", ")),
+        ParameterProblem::HasNul => Phrase::has_nul(),
+        ParameterProblem::TooLongForProcess { bytes, most } => {
+            Phrase::too_long_for_process(bytes, most)
         }
-        ParameterProblem::TooLarge { number, maximum } => {
-            format!("is {number}, more than {maximum}")
-        }
-        ParameterProblem::NotAllowed { values } => format!("must be one of {}", values.join(", ")),
-        ParameterProblem::HasNul => {
-            "contains a NUL byte, which cannot be passed to a process".to_owned()
-        }
-        ParameterProblem::TooLongForProcess { bytes, most } => format!(
-            "has {bytes} bytes, but at most {most} can be passed to a process: store it in a file or another \
-             place that the process can read"
-        ),
         ParameterProblem::SameVariable { other, variable } => {
-            format!("and {other:?} would both be the variable {variable}: rename one of them")
+            Phrase::same_variable(other, &variable)
         }
     }
 }
@@ -62,6 +52,7 @@ fn phrase(problem: ParameterProblem<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::Level;
 
     #[test]
     fn the_stored_phrases_are_those_of_level_6() {
@@ -85,7 +76,7 @@ mod tests {
                 "and \"v\" would both be the variable V: rename one of them",
             ),
         ] {
-            assert_eq!(phrase(problem), stored);
+            assert_eq!(phrase(problem).store(Level::SIXTH).as_stored(), stored);
         }
     }
 }

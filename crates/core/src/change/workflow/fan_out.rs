@@ -8,8 +8,8 @@ use crate::change::{ending, new_job, offer};
 use crate::record::bounds::count;
 use crate::record::{
     ConsequenceKind, EndKind, Event, Events, FanOut, Flow, ForEach, Item, ItemCounts, Items, Job,
-    JobId, JsonReader, Level, Parameters, Quota, Scope, Status, Step, StepLink, digest, items_of,
-    limits,
+    JobId, JsonReader, Level, Parameters, Phrase, Quota, Scope, Status, Step, StepLink, digest,
+    items_of, limits,
 };
 use crate::state::State;
 
@@ -21,12 +21,11 @@ pub(super) fn prepare(
     adopted: &FanOut,
     step: &Step,
     ForEach { items: template, .. }: &ForEach,
-) -> Result<FanOut, String> {
+) -> Result<FanOut, Phrase> {
     let list = template.bind(scope, &mut JsonReader::default());
     let list = list.and_then(|list| list.expand("", &mut JsonReader::default()));
-    let list = list.map_err(|problem| format!("for_each: {problem}"))?;
-    let values =
-        items_of(&list).map_err(|problem| format!("for_each: {} {problem}", template.text()))?;
+    let list = list.map_err(Phrase::in_for_each)?;
+    let values = items_of(&list).map_err(|problem| Phrase::in_list(template.text(), problem))?;
     // A problem that all items share fails the step once.
     StepParameters::bind(state, scope, job, step)?;
     // Adopted items count only if they come from the same list.
@@ -66,7 +65,10 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
         ending::end(state, events, id, Status::Cancel);
     } else if own.pending.is_empty() {
         let failure = own.failure.as_ref().map(|first| {
-            ending::reason(EndKind::StepFailed, &format!("{} failed: {}", first.step, first.detail))
+            ending::reason(
+                EndKind::StepFailed,
+                Phrase::item_failed(&first.step, first.detail.phrase()),
+            )
         });
         ending::without_process(state, events, id, failure);
     }
@@ -77,7 +79,7 @@ struct ItemSource {
     link: StepLink,
     root: JobId,
     at_once: u32,
-    parameters: Result<StepParameters, String>,
+    parameters: Result<StepParameters, Phrase>,
     /// The size of the results that were read for `parameters`.
     bind_bytes: u64,
     /// The size of the definitions that are read for each item.
@@ -138,7 +140,7 @@ fn create_items(state: &mut State, events: &mut Events, id: JobId, source: &Item
         });
         let item = state.insert(events, item).id;
         if let Some(problem) = problem {
-            let reason = ending::reason(EndKind::BadInput, &problem);
+            let reason = ending::reason(EndKind::BadInput, problem);
             ending::without_process(state, events, item, Some(reason));
         }
         if state.meter.is_used_up() {
@@ -163,7 +165,7 @@ fn item_job(
     source: &ItemSource,
     index: usize,
     value: &str,
-) -> (Job, Option<String>) {
+) -> (Job, Option<Phrase>) {
     let id = new_job::free_id(state, parent.id, state.now, format!("item {index}"));
     let (spec, policy) = (parent.spec.clone(), parent.policy.clone());
     let given = offer::AppliedDefaults::default();
@@ -176,7 +178,7 @@ fn item_job(
     let link = StepLink { item: Some(index), ..source.link.clone() };
     *job.flow_mut() = Flow { step: Some(link), inputs, ..Flow::default() };
     new_job::set_alarms(state, &mut job);
-    let filled = source.parameters.as_ref().map_err(String::clone);
+    let filled = source.parameters.as_ref().map_err(Phrase::clone);
     let filled = filled.and_then(|all| all.fill(state, &job, value));
     let problem = filled.map(|filled| filled.apply_to(&mut job)).err();
     (job, problem)

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::change::workflow::{description, version, workspace};
 use crate::record::bounds::count;
 use crate::record::{
-    BoundTemplate, Declaration, Job, JobSpec, JsonReader, Names, Parameters, Scope, Step, StepKind,
-    StepVersion, limits,
+    BoundTemplate, Declaration, Job, JobSpec, JsonReader, Names, Parameters, Phrase, Scope, Step,
+    StepKind, StepVersion, limits,
 };
 use crate::state::State;
 
@@ -48,7 +48,7 @@ impl StepParameters {
         scope: Scope<'_>,
         job: &Job,
         step: &Step,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Phrase> {
         workspace::check_worker(state, job)?;
         let (step, version) = version::fitting(state, job, step)?;
         let mut reader = JsonReader::default();
@@ -63,7 +63,9 @@ impl StepParameters {
             let bound = if scope.run.workflow.gathered_by(template).is_some() {
                 BoundTemplate::literal(template.text())
             } else {
-                template.bind(scope, &mut reader).map_err(|problem| in_parameter(name, &problem))?
+                template
+                    .bind(scope, &mut reader)
+                    .map_err(|problem| Phrase::in_parameter(name, problem))?
             };
             bytes += bound.text_bytes();
             check_size(bytes)?;
@@ -80,7 +82,7 @@ impl StepParameters {
 
     /// Adds the parameters to the defaults of a step's job, and validates them like those of a submission. `item` is
     /// the JSON text of the item, or empty.
-    pub(super) fn fill(&self, state: &State, job: &Job, item: &str) -> Result<Filled, String> {
+    pub(super) fn fill(&self, state: &State, job: &Job, item: &str) -> Result<Filled, Phrase> {
         let mut spec = job.spec.clone();
         if !self.all.is_empty() {
             let mut all = spec.parameters.as_ref().map(BTreeMap::from).unwrap_or_default();
@@ -88,7 +90,7 @@ impl StepParameters {
             for (name, template) in &self.all {
                 let value = template
                     .expand(item, &mut reader)
-                    .map_err(|problem| in_parameter(name, &problem))?;
+                    .map_err(|problem| Phrase::in_parameter(name, problem))?;
                 bytes += value.len();
                 check_size(bytes)?;
                 all.insert(name.clone(), value);
@@ -120,11 +122,7 @@ impl Filled {
     }
 }
 
-fn in_parameter(name: &str, problem: &str) -> String {
-    format!("parameter \"{name}\": {problem}")
-}
-
-fn check_size(bytes: usize) -> Result<(), String> {
+fn check_size(bytes: usize) -> Result<(), Phrase> {
     let most = limits::PARAMETER_BYTES_MAX;
-    if bytes > most { Err(format!("its parameters exceed {most} bytes")) } else { Ok(()) }
+    if bytes > most { Err(Phrase::parameters_too_large(most)) } else { Ok(()) }
 }

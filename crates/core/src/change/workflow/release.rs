@@ -1,9 +1,9 @@
-//! Releases a blocked job, or words the reason for skipping it.
+//! Releases a blocked job, or builds the reason for skipping it.
 
 use std::sync::Arc;
 
 use crate::change::{ending, new_job};
-use crate::record::{EndKind, EndReason, Event, Events, JobId};
+use crate::record::{EndKind, Event, Events, JobId, Phrase};
 use crate::state::{ListKey, State};
 
 /// Unblocks a job. A job with a process, or a run, enters its queue.
@@ -31,13 +31,11 @@ pub(super) fn release(state: &mut State, events: &mut Events, id: JobId) {
 }
 
 /// Builds the reason for not running a job. `cause` names the predecessor that decided it.
-pub(super) fn skip_reason(kind: EndKind, cause: &str) -> EndReason {
-    let detail = if kind == EndKind::UpstreamFailed {
-        format!("{cause} did not succeed")
-    } else if kind == EndKind::UpstreamSkipped {
-        format!("{cause} was skipped")
-    } else {
-        "it runs only after a failure".to_owned()
+pub(super) fn skip_reason(kind: EndKind, cause: Option<Phrase>) -> ending::Reason {
+    let phrase = match cause {
+        Some(cause) if kind == EndKind::UpstreamFailed => Phrase::upstream_failed(cause),
+        Some(cause) if kind == EndKind::UpstreamSkipped => Phrase::upstream_skipped(cause),
+        Some(_) | None => Phrase::nothing_failed(),
     };
-    ending::reason(kind, &detail)
+    ending::reason(kind, phrase)
 }

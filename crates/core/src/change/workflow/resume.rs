@@ -1,5 +1,6 @@
 //! Builds and checks the submission that resumes or retries a run.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -56,7 +57,8 @@ impl State {
     /// have the current commands.
     pub fn retry_spec(&self, job: &Job) -> JobSpec {
         if job.workflow_run().is_none() {
-            return job.spec.clone();
+            let parameters = job.worded_parameters().map(Cow::into_owned);
+            return JobSpec { parameters, ..job.spec.clone() };
         }
         self.spec_with(job, job.spec.parameters.iter().flatten())
     }

@@ -8,8 +8,8 @@ use crate::change::workflow::{approval, fan_out, version, wait};
 use crate::change::{cancellation, ending};
 use crate::record::bounds::count;
 use crate::record::{
-    Alarm, Conclusion, ConsequenceKind, EndKind, EndReason, Event, Events, FanOut, Job, JobId,
-    Span, Status, Step, StepFailure, StepKind, StepRecord, StepState, When, WorkflowRun,
+    Alarm, Conclusion, ConsequenceKind, EndKind, Event, Events, FanOut, Job, JobId, Phrase, Span,
+    Status, Step, StepFailure, StepKind, StepRecord, StepState, When, WorkflowRun,
 };
 use crate::state::State;
 
@@ -153,7 +153,7 @@ fn failed_steps_for(run: &Job, step: &Step) -> Option<Arc<str>> {
     own.or_else(|| run.step()?.context.failed_steps.as_ref()).cloned()
 }
 
-fn input_of(state: &State, run: &Job, job: &Job, step: &Step) -> Option<Result<Input, String>> {
+fn input_of(state: &State, run: &Job, job: &Job, step: &Step) -> Option<Result<Input, Phrase>> {
     let scope = parameters::scope(state, run)?;
     Some(if let StepKind::Approval { timeout, .. } = step.kind {
         Ok(Input::Approval { timeout })
@@ -168,7 +168,7 @@ fn input_of(state: &State, run: &Job, job: &Job, step: &Step) -> Option<Result<I
     })
 }
 
-fn release_with(state: &mut State, events: &mut Events, id: JobId, input: Result<Input, String>) {
+fn release_with(state: &mut State, events: &mut Events, id: JobId, input: Result<Input, Phrase>) {
     match input {
         Ok(Input::Approval { timeout }) => approval::release(state, events, id, timeout),
         Ok(Input::Wait { timeout }) => wait::release(state, events, id, timeout),
@@ -187,14 +187,14 @@ fn release_with(state: &mut State, events: &mut Events, id: JobId, input: Result
                 state,
                 events,
                 id,
-                Some(ending::reason(EndKind::BadInput, &problem)),
+                Some(ending::reason(EndKind::BadInput, problem)),
             );
         }
     }
 }
 
 /// Returns the reason for not running a step whose predecessors have finished.
-fn obstacle(job: &Job, index: usize, step: &Step) -> Option<EndReason> {
+fn obstacle(job: &Job, index: usize, step: &Step) -> Option<ending::Reason> {
     let run = job.workflow_run()?;
     if step.when != When::Always && (job.extra().cancel_requested || run.is_past_deadline) {
         return Some(cancellation::canceled_with(job));
@@ -215,8 +215,8 @@ fn obstacle(job: &Job, index: usize, step: &Step) -> Option<EndReason> {
     let decisive =
         if kind == EndKind::UpstreamFailed { Conclusion::Failed } else { Conclusion::Skipped };
     let cause = names.iter().zip(conclusions).find(|(_, conclusion)| *conclusion == decisive);
-    let cause = cause.map(|(name, _)| format!("step \"{name}\"")).unwrap_or_default();
-    Some(skip_reason(kind, &cause))
+    let cause = cause.map(|(name, _)| Phrase::step(name));
+    Some(skip_reason(kind, cause))
 }
 
 /// Ends a run whose steps have all finished.
@@ -227,19 +227,19 @@ fn end(state: &mut State, events: &mut Events, id: JobId) {
     }
     let Some(run) = job.workflow_run() else { return };
     let failure = if run.is_past_deadline {
-        Some(ending::reason(EndKind::Deadline, "stopped at its deadline"))
+        Some(ending::reason(EndKind::Deadline, Phrase::deadline()))
     } else {
         run.failure.as_ref().map(|StepFailure { step, detail, .. }| {
-            ending::reason(EndKind::StepFailed, &format!("step \"{step}\" failed: {detail}"))
+            ending::reason(EndKind::StepFailed, Phrase::step_failed(step, detail.phrase()))
         })
     };
     ending::without_process(state, events, id, failure);
 }
 
 /// Returns the reason for skipping a step or an item whose process exited with one of its `skip_exit_codes`.
-pub(crate) fn skipped_by_exit(state: &State, job: &Job) -> Option<EndReason> {
+pub(crate) fn skipped_by_exit(state: &State, job: &Job) -> Option<ending::Reason> {
     let (link, code) = (job.step()?, job.exit_code()?);
     let step = state.workflow_run(link.run)?.workflow.steps().get(link.index)?;
-    let reason = || ending::reason(EndKind::Skipped, &format!("exit code {code}"));
+    let reason = || ending::reason(EndKind::Skipped, Phrase::exit_code(code));
     step.skip_exit_codes.contains(&code).then(reason)
 }

@@ -5,12 +5,10 @@
 
 use crate::change::ending;
 use crate::record::{
-    EndKind, Event, Events, Job, JobId, Parameters, Status, Step, StepKind, StepVersion, Workflow,
-    digest,
+    EndKind, Event, Events, Job, JobId, Parameters, Phrase, Status, Step, StepKind, StepVersion,
+    Workflow, digest,
 };
 use crate::state::State;
-
-const MISMATCH: &str = "its command and its parameters were both changed during the run; resume the run to use the new ones";
 
 /// Returns [`StepVersion::inherited`] for the steps of a run.
 pub(super) fn inherited(state: &State, run: &Job) -> u64 {
@@ -82,11 +80,11 @@ pub(super) fn fitting<'a>(
     state: &'a State,
     job: &Job,
     own: &'a Step,
-) -> Result<(&'a Step, Option<StepVersion>), String> {
+) -> Result<(&'a Step, Option<StepVersion>), Phrase> {
     let Some((link, new)) = job.step().zip(changed(state, job)) else {
         return Ok((own, job.step().and_then(|link| link.context.version)));
     };
-    let graph = &state.workflow_run(link.run).ok_or(MISMATCH)?.workflow;
+    let graph = &state.workflow_run(link.run).ok_or_else(Phrase::step_changed)?.workflow;
     let is_available = |source: &str| {
         graph.position(source).is_some_and(|at| {
             graph.predecessors(link.index).contains(&at)
@@ -103,7 +101,7 @@ pub(super) fn fitting<'a>(
             .parameters
             .iter()
             .all(|(name, it)| is_same(name) || it.results().all(is_available));
-    if fits { Ok((new.step, Some(new.version))) } else { Err(MISMATCH.to_owned()) }
+    if fits { Ok((new.step, Some(new.version))) } else { Err(Phrase::step_changed()) }
 }
 
 /// Fails a job that is about to be claimed if its parameters do not fit its command. Returns whether it did.
@@ -113,7 +111,12 @@ pub(crate) fn fail_if_changed(state: &mut State, events: &mut Events, id: JobId)
     }
     let now = state.now;
     state.change(id, |job| job.set_status(Status::Running, now));
-    ending::without_process(state, events, id, Some(ending::reason(EndKind::BadInput, MISMATCH)));
+    ending::without_process(
+        state,
+        events,
+        id,
+        Some(ending::reason(EndKind::BadInput, Phrase::step_changed())),
+    );
     // The claim gets fewer jobs than it could have, so its worker has to try again.
     events.push(Event::LimitFreed);
     true

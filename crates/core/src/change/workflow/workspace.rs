@@ -2,7 +2,8 @@
 
 use crate::change::everywhere;
 use crate::record::{
-    BUILT_IN_ACTIONS, Event, Events, Job, JobId, JobRole, WorkerId, Workspace, WorkspaceLink,
+    BUILT_IN_ACTIONS, Event, Events, Job, JobId, JobRole, Phrase, WorkerId, Workspace,
+    WorkspaceLink,
 };
 use crate::state::State;
 
@@ -62,11 +63,9 @@ pub(crate) fn enter(state: &mut State, events: &mut Events, id: JobId, worker: W
 }
 
 /// Checks that the worker with the workspace of a step still belongs to the cluster.
-pub(super) fn check_worker(state: &State, step: &Job) -> Result<(), String> {
+pub(super) fn check_worker(state: &State, step: &Job) -> Result<(), Phrase> {
     match step.workspace().and(step.policy.pinned_to()).filter(|id| state.worker(*id).is_none()) {
-        Some(id) => {
-            Err(format!("its workspace was on worker {id}, which was removed; retry the whole run"))
-        }
+        Some(id) => Err(Phrase::workspace_lost(id)),
         None => Ok(()),
     }
 }

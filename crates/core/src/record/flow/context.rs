@@ -1,10 +1,11 @@
 //! The facts about its run that the job of a step carries, because its worker sees no other job.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::record::{Job, JobId, StepFailure, WorkflowRun, WorkspaceLink, limits};
+use crate::record::{Job, JobId, Phrase, StepFailure, WorkflowRun, WorkspaceLink, limits};
 
 /// The part of a [`crate::StepLink`] that is empty below feature level 7.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -37,6 +38,21 @@ impl StepContext {
 }
 
 impl Job {
+    /// Returns the job for its worker, with text in place of the phrases that a worker reads.
+    pub fn worded(self: &Arc<Self>) -> Arc<Self> {
+        let mut job = Arc::clone(self);
+        if let Some(Cow::Owned(parameters)) = self.worded_parameters() {
+            Arc::make_mut(&mut job).spec.parameters = Some(parameters);
+        }
+        if let Some(list) =
+            self.step().and_then(|link| word_failures(link.context.failed_steps.as_ref()?))
+            && let Some(link) = &mut Arc::make_mut(&mut job).flow_mut().step
+        {
+            link.context.failed_steps = Some(list.into());
+        }
+        job
+    }
+
     /// Returns the name of its step, if the job is a run of only that step.
     pub fn only_step(&self) -> Option<&str> {
         let run = self.workflow_run().filter(|run| run.is_partial)?;
@@ -52,14 +68,28 @@ impl Job {
 impl WorkflowRun {
     /// Adds a failure to [`Self::failed_steps`], if it fits.
     pub(crate) fn list_failure(&mut self, StepFailure { step, job, detail, .. }: &StepFailure) {
-        let (reason, _) =
-            detail.split_at(detail.floor_char_boundary(limits::FAILED_STEP_REASON_BYTES_MAX));
-        let (step, reason) = (Value::from(step.as_str()), Value::from(reason));
+        let bytes_max = limits::FAILED_STEP_REASON_BYTES_MAX;
+        let (step, reason) = (Value::from(step.as_str()), detail.phrase().into_json(bytes_max));
         let earlier = self.failed_steps.as_deref().and_then(|list| list.strip_suffix(']'));
         let start = earlier.map_or_else(|| "[".to_owned(), |list| format!("{list},"));
-        let list = format!(r#"{start}{{"step":{step},"reason":{reason},"job":"{job}"}}]"#);
+        let list = format!(r#"{start}[{step},{reason},"{job}"]]"#);
         if list.len() <= limits::FAILED_STEPS_BYTES_MAX {
             self.failed_steps = Some(list.into());
         }
     }
+}
+
+/// Converts [`WorkflowRun::failed_steps`] to the value of `STINT_FAILED_STEPS`, with the failures that fit.
+fn word_failures(stored: &str) -> Option<String> {
+    let (mut entries, mut bytes) = (Vec::new(), 1);
+    for [step, phrase, job] in serde_json::from_str::<Vec<[Value; 3]>>(stored).ok()? {
+        let reason = Phrase::from_json(phrase).truncated(limits::FAILED_STEP_REASON_BYTES_MAX);
+        let reason = Value::from(reason.word()?);
+        let entry = format!(r#"{{"step":{step},"reason":{reason},"job":{job}}}"#);
+        if bytes + entry.len() < limits::FAILED_STEPS_BYTES_MAX {
+            bytes += entry.len() + 1;
+            entries.push(entry);
+        }
+    }
+    Some(format!("[{}]", entries.join(",")))
 }

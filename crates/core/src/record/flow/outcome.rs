@@ -1,6 +1,6 @@
 //! The ways in which a step or a dependent job ends, and their meaning for the jobs after it.
 
-use crate::record::{Job, JobId, Status, StepRecord, When};
+use crate::record::{Detail, Job, JobId, Status, StepRecord, When};
 
 /// The outcome of a finished job, as its dependants see it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ named_enum! {
 pub struct EndReason {
     pub kind: EndKind,
     /// A description for people, such as `step "load" failed: exit code 3`.
-    pub detail: String,
+    pub detail: Detail,
 }
 
 named_enum! {
@@ -75,7 +75,7 @@ pub struct StepFailure {
     pub step: String,
     /// The job that has the output of the failure.
     pub job: JobId,
-    pub detail: String,
+    pub detail: Detail,
     pub exit_code: Option<i32>,
 }
 

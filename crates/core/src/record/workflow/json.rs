@@ -1,7 +1,7 @@
 //! Reads fields and items from results in JSON.
 //!
 //! Values are copied as text and never converted to numbers, so they arrive exactly as they were written. The
-//! messages become part of the state, so they do not quote the parser, whose wording may differ between versions.
+//! problems become part of the state, so they do not quote the parser, whose wording may differ between versions.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 use serde_json::{Value, from_str};
 
-use crate::record::{JobResult, limits};
+use crate::record::{JobResult, Phrase, limits};
 
 /// The number of characters of an unexpected text that a message shows.
 const EXCERPT_CHARS_MAX: usize = 40;
@@ -37,11 +37,11 @@ impl<'a> JsonReader<'a> {
         &mut self,
         text: &'a str,
         path: &[String],
-    ) -> Result<Cow<'a, str>, String> {
+    ) -> Result<Cow<'a, str>, Phrase> {
         let parsed = self.texts.entry(location(text)).or_insert_with(|| from_str(text).ok());
-        let mut value = parsed.ok_or_else(|| format!("is not JSON: {}", excerpt(text)))?;
+        let mut value = parsed.ok_or_else(|| Phrase::not_json(&excerpt(text)))?;
         for name in path {
-            let missing = || format!("has no field {name:?} in {}", excerpt(value.get()));
+            let missing = || Phrase::no_field(name, &excerpt(value.get()));
             value = self.member(value.get(), name).ok_or_else(missing)?;
         }
         let string = value.get().starts_with('"').then(|| from_str(value.get()).ok()).flatten();
@@ -61,11 +61,10 @@ impl<'a> JsonReader<'a> {
 }
 
 /// Splits a JSON array into the JSON texts of its items.
-pub(crate) fn items_of(text: &str) -> Result<Vec<&str>, String> {
-    let items: Vec<&RawValue> =
-        from_str(text).map_err(|_| format!("is not a JSON array: {}", excerpt(text)))?;
+pub(crate) fn items_of(text: &str) -> Result<Vec<&str>, Phrase> {
+    let items: Vec<&RawValue> = from_str(text).map_err(|_| Phrase::not_array(&excerpt(text)))?;
     if items.len() > limits::ITEMS_MAX {
-        return Err(format!("has {} items; the limit is {}", items.len(), limits::ITEMS_MAX));
+        return Err(Phrase::too_many_items(items.len(), limits::ITEMS_MAX));
     }
     Ok(items.into_iter().map(RawValue::get).collect())
 }

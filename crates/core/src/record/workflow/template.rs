@@ -4,7 +4,7 @@
 
 use super::json::{self, JsonReader};
 use crate::record::bounds::{count, truncated};
-use crate::record::{Level, Parameters, ScheduledTime, WorkflowRun, limits};
+use crate::record::{Level, Parameters, Phrase, ScheduledTime, WorkflowRun, limits};
 
 /// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
 /// `{scheduled:time}`, and `{NAME}` for a parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so
@@ -123,7 +123,7 @@ impl Template {
     /// Describes why a template without placeholders is no valid list for `for_each`.
     pub fn list_problem(&self) -> Option<String> {
         let text: String = self.literals().collect();
-        json::items_of(&text).err().filter(|_| self.literals().count() == self.parts.len())
+        json::items_of(&text).err().filter(|_| self.literals().count() == self.parts.len())?.word()
     }
 
     pub(super) fn has_format(&self) -> bool {
@@ -152,7 +152,7 @@ impl Template {
         &self,
         scope: Scope<'a>,
         reader: &mut JsonReader<'a>,
-    ) -> Result<BoundTemplate, String> {
+    ) -> Result<BoundTemplate, Phrase> {
         let (mut parts, mut bytes) = (Vec::new(), 0);
         for part in &self.parts {
             let text = match part {
@@ -183,9 +183,9 @@ fn name_before<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
 }
 
 /// Stops an expansion early, because a short template can repeat a large result thousands of times.
-fn check_length(bytes: usize) -> Result<(), String> {
+fn check_length(bytes: usize) -> Result<(), Phrase> {
     let most = limits::ITEM_LIST_BYTES_MAX;
-    if bytes > most { Err(format!("the value exceeds {most} bytes")) } else { Ok(()) }
+    if bytes > most { Err(Phrase::value_too_large(most)) } else { Ok(()) }
 }
 
 impl Part {
@@ -219,9 +219,9 @@ impl Part {
 }
 
 impl<'a> Scope<'a> {
-    fn parameter(self, name: &str) -> Result<String, String> {
+    fn parameter(self, name: &str) -> Result<String, Phrase> {
         let value = self.parameters.and_then(|all| all.get(name));
-        value.map(str::to_owned).ok_or_else(|| format!("the run has no parameter \"{name}\""))
+        value.map(str::to_owned).ok_or_else(|| Phrase::no_run_parameter(name))
     }
 
     fn result(
@@ -229,7 +229,7 @@ impl<'a> Scope<'a> {
         reader: &mut JsonReader<'a>,
         step: &str,
         path: &[String],
-    ) -> Result<String, String> {
+    ) -> Result<String, Phrase> {
         let index = self.run.workflow.position(step);
         let record = index.and_then(|index| self.run.steps.get(index));
         let record = record.expect("a workflow has the steps that its templates read");
@@ -238,29 +238,23 @@ impl<'a> Scope<'a> {
             if is_list { limits::ITEM_LIST_BYTES_MAX } else { limits::RESULT_BYTES_MAX };
         let value = match &record.result {
             Some(text) => read(reader, text, path),
-            None if record.result_bytes == 0 => {
-                Err("is missing; the step must write it to the file $STINT_RESULT".to_owned())
-            }
+            None if record.result_bytes == 0 => Err(Phrase::no_result()),
             // From level 7, a result is also dropped if the cluster is full.
             None if self.level >= Level::SEVENTH && record.result_bytes <= count(bytes_max) => {
-                Err(format!(
-                    "has {} bytes, too many to pass on: a whole run can keep {}, and all unfinished jobs can \
-                     hold {} of parameters and results",
+                Err(Phrase::result_dropped(
                     record.result_bytes,
                     limits::RUN_RESULTS_BYTES_MAX,
-                    limits::LIVE_PARAMETER_BYTES_MAX
+                    limits::LIVE_PARAMETER_BYTES_MAX,
                 ))
             }
-            None => Err(format!(
-                "has {} bytes, too many to pass on: the limits are {} for a result, {} for the list of a for_each, \
-                 and {} for a whole run",
+            None => Err(Phrase::result_too_large(
                 record.result_bytes,
                 limits::RESULT_BYTES_MAX,
                 limits::ITEM_LIST_BYTES_MAX,
-                limits::RUN_RESULTS_BYTES_MAX
+                limits::RUN_RESULTS_BYTES_MAX,
             )),
         };
-        value.map_err(|problem| format!("the result of step \"{step}\" {problem}"))
+        value.map_err(|problem| Phrase::in_result(step, problem))
     }
 }
 
@@ -269,7 +263,7 @@ fn read<'a>(
     reader: &mut JsonReader<'a>,
     result: &'a str,
     path: &[String],
-) -> Result<String, String> {
+) -> Result<String, Phrase> {
     if !path.is_empty() {
         return reader.value_at(result, path).map(String::from);
     }
@@ -301,16 +295,14 @@ impl BoundTemplate {
         &self,
         item: &'a str,
         reader: &mut JsonReader<'a>,
-    ) -> Result<String, String> {
+    ) -> Result<String, Phrase> {
         let mut value = String::new();
         for part in &self.0 {
             match part {
                 BoundPart::Text(text) => value.push_str(text),
-                BoundPart::Item { path } => value.push_str(
-                    &reader
-                        .value_at(item, path)
-                        .map_err(|problem| format!("the item {problem}"))?,
-                ),
+                BoundPart::Item { path } => {
+                    value.push_str(&reader.value_at(item, path).map_err(Phrase::in_item)?);
+                }
             }
             check_length(value.len())?;
         }

@@ -307,7 +307,7 @@ fn set(settings: &Settings) -> String {
 }
 
 fn given(token: &Token) -> String {
-    let Token { id, user, role, description, .. } = token;
+    let (Token { id, user, role, .. }, description) = (token, token.worded_description());
     let role = role.map_or("no role", stint_core::Role::name);
     let created = Names::time(token.created_at);
     let expires = token.expires_at.map_or("never".to_owned(), Names::time);

@@ -307,7 +307,7 @@ impl Cluster {
 
     /// Returns the description of a job's end reason.
     pub(crate) fn detail(&self, id: JobId) -> String {
-        self.job(id).end_reason().map(|reason| reason.detail.clone()).unwrap_or_default()
+        self.job(id).end_reason().map(|reason| reason.detail.to_string()).unwrap_or_default()
     }
 
     /// Claims as many jobs as one claim can, and returns them.

@@ -126,7 +126,7 @@ fn a_run_sends_one_failure_message() {
     cluster.run(run, "b", 4, "");
     let messages = cluster.notifications();
     let [message] = messages.as_slice() else { panic!("{messages:?}") };
-    assert_eq!(message.detail, "step \"nested/load\" failed: exit code 3");
+    assert_eq!(message.detail.to_string(), "step \"nested/load\" failed: exit code 3");
     assert_eq!((message.job, message.exit_code), (Some(run), Some(3)));
     let failure = cluster.job(run).workflow_run().unwrap().failure.clone().unwrap();
     assert_eq!(failure.job, cluster.step(nested, "load").id);
@@ -209,7 +209,8 @@ fn alarms_count_from_the_start_or_release() {
     cluster.wait(999);
     assert_eq!(cluster.notifications(), []);
     cluster.wait(1);
-    let mut details: Vec<_> = cluster.notifications().into_iter().map(|it| it.detail).collect();
+    let mut details: Vec<_> =
+        cluster.notifications().into_iter().map(|it| it.detail.to_string()).collect();
     details.sort();
     assert_eq!(details, ["not started within 1s", "still running after 5s"]);
 }
@@ -227,7 +228,7 @@ fn an_approval_waits_for_a_person() {
     assert_eq!(cluster.state.why_waiting(&cluster.job(id)), Some(WaitReason::Approval { until }));
     let message = cluster.notifications().remove(0);
     assert_eq!((message.occasion, message.job), (Occasion::Approval, Some(id)));
-    assert_eq!(message.detail, "step \"ok\" needs approval within 1m: load it?");
+    assert_eq!(message.detail.to_string(), "step \"ok\" needs approval within 1m: load it?");
     cluster.decide(id, true).unwrap();
     assert_eq!(cluster.describe(run), "running: a=succeeded ok=succeeded b=waiting");
     assert_eq!(cluster.job(id).approval().unwrap().decision.as_ref().unwrap().by, "ann");

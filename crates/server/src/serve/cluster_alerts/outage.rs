@@ -13,7 +13,8 @@ use std::time::{Duration, SystemTime};
 use futures_util::future::join_all;
 use stint_consensus::Replica;
 use stint_core::{
-    ClusterAlerts, Command, JobId, Notification, Occasion, SENDER_PREFIX, Subject, Timestamp,
+    ClusterAlerts, Command, Detail, JobId, Notification, Occasion, SENDER_PREFIX, Subject,
+    Timestamp,
 };
 use stint_declare::Sender;
 use stint_worker::DirectSender;
@@ -116,7 +117,7 @@ fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues:
         };
         let what = Notification {
             notifier: name.clone(),
-            detail: detail.clone(),
+            detail: Detail::verbatim(&detail),
             is_failing: why.is_some(),
             ..Notification::new(occasion, Subject::Condition(TITLE.to_owned()), at)
         };

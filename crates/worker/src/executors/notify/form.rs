@@ -4,7 +4,7 @@
 //! adaptive card text runs, event details, and the plain body of ntfy.
 
 use serde_json::{Value, json};
-use stint_core::{Occasion, Subject};
+use stint_core::{Detail, Occasion, Subject};
 use stint_declare::{Encoding, Field, Form};
 
 use super::message::Message;
@@ -34,8 +34,8 @@ impl Body {
                 let mut message = message.clone();
                 message.notification.output =
                     sanitize::neutralize_markup(&message.notification.output);
-                message.notification.detail =
-                    sanitize::neutralize_markup(&message.notification.detail);
+                let detail = sanitize::neutralize_markup(&message.notification.detail.to_string());
+                message.notification.detail = Detail::verbatim(&detail);
                 let text = template.fill(&|field| message.field(field), secret)?;
                 Self::new(text, template.encoding())
             }

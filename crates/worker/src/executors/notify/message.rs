@@ -1,7 +1,7 @@
 //! The content of a notification, independent of its destination.
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use stint_core::{CronKey, JobId, Notification, Occasion, Parameters, Subject};
+use stint_core::{CronKey, Detail, JobId, Notification, Occasion, Parameters, Subject};
 use stint_declare::Field;
 
 use super::sanitize;
@@ -38,7 +38,8 @@ impl Message {
         let job = notification.job.or((notification.occasion == Occasion::Test).then_some(id));
         let path = job.map(|job| format!("jobs/{job}")).unwrap_or_default();
         let link = page_url.map(|page| format!("{page}/{path}"));
-        let (output, detail) = (lines.join("\n"), cleaned(&notification.detail));
+        let (output, detail) =
+            (lines.join("\n"), Detail::verbatim(&cleaned(&notification.detail.to_string())));
         Self {
             id,
             notification: Notification { detail, output, ..notification },
@@ -83,7 +84,7 @@ impl Message {
             (Occasion::Test, _) => format!("Test of the notifier {notifier}"),
         };
         let count = if *folded > 1 { format!(" (the last of {folded})") } else { String::new() };
-        let host = &self.notification.host;
+        let host = self.field(Field::Host);
         let on = if host.is_empty() { String::new() } else { format!(" on {host}") };
         // A delayed or retried message must mention the current state, since it may be the last one received.
         let since = match (self.notification.is_failing, is_condition) {
@@ -98,10 +99,10 @@ impl Message {
 
     /// Returns a line such as `Action: backup` for each known detail.
     pub(super) fn facts(&self) -> Vec<String> {
-        let Notification { occasion, subject, detail, folded, is_failing, .. } = &self.notification;
+        let Notification { occasion, subject, folded, is_failing, .. } = &self.notification;
         let text_if = |condition: bool, text: &str| if condition { text } else { "" }.to_owned();
         let is_unnamed = matches!(subject, Subject::Schedule(CronKey { name: None, .. }));
-        let exit_code = self.field(Field::ExitCode);
+        let (exit_code, detail) = (self.field(Field::ExitCode), self.field(Field::Detail));
         let count = format!("{folded} similar messages were suppressed; this is the latest");
         let facts = [
             ("Action", text_if(*occasion != Occasion::Test, &self.field(Field::Action))),
@@ -109,7 +110,7 @@ impl Message {
             ("Check", self.field(Field::Check)),
             ("Host", self.field(Field::Host)),
             ("When", self.at().format("%F %T UTC").to_string()),
-            ("Reason", text_if(*detail != format!("exit code {exit_code}"), detail)),
+            ("Reason", text_if(detail != format!("exit code {exit_code}"), &detail)),
             ("Exit code", exit_code),
             ("Count", text_if(*folded > 1, &count)),
             ("Since then", text_if(self.is_failure() && !is_failing, "it has recovered")),
@@ -158,7 +159,7 @@ impl Message {
             Field::ExitCode => {
                 notification.exit_code.map(|code| code.to_string()).unwrap_or_default()
             }
-            Field::Detail => notification.detail.clone(),
+            Field::Detail => notification.detail.to_string(),
             Field::Output => notification.output.clone(),
             Field::Link => self.link.clone().unwrap_or_default(),
             Field::Retry => {
@@ -167,7 +168,7 @@ impl Message {
             }
             Field::Folded => notification.folded.to_string(),
             Field::Failing => notification.is_failing.to_string(),
-            Field::Host => notification.host.clone(),
+            Field::Host => notification.host.to_string(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Tests of message formats and of the sending policy. None opens a socket.
 
 use serde_json::Value;
-use stint_core::{CronKey, JobId, Occasion, Subject, Timestamp};
+use stint_core::{CronKey, Detail, JobId, Occasion, Subject, Timestamp};
 
 use super::form::Body;
 use super::*;
@@ -15,7 +15,7 @@ fn message(occasion: Occasion, is_failing: bool, output: &str) -> Message {
     let notification = Notification {
         job: Some(JobId::from_bytes([0x11; 16])),
         exit_code: Some(3),
-        detail: "exit code 3".to_owned(),
+        detail: Detail::verbatim("exit code 3"),
         is_failing,
         ..Notification::new(occasion, Subject::Schedule(cron), Timestamp::from_ms(86_400_000))
     };
@@ -82,8 +82,10 @@ fn long_output_is_cut_to_the_services_limit() {
     for line in ["\"".repeat(20_000), "\"".repeat(150), "€".repeat(7_000)] {
         let output = format!("{line}\n").repeat(60) + &line + "the end";
         let mut message = message(Occasion::Failure, true, &output);
-        message.notification.detail =
-            sanitize::truncate_middle(&line, crate::limits::MESSAGE_LINE_BYTES_MAX);
+        message.notification.detail = Detail::verbatim(&sanitize::truncate_middle(
+            &line,
+            crate::limits::MESSAGE_LINE_BYTES_MAX,
+        ));
         assert_eq!(message.notification.output.lines().count(), 50);
         for (keys, bytes_max) in [
             ("form = 'ntfy'", 4_095),

@@ -31,7 +31,12 @@ impl Model {
                 sign_in: None,
                 hash,
                 expires_at: None,
-                description: "the first token of the cluster".to_owned(),
+                description: if self.level < 7 {
+                    "the first token of the cluster"
+                } else {
+                    "\0[69]"
+                }
+                .to_owned(),
             });
         }
         Reply::Ok
@@ -51,7 +56,12 @@ impl Model {
             sign_in: None,
             hash,
             expires_at: None,
-            description: "drawn on the machine of a replica".to_owned(),
+            description: if self.level < 7 {
+                "drawn on the machine of a replica"
+            } else {
+                "\0[70]"
+            }
+            .to_owned(),
         });
         Ok(Reply::Ok)
     }
