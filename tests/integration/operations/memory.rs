@@ -82,7 +82,7 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
 #[test]
 fn a_batch_is_accepted_if_its_defaults_fit_in_memory() {
     let mut cluster = Cluster::prepare(&Options::default());
-    cluster.edit_config(2, "[replica]\n", "[replica]\nmemory = \"256MiB\"\n");
+    cluster.edit_config(2, "[replica]\n", "[replica]\nmemory = \"512MiB\"\n");
     cluster.spawn_all();
     let job = serde_json::json!({"action": "noop", "scheduledAt": "2099-01-01T00:00:00Z"});
     let batch = |jobs: usize| serde_json::json!({"jobs": vec![&job; jobs]}).to_string();
@@ -90,7 +90,8 @@ fn a_batch_is_accepted_if_its_defaults_fit_in_memory() {
     let config = serde_json::json!({"action": "noop", "parameters": {"text": "x".repeat(100_000)}});
     cluster.assert_post(2, "/api/v0/action_configs", &config.to_string(), 202);
 
-    let response = cluster.post(2, "/api/v0/jobs/batch", &batch(2_500)).expect("request failed");
+    // This one fits alone, but not if each replica accepts one at the same time.
+    let response = cluster.post(2, "/api/v0/jobs/batch", &batch(1_500)).expect("request failed");
     assert!(is_rejected(&response, &cluster.replicas[2].id), "{}", response.status);
     cluster.assert_post(2, "/api/v0/jobs/batch", &batch(800), 202);
 }

@@ -37,7 +37,8 @@ impl Requests {
         )))
     }
 
-    /// Reserves memory for the defaults of a submission, if this replica and its reachable peers have enough.
+    /// Reserves memory for the defaults of a submission, if this replica and its reachable peers have enough. Replicas
+    /// do not know each other's reservations, so each may use only its share of the free memory.
     pub(super) fn reserve_memory(
         &self,
         command: &Command,
@@ -49,15 +50,17 @@ impl Requests {
         let bytes = defaults / 100 * DEFAULTS_MEMORY_PERCENT;
         let reservation = self.memory.reserve(bytes);
         let total = reservation.total_bytes;
-        match self
-            .find_by_memory(|usage| usage.used_bytes.saturating_add(total) > usage.limit_bytes)
-        {
+        let replicas = u64::try_from(self.node.members().0.len()).unwrap_or(u64::MAX).max(1);
+        let share =
+            |usage: MemoryUsage| usage.limit_bytes.saturating_sub(usage.used_bytes) / replicas;
+        match self.find_by_memory(|usage| total > share(usage)) {
             None => Ok(Some(reservation)),
             Some((id, usage)) => Err(Error::MemoryFull(format!(
                 "replica {id:012x} uses {usage}, and the jobs that are being submitted need {} MiB \
-                 for their default parameters. Submit fewer jobs at once, or give the replicas more \
-                 memory",
-                total >> 20
+                 for their default parameters, but may take only {} MiB. Submit fewer jobs at once, or \
+                 give the replicas more memory",
+                total >> 20,
+                share(usage) >> 20
             ))),
         }
     }
