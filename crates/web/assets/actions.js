@@ -1,6 +1,6 @@
 // Actions: what jobs can run, who says what they are, and when they run by themselves.
 
-import { act, dialog, fill, h, keyed, visible } from "./dom.js";
+import { act, dialog, fill, h, header, keyed, region, visible } from "./dom.js";
 import { declare, declareAsShown, get, may } from "./api.js";
 import { called, declaredBy, edit, inWords, nextRun, outcome, place } from "./cron.js";
 import { differences, outdated } from "./diff.js";
@@ -23,7 +23,7 @@ const CRONS_MAX = 1000;
 const chosen = decodeURIComponent(ownPath().split("/")[2] ?? "");
 const main = document.getElementById("main");
 const encode = encodeURIComponent;
-const columns = (...names) => h("thead", h("tr", names.map((it) => h("th", { scope: "col" }, it))));
+const columns = (...names) => h("thead", h("tr", names.map(header)));
 
 if (chosen) one();
 else all();
@@ -46,7 +46,7 @@ function all() {
   let items = [];
   fill(main,
     h("div.title", h("h1", "Actions"), summary, h("div.buttons", may("Declare") && h("button.primary", { type: "button", "data-key-press": "n", onclick: () => go("/declare") }, "New action"))),
-    search.form, h("div.stack", h("div.scroll", { tabindex: "0", role: "region", "aria-label": "All actions" }, h("table.listing", columns("Action", "Last 20 runs", "Schedules", "Declared by", "Offered by"), rows)), more));
+    search.form, h("div.stack", region("div.scroll", "All actions", h("table.listing", columns("Action", "Last 20 runs", "Schedules", "Declared by", "Offered by"), rows)), more));
   const row = ({ action, crons, isCut, recent }) => h("tr",
     h("td", h("a", { href: `/actions/${encode(action.name)}`, "data-name": "open" }, h("b", action.name)), h("span.why", action.description), tagLinks("/actions", action.tags)),
     h("td.recent", outcomeStrip(recent)),
@@ -85,7 +85,7 @@ function one() {
   const told = h("section.card", { "aria-label": "Parameters" });
   const rows = h("tbody");
   const none = h("p.faint", { hidden: true }, "This action has no schedules. It only runs when a job is submitted.");
-  const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Table of schedules" }, h("table.listing", columns("Schedule", "Last 20 runs", "Last run", "When", "Next", "Declared by"), rows));
+  const table = region("div.scroll", "Table of schedules", h("table.listing", columns("Schedule", "Last 20 runs", "Last run", "When", "Next", "Declared by"), rows));
   const definition = h("section.card", { "aria-labelledby": "definition-title", hidden: true });
   const grid = gridView(() => refresh());
   const history = historyView(chosen);

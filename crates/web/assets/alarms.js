@@ -1,6 +1,6 @@
 // Notifiers, which tell people, and checks, by which jobs that run elsewhere report in.
 
-import { act, confirm, dialog, fill, h, keyed } from "./dom.js";
+import { act, confirm, dialog, fill, h, header, keyed } from "./dom.js";
 import { get, may, post, query } from "./api.js";
 import { declaredBy } from "./cron.js";
 import { number, pill, time } from "./format.js";
@@ -27,7 +27,7 @@ fill(document.getElementById("main"), h("div.title", h("h1", "Alarms")), h("div.
 function section(title, columns, row, hint, example) {
   const rows = h("tbody");
   const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": title, hidden: true }, h("table.alarms",
-    h("thead", h("tr", [...columns, h("span.aside", "What to do")].map((it) => h("th", { scope: "col" }, it)))), rows));
+    h("thead", h("tr", [...columns, h("span.aside", "What to do")].map(header))), rows));
   const none = h("div.card", { hidden: true }, h("p.faint", hint), h("pre.text", { tabindex: "0" }, example));
   function show(all) {
     table.hidden = all.length === 0;

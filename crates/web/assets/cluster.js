@@ -1,6 +1,6 @@
 // The cluster: its members as the answering replica knows them, its disk, and what is wrong in words.
 
-import { act, confirm, dialog, fill, h, toast } from "./dom.js";
+import { act, confirm, dialog, fill, h, header, region, toast } from "./dom.js";
 import { get, may, me, post, remove } from "./api.js";
 import { bytes, counted, number, time } from "./format.js";
 import { lookUpNames } from "./names.js";
@@ -33,8 +33,8 @@ const plots = [
 fill(lately, plots);
 
 fill(main, title, h("div.stack", warnings,
-  h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Members" }, h("table", h("caption.aside", "Members"),
-    h("thead", h("tr", ["Replica", "Role", "Status", "Lag", "Disk", "Version", "Client address", "Peer address"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.aside", "Operations")))), members)),
+  region("div.scroll", "Members", h("table", h("caption.aside", "Members"),
+    h("thead", h("tr", ["Replica", "Role", "Status", "Lag", "Disk", "Version", "Client address", "Peer address"].map(header), header(h("span.aside", "Operations")))), members)),
   me.role && h("section", { "aria-labelledby": "lately-title" }, h("h2.apart", { id: "lately-title" }, "Recent activity"), lately),
   h("div.cards", facts, disk)));
 

@@ -1,6 +1,6 @@
 // Crons: when each comes next, what became of its ticks, and the schedules themselves.
 
-import { act, confirm, fill, h, keyed, s, toast, visible } from "./dom.js";
+import { act, confirm, fill, h, header, keyed, region, s, toast, visible } from "./dom.js";
 import { get, may, post, remove } from "./api.js";
 import { backfillButton, drawBackfill } from "./backfill.js";
 import { segments } from "./chart.js";
@@ -52,9 +52,9 @@ function all() {
   fill(main,
     h("div.title", h("h1", "Schedules"), summary, h("div.buttons", may("PutCron") && h("button.primary", { type: "button", "data-key-press": "n", onclick: () => edit() }, "New schedule"))),
     search.form, h("div.stack",
-      h("div.scroll", { tabindex: "0", role: "region", "aria-label": "All schedules" }, h("table.listing",
-        h("thead", h("tr", ["Schedule", "Last 20 runs", "Last run", "When", "Next"].map((it) => h("th", { scope: "col" }, it)), ["Ticks fired", "Skipped"].map((it) => h("th.wide-only", { scope: "col" }, it)),
-          h("th", { scope: "col" }, "Declared by"), h("th", { scope: "col" }, h("span.aside", "Operations")))), rows)), more,
+      region("div.scroll", "All schedules", h("table.listing",
+        h("thead", h("tr", ["Schedule", "Last 20 runs", "Last run", "When", "Next"].map(header), ["Ticks fired", "Skipped"].map((it) => h("th.wide-only", { scope: "col" }, it)),
+          header("Declared by"), header(h("span.aside", "Operations")))), rows)), more,
       h("section.card", { "aria-labelledby": "strip-title" }, h("div.tools", h("h2", { id: "strip-title" }, "Upcoming runs"), h("span.push"), pick), strips)));
   const row = (cron) => h("tr",
     h("td", h("a", { href: place(cron), "data-name": "open" }, h("b", cron.action), cron.name && ` ${cron.name}`), h("span.why", parameters(cron.parameters)), tagLinks("/crons", cron.tags)),
@@ -155,8 +155,8 @@ function one() {
   const chart = historyView(chosen);
   fill(main, title, h("div.stack", chart.element, backfill, grid.element, h("div.halves", facts, next),
     h("section", { "aria-labelledby": "history-title" }, h("h2.apart", { id: "history-title" }, "Run history"),
-      h("div.scroll", { tabindex: "0", role: "region", "aria-label": "History" }, h("table",
-        h("thead", h("tr", ["Scheduled", "Count", "Outcome", "Delay", "Duration", "Reason"].map((it) => h("th", { scope: "col" }, it)))), rows)), none)));
+      region("div.scroll", "History", h("table",
+        h("thead", h("tr", ["Scheduled", "Count", "Outcome", "Delay", "Duration", "Reason"].map(header))), rows)), none)));
   let drawn = "";
   // A job knows the id of its cron, and not the name.
   async function name() {

@@ -1,7 +1,7 @@
 // What differs between what there is and what is wanted, as the cluster writes it: a line that names the
 // thing, and below it the lines that go and those that come.
 
-import { h } from "./dom.js";
+import { h, region } from "./dom.js";
 import { number } from "./format.js";
 
 const SHOWN_MAX = 500;
@@ -10,7 +10,7 @@ const SIGNS = { "+": "comes", "-": "goes" };
 // Blocks for these texts; `others` is how many there are beyond them.
 export function differences(texts, others = 0) {
   const more = Math.max(0, texts.length - SHOWN_MAX) + others;
-  return h("div.diffs", { tabindex: "0", role: "region", "aria-label": "Differences" }, texts.slice(0, SHOWN_MAX).map(block), more > 0 && h("p.faint", `and ${number(more)} more`));
+  return region("div.diffs", "Differences", texts.slice(0, SHOWN_MAX).map(block), more > 0 && h("p.faint", `and ${number(more)} more`));
 }
 
 // Why differences are shown a second time.

@@ -17,6 +17,15 @@ export function s(what, ...rest) {
   return build(document.createElementNS(SVG, what.split(".")[0]), what, rest);
 }
 
+/** @param {unknown} title */
+export const header = (title) => h("th", { scope: "col" }, title);
+
+/**
+ * Creates a named area that the keyboard can scroll.
+ * @type {(what: string, label: string, ...content: unknown[]) => ReturnType<typeof h>}
+ */
+export const region = (what, label, ...content) => h(what, { tabindex: "0", role: "region", "aria-label": label }, content);
+
 function build(element, what, rest) {
   const classes = what.split(".").slice(1);
   if (classes.length) element.classList.add(...classes);

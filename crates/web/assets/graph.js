@@ -1,6 +1,6 @@
 // Draws the steps of a run as a graph, from left to right.
 
-import { fill, h, keyed, s } from "./dom.js";
+import { fill, h, keyed, region, s } from "./dom.js";
 import { span } from "./format.js";
 import { duration, itemProgress, stateClass, statePill, stepAddress } from "./steps.js";
 
@@ -125,7 +125,7 @@ export function graphView() {
   let places;
   let width = NODE_WIDTH_MIN;
   const drawing = h("div", edges, nodes);
-  const area = h("div.graph", { tabindex: "0", role: "region", "aria-label": "Graph of the steps" }, drawing);
+  const area = region("div.graph", "Graph of the steps", drawing);
   const fitting = () => Math.min(1, (area.clientWidth - GRAPH_PADDING) / Number(edges.getAttribute("width")));
   let wantedZoom = () => Math.max(ZOOM_READABLE, fitting());
   const applyZoom = () => { drawing.style.zoom = Math.min(ZOOM_MAX, Math.max(ZOOM_MIN, wantedZoom())); };

@@ -1,7 +1,7 @@
 // The recent runs of a workflow or of one of its schedules, as a grid with a row for each step and a column for each
 // scheduled time.
 
-import { h, keyed } from "./dom.js";
+import { h, header, keyed, region } from "./dom.js";
 import { get } from "./api.js";
 import { clock, span } from "./format.js";
 import { duration, itemProgress, stateClass, stateName, stepAddress } from "./steps.js";
@@ -48,10 +48,10 @@ function columnsOf(runs) {
 
 /** @param {{job?: Job, label: string}} column The first column has no job. */
 function heading({ job, label }) {
-  if (!job) return h("th", { scope: "col" }, label);
+  if (!job) return header(label);
   const state = RUN_STATES[job.status] ?? "running";
   const title = `Run of ${clock(scheduledFor(job))}: ${state}`;
-  return h("th", { scope: "col" }, h("span.day", label),
+  return header(h("span.day", label),
     h(`a.cell.is-${state}`, { href: `/jobs/${job.id}`, title, "aria-label": title, "data-name": "open run" }, SYMBOLS[state]));
 }
 
@@ -68,7 +68,7 @@ export function gridView(refresh) {
   const head = h("tr");
   const rows = h("tbody");
   const more = h("button.small", { type: "button", onclick: () => { limit = RUNS_MAX; refresh(); } }, "Show more");
-  const area = h("div.scroll.bare", { tabindex: "0", role: "region", "aria-label": "Grid of runs" }, h("table.run-grid", h("thead", head), rows));
+  const area = region("div.scroll.bare", "Grid of runs", h("table.run-grid", h("thead", head), rows));
   const element = h("section.card", { id: "runs", "aria-labelledby": "runs-title", hidden: true },
     h("div.tools", h("h2", { id: "runs-title" }, "Steps by day"), h("span.faint", "oldest first"), h("span.push"), more), area);
 

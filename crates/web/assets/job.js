@@ -1,6 +1,6 @@
 // One job: what it is, what became of it, and its output.
 
-import { act, confirm, fill, h, keyed, toast, visible } from "./dom.js";
+import { act, confirm, fill, h, header, keyed, region, toast, visible } from "./dom.js";
 import { get, may, post, query, remove } from "./api.js";
 import { amounts, bytes, clock, ending, pill, selector, short, span, statusName, time } from "./format.js";
 import { ago } from "./time.js";
@@ -178,7 +178,7 @@ function drawRuns(attempts, total) {
       h("td.track", { "aria-hidden": "true" }, h("span.rail", bar)));
   });
   fill(runs, h("h2", "Attempts", total > attempts.length && h("span.faint", ` last ${attempts.length} of ${total}`)),
-    h("div.scroll.bare", { tabindex: "0", role: "region", "aria-label": "Table of attempts" }, h("table.attempts", h("thead", h("tr", ["No.", "Worker", "Started", "Duration", "Outcome"].map((it) => h("th", { scope: "col" }, it)), h("th.track", { scope: "col" }, h("span.faint", `${clock(new Date(begin).toISOString())} – ${attempts.at(-1).endedAt ? clock(new Date(end).toISOString()) : "now"}`)))), h("tbody", rows))),
+    region("div.scroll.bare", "Table of attempts", h("table.attempts", h("thead", h("tr", ["No.", "Worker", "Started", "Duration", "Outcome"].map(header), h("th.track", { scope: "col" }, h("span.faint", `${clock(new Date(begin).toISOString())} – ${attempts.at(-1).endedAt ? clock(new Date(end).toISOString()) : "now"}`)))), h("tbody", rows))),
     used.length > 0 && h("div.figures.usage", used.map((it) => h("dl", h("dt", it.name), h("dd", it.text)))));
 }
 

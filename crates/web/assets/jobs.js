@@ -1,6 +1,6 @@
 // The list of jobs: filtered, sorted, live; its state is in the address.
 
-import { act, confirm, fill, h, keyed, toast } from "./dom.js";
+import { act, confirm, fill, h, header, keyed, region, toast } from "./dom.js";
 import { get, may, me, post, query, remove } from "./api.js";
 import { STATUS_NAMES, counted, ending, number, parameters, pill, short, span, statusName, time } from "./format.js";
 import { exactName, namer } from "./names.js";
@@ -65,7 +65,7 @@ fill(main,
       may("BulkJobs") && h("button", { type: "button", onclick: () => form.reportValidity() && bulk(filters()) }, "All matching jobs…"),
       may("SubmitJob") && h("button.primary", { type: "button", "data-key-press": "n", onclick: () => submit() }, "Submit a job"))),
   form, parentBar, chosenBar,
-  h("div.scroll", { role: "region", tabindex: "0", "aria-label": "Job list" },
+  region("div.scroll", "Job list",
     h("table.jobs", h("caption.aside", "Jobs that match the filters"), h("thead", head), rows)),
   h("div.under", summary, pages));
 drawHead();
@@ -216,7 +216,7 @@ function drawHead() {
     for (const job of page.jobs) if (event.target.checked) chosen.add(job.id); else chosen.delete(job.id);
     draw();
   } });
-  fill(head, may("CancelJob") && h("th.box-cell", { scope: "col" }, all), cells, h("th", { scope: "col" }, h("span.aside", "Operations")));
+  fill(head, may("CancelJob") && h("th.box-cell", { scope: "col" }, all), cells, header(h("span.aside", "Operations")));
 }
 
 function took(job) {

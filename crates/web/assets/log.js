@@ -1,7 +1,7 @@
 // The output of a job: followed live, searched, and smooth with a hundred thousand lines, since only the
 // blocks of lines near what is seen are elements.
 
-import { act, fill, h, toast } from "./dom.js";
+import { act, fill, h, region, toast } from "./dom.js";
 import { get } from "./api.js";
 import { counted, number } from "./format.js";
 import { pieces } from "./ansi.js";
@@ -31,7 +31,7 @@ export function logView(id, current, ended) {
   const search = h("input", { type: "search", placeholder: "Search", "aria-label": "Search the output", "data-search": "" });
   const found = h("span.faint", { role: "status" });
   const said = h("span.faint", { role: "status" });
-  const box = h("div.log", { tabindex: "0", role: "region", "aria-label": "Output" });
+  const box = region("div.log", "Output");
   const earlier = h("button.more", { type: "button", hidden: true });
   const later = h("button.more", { type: "button", hidden: true });
   const body = h("div.lines");

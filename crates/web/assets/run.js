@@ -1,6 +1,6 @@
 // The run of a workflow on its job's page: pending approvals, the graph and the timeline.
 
-import { act, confirm, fill, h, keyed, toast } from "./dom.js";
+import { act, confirm, fill, h, header, keyed, region, toast } from "./dom.js";
 import { get, may, post } from "./api.js";
 import { short, span, time } from "./format.js";
 import { graphView } from "./graph.js";
@@ -130,9 +130,9 @@ export function runView(refresh) {
   const scale = h("th.track", { scope: "col" });
   const element = h("section.card", { id: "steps", "aria-labelledby": "steps-title", hidden: true },
     h("div.tools", h("h2", { id: "steps-title" }, "Steps"), summary), approvals, graph.element,
-    h("div.scroll.bare", { tabindex: "0", role: "region", "aria-label": "Timeline of the steps" }, h("table",
-      h("thead", h("tr", h("th", { scope: "col" }, "Step"), h("th", { scope: "col" }, "State"), h("th.wide-only", { scope: "col" }, "Started"),
-        h("th", { scope: "col" }, "Duration"), scale, h("th", { scope: "col" }, h("span.aside", "Operations")))), rows)));
+    region("div.scroll.bare", "Timeline of the steps", h("table",
+      h("thead", h("tr", header("Step"), header("State"), h("th.wide-only", { scope: "col" }, "Started"),
+        header("Duration"), scale, header(h("span.aside", "Operations")))), rows)));
   /** @type {Run | undefined} */
   let shown;
   setInterval(() => {

@@ -1,6 +1,6 @@
 // Retention for all; tokens and the audit log for administrators.
 
-import { act, confirm, dialog, fill, h, keyed, toast } from "./dom.js";
+import { act, confirm, dialog, fill, h, header, keyed, region, toast } from "./dom.js";
 import { get, may, post, remove } from "./api.js";
 import { tell, whole } from "./form.js";
 import { number, roles, short, time } from "./format.js";
@@ -52,8 +52,8 @@ async function loadRetention() {
 async function loadTokens() {
   const { tokens: all } = await get("/tokens");
   const rows = h("tbody");
-  const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Tokens" }, h("table",
-    h("thead", h("tr", ["User", "Role", "Description", "Created", "Expires", "ID"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.aside", "Operations")))), rows));
+  const table = region("div.scroll", "Tokens", h("table",
+    h("thead", h("tr", ["User", "Role", "Description", "Created", "Expires", "ID"].map(header), header(h("span.aside", "Operations")))), rows));
   keyed(rows, all, (it) => it.id, (token) => h("tr",
     h("td", h("b", token.user)), h("td", roles(token).map((it) => [h("span.role", it), " "])), h("td", token.description), h("td.num", time(token.createdAt)),
     h("td.num", token.expiresAt ? (Date.parse(token.expiresAt) > Date.now() ? ago(token.expiresAt, { before: "in " }) : h("span.pill.warn", "expired")) : h("span.faint", "never")),
@@ -104,8 +104,8 @@ function drawAudit() {
     h("button", "Search"));
   form.addEventListener("submit", (event) => { event.preventDefault(); start = 0; load().catch(problem); });
   fill(audit, h("h2.apart", { id: "audit-title" }, "Audit log"), form,
-    h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Audit log" }, h("table",
-      h("thead", h("tr", ["Time", "User", "Operation", "Object", "Result", "From", "Request"].map((it) => h("th", { scope: "col" }, it)))), rows)),
+    region("div.scroll", "Audit log", h("table",
+      h("thead", h("tr", ["Time", "User", "Operation", "Object", "Result", "From", "Request"].map(header))), rows)),
     h("div.under", none, pages));
   async function load() {
     const since = form.elements.since.value;

@@ -1,6 +1,6 @@
 // Workers: what they have, what they hold, what runs where; and the queues that wait for them.
 
-import { act, confirm, dialog, fill, h, keyed, toast } from "./dom.js";
+import { act, confirm, dialog, fill, h, header, keyed, region, toast } from "./dom.js";
 import { get, may, me, post, query } from "./api.js";
 import { counted, number, parameters, parseAmounts, short, time } from "./format.js";
 import { exactName, named, namer } from "./names.js";
@@ -31,9 +31,9 @@ const filters = h("form.filters", { role: "search", "aria-label": "Filter the wo
 fill(main,
   h("div.title", h("h1", "Workers"), summary), refusals, filters, mistake, h("div.stack", timeline.element, cards), pages,
   h("section", { "aria-labelledby": "queues-title" }, h("h2.apart", { id: "queues-title" }, "Queues"),
-    h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Queues" }, h("table",
-      h("thead", h("tr", ["Action", "Due", "Running"].map((it) => h("th", { scope: "col" }, it)), ["Scheduled", "Longest wait"].map((it) => h("th.wide-only", { scope: "col" }, it)),
-        h("th", { scope: "col" }, "State"), h("th", { scope: "col" }, h("span.aside", "Operations")))), queues))));
+    region("div.scroll", "Queues", h("table",
+      h("thead", h("tr", ["Action", "Due", "Running"].map(header), ["Scheduled", "Longest wait"].map((it) => h("th.wide-only", { scope: "col" }, it)),
+        header("State"), header(h("span.aside", "Operations")))), queues))));
 
 let seen;
 
