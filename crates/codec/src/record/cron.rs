@@ -57,7 +57,7 @@ record! {
     }
     CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, everywhere }
     TickRecord => TickRecord { first: first_ms, last: last_ms, count, at: at_ms, fate: (reason, job), worker }
-    TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, outcome }
+    TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, outcome, has_failed }
     Pause => Pause { from: from_ms, until: until_ms }
     Passed => Passed { last: last_ms, count }
 }

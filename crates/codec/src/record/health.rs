@@ -26,7 +26,7 @@ record! {
         long_runs,
     }
     LastRun => LastRun { job, at: at_ms, status, exit_code }
-    Failing => Failing { since: since_ms, count, last, line, tick: tick_ms }
+    Failing => Failing { since: since_ms, count, last, line }
     CheckRun => CheckRun { id, started_at: started_at_ms }
     (WorkerId, Alarm) => WorkerAlarm (worker, alarm)
     Storm => Storm { until: until_ms, sent, last, is_of_changes }

@@ -82,6 +82,7 @@ pub(crate) fn parts() -> Parts {
         until: at(ms + 1),
         day: Day(-1),
         outcome,
+        has_failed: outcome == PeriodOutcome::Failed,
     });
     let mut cron = super::machines::cron();
     cron.history.periods = Periods { all: all.collect(), end: Some(at(9)) };

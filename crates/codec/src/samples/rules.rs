@@ -62,7 +62,7 @@ pub(crate) fn parts() -> Parts {
     let health = Health {
         last: Some(LastRun { job: None, exit_code: None, ..last }),
         last_success: Some(at(2)),
-        failing: Some(Failing { since: at(3), count: 4, last, line: Some(JOB), tick: None }),
+        failing: Some(Failing { since: at(3), count: 4, last, line: Some(JOB) }),
         missing: Alarm::Raised(at(5)),
         started_at: Some(at(6)),
         slow: Alarm::Set(at(7)),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::change::{expected, notify};
 use crate::record::{
     Alarm, AttemptEnd, BUILT_IN_ACTIONS, Event, Events, Failing, Job, JobId, LastRun, Level,
-    Notification, Occasion, Status, Subject, Timestamp, limits,
+    Notification, Occasion, Periods, Status, Subject, limits,
 };
 use crate::state::State;
 
@@ -17,7 +17,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     let of_step = || job.workflow_run()?.failure.as_ref()?.exit_code;
     let exit_code = job.exit_code().or_else(of_step);
     let run = LastRun { job: Some(job.id), at: state.now, status: job.status, exit_code };
-    if job.is_backfill() && !repairs_failed_tick(state, job) {
+    if job.is_backfill() && !repairs_schedule(state, job) {
         return report_backfill_failure(state, events, job, run);
     }
     if job.step().is_some() {
@@ -29,7 +29,8 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
     let is_reported = state.notification_of(job).is_none();
     if job.status == Status::Done
-        && failed_tick(state, &subject).is_some_and(|at| job.scheduled_time().at < at)
+        && periods_if_failing(state, &subject)
+            .is_some_and(|periods| periods.open_failure(state.now) > Some(job.scheduled_time().at))
     {
         return notify_success(state, events, subject, Vec::new(), run, Some(job));
     }
@@ -43,15 +44,8 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         if is_reported {
             notify_success(state, events, subject, recovered, run, Some(job));
         }
-    // An expired retry counts as a failure, because the failure before it was not final and was never
-    // reported.
-    } else if job.has_failed_permanently() || job.extra().is_expired && job.retry_from != job.id {
+    } else if job.counts_as_failure() {
         let what = fail(state, subject, run, Some(job.first()));
-        state.healths.change(&what.subject, |health| {
-            if let (Some(failing), Subject::Schedule(_)) = (&mut health.failing, &what.subject) {
-                failing.tick = failing.tick.max(job.period().map(|time| time.at));
-            }
-        });
         if is_reported {
             let host = notify::host_of(state, job);
             notify::notify(state, events, &Notification { detail: cause(job), host, ..what });
@@ -65,14 +59,21 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     }
 }
 
-fn failed_tick(state: &State, subject: &Subject) -> Option<Timestamp> {
-    state.health(subject)?.failing?.tick
+/// Returns the periods of a failing schedule. They do not have the outcome of the job that is ending yet.
+fn periods_if_failing<'a>(state: &'a State, subject: &Subject) -> Option<&'a Periods> {
+    let Subject::Schedule(key) = subject else { return None };
+    state.health(subject)?.failing?;
+    Some(&state.crons.get(key)?.history.periods)
 }
 
-/// Checks whether a job has succeeded for the tick because of which its schedule is failing.
-fn repairs_failed_tick(state: &State, job: &Job) -> bool {
-    let period = job.period().filter(|_| job.status == Status::Done);
-    period.is_some_and(|time| failed_tick(state, &state.subject_of(job)) == Some(time.at))
+/// Checks whether the job of a backfill ends the failure of its schedule.
+fn repairs_schedule(state: &State, job: &Job) -> bool {
+    let Some(time) = job.period().filter(|_| job.status == Status::Done) else { return false };
+    let Some(periods) = periods_if_failing(state, &state.subject_of(job)) else { return false };
+    match periods.open_failure(state.now) {
+        Some(failed) => failed <= time.at,
+        None => periods.within(time).any(|period| period.has_failed),
+    }
 }
 
 /// Reports a backfill's job if it failed. Its outcome says nothing about the present, so health stays as it is.
@@ -125,8 +126,7 @@ pub(crate) fn fail(
 ) -> Notification {
     state.healths.change(&subject, |health| {
         let (since, before) = health.failing.map_or((run.at, 0), |all| (all.since, all.count));
-        let tick = health.failing.and_then(|all| all.tick);
-        health.failing = Some(Failing { since, count: before + 1, last: run, line, tick });
+        health.failing = Some(Failing { since, count: before + 1, last: run, line });
         health.last = Some(run);
     });
     notification_for(Occasion::Failure, subject, run)

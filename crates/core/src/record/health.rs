@@ -67,8 +67,6 @@ pub struct Failing {
     /// The [`crate::Job::first`] of the most recent failure, so that a manual retry counts for the original
     /// schedule.
     pub line: Option<JobId>,
-    /// The latest tick that failed. A success for an earlier time is no recovery. `None` below feature level 7.
-    pub tick: Option<Timestamp>,
 }
 
 /// A deadline that triggers a notification when it passes.

@@ -73,7 +73,13 @@ impl State {
     /// Returns the period that a job covers, if its cron still exists.
     pub fn period_of(&self, job: &Job) -> Option<CronPeriod> {
         let (time, outcome) = (job.period()?, PeriodOutcome::of(job));
-        let period = TickPeriod { after: time.previous?, until: time.at, day: time.day, outcome };
+        let period = TickPeriod {
+            after: time.previous?,
+            until: time.at,
+            day: time.day,
+            outcome,
+            has_failed: job.counts_as_failure(),
+        };
         Some(CronPeriod { cron: self.cron_of(job)?.key(), period })
     }
 

@@ -139,7 +139,6 @@ fn rewind_health(by: Rewind, health: &mut Health, every: Span) {
     by.events(health.long_runs.iter_mut().map(|run| &mut run.due_at));
     if let Some(failing) = &mut health.failing {
         by.events([&mut failing.since, &mut failing.last.at]);
-        failing.tick = failing.tick.min(Some(by.to));
     }
 }
 

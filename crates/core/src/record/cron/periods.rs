@@ -26,6 +26,8 @@ pub struct TickPeriod {
     /// The scheduled date of its last job.
     pub day: Day,
     pub outcome: PeriodOutcome,
+    /// Whether a job has failed for it and none has succeeded since. An unfinished or canceled repair does not clear it.
+    pub has_failed: bool,
 }
 
 /// The outcome of the latest job for a period. A full record drops the earlier variants first, because repeating such a
@@ -71,6 +73,13 @@ impl Periods {
         tick.previous.is_some() && self.next_to_run(tick, Rerun::Failed).is_none()
     }
 
+    /// Returns the end of the latest period that has failed, unless a later one has succeeded. Periods that a reset of
+    /// log time has left in the future do not count.
+    pub(crate) fn open_failure(&self, now: Timestamp) -> Option<Timestamp> {
+        let latest = self.all.iter().rfind(|it| it.is_decided() && it.until <= now)?;
+        latest.has_failed.then_some(latest.until)
+    }
+
     /// Lets the period of a live tick start at the tick `before`, or after what a backfill has covered since then.
     pub(crate) fn continued(
         &self,
@@ -83,7 +92,12 @@ impl Periods {
     }
 
     /// Records a period in place of what it overlaps. If the record is full, those that end in `needed` are kept longest.
-    pub(crate) fn put(&mut self, new: TickPeriod, needed: Option<&RangeInclusive<Timestamp>>) {
+    pub(crate) fn put(&mut self, mut new: TickPeriod, needed: Option<&RangeInclusive<Timestamp>>) {
+        new.has_failed |= new.outcome != PeriodOutcome::Succeeded
+            && self
+                .all
+                .iter()
+                .any(|it| it.has_failed && it.after < new.until && new.after < it.until);
         let before = self.all.iter().map(|it| TickPeriod { until: it.until.min(new.after), ..*it });
         let after = self.all.iter().map(|it| TickPeriod { after: it.after.max(new.until), ..*it });
         let mut all: Vec<_> =
@@ -109,10 +123,12 @@ impl Periods {
 
     fn keep(&mut self, mut all: Vec<TickPeriod>, needed: Option<&RangeInclusive<Timestamp>>) {
         while all.len() > limits::PERIODS_MAX {
+            // The schedule's recovery depends on this period.
+            let latest = all.iter().rfind(|it| it.is_decided());
             let worth = |it: &&TickPeriod| {
                 (it.outcome, needed.is_some_and(|range| range.contains(&it.until)), it.until)
             };
-            let dropped = all.iter().min_by_key(worth).copied();
+            let dropped = all.iter().filter(|it| Some(*it) != latest).min_by_key(worth).copied();
             all.retain(|it| Some(*it) != dropped);
         }
         self.all = all;
@@ -126,10 +142,14 @@ impl Periods {
 }
 
 impl TickPeriod {
+    fn is_decided(&self) -> bool {
+        self.has_failed || self.outcome == PeriodOutcome::Succeeded
+    }
+
     /// Extends the period by the next one if possible. Failures stay apart, because each is repeated with its own date.
     fn absorb(&mut self, next: &Self) -> bool {
         let fits = self.until == next.after
-            && self.outcome == next.outcome
+            && (self.outcome, self.has_failed) == (next.outcome, next.has_failed)
             && !Rerun::Failed.repeats(self.outcome);
         if fits {
             (self.until, self.day) = (next.until, next.day);
@@ -171,7 +191,13 @@ mod tests {
 
     fn period(number: u64, outcome: PeriodOutcome) -> TickPeriod {
         let [after, until] = [number, number + 1].map(Timestamp::from_ms);
-        TickPeriod { after, until, day: Day(0), outcome }
+        TickPeriod {
+            after,
+            until,
+            day: Day(0),
+            outcome,
+            has_failed: outcome == PeriodOutcome::Failed,
+        }
     }
 
     #[test]

@@ -213,13 +213,17 @@ impl Cluster {
 
     /// Sends the failures of these actions to a notifier.
     pub(crate) fn notify_failures_of(&mut self, actions: &[&str]) {
+        self.notify_of(Occasion::Failure, actions);
+    }
+
+    pub(crate) fn notify_of(&mut self, occasion: Occasion, actions: &[&str]) {
         let notifier = Notifier {
             action: "noop".into(),
             parameters: Parameters::new(),
             storm_max: NonZeroU32::MAX,
             storm_within: Span::from_ms(1_000),
         };
-        let notify = [(Occasion::Failure, ["ops".to_owned()].into())].into();
+        let notify = [(occasion, ["ops".to_owned()].into())].into();
         let alerts = Alerts { notify, ..Alerts::default() };
         let rules = actions
             .iter()

@@ -1,11 +1,12 @@
 //! The periods that the runs of a schedule cover. The test plays the leader, with a tick every second.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stint_core::{
-    BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronPolicy, Day, Firing, Job,
-    JobId, JobSpec, NewBackfill, NewCron, Rerun, RunOptions, ScheduledTime, Status, Step, Subject,
-    Timestamp,
+    BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronPolicy, Day, Event,
+    Firing, Job, JobId, JobSpec, NewBackfill, NewCron, Occasion, Rerun, RunOptions, ScheduledTime,
+    Status, Step, Subject, Timestamp, limits,
 };
 use stint_test_rng::Rng;
 
@@ -144,7 +145,7 @@ impl Cluster {
 
     fn finish_everything(&mut self) {
         for _ in 0..1_000 {
-            if self.state.live_count() == 0 {
+            if self.state.jobs().all(|job| job.workflow_run().is_none()) {
                 return;
             }
             self.work(|| 0);
@@ -163,6 +164,57 @@ impl Cluster {
 
 fn covers(time: ScheduledTime, ms: u64) -> bool {
     time.previous < Some(at(ms)) && at(ms) <= time.at
+}
+
+/// The expected alarm of the schedule, from the starts and ends of its runs.
+#[derive(Default)]
+struct AlarmModel {
+    /// Whether each moment has failed or succeeded, in steps of 100 ms.
+    has_failed: BTreeMap<u64, bool>,
+    is_failing: bool,
+    recoveries: usize,
+}
+
+impl AlarmModel {
+    /// Consumes the cluster's events, and compares its health and notifications with the model.
+    fn check(&mut self, cluster: &mut Cluster, seed: u64) {
+        for event in cluster.events.drain(..) {
+            if let Event::Submitted(run) | Event::Ended(run) = event
+                && run.spec.action == FLOW
+            {
+                self.observe(&run);
+            }
+        }
+        let found = (cluster.is_failing(), cluster.notifications().len());
+        assert_eq!(found, (self.is_failing, self.recoveries), "seed {seed}: {:?}", self.has_failed);
+    }
+
+    fn observe(&mut self, run: &Job) {
+        let time = run.scheduled_time();
+        let (first, last) = (time.previous.expect("a period").as_ms() + 100, time.at.as_ms());
+        let is_repair = self.has_failed.range(first..=last).any(|(_, has_failed)| *has_failed);
+        let was_open = self.ends_in_failure();
+        let moments = (first..=last).step_by(100);
+        if run.status == Status::Done {
+            self.has_failed.extend(moments.map(|ms| (ms, false)));
+            if self.is_failing
+                && !self.ends_in_failure()
+                && (!time.is_backfill || was_open || is_repair)
+            {
+                self.is_failing = false;
+                self.recoveries += 1;
+            }
+        } else if run.status == Status::Error || is_repair {
+            self.has_failed.extend(moments.map(|ms| (ms, true)));
+            self.is_failing |= run.status == Status::Error && !time.is_backfill;
+        } else {
+            self.has_failed.retain(|ms, _| !covers(time, *ms));
+        }
+    }
+
+    fn ends_in_failure(&self) -> bool {
+        self.has_failed.values().next_back() == Some(&true)
+    }
 }
 
 /// Makes one random change. Adds the periods that it asks to run again to `reruns`.
@@ -210,8 +262,11 @@ fn successful_runs_cover_every_moment_exactly_once() {
     for seed in 0..300 {
         let (mut cluster, mut rng, mut reruns) = (Cluster::scheduled(), Rng::new(seed), Vec::new());
         cluster.is_checked = seed < 20;
+        cluster.notify_of(Occasion::Recovery, &[FLOW]);
+        let mut alarm = AlarmModel::default();
         for _ in 0..100 {
             interfere(&mut cluster, &mut rng, &mut reruns);
+            alarm.check(&mut cluster, seed);
         }
         let end = cluster.now_ms;
         cluster.pass(INTERVAL_MS);
@@ -219,6 +274,8 @@ fn successful_runs_cover_every_moment_exactly_once() {
         cluster.backfill_since(START_MS, Rerun::Failed, 2);
         cluster.finish_everything();
 
+        alarm.check(&mut cluster, seed);
+        assert!(!cluster.is_failing(), "seed {seed}: every period has succeeded");
         let done: Vec<_> = cluster.all_runs().filter(|run| run.status == Status::Done).collect();
         for ms in (START_MS + 50..end).step_by(100) {
             let count = done.iter().filter(|run| covers(run.scheduled_time(), ms)).count();
@@ -259,4 +316,32 @@ fn only_the_latest_failed_tick_recovers_a_schedule() {
     cluster.backfill_since(START_MS, Rerun::Failed, 1);
     cluster.finish_everything();
     assert!(!cluster.is_failing());
+}
+
+#[test]
+fn a_canceled_repair_leaves_the_schedule_failing() {
+    let mut cluster = Cluster::scheduled();
+    let runs = cluster.pass(2 * INTERVAL_MS);
+    cluster.work(|| 1);
+    let job = cluster.resume(runs[1], None);
+    cluster.ok(Command::Cancel { job });
+    cluster.resume(runs[0], None);
+    cluster.finish_everything();
+    assert!(cluster.is_failing());
+}
+
+#[test]
+fn a_full_record_keeps_the_latest_failure() {
+    let mut cluster = Cluster::scheduled();
+    cluster.is_checked = false;
+    for _ in 0..limits::PERIODS_MAX {
+        let job = cluster.pass(2 * INTERVAL_MS)[0];
+        cluster.ok(Command::Cancel { job });
+        cluster.finish_everything();
+    }
+    cluster.pass(INTERVAL_MS);
+    cluster.work(|| 1);
+    cluster.run_by_hand(cluster.ticks(START_MS, cluster.now_ms)[0]);
+    cluster.finish_everything();
+    assert!(cluster.is_failing());
 }

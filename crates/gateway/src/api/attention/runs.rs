@@ -138,7 +138,7 @@ mod tests {
     fn a_failure_is_shown_for_a_day_unless_it_is_of_something_that_runs_by_itself() {
         let at = Timestamp::from_ms(1_000);
         let last = LastRun { job: None, at, status: Status::Error, exit_code: Some(1) };
-        let failing = Some(Failing { since: at, count: 1, last, line: None, tick: None });
+        let failing = Some(Failing { since: at, count: 1, last, line: None });
         let failed = |subject| Health { failing, ..Health::new(subject) };
         let (by_hand, later) = (failed(Subject::Action("sync".into())), at.plus(FAILED_SHOWN_FOR));
         assert_eq!(problem(&by_hand, at), Some(ProblemKind::Failed));
