@@ -294,3 +294,99 @@ fn a_backfill_skips_a_day_that_was_run_meanwhile() {
     cluster.stint_ok(&["cron", "backfill", "export", "--wait"]);
     assert_eq!(take_days(&cluster), ["01", "03", "02"]);
 }
+
+/// Starts a cluster with the workflow `export`, which fails for 2020-01-02.
+fn declare_workflow(schedules: &str) -> Cluster {
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
+    cluster.wait_for_newest_level();
+    reschedule_workflow(&cluster, schedules);
+    cluster
+}
+
+fn reschedule_workflow(cluster: &Cluster, schedules: &str) {
+    cluster.apply(&format!(
+        "[actions.export]\nschedules = [{schedules}]\nsteps.load.shell = '[ $STINT_SCHEDULED_DATE != 2020-01-02 ]'"
+    ));
+}
+
+fn periods(cluster: &Cluster, limit: u32) -> Vec<Value> {
+    let list = cluster
+        .get_with_retry(0, &format!("/api/v0/runs?action=export&byPeriod=true&limit={limit}"));
+    list["periods"].as_array().cloned().unwrap_or_default()
+}
+
+/// Describes each period by its day, hour and outcome. A star marks one that has a run.
+fn describe_periods(cluster: &Cluster, limit: u32) -> Vec<String> {
+    let describe = |it: &Value| {
+        let star = if it["run"].is_null() { "" } else { "*" };
+        format!("{} {}{star}", &text(&it["scheduledFor"])[8..13], text(&it["outcome"]))
+    };
+    periods(cluster, limit).iter().map(describe).collect()
+}
+
+fn run_workflow_at(cluster: &Cluster, at: &str) {
+    cluster.stint_ok(&["cron", "run", "export", "--at", at]);
+    wait_for("the run", || {
+        let all = describe_periods(cluster, 20);
+        if all.iter().any(|it| it.contains("unfinished")) { Err(all) } else { Ok(()) }
+    });
+}
+
+#[test]
+fn listed_periods_outlive_their_runs() {
+    let cluster = declare_workflow("{ schedule = '0 5 * * *', paused = true }");
+    for at in ["2020-01-02", "2020-01-03", "2020-01-04", "2020-01-03T12:00:00Z"] {
+        run_workflow_at(&cluster, at);
+    }
+    let expected = ["04T05 succeeded*", "03T12 succeeded*", "03T05 succeeded*", "02T05 failed*"];
+    assert_eq!(describe_periods(&cluster, 20), expected);
+
+    reschedule_workflow(&cluster, "{ schedule = '0 2 * * *', paused = true }");
+    assert_eq!(describe_periods(&cluster, 20), expected);
+
+    reschedule_workflow(&cluster, "{ schedule = '0 5 * * *', paused = true }");
+    cluster.stint_ok(&["job", "submit", "noop", "--follow"]);
+    let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":1}"#;
+    cluster.assert_post(0, "/api/v0/meta/settings", settings, 202);
+    cluster.stint_ok(&["cron", "run", "onlinegc_joblogs", "--follow"]);
+    assert_eq!(
+        describe_periods(&cluster, 20),
+        ["04T05 succeeded", "03T05 succeeded", "02T05 failed"]
+    );
+}
+
+#[test]
+fn retries_of_an_old_period_do_not_hide_a_newer_run() {
+    let cluster = declare_workflow("{ schedule = '@daily', paused = true }");
+    run_workflow_at(&cluster, "2020-01-03");
+    run_workflow_at(&cluster, "2020-01-04");
+    let old = periods(&cluster, 2).remove(1);
+    for _ in 0..3 {
+        cluster.stint_ok(&["job", "retry", text(&old["run"]["job"]["id"])]);
+    }
+
+    assert_eq!(describe_periods(&cluster, 1), ["04T00 succeeded*"]);
+    assert_ne!(periods(&cluster, 2)[1]["run"]["job"]["id"], old["run"]["job"]["id"]);
+}
+
+#[test]
+fn a_long_gap_is_listed_as_one_period() {
+    let cluster = declare_workflow("");
+    cluster.apply(
+        "[actions.export]\nschedules = [{ name = 'often', schedule = '@every 1s', overlap = 'skip' }]\n\
+         steps.load.approval = { timeout = '1h' }",
+    );
+
+    let all = wait_for("eight skipped ticks", || {
+        let all = periods(&cluster, 20);
+        if all.iter().any(|it| it["since"].is_string()) { Ok(all) } else { Err(all) }
+    });
+
+    let found: Vec<_> =
+        all.iter().map(|it| [&it["cronName"], &it["outcome"], &it["skipReason"]]).collect();
+    assert_eq!(
+        json!(found),
+        json!([["often", "skipped", "overlap"], ["often", "unfinished", null]])
+    );
+}

@@ -79,7 +79,7 @@ pub(crate) use sign_in::{SignIn, SignIns};
 pub(crate) use submission::Submission;
 pub(crate) use teams::View;
 pub(crate) use wait::{Awaited, WaitReader, Waited, wait_time};
-pub(crate) use workflows::WorkflowRunView;
+pub(crate) use workflows::{RunPeriod, WorkflowRunView};
 
 pub(crate) use crate::api_error::ApiError;
 

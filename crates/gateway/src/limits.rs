@@ -6,6 +6,10 @@ use std::time::Duration;
 
 use stint_core::Span;
 
+mod runs;
+
+pub(crate) use runs::*;
+
 /// The maximum number of jobs in a page, which is typically about a megabyte of JSON.
 pub(crate) const PAGE_MAX: u64 = 1_000;
 
@@ -480,16 +484,6 @@ pub(crate) const WORKER_ACTIONS_LISTED_MAX: usize = 32;
 
 /// The last second that `google.protobuf.Timestamp` allows: the end of the year 9999.
 pub(crate) const LAST_SECOND: i64 = 253_402_300_799;
-
-/// The most ticks that the dry run of a backfill looks up in history: two weeks of a schedule that ticks every minute.
-pub(crate) const BACKFILL_CHECKED_MAX: usize = 20_160;
-
-/// The most ticks that the dry run of a backfill lists.
-pub(crate) const BACKFILL_TICKS_SHOWN: usize = 100;
-
-/// The runs on a page of `GET /runs`, by default and at most. Each has up to 256 steps.
-pub(crate) const RUNS_PAGE_DEFAULT: u32 = 20;
-pub(crate) const RUNS_PAGE_MAX: u32 = 100;
 
 /// How often a submission with `after` is proposed. Each further try means that a predecessor has just finished.
 pub(crate) const AFTER_TRIES_MAX: usize = 64;

@@ -27,7 +27,7 @@ pub(crate) use configuration::{action_config, cron, history, settings, tick};
 pub(crate) use queue::queue;
 pub(crate) use run_stats::{run_stats, run_summary, timeline};
 pub(crate) use worker::{listed_worker, worker};
-pub(crate) use workflow::{run, runs};
+pub(crate) use workflow::{run, run_periods, runs};
 
 use crate::api::{
     self, CallerInfo, CronRuns, Hosts, Invited, JobView, Page, Subject, latest, result, source,

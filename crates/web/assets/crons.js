@@ -5,7 +5,7 @@ import { get, may, post, remove } from "./api.js";
 import { backfillButton, drawBackfill } from "./backfill.js";
 import { segments } from "./chart.js";
 import { called, declaredBy, edit, inWords, lastJob, nextRun, outcome, place, ticksOf } from "./cron.js";
-import { amounts, clock, counted, number, parameters, pill, short, span, time } from "./format.js";
+import { SKIP_REASONS, amounts, clock, counted, number, parameters, pill, short, span, time } from "./format.js";
 import { gridView } from "./grid.js";
 import { historyView } from "./history.js";
 import { lookUpNames, workerLink } from "./names.js";
@@ -22,12 +22,6 @@ const TICKS_MAX = 200;
 const STRIPS_MAX = 40;
 const JOBS_MAX = 100;
 const ROWS = 200;
-const REASONS = {
-  missed: "missed", paused: "the schedule was paused", too_many: "too many were missed at once", overlap: "the previous job was unfinished",
-  queue_full: "the queue was full", no_such_action: "no worker offers the action", too_many_shapes: "too many kinds of jobs were waiting", too_many_parameters: "too many parameters",
-  bad_parameters: "invalid parameters", calendar: "excluded by a calendar", replaced: "the schedule was replaced", deleted: "the schedule was deleted",
-  worker_gone: "the worker was dead or stopped", worker_draining: "the worker was draining", no_worker: "no worker had the action and matching labels",
-};
 
 const chosen = decodeURIComponent(ownPath().split("/")[2] ?? "");
 const asked = new URLSearchParams(location.search);
@@ -100,7 +94,7 @@ function all() {
 
 const skipped = (cron) => {
   const reasons = Object.entries(cron.skipped ?? {}).filter(([, count]) => count > 0);
-  return reasons.length ? reasons.map(([reason, count]) => h("span.why", `${number(count)}: ${REASONS[reason] ?? reason}`)) : h("span.faint", "none");
+  return reasons.length ? reasons.map(([reason, count]) => h("span.why", `${number(count)}: ${SKIP_REASONS[reason] ?? reason}`)) : h("span.faint", "none");
 };
 
 // The ticks of one cron within the window, as marks on a line.
@@ -219,7 +213,7 @@ function one() {
     const ids = history.map((it) => it.jobID).filter(Boolean);
     keyed(rows, history.map((it) => ({ ...it, shortID: it.jobID && short(it.jobID, ids), workerName: names.get(it.workerID), run: !it.skipReason && runs.find((run) => run.jobID === it.jobID) })), (it) => `${it.first} ${it.decidedAt} ${it.workerID} ${it.jobID}`, historyRow);
   }
-  const refreshGrid = follow(["jobs"], () => runFilter && grid.load(runFilter));
+  const refreshGrid = follow(["jobs", "crons"], () => runFilter && grid.load(runFilter));
   const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
 }
 
@@ -236,5 +230,5 @@ function historyRow(it) {
       it.workerID && [" on ", workerLink(it.workerID, it.workerName)]),
     h("td.num", late >= 0 && it.origin === undefined ? span(late) : h("span.faint", "–")),
     h("td.num", it.run?.durationMs === undefined ? h("span.faint", "–") : span(it.run.durationMs)),
-    h("td", it.skipReason ? [REASONS[it.skipReason] ?? it.skipReason, it.detail && h("span.why", it.detail), it.jobID && h("a", { href: `/jobs/${it.jobID}` }, h("code", it.shortID))] : it.origin));
+    h("td", it.skipReason ? [SKIP_REASONS[it.skipReason] ?? it.skipReason, it.detail && h("span.why", it.detail), it.jobID && h("a", { href: `/jobs/${it.jobID}` }, h("code", it.shortID))] : it.origin));
 }

@@ -1,65 +1,72 @@
-// The recent runs of a workflow or of one of its schedules, as a grid with a row for each step and a column for each
-// scheduled time.
+// The grid of a workflow or of one of its schedules, with a row for each step and a column for each scheduled time.
 
 import { h, header, keyed, region } from "./dom.js";
 import { get } from "./api.js";
-import { clock, span } from "./format.js";
+import { SKIP_REASONS, clock, span } from "./format.js";
 import { duration, itemProgress, stateClass, stateName, stepAddress } from "./steps.js";
 
-/** @import { Job, Run, State, Step } from "./steps.js" */
+/**
+ * @import { Run, State, Step } from "./steps.js"
+ *
+ * @typedef {object} Period
+ * @property {string} scheduledFor
+ * @property {string} scheduledDate
+ * @property {string} [cronName]
+ * @property {State | "unfinished" | "unknown"} outcome
+ * @property {string} [skipReason]
+ * @property {string} [since]
+ * @property {Run} [run]
+ *
+ * @typedef {{key: string, label: string, id?: string, state?: State | "unknown", note?: string}} Column
+ */
 
 const RUNS_DEFAULT = 20;
 // The API's limit for one page.
 const RUNS_MAX = 100;
 
-/** @type {Record<State, string>} */
-const SYMBOLS = { blocked: "·", waiting: "○", running: "●", succeeded: "✓", failed: "✕", canceled: "⊘", skipped: "–" };
-
-/** @type {Record<string, State>} */
-const RUN_STATES = { waiting: "waiting", done: "succeeded", error: "failed", cancel: "canceled" };
-
-/** @param {Job} job */
-const scheduledFor = (job) => job.scheduledFor ?? job.cronTick ?? job.scheduledAt;
+/** @type {Record<State | "unknown", string>} */
+const SYMBOLS = { blocked: "·", waiting: "○", running: "●", succeeded: "✓", failed: "✕", canceled: "⊘", skipped: "–", unknown: "?" };
 
 /**
- * @param {Job} job
- * @param {Step | undefined} step Absent if the workflow did not have this step at the time.
+ * @param {Column} column
+ * @param {Step | undefined} step Absent if there is no run, or it did not have this step.
  */
-function cell(job, step) {
+function cell({ id, label }, step) {
   if (!step) return h("td");
   const { name } = step.definition;
   const ms = duration(step);
   const facts = [stateName(step), step.adopted && "in the earlier run", ms !== undefined && span(ms), itemProgress(step)];
-  const title = `${name} of ${clock(scheduledFor(job))}: ${facts.filter(Boolean).join(", ")}`;
-  return h("td", h(`a.cell.${stateClass(step)}${step.adopted ? ".adopted" : ""}`, { href: stepAddress(step), title, "aria-label": title, "data-name": job.id }, SYMBOLS[step.state]));
+  const title = `${name} of ${label}: ${facts.filter(Boolean).join(", ")}`;
+  return h("td", h(`a.cell.${stateClass(step)}${step.adopted ? ".adopted" : ""}`, { href: stepAddress(step), title, "aria-label": title, "data-name": id }, SYMBOLS[step.state]));
 }
 
 /**
- * Returns the runs in the order of their scheduled times, without those that a later run has replaced.
- * @param {Run[]} runs
+ * @param {Period} period
+ * @param {boolean} isDaily
+ * @param {boolean} showsName
+ * @returns {Column}
  */
-function columnsOf(runs) {
-  const ids = new Set(runs.map((it) => it.job.id));
-  const current = runs.filter(({ job }) => !ids.has(job.retriedByID ?? ""))
-    .sort((a, b) => Date.parse(a.job.lastUpdated) - Date.parse(b.job.lastUpdated));
-  const latest = new Map(current.map((it) => [it.job.cronID ? `${it.job.cronID} ${scheduledFor(it.job)}` : it.job.id, it]));
-  return [...latest.values()].sort((a, b) => Date.parse(scheduledFor(a.job)) - Date.parse(scheduledFor(b.job)));
+function columnOf({ scheduledFor, scheduledDate, cronName, outcome, skipReason, since, run }, isDaily, showsName) {
+  const id = run?.job.id;
+  const label = [since && "…", isDaily ? scheduledDate : clock(scheduledFor), showsName && cronName].filter(Boolean).join(" ");
+  const state = outcome !== "unfinished" ? outcome : run?.job.status === "waiting" ? "waiting" : "running";
+  const why = skipReason ? SKIP_REASONS[skipReason] ?? skipReason : "no run in recent history";
+  return { key: id ?? `${scheduledFor} ${cronName}`, label, id, state, note: id ? "" : `${since ? ` since ${clock(since)}` : ""} (${why})` };
 }
 
-/** @param {{job?: Job, label: string}} column The first column has no job. */
-function heading({ job, label }) {
-  if (!job) return header(label);
-  const state = RUN_STATES[job.status] ?? "running";
-  const title = `Run of ${clock(scheduledFor(job))}: ${state}`;
-  return header(h("span.day", label),
-    h(`a.cell.is-${state}`, { href: `/jobs/${job.id}`, title, "aria-label": title, "data-name": "open run" }, SYMBOLS[state]));
+/** @param {Column} column The first column has no state. */
+function heading({ id, label, state, note }) {
+  if (!state) return header(label);
+  const title = `${label}: ${state}${note}`;
+  const link = id ? { href: `/jobs/${id}`, "data-name": "open run" } : { role: "img" };
+  return header([h("span.day", label), h(`${id ? "a" : "span"}.cell.is-${state}`, { ...link, title, "aria-label": title }, SYMBOLS[state])]);
 }
 
-/** @param {{name: string, cells: {job: Job, step?: Step}[]}} row */
-const stepRow = ({ name, cells }) => h("tr", h("th", { scope: "row" }, name), cells.map(({ job, step }) => cell(job, step)));
+/** @param {{name: string, cells: {column: Column, step?: Step}[]}} row */
+const stepRow = ({ name, cells }) => h("tr", h("th", { scope: "row" }, name), cells.map(({ column, step }) => cell(column, step)));
 
 /**
- * Creates the grid, which stays hidden while there are no runs.
+ * Creates the grid, which stays hidden while it has no columns.
  * @param {() => void} refresh Reloads the whole page's data.
  * @returns {{element: HTMLElement, load: (filter: {action: string, cron?: string}) => Promise<void>}}
  */
@@ -74,21 +81,19 @@ export function gridView(refresh) {
 
   /** @param {{action: string, cron?: string}} filter */
   async function load(filter) {
-    /** @type {{runs: Run[], next?: string}} */
-    const { runs, next } = await get("/runs", { ...filter, limit });
+    /** @type {{periods?: Period[]}} */
+    const { periods = [] } = await get("/runs", { ...filter, limit, byPeriod: true });
+    const steps = periods.map(({ run }) => new Map(run?.steps.map((it) => [it.definition.name, it])));
     // Steps that only older runs have come last.
-    const names = [...new Set(runs.flatMap((run) => run.steps.map((it) => it.definition.name)))];
+    const names = [...new Set(steps.flatMap((it) => [...it.keys()]))];
     const showsLatest = area.scrollLeft + area.clientWidth >= area.scrollWidth - 1;
-    element.hidden = runs.length === 0;
-    more.hidden = !next || limit === RUNS_MAX;
-    const columns = columnsOf(runs);
-    const isDaily = new Set(columns.map((it) => it.job.scheduledDate)).size === columns.length;
-    const headings = columns.map(({ job }) => ({ job, label: (isDaily && job.scheduledDate) || clock(scheduledFor(job)) }));
-    keyed(head, [{ label: "Step" }, ...headings], (/** @type {{job?: Job}} */ it) => it.job?.id ?? "", heading);
-    const steps = columns.map((run) => new Map(run.steps.map((it) => [it.definition.name, it])));
+    element.hidden = periods.length === 0;
+    more.hidden = periods.length < limit || limit === RUNS_MAX;
+    const isDaily = new Set(periods.map((it) => it.scheduledDate + it.cronName)).size === periods.length;
+    const columns = periods.map((it) => columnOf(it, isDaily, !filter.cron));
+    keyed(head, [...columns, { key: "", label: "Step" }].reverse(), (/** @type {Column} */ it) => it.key, heading);
     // A row is redrawn when its data changes, so it gets only the fields that its cells show.
-    const jobs = columns.map(({ job }) => ({ id: job.id, scheduledAt: scheduledFor(job) }));
-    const all = names.map((name) => ({ name, cells: jobs.map((job, at) => ({ job, step: steps[at].get(name) })) }));
+    const all = names.map((name) => ({ name, cells: columns.map(({ id, label }, at) => ({ column: { id, label }, step: steps[at].get(name) })).reverse() }));
     keyed(rows, all, (/** @type {{name: string}} */ it) => it.name, stepRow);
     if (showsLatest) area.scrollLeft = area.scrollWidth;
   }

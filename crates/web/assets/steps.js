@@ -10,10 +10,6 @@ import { counted, number } from "./format.js";
  * @property {string} status
  * @property {string} scheduledAt
  * @property {string} lastUpdated
- * @property {string} [scheduledFor]
- * @property {string} [scheduledDate]
- * @property {string} [cronID]
- * @property {string} [cronTick]
  * @property {string} [retriedByID]
  * @property {"run" | "fan_out" | "approval" | "wait"} [role]
  * @property {string} [runID] The run that the job is a step of.

@@ -44,6 +44,17 @@ parameters = { shop = "{item}" }
 shell = "[ $STINT_PARAM_SHOP.$STINT_SCHEDULED_DATE != paris.2020-02-01 ]"
 """
 
+AUDIT = """
+set = "audit"
+[actions.audit]
+schedules = [
+    { name = "often", schedule = "@every 1s", overlap = "skip" },
+    { name = "daily", schedule = "@daily", paused = true },
+]
+steps.collect.action = "noop"
+steps.sign = { after = ["collect"], approval = { timeout = "1h" } }
+"""
+
 
 def wait_for_states(browser: Browser, **wanted: str) -> None:
     script = """return Object.fromEntries([...document.querySelectorAll(".node")]
@@ -158,8 +169,24 @@ def a_workflow_is_backfilled_and_shows_its_failed_item(cluster: Cluster, browser
     cluster.call("POST", "/declarations", {"text": 'set = "shops"', "prune": True})
 
 
+def the_grid_shows_skipped_ticks_among_all_runs(cluster: Cluster, browser: Browser) -> None:
+    cluster.call("POST", "/declarations", {"text": AUDIT})
+    old = cluster.call("POST", "/crons/audit/run?name=daily", {"at": "2020-01-01"})["id"]
+    by_hand = cluster.call("POST", "/jobs", {"action": "audit"})["id"]
+    browser.sign_in(cluster.url(0), cluster.secrets["viewer"], "/actions/audit")
+    browser.find("#runs th:last-child span.is-skipped[title*='often: skipped'][title*='previous job was unfinished']")
+    cluster.call("POST", "/crons/audit/pause?name=often")
+    browser.find(f"#runs th:nth-child(2)[data-key='{old}'] [title$='daily: running']")
+    browser.find(f"#runs tr[data-key=sign] [data-name='{by_hand}']")
+    fit(browser, "run-grid-skipped")
+    for run in cluster.call("GET", "/runs?action=audit")["runs"]:
+        cluster.call("POST", f"/jobs/{run['job']['id']}/cancel?force=true")
+    cluster.call("POST", "/declarations", {"text": 'set = "audit"', "prune": True})
+
+
 TESTS = [
     a_workflow_is_followed_approved_and_resumed,
     the_grid_of_a_workflow_is_live_and_a_viewer_cannot_approve,
     a_workflow_is_backfilled_and_shows_its_failed_item,
+    the_grid_shows_skipped_ticks_among_all_runs,
 ]

@@ -110,6 +110,18 @@ action = 'inner'
 }
 
 #[test]
+fn a_team_lists_only_its_own_periods() {
+    let cluster = cluster();
+    cluster.apply(&(jobs_file("amber") + "[[actions.amber-flow.schedules]]\nschedule = '@yearly'"));
+    cluster.stint_ok(&["cron", "run", "amber-flow", "--at", "2020-01-01"]);
+    let list = |team| {
+        User::of_team(&cluster, team, "viewer").get("/runs?action=amber-flow&byPeriod=true").json()
+    };
+    assert_eq!(list("amber")["periods"][0]["outcome"], "unfinished");
+    assert_eq!(list("cobalt"), json!({"runs": []}));
+}
+
+#[test]
 fn metrics_need_a_role_in_the_whole_cluster() {
     let cluster = cluster();
     let bearer = format!("Bearer {}", User::of_team(&cluster, "amber", "admin").token);

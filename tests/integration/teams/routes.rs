@@ -95,7 +95,11 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
         "DeleteSecret" => named(json!({"name": of.name("key"), "team": of.team})),
         "Declare" => named(json!({"text": format!("set = '{}'", of.name("set")), "prune": true})),
         "ListJobs" | "GetDeclarations" => filtered(json!({"action": task})),
-        "ListRuns" => filtered(json!({"action": flow})),
+        "ListRuns" => Class::Filtered(vec![
+            json!({}),
+            json!({"action": flow}),
+            json!({"action": flow, "byPeriod": true}),
+        ]),
         "ListCrons" => filtered(json!({"action": task, "all": true})),
         "ListActions" => filtered(json!({"text": task})),
         "ListWorkers" => filtered(json!({"id": of.worker})),

@@ -21,6 +21,7 @@ mod next;
 mod past;
 mod view;
 
+pub(super) use past::created_at;
 pub(crate) use view::CronRuns;
 
 /// Returns whether a cron passes the filter of a list, and sorts after `after`.

@@ -18,6 +18,9 @@ impl Call {
         request: v0::ListRunsRequest,
     ) -> Result<v0::ListRunsResponse> {
         let (api, caller) = self.authorize(Resource::Any).await?;
+        if request.by_period {
+            return Ok(shape::run_periods(&api.list_run_periods(caller, request).await?));
+        }
         let (runs, next) = api.list_runs(caller, request).await?;
         Ok(shape::runs(&runs, next))
     }

@@ -1,11 +1,13 @@
 //! Converts workflows and their runs to messages.
 
 use prost::Message as _;
-use stint_core::{Approval, ItemCounts, Job, JobRole, StepKind, StepRecord, Workflow};
+use stint_core::{
+    Approval, ItemCounts, Job, JobRole, PeriodOutcome, SkipReason, StepKind, StepRecord, Workflow,
+};
 use stint_proto::v0;
 
 use super::timestamp;
-use crate::api::{WorkflowRunView, cursor_after};
+use crate::api::{RunPeriod, WorkflowRunView, cursor_after};
 use crate::limits::GRPC_LIST_BYTES_MAX;
 
 pub(crate) fn run(view: &WorkflowRunView) -> v0::Run {
@@ -31,12 +33,42 @@ pub(crate) fn runs(views: &[WorkflowRunView], next: String) -> v0::ListRunsRespo
         let run = run(view);
         bytes += run.encoded_len();
         if let Some(last) = last.filter(|_| bytes > GRPC_LIST_BYTES_MAX) {
-            return v0::ListRunsResponse { runs, next: cursor_after(last) };
+            return v0::ListRunsResponse { runs, next: cursor_after(last), periods: Vec::new() };
         }
         runs.push(run);
         last = Some(&*view.view.job);
     }
-    v0::ListRunsResponse { runs, next }
+    v0::ListRunsResponse { runs, next, periods: Vec::new() }
+}
+
+/// Converts as many periods as fit the message size of gRPC clients.
+pub(crate) fn run_periods(all: &[(RunPeriod, Option<WorkflowRunView>)]) -> v0::ListRunsResponse {
+    let periods = all.iter().map(|(period, view)| v0::RunPeriod {
+        scheduled_for: Some(timestamp(period.time.at)),
+        scheduled_date: period.time.date(),
+        cron_name: period.cron_name.as_deref().unwrap_or_default().to_owned(),
+        outcome: outcome(period).to_owned(),
+        skip_reason: period.skip_reason.map_or("", SkipReason::name).to_owned(),
+        since: period.since.map(timestamp),
+        run: view.as_ref().map(run),
+    });
+    let mut bytes = 0;
+    let periods = periods.take_while(|period| {
+        bytes += period.encoded_len();
+        bytes <= GRPC_LIST_BYTES_MAX
+    });
+    v0::ListRunsResponse { periods: periods.collect(), ..Default::default() }
+}
+
+fn outcome(period: &RunPeriod) -> &'static str {
+    match period.outcome {
+        Some(PeriodOutcome::Unfinished) => "unfinished",
+        Some(PeriodOutcome::Succeeded) => "succeeded",
+        Some(PeriodOutcome::Failed) => "failed",
+        Some(PeriodOutcome::Canceled) => "canceled",
+        None if period.skip_reason.is_some() => "skipped",
+        None => "unknown",
+    }
 }
 
 pub(super) fn steps(workflow: &Workflow) -> Vec<v0::StepDefinition> {

@@ -42,6 +42,8 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
         ],
         "ListRuns" => vec![
             both(query([("action", "hasty"), ("limit", "1")])),
+            both(query([("action", "hasty"), ("byPeriod", "true")])),
+            both(query([("byPeriod", "true")])).fails_with("INVALID_PARAMETERS"),
             both(query([("cron", "x")])).fails_with("INVALID_PARAMETERS"),
         ],
         "ResumeJob" => vec![

@@ -206,7 +206,7 @@ impl Api {
 }
 
 /// Returns the time in the cron's id, which is a version 7 UUID.
-fn created_at(cron: &Cron) -> Timestamp {
+pub(crate) fn created_at(cron: &Cron) -> Timestamp {
     let seconds =
         Uuid::from_bytes(cron.id.to_bytes()).get_timestamp().map_or(0, |at| at.to_unix().0);
     Timestamp::from_ms(seconds.saturating_mul(1_000))

@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/workflows.proto.
  */
 export const file_stint_v0_workflows: GenFile = /*@__PURE__*/
-  fileDesc("ChhzdGludC92MC93b3JrZmxvd3MucHJvdG8SCHN0aW50LnYwIpACCgNSdW4SGgoDam9iGAEgASgLMg0uc3RpbnQudjAuSm9iEiAKBXN0ZXBzGAIgAygLMhEuc3RpbnQudjAuUnVuU3RlcBIzCgpzdGFydGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAiAEBEhsKC2ZhaWxlZF9zdGVwGAQgASgJQgaiqCYCCAESMgoNZmFpbGVkX2pvYl9pZBgFIAEoCUIOoqgmCggBGgZKb2IuaWRSC2ZhaWxlZEpvYklEEjYKD3Jlc3VtZWRfZnJvbV9pZBgGIAEoCUIOoqgmCggBGgZKb2IuaWRSDXJlc3VtZWRGcm9tSURCDQoLX3N0YXJ0ZWRfYXQi7QMKB1J1blN0ZXASLAoKZGVmaW5pdGlvbhgBIAEoCzIYLnN0aW50LnYwLlN0ZXBEZWZpbml0aW9uElQKBXN0YXRlGAIgASgJQkWiqCZBMgdibG9ja2VkMgd3YWl0aW5nMgdydW5uaW5nMglzdWNjZWVkZWQyBmZhaWxlZDIIY2FuY2VsZWQyB3NraXBwZWQSIwoGam9iX2lkGAMgASgJQgyiqCYIGgZKb2IuaWRSBWpvYklEEg8KB2Fkb3B0ZWQYBCABKAgSKgoKZW5kX3JlYXNvbhgFIAEoCUIWoqgmEggBGg5Kb2IuZW5kX3JlYXNvbhI0CgtyZWxlYXNlZF9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARIzCgpzdGFydGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgBiAEBEjEKCGVuZGVkX2F0GAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgCiAEBEigKBWl0ZW1zGAkgASgLMhQuc3RpbnQudjAuSXRlbUNvdW50c0gDiAEBQg4KDF9yZWxlYXNlZF9hdEINCgtfc3RhcnRlZF9hdEILCglfZW5kZWRfYXRCCAoGX2l0ZW1zIk8KCkl0ZW1Db3VudHMSDQoFdG90YWwYASABKA0SEQoJc3VjY2VlZGVkGAIgASgNEg4KBmZhaWxlZBgDIAEoDRIPCgdza2lwcGVkGAQgASgNIhsKDUdldFJ1blJlcXVlc3QSCgoCaWQYASABKAkiZgoPTGlzdFJ1bnNSZXF1ZXN0Eg4KBmFjdGlvbhgBIAEoCRIMCgRjcm9uGAIgASgJEhwKBWxpbWl0GAMgASgNQgiiqCYEagIyMEgAiAEBEg0KBWFmdGVyGAQgASgJQggKBl9saW1pdCJFChBMaXN0UnVuc1Jlc3BvbnNlEhsKBHJ1bnMYASADKAsyDS5zdGludC52MC5SdW4SFAoEbmV4dBgCIAEoCUIGoqgmAggBIqgBChBSZXN1bWVKb2JSZXF1ZXN0EgoKAmlkGAEgASgJEgwKBGZyb20YAiABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAMgASgJEhEKCWZyb21fc3RlcBgEIAEoCRIsCgpwYXJhbWV0ZXJzGAUgASgLMhMuc3RpbnQudjAuU3RyaW5nTWFwSACIAQESEQoJbWFya19kb25lGAYgAygJQg0KC19wYXJhbWV0ZXJzIkYKEERlY2lkZUpvYlJlcXVlc3QSCgoCaWQYASABKAkSDAoEc3RlcBgCIAEoCRIYCgdjb21tZW50GAMgASgJQgeiqCYDQIAIMqkCCglXb3JrZmxvd3MSMAoGR2V0UnVuEhcuc3RpbnQudjAuR2V0UnVuUmVxdWVzdBoNLnN0aW50LnYwLlJ1bhJBCghMaXN0UnVucxIZLnN0aW50LnYwLkxpc3RSdW5zUmVxdWVzdBoaLnN0aW50LnYwLkxpc3RSdW5zUmVzcG9uc2USNgoJUmVzdW1lSm9iEhouc3RpbnQudjAuUmVzdW1lSm9iUmVxdWVzdBoNLnN0aW50LnYwLkpvYhI3CgpBcHByb3ZlSm9iEhouc3RpbnQudjAuRGVjaWRlSm9iUmVxdWVzdBoNLnN0aW50LnYwLkpvYhI2CglSZWplY3RKb2ISGi5zdGludC52MC5EZWNpZGVKb2JSZXF1ZXN0Gg0uc3RpbnQudjAuSm9iQkRCE1dvcmtmbG93c091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_google_protobuf_timestamp, file_stint_v0_actions, file_stint_v0_jobs]);
+  fileDesc("ChhzdGludC92MC93b3JrZmxvd3MucHJvdG8SCHN0aW50LnYwIpACCgNSdW4SGgoDam9iGAEgASgLMg0uc3RpbnQudjAuSm9iEiAKBXN0ZXBzGAIgAygLMhEuc3RpbnQudjAuUnVuU3RlcBIzCgpzdGFydGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAiAEBEhsKC2ZhaWxlZF9zdGVwGAQgASgJQgaiqCYCCAESMgoNZmFpbGVkX2pvYl9pZBgFIAEoCUIOoqgmCggBGgZKb2IuaWRSC2ZhaWxlZEpvYklEEjYKD3Jlc3VtZWRfZnJvbV9pZBgGIAEoCUIOoqgmCggBGgZKb2IuaWRSDXJlc3VtZWRGcm9tSURCDQoLX3N0YXJ0ZWRfYXQi7QMKB1J1blN0ZXASLAoKZGVmaW5pdGlvbhgBIAEoCzIYLnN0aW50LnYwLlN0ZXBEZWZpbml0aW9uElQKBXN0YXRlGAIgASgJQkWiqCZBMgdibG9ja2VkMgd3YWl0aW5nMgdydW5uaW5nMglzdWNjZWVkZWQyBmZhaWxlZDIIY2FuY2VsZWQyB3NraXBwZWQSIwoGam9iX2lkGAMgASgJQgyiqCYIGgZKb2IuaWRSBWpvYklEEg8KB2Fkb3B0ZWQYBCABKAgSKgoKZW5kX3JlYXNvbhgFIAEoCUIWoqgmEggBGg5Kb2IuZW5kX3JlYXNvbhI0CgtyZWxlYXNlZF9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARIzCgpzdGFydGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgBiAEBEjEKCGVuZGVkX2F0GAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgCiAEBEigKBWl0ZW1zGAkgASgLMhQuc3RpbnQudjAuSXRlbUNvdW50c0gDiAEBQg4KDF9yZWxlYXNlZF9hdEINCgtfc3RhcnRlZF9hdEILCglfZW5kZWRfYXRCCAoGX2l0ZW1zIk8KCkl0ZW1Db3VudHMSDQoFdG90YWwYASABKA0SEQoJc3VjY2VlZGVkGAIgASgNEg4KBmZhaWxlZBgDIAEoDRIPCgdza2lwcGVkGAQgASgNIhsKDUdldFJ1blJlcXVlc3QSCgoCaWQYASABKAkieQoPTGlzdFJ1bnNSZXF1ZXN0Eg4KBmFjdGlvbhgBIAEoCRIMCgRjcm9uGAIgASgJEhwKBWxpbWl0GAMgASgNQgiiqCYEagIyMEgAiAEBEg0KBWFmdGVyGAQgASgJEhEKCWJ5X3BlcmlvZBgFIAEoCEIICgZfbGltaXQicwoQTGlzdFJ1bnNSZXNwb25zZRIbCgRydW5zGAEgAygLMg0uc3RpbnQudjAuUnVuEhQKBG5leHQYAiABKAlCBqKoJgIIARIsCgdwZXJpb2RzGAMgAygLMhMuc3RpbnQudjAuUnVuUGVyaW9kQgaiqCYCCAEiwwIKCVJ1blBlcmlvZBIxCg1zY2hlZHVsZWRfZm9yGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIWCg5zY2hlZHVsZWRfZGF0ZRgCIAEoCRIZCgljcm9uX25hbWUYAyABKAlCBqKoJgIIARJQCgdvdXRjb21lGAQgASgJQj+iqCY7Mgp1bmZpbmlzaGVkMglzdWNjZWVkZWQyBmZhaWxlZDIIY2FuY2VsZWQyB3NraXBwZWQyB3Vua25vd24SGwoLc2tpcF9yZWFzb24YBSABKAlCBqKoJgIIARIuCgVzaW5jZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARIfCgNydW4YByABKAsyDS5zdGludC52MC5SdW5IAYgBAUIICgZfc2luY2VCBgoEX3J1biKoAQoQUmVzdW1lSm9iUmVxdWVzdBIKCgJpZBgBIAEoCRIMCgRmcm9tGAIgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgDIAEoCRIRCglmcm9tX3N0ZXAYBCABKAkSLAoKcGFyYW1ldGVycxgFIAEoCzITLnN0aW50LnYwLlN0cmluZ01hcEgAiAEBEhEKCW1hcmtfZG9uZRgGIAMoCUINCgtfcGFyYW1ldGVycyJGChBEZWNpZGVKb2JSZXF1ZXN0EgoKAmlkGAEgASgJEgwKBHN0ZXAYAiABKAkSGAoHY29tbWVudBgDIAEoCUIHoqgmA0CACDKpAgoJV29ya2Zsb3dzEjAKBkdldFJ1bhIXLnN0aW50LnYwLkdldFJ1blJlcXVlc3QaDS5zdGludC52MC5SdW4SQQoITGlzdFJ1bnMSGS5zdGludC52MC5MaXN0UnVuc1JlcXVlc3QaGi5zdGludC52MC5MaXN0UnVuc1Jlc3BvbnNlEjYKCVJlc3VtZUpvYhIaLnN0aW50LnYwLlJlc3VtZUpvYlJlcXVlc3QaDS5zdGludC52MC5Kb2ISNwoKQXBwcm92ZUpvYhIaLnN0aW50LnYwLkRlY2lkZUpvYlJlcXVlc3QaDS5zdGludC52MC5Kb2ISNgoJUmVqZWN0Sm9iEhouc3RpbnQudjAuRGVjaWRlSm9iUmVxdWVzdBoNLnN0aW50LnYwLkpvYkJEQhNXb3JrZmxvd3NPdXRlckNsYXNzWi1naXRodWIuY29tL3N0aW50L3N0aW50L3Byb3RvL3N0aW50L3YwO3N0aW50djBiBnByb3RvMw", [file_google_protobuf_timestamp, file_stint_v0_actions, file_stint_v0_jobs]);
 
 /**
  * One run of a workflow.
@@ -231,6 +231,13 @@ export type ListRunsRequest = Message<"stint.v0.ListRunsRequest"> & {
    * @generated from field: string after = 4;
    */
   after: string;
+
+  /**
+   * Whether to return the latest `periods` instead of `runs`. It needs `action`, and has only one page.
+   *
+   * @generated from field: bool by_period = 5;
+   */
+  byPeriod: boolean;
 };
 
 /**
@@ -255,6 +262,13 @@ export type ListRunsResponse = Message<"stint.v0.ListRunsResponse"> & {
    * @generated from field: string next = 2;
    */
   next: string;
+
+  /**
+   * With `byPeriod`, the ticks of the workflow's crons and its other runs, latest scheduled time first.
+   *
+   * @generated from field: repeated stint.v0.RunPeriod periods = 3;
+   */
+  periods: RunPeriod[];
 };
 
 /**
@@ -263,6 +277,69 @@ export type ListRunsResponse = Message<"stint.v0.ListRunsResponse"> & {
  */
 export const ListRunsResponseSchema: GenMessage<ListRunsResponse> = /*@__PURE__*/
   messageDesc(file_stint_v0_workflows, 5);
+
+/**
+ * One scheduled time of a workflow, with its latest outcome.
+ *
+ * @generated from message stint.v0.RunPeriod
+ */
+export type RunPeriod = Message<"stint.v0.RunPeriod"> & {
+  /**
+   * The tick, or the scheduled time of a run that belongs to no tick.
+   *
+   * @generated from field: google.protobuf.Timestamp scheduled_for = 1;
+   */
+  scheduledFor?: Timestamp | undefined;
+
+  /**
+   * The date of `scheduledFor` in the cron's time zone.
+   *
+   * @generated from field: string scheduled_date = 2;
+   */
+  scheduledDate: string;
+
+  /**
+   * The name of the cron, if this is a tick of a named one.
+   *
+   * @generated from field: string cron_name = 3;
+   */
+  cronName: string;
+
+  /**
+   * It is `unknown` if neither the cron's records nor history have the tick.
+   *
+   * @generated from field: string outcome = 4;
+   */
+  outcome: string;
+
+  /**
+   * For a skipped tick, the `skipReason` in the cron's history.
+   *
+   * @generated from field: string skip_reason = 5;
+   */
+  skipReason: string;
+
+  /**
+   * The first tick, if this stands for more than 7 consecutive ticks without a run.
+   *
+   * @generated from field: optional google.protobuf.Timestamp since = 6;
+   */
+  since?: Timestamp | undefined;
+
+  /**
+   * The latest run, if it is among the 1,000 most recently scheduled ones in history.
+   *
+   * @generated from field: optional stint.v0.Run run = 7;
+   */
+  run?: Run | undefined;
+};
+
+/**
+ * Describes the message stint.v0.RunPeriod.
+ * Use `create(RunPeriodSchema)` to create a new message.
+ */
+export const RunPeriodSchema: GenMessage<RunPeriod> = /*@__PURE__*/
+  messageDesc(file_stint_v0_workflows, 6);
 
 /**
  * @generated from message stint.v0.ResumeJobRequest
@@ -314,7 +391,7 @@ export type ResumeJobRequest = Message<"stint.v0.ResumeJobRequest"> & {
  * Use `create(ResumeJobRequestSchema)` to create a new message.
  */
 export const ResumeJobRequestSchema: GenMessage<ResumeJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_workflows, 6);
+  messageDesc(file_stint_v0_workflows, 7);
 
 /**
  * @generated from message stint.v0.DecideJobRequest
@@ -347,7 +424,7 @@ export type DecideJobRequest = Message<"stint.v0.DecideJobRequest"> & {
  * Use `create(DecideJobRequestSchema)` to create a new message.
  */
 export const DecideJobRequestSchema: GenMessage<DecideJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_workflows, 7);
+  messageDesc(file_stint_v0_workflows, 8);
 
 /**
  * @generated from service stint.v0.Workflows
