@@ -132,7 +132,7 @@ fn latest_periods(
     for run in runs {
         match run.extra().cron {
             Some(link) => {
-                drop(by_cron.entry(link.id).or_default().insert(run.scheduled_time().at, run))
+                by_cron.entry(link.id).or_default().insert(run.scheduled_time().at, run);
             }
             None => others.push(run),
         }
