@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
 };
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use stint_codec::{DecodeError, level_of_header};
@@ -96,21 +96,29 @@ fn append_of(request: pb::AppendEntriesRequest) -> Result<AppendEntriesRequest<T
     })
 }
 
-fn append_answer(answer: &StreamAppendResult<Types>) -> pb::AppendEntriesResponse {
+fn append_answer(answer: &AppendResult<Types>) -> pb::AppendEntriesResponse {
     use pb::append_entries_response::Result as Wire;
+    let mut conflict_hint = Vec::new();
     let (result, log_id) = match answer {
         Ok(log_id) => (Wire::Success(true), log_id.as_ref()),
-        Err(StreamAppendError::Conflict(log_id)) => (Wire::Conflict(true), Some(log_id)),
-        Err(StreamAppendError::HigherVote(vote)) => (Wire::HigherVote(vote_to_wire(vote)), None),
+        Err(AppendError::Conflict { log_id, hint }) => {
+            conflict_hint.extend(hint.iter().flat_map(|hint| &hint.log_ids).map(log_id_to_wire));
+            (Wire::Conflict(true), Some(log_id))
+        }
+        Err(AppendError::HigherVote(vote)) => (Wire::HigherVote(vote_to_wire(vote)), None),
     };
-    pb::AppendEntriesResponse { result: Some(result), log_id: log_id.map(log_id_to_wire) }
+    pb::AppendEntriesResponse {
+        result: Some(result),
+        log_id: log_id.map(log_id_to_wire),
+        conflict_hint,
+    }
 }
 
 fn vote_request(request: &pb::VoteRequest) -> Result<VoteRequest<Types>, Status> {
     Ok(VoteRequest {
         vote: vote_of(request.vote.as_ref().ok_or_else(|| missing("vote"))?),
         last_log_id: request.last_log_id.as_ref().map(log_id_of),
-        leadership_transfer: request.is_leader_transfer,
+        leadership_transfer_from: None,
     })
 }
 
@@ -208,7 +216,13 @@ impl PeerService {
         let group = self.authorize_raft(sender, &request.cluster, request.target)?;
         check_vote_sender(sender, request.vote.as_ref())?;
         failpoint!("consensus::peer::vote").map_err(failed)?;
-        let request = vote_request(request)?;
+        let (is_transfer, mut request) = (request.is_leader_transfer, vote_request(request)?);
+        if is_transfer {
+            // A transfer overrides only the lease of the previous term, so a late request cannot depose a successor.
+            let known = group.node().vote().await;
+            request.leadership_transfer_from =
+                known.filter(|known| known.leader_id.term + 1 == request.vote.leader_id.term);
+        }
         if let Some(refusal) = group.vote_refusal(&request) {
             return Ok(Response::new(vote_answer(&refusal)));
         }

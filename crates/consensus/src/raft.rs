@@ -8,7 +8,6 @@ pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod node;
 pub(crate) mod skipped;
-pub(crate) mod timers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use crate::apply::state_machine::StateMachine;
 use crate::config::{InitialMembers, LogRetention, Member, Timing};
 use crate::error::Error;
 use crate::limits;
-use crate::raft::node::Node;
+use crate::raft::node::{Node, Role};
 use crate::raft_types::Types;
 
 /// Builds the openraft configuration.
@@ -39,11 +38,7 @@ pub(crate) fn config(timing: &Timing, retention: &LogRetention) -> Result<openra
         // `tasks/purge.rs` decides what to purge.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: retention.checkpoint_entries + retention.entries,
-        // A restarted leader must not resume its term. It may have replicated entries that it had not synced
-        // locally, and a majority may hold them. After the restart it would reuse their log IDs for new
-        // entries, which followers would acknowledge as duplicates without storing them. With openraft
-        // 0.10.0-alpha.37 alone, on a simulated disk that drops unsynced writes, leader restore lost
-        // acknowledged values in 510 of 1,000 seeds, and in none when disabled.
+        // A restarted leader would campaign at once, without a pre-vote and before the check for a rollback.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
         // The minimum that openraft allows: one leader lease plus one election timeout.
@@ -56,11 +51,7 @@ pub(crate) fn config(timing: &Timing, retention: &LogRetention) -> Result<openra
         enable_elect: false,
         ..openraft::Config::default()
     };
-    let config = config.validate().map_err(|error| Error::Failed(format!("[raft]: {error}")))?;
-    // `timers.rs` sends the heartbeats. openraft also uses their interval as their timeout, and discards later
-    // answers. A leader whose followers are merely slow would then serve no reads and lose its lease, however long
-    // the election timeouts are. So give it the longest interval that it allows.
-    Ok(openraft::Config { heartbeat_interval: config.election_timeout_min - 1, ..config })
+    config.validate().map_err(|error| Error::Failed(format!("[raft]: {error}")))
 }
 
 /// Bootstraps the cluster from an empty log. All initial members may do this concurrently, because they write
@@ -86,15 +77,21 @@ pub(crate) fn not_invited(id: WorkerId) -> Error {
     ))
 }
 
-/// Tracks leader changes, and fails the replica if Raft stops. Wakes on state changes, not on every entry.
+/// Tracks leader changes, and fails the replica if Raft stops.
 pub(crate) async fn watch(node: Arc<Node>) {
     let mut server = node.raft.server_metrics();
     let (mut leader, mut has_led) = (None, false);
     loop {
-        let (leads, is_leading) = {
+        let role = {
             let server = server.borrow_and_update();
-            (server.current_leader, server.state.is_leader())
+            Role {
+                is_leader: server.state.is_leader(),
+                leader: server.current_leader,
+                term: server.vote.leader_id.term,
+                membership: *server.membership_config.log_id(),
+            }
         };
+        let (leads, is_leading) = (role.leader, role.is_leader);
         if std::mem::replace(&mut has_led, is_leading) && !is_leading {
             // This replica was the leader until now, so its successor gets the full grace period.
             node.leader_contact.record();
@@ -107,6 +104,7 @@ pub(crate) async fn watch(node: Arc<Node>) {
             }
             node.leader_changes.increment();
         }
+        node.role.send_if_modified(|known| std::mem::replace(known, role) != role);
         if server.changed().await.is_err() {
             break;
         }

@@ -28,7 +28,7 @@ use stint_core::{Command, Refusal, Reply, State, TimeReset, Timestamp, WorkerId}
 use stint_proto::peer::v1::peer_server::PeerServer;
 use stint_storage::{Counter, Store};
 use stint_tls::{BoundListener, Listener, Managed};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::apply::events::Events;
@@ -119,11 +119,11 @@ impl Replica {
         let snapshot_rate = config.timing.snapshot_bytes_per_second;
         let peers = Peers::new(config.peer_tls.clone(), network, snapshot_rate);
         let peers = Arc::new(peers.with_leader_lease(config.timing.election_max));
-        let timeout = config.timing.election_max * limits::APPEND_TIMEOUT_FACTOR;
         let network = Network {
             cluster: cluster.clone(),
             peers: Arc::clone(&peers),
-            append_timeout: timeout,
+            timing: config.timing,
+            failure: failure.clone(),
         };
         let raft = Raft::new(
             config.id.get(),
@@ -148,6 +148,7 @@ impl Replica {
             timing: config.timing,
             clock: Clock::new(config.wall_clock),
             raft_metrics: raft.metrics(),
+            role: watch::Sender::default(),
             raft,
             log,
             secret_keys: Arc::new(SecretKeys::open(applied.store().dir())?),
@@ -417,7 +418,6 @@ fn spawn(
         Box::pin(members::monitor::poll_peers(Arc::clone(group))),
         Box::pin(members::monitor::refresh_condition(Arc::clone(group))),
         Box::pin(members::level::run(Arc::clone(group))),
-        Box::pin(raft::timers::run(Arc::clone(group.node()))),
         Box::pin(raft::watch(Arc::clone(group.node()))),
         Box::pin(tasks::ticker::run(Arc::clone(&group.requests))),
         Box::pin(tasks::log_time::run(Arc::clone(&group.requests))),

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Instant as _};
 use stint_codec::Origin;
@@ -341,14 +340,14 @@ impl Group {
 pub(crate) async fn run(group: Arc<Group>) {
     let node = group.node();
     let mut progress = node.applied.progress();
-    let mut server = node.raft.server_metrics();
+    let mut role = node.role.subscribe();
     let (mut is_busy, mut rounds) = (true, Rounds::default());
     loop {
         tokio::time::sleep(MEMBERSHIP_CHECK_INTERVAL).await;
         let is_open = tokio::select! {
             () = std::future::ready(()), if is_busy => true,
             changed = progress.changed() => changed.is_ok(),
-            changed = server.changed() => changed.is_ok(),
+            changed = role.changed() => changed.is_ok(),
         };
         if !is_open {
             return;

@@ -165,8 +165,9 @@ fn seems_behind(group: &Group, confirmed: &Position) -> bool {
 /// voted in that term and forgotten for whom.
 async fn catch_up_votes(group: &Group, leader_id: LeaderId, last_log_id: Option<LogId>) {
     let vote = Vote { leader_id, committed: false };
-    // The leadership transfer flag makes Raft accept the vote without waiting for the leader lease to expire.
-    let request = VoteRequest::<Types> { vote, last_log_id, leadership_transfer: true };
+    // A transfer from the known leader makes Raft accept the vote without waiting for that leader's lease to expire.
+    let leadership_transfer_from = group.node().vote().await;
+    let request = VoteRequest::<Types> { vote, last_log_id, leadership_transfer_from };
     if let Err(error) = group.node().raft.vote(request).await {
         tracing::warn!(%error, "cannot adopt a peer's higher vote");
     }

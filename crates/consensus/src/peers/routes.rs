@@ -1,7 +1,6 @@
 //! The address at which this replica dials each member. `members/addresses.rs` keeps it current.
 //!
-//! The membership is not enough: it cannot change without a quorum, and openraft keeps the address with which it has
-//! opened a replication stream.
+//! The membership is not enough: it cannot change without a quorum.
 
 use std::collections::BTreeMap;
 

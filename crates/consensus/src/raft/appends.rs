@@ -85,7 +85,7 @@ impl AckTracker {
 
 /// Ends a request stream when dropped, even if the transport never polls that stream again.
 ///
-/// openraft's request stream holds a lock while it waits for entries, and the next session needs that lock. HTTP/2
+/// openraft's request stream holds a lock while it reads entries, and the next session needs that lock. HTTP/2
 /// keeps a request body without polling it for as long as the peer's flow-control window is full.
 pub(crate) struct StreamGuard<S>(Arc<Mutex<Guarded<S>>>);
 

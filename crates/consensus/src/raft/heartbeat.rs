@@ -3,7 +3,7 @@
 //! They share one stream for as long as each is answered. A separate call for each heartbeat would cost more
 //! than everything else that an idle cluster does.
 
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use stint_proto::peer::v1 as pb;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,33 +23,20 @@ pub(crate) fn is_heartbeat_stream<T>(request: &Request<T>) -> bool {
     request.metadata().contains_key(HEADER)
 }
 
-/// Answers a heartbeat, even while the log waits for a slow disk.
+/// Answers a heartbeat, unless the disk has hung for [`APPEND_TIMEOUT_FACTOR`] election timeouts.
 ///
-/// openraft answers only after all earlier entries are synced. If jobs saturate the disks of a majority, the
-/// leader then loses its quorum, reads stall, and an election adds more syncs. But the answer to a heartbeat
-/// acknowledges no entries: it only confirms that the follower has not voted in a later term. A disk that
-/// hangs for [`APPEND_TIMEOUT_FACTOR`] election timeouts still makes the follower look unreachable.
+/// The answer acknowledges no new entries, so openraft does not wait for the disk. Reads therefore continue while
+/// jobs saturate the disks of a majority. But a follower that cannot write at all must look unreachable.
 pub(crate) async fn answer(
     node: &Node,
     heartbeat: AppendEntriesRequest<Types>,
-) -> Result<StreamAppendResult<Types>, Status> {
-    let (vote, position) = (heartbeat.vote, heartbeat.prev_log_id);
-    let without_disk = async {
-        // Give openraft time to answer first, because it also detects a log that has lost entries.
-        tokio::time::sleep(node.timing.heartbeat / 8).await;
-        let is_hung = node.log.longest_wait() >= node.timing.election_max * APPEND_TIMEOUT_FACTOR;
-        let follows = node.raft.with_raft_state(move |state| *state.vote_ref() == vote);
-        !is_hung && follows.await.unwrap_or(false)
-    };
-    let has_entries = !heartbeat.entries.is_empty();
-    tokio::select! {
-        biased;
-        answer = node.raft.append_entries(heartbeat) => {
-            let answer = answer.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
-            Ok(answer.into_stream_result(position, position))
-        }
-        true = without_disk, if !has_entries => Ok(Ok(position)),
+) -> Result<AppendResult<Types>, Status> {
+    let answer = node.raft.append_entries(heartbeat).await;
+    while node.log.longest_wait() >= node.timing.election_max * APPEND_TIMEOUT_FACTOR {
+        // The leader's timeout cancels this wait.
+        tokio::time::sleep(node.timing.heartbeat).await;
     }
+    answer.map_err(|fatal| Status::unavailable(fatal.to_string()))
 }
 
 /// A heartbeat stream with at most one request in flight.

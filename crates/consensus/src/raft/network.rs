@@ -1,4 +1,6 @@
 //! Implements openraft's network traits over gRPC.
+//!
+//! openraft waits for every call to end, however long that takes, so each needs its own timeout here.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -10,8 +12,8 @@ use openraft::OptionalSend;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, SnapshotResponse,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use stint_proto::peer::v1 as pb;
@@ -19,8 +21,9 @@ use stint_storage::StateStore;
 use tonic::{Request, Status};
 
 use crate::blocking::blocking;
-use crate::config::Member;
-use crate::limits::{SNAPSHOT_LOCK_TIMEOUT, SNAPSHOT_TIMEOUT};
+use crate::config::{Member, Timing};
+use crate::failure::Failure;
+use crate::limits::{APPEND_TIMEOUT_FACTOR, SNAPSHOT_LOCK_TIMEOUT, SNAPSHOT_TIMEOUT};
 use crate::peers::{Client, Lane, Peers};
 use crate::raft::appends::{AckTracker, StreamGuard};
 use crate::raft::heartbeat::Session;
@@ -38,8 +41,8 @@ type BoxedStream<'a, T> = futures_util::stream::BoxStream<'a, T>;
 pub(crate) struct Network {
     pub(crate) cluster: Bytes,
     pub(crate) peers: Arc<Peers>,
-    /// How long a follower may leave entries unacknowledged.
-    pub(crate) append_timeout: Duration,
+    pub(crate) timing: Timing,
+    pub(crate) failure: Failure,
 }
 
 impl Network {
@@ -49,7 +52,8 @@ impl Network {
             target,
             address: node.peer_address.clone(),
             peers: Arc::clone(&self.peers),
-            append_timeout: self.append_timeout,
+            timing: self.timing,
+            failure: self.failure.clone(),
             lane,
             session: None,
         }
@@ -78,7 +82,8 @@ pub(crate) struct PeerConnection {
     target: u64,
     address: String,
     peers: Arc<Peers>,
-    append_timeout: Duration,
+    timing: Timing,
+    failure: Failure,
     lane: Lane,
     /// The stream of the last heartbeat, if that succeeded.
     session: Option<Session>,
@@ -94,6 +99,18 @@ fn with_timeout<T>(message: T, limit: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(limit);
     request
+}
+
+/// Limits a whole call. A request's own timeout does not cover its wait for a connection.
+async fn within<T>(limit: Duration, call: impl Future<Output = Rpc<T>>) -> Rpc<T> {
+    let timed_out =
+        |_| Err(unreachable(&Status::deadline_exceeded("the peer did not answer in time")));
+    tokio::time::timeout(limit, call).await.unwrap_or_else(timed_out)
+}
+
+/// Returns the error that ends replication at shutdown. Its task keeps the log open for as long as it runs.
+fn shutting_down() -> Status {
+    Status::unavailable("this replica is shutting down")
 }
 
 impl PeerConnection {
@@ -153,10 +170,7 @@ impl PeerConnection {
 
     /// Sends a heartbeat on the existing stream, or on a new one. A timed-out heartbeat drops its stream, so
     /// that a later heartbeat cannot receive its response.
-    async fn heartbeat(
-        &mut self,
-        rpc: &AppendEntriesRequest<Types>,
-    ) -> Rpc<StreamAppendResult<Types>> {
+    async fn heartbeat(&mut self, rpc: &AppendEntriesRequest<Types>) -> Rpc<AppendResult<Types>> {
         let request = append_request(&self.cluster, self.target, rpc);
         if let Some(mut session) = self.session.take() {
             // The peer may have closed the stream or restarted, so fall through to a new stream on an error.
@@ -174,7 +188,7 @@ impl PeerConnection {
         &mut self,
         session: Session,
         answer: pb::AppendEntriesResponse,
-    ) -> Rpc<StreamAppendResult<Types>> {
+    ) -> Rpc<AppendResult<Types>> {
         let answer = append_answer(answer)?;
         if answer.is_ok() {
             self.session = Some(session);
@@ -188,7 +202,7 @@ impl PeerConnection {
             target: self.target,
             vote: Some(vote_to_wire(&rpc.vote)),
             last_log_id: rpc.last_log_id.as_ref().map(log_id_to_wire),
-            is_leader_transfer: rpc.leadership_transfer,
+            is_leader_transfer: rpc.leadership_transfer_from.is_some(),
         }
     }
 }
@@ -208,16 +222,21 @@ fn append_request(
     }
 }
 
-fn append_answer(answer: pb::AppendEntriesResponse) -> Rpc<StreamAppendResult<Types>> {
+fn append_answer(answer: pb::AppendEntriesResponse) -> Rpc<AppendResult<Types>> {
     use pb::append_entries_response::Result as Wire;
     let log_id = answer.log_id.as_ref().map(log_id_of);
     match answer.result {
         Some(Wire::Success(_)) => Ok(Ok(log_id)),
         Some(Wire::Conflict(_)) => match log_id {
-            Some(id) => Ok(Err(StreamAppendError::Conflict(id))),
+            Some(log_id) => {
+                let ids: Vec<_> = answer.conflict_hint.iter().map(log_id_of).collect();
+                // Older releases send no hint, and an empty one would mean an empty log.
+                let hint = (!ids.is_empty()).then(|| ConflictHint::new(ids));
+                Ok(Err(AppendError::Conflict { log_id, hint }))
+            }
             None => Err(unreachable(&Status::data_loss("the conflict response has no log id"))),
         },
-        Some(Wire::HigherVote(vote)) => Ok(Err(StreamAppendError::HigherVote(vote_of(&vote)))),
+        Some(Wire::HigherVote(vote)) => Ok(Err(AppendError::HigherVote(vote_of(&vote)))),
         None => Err(unreachable(&Status::data_loss("the append response is empty"))),
     }
 }
@@ -241,7 +260,7 @@ impl RaftNetworkV2<Types> for PeerConnection {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
+    ) -> Rpc<AppendResult<Types>> {
         let limit = option.hard_ttl();
         let request = append_request(&self.cluster, self.target, &rpc);
         let mut client = self.client(self.lane)?;
@@ -253,14 +272,14 @@ impl RaftNetworkV2<Types> for PeerConnection {
         let answer = tokio::time::timeout(limit, call)
             .await
             .unwrap_or_else(|_| Err(Status::deadline_exceeded("the append timed out")));
-        append_answer(self.log_result(answer)?).map(AppendEntriesResponse::from)
+        append_answer(self.log_result(answer)?)
     }
 
     fn stream_append<S>(
         &mut self,
         mut input: S,
         _option: RPCOption,
-    ) -> Boxed<'_, Rpc<BoxedStream<'_, Rpc<StreamAppendResult<Types>>>>>
+    ) -> Boxed<'_, Rpc<BoxedStream<'_, Rpc<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -268,13 +287,14 @@ impl RaftNetworkV2<Types> for PeerConnection {
             let heartbeats =
                 futures_util::stream::unfold((self, input), |(connection, mut input)| async move {
                     let rpc = input.next().await?;
-                    Some((connection.heartbeat(&rpc).await, (connection, input)))
+                    let answer =
+                        within(connection.timing.election_min, connection.heartbeat(&rpc)).await;
+                    Some((answer, (connection, input)))
                 });
             return Box::pin(std::future::ready(Ok(heartbeats.boxed())));
         }
         Box::pin(async move {
-            // openraft applies its backoff inside the request stream. Connecting before the first request
-            // arrives would retry a dead peer in a busy loop.
+            // A session may end without a request, and then needs no connection.
             let Some(first) = input.next().await else {
                 return Ok(futures_util::stream::empty().boxed());
             };
@@ -282,24 +302,33 @@ impl RaftNetworkV2<Types> for PeerConnection {
             let (guard, input) = StreamGuard::new(input);
             let requests = futures_util::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.map(move |rpc| append_request(&cluster, target, &rpc));
-            let (acks, timeout) = (AckTracker::default(), self.append_timeout);
+            let (acks, timeout) =
+                (AckTracker::default(), self.timing.election_max * APPEND_TIMEOUT_FACTOR);
             let requests = acks.track(requests);
             let mut client = self.client(self.lane)?;
             // A connection whose flow-control window is full may never even open the stream.
-            let opened = tokio::time::timeout(timeout, client.append_entries(requests)).await;
+            let opened = tokio::select! {
+                biased;
+                opened = tokio::time::timeout(timeout, client.append_entries(requests)) => opened,
+                () = self.failure.stopped() => return Err(unreachable(&shutting_down())),
+            };
             let answers = opened.unwrap_or_else(|_| {
                 Err(Status::deadline_exceeded("the peer accepts no new stream: its disk may hang"))
             });
             let answers = self.log_result(answers)?.into_inner();
-            let answers = futures_util::stream::unfold(
-                (answers, acks, guard),
-                move |(mut answers, acks, guard): (tonic::Streaming<_>, AckTracker, _)| async move {
-                    let answer = acks.next(&mut answers, timeout).await?;
-                    let answer =
-                        answer.map_err(|status| unreachable(&status)).and_then(append_answer);
-                    Some((answer, (answers, acks, guard)))
-                },
-            );
+            let state = Some((answers, acks, guard, Box::pin(self.failure.stopped())));
+            let answers = futures_util::stream::unfold(state, move |state| async move {
+                let (mut answers, acks, guard, mut stopped) = state?;
+                let answer = tokio::select! {
+                    biased;
+                    answer = acks.next(&mut answers, timeout) => answer?,
+                    () = &mut stopped => Err(shutting_down()),
+                };
+                let answer = answer.map_err(|status| unreachable(&status)).and_then(append_answer);
+                // A former leader reads the stream to its end, and would spin on an error that repeats.
+                let state = answer.is_ok().then_some((answers, acks, guard, stopped));
+                Some((answer, state))
+            });
             Ok(answers.boxed())
         })
     }
@@ -310,8 +339,8 @@ impl RaftNetworkV2<Types> for PeerConnection {
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
         let request = with_timeout(self.vote_request(&rpc), option.hard_ttl());
-        let answer = self.client(Lane::Control)?.vote(request).await;
-        vote_answer(self.log_result(answer)?.get_ref())
+        let call = async { self.log_result(self.client(Lane::Control)?.vote(request).await) };
+        vote_answer(within(option.hard_ttl(), call).await?.get_ref())
     }
 
     async fn pre_vote(
@@ -320,8 +349,8 @@ impl RaftNetworkV2<Types> for PeerConnection {
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
         let request = with_timeout(self.vote_request(&rpc), option.hard_ttl());
-        let answer = self.client(Lane::Control)?.pre_vote(request).await;
-        vote_answer(self.log_result(answer)?.get_ref())
+        let call = async { self.log_result(self.client(Lane::Control)?.pre_vote(request).await) };
+        vote_answer(within(option.hard_ttl(), call).await?.get_ref())
     }
 
     async fn full_snapshot(
@@ -379,7 +408,8 @@ impl RaftNetworkV2<Types> for PeerConnection {
             last_log_id: rpc.last_log_id().map(log_id_to_wire),
         };
         let request = with_timeout(request, option.hard_ttl());
-        let answer = self.client(Lane::Control)?.transfer_leader(request).await;
-        self.log_result(answer).map(|_| Ok(()))
+        let call =
+            async { self.log_result(self.client(Lane::Control)?.transfer_leader(request).await) };
+        within(option.hard_ttl(), call).await.map(|_| Ok(()))
     }
 }

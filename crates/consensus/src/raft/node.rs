@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use stint_core::WorkerId;
 use stint_proto::log::v1 as pb;
 use stint_storage::Counter;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::apply::applied::Applied;
@@ -29,11 +30,21 @@ use crate::peers::table::PeerTable;
 use crate::peers::warning::Notices;
 use crate::raft::leader_contact::{LeaderContact, LeaderOutage};
 use crate::raft::log_store::LogStore;
-use crate::raft_types::{Types, Vote, vote_of};
+use crate::raft_types::{LogId, Types, Vote, vote_of};
 use crate::secret_keys::SecretKeys;
 
 /// The status topic for warnings about disk corruption.
 const DAMAGE: &str = "damage";
+
+/// The part of the Raft state that background tasks wait for. Raft's own metrics change with every message.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Role {
+    pub(crate) is_leader: bool,
+    pub(crate) leader: Option<u64>,
+    pub(crate) term: u64,
+    /// The entry with the latest membership.
+    pub(crate) membership: Option<LogId>,
+}
 
 /// A replica's Raft instance, with its storage and connections.
 pub(crate) struct Node {
@@ -46,6 +57,7 @@ pub(crate) struct Node {
     pub(crate) raft: Raft<Types, StateMachine>,
     /// The Raft metrics. Read them through [`Self::metrics`].
     pub(crate) raft_metrics: WatchReceiverOf<Types, RaftMetrics<Types>>,
+    pub(crate) role: watch::Sender<Role>,
     pub(crate) log: LogStore,
     pub(crate) applied: Arc<Applied>,
     pub(crate) peers: Arc<Peers>,
@@ -65,6 +77,11 @@ impl Node {
     /// second time while holding it can deadlock.
     pub(crate) fn metrics(&self) -> impl Deref<Target = RaftMetrics<Types>> {
         self.raft_metrics.borrow_watched()
+    }
+
+    /// Returns the current vote, or `None` if Raft has stopped. The metrics have only the last durable one.
+    pub(crate) async fn vote(&self) -> Option<Vote> {
+        self.raft.with_raft_state(|state| *state.vote_ref()).await.ok()
     }
 
     /// Returns the ID and peer address of the known leader, or `None` if contact with it was lost.

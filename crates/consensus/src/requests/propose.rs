@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use openraft::errors::ClientWriteError;
+use openraft::raft::WriteOption;
 use stint_codec::{
     Origin, bytes_max, check_unstamped, decode_answer, encode_answer, encode_command, stamp,
     with_origin,
@@ -284,7 +285,9 @@ impl Requests {
         }
         let entries: Vec<_> =
             commands.into_iter().map(|command| Payload(stamp(at, &command))).collect();
-        let Ok(mut answers) = self.node.raft.client_write_many(entries).await else {
+        let Ok(mut answers) =
+            self.node.raft.client_write_many(entries, WriteOption::default()).await
+        else {
             // Raft has stopped and did not accept the batch. `failure` has the reason, and another replica
             // may lead.
             return vec![Proposed::NotLeader; count];

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use openraft::async_runtime::WatchReceiver as _;
 use stint_core::limits::BACKFILL_TICKS_PER_ENTRY_MAX;
 use stint_core::{Backfill, BackfillChange, BackfillTicks, Command};
 use stint_schedule::Timeline;
@@ -15,9 +14,9 @@ use crate::requests::handle::Requests;
 /// Runs until shutdown. It is apart from the ticker, so that reading history never delays a live tick.
 pub(crate) async fn run(requests: Arc<Requests>) {
     let mut progress = requests.node.applied.progress();
-    let mut server = requests.node.raft.server_metrics();
+    let mut role = requests.node.role.subscribe();
     loop {
-        let is_leader = server.borrow_and_update().state.is_leader();
+        let is_leader = role.borrow_and_update().is_leader;
         progress.borrow_and_update();
         let due: Vec<_> = {
             let view = requests.node.applied.read();
@@ -31,7 +30,7 @@ pub(crate) async fn run(requests: Arc<Requests>) {
             tokio::time::sleep(BACKFILL_CHECK_PAUSE).await;
             tokio::select! {
                 changed = progress.changed(), if is_leader => if changed.is_err() { return },
-                changed = server.changed() => if changed.is_err() { return },
+                changed = role.changed() => if changed.is_err() { return },
             }
         }
         let mut are_all_held = !due.is_empty();

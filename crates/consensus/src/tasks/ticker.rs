@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use openraft::async_runtime::WatchReceiver as _;
 use stint_core::{Command, Epoch, WorkerId, WorkerStatus};
 use stint_failpoint::failpoint;
 use tokio::time::Instant;
@@ -59,11 +58,11 @@ pub(crate) async fn run(requests: Arc<Requests>) {
     let mut invalid = crons::InvalidSchedules::new();
     let mut held_until = Instant::now();
     let mut progress = requests.node.applied.progress();
-    let mut server = requests.node.raft.server_metrics();
+    let mut role = requests.node.role.subscribe();
     let mut timers = disconnected::Timers::default();
     let (mut timers_checked, mut leads_since) = (Instant::now(), None);
     loop {
-        let is_leader = server.borrow_and_update().state.is_leader();
+        let is_leader = role.borrow_and_update().is_leader;
         let leads = is_leader && requests.node.leader_outage().is_none();
         let now = Instant::now();
         leads_since = leads.then(|| leads_since.unwrap_or(now));
@@ -97,7 +96,7 @@ pub(crate) async fn run(requests: Arc<Requests>) {
             () = tokio::time::sleep(pause) => {}
             // A new entry may have an earlier deadline.
             changed = progress.changed(), if leads => if changed.is_err() { return },
-            changed = server.changed() => if changed.is_err() { return },
+            changed = role.changed() => if changed.is_err() { return },
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use openraft::async_runtime::WatchReceiver as _;
 use stint_core::{AwaitedDay, Command, JobId, TeamName};
 
 use crate::error::Error;
@@ -12,11 +11,11 @@ use crate::requests::handle::Requests;
 
 /// Runs until shutdown.
 pub(crate) async fn run(requests: Arc<Requests>) {
-    let mut server = requests.node.raft.server_metrics();
+    let mut role = requests.node.role.subscribe();
     let mut progress = requests.node.applied.progress();
     let mut cursors = BTreeMap::new();
     loop {
-        let is_leader = server.borrow_and_update().state.is_leader();
+        let is_leader = role.borrow_and_update().is_leader;
         progress.borrow_and_update();
         if is_leader {
             check_round(&requests, &mut cursors).await;
@@ -25,7 +24,7 @@ pub(crate) async fn run(requests: Arc<Requests>) {
         if !is_leader || requests.node.applied.read().state.next_awaited_day(None).is_none() {
             tokio::select! {
                 changed = progress.changed(), if is_leader => if changed.is_err() { return },
-                changed = server.changed() => if changed.is_err() { return },
+                changed = role.changed() => if changed.is_err() { return },
             }
         }
     }
