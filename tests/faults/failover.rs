@@ -1,5 +1,6 @@
 //! Guarantees that hold when replicas die.
 
+mod early_election;
 mod event_buffer;
 mod followers;
 mod isolation;

@@ -1,8 +1,14 @@
 //! The limits, timeouts and intervals of this crate, each with its reason.
 
+mod elections;
 mod stored;
 
 use std::time::Duration;
+
+pub(crate) use self::elections::{
+    EARLY_ELECTION_GRACE, EARLY_ELECTION_RETRY_DELAY, HANDOVER_TIMEOUT, LEADER_RETRY_DELAY,
+    OUTAGE_TIMEOUT_FACTOR,
+};
 
 /// The size of the cache of decoded entries. Replication and apply read recent entries from it instead of
 /// from disk.
@@ -210,17 +216,6 @@ pub(crate) const SNAPSHOT_RESUME_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// How long a snapshot transfer waits for the previous one to end.
 pub(crate) const SNAPSHOT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The retry interval while waiting for a leader.
-pub(crate) const LEADER_RETRY_DELAY: Duration = Duration::from_millis(20);
-
-/// How many maximum election timeouts pass without leader contact before a replica reports no leader and
-/// fails requests immediately. A dead leader is replaced within two, and requests in that time wait for the
-/// new leader instead of failing.
-pub(crate) const OUTAGE_TIMEOUT_FACTOR: u32 = 5;
-
-/// How long a graceful shutdown waits for the next leader.
-pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How soon after applying an entry, which may be a renewal, the leader checks worker leases. Also the
 /// ticker's retry interval.

@@ -22,7 +22,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::members::group::Group;
-use crate::members::{authority, secret_keys};
+use crate::members::{authority, early_election, secret_keys};
 use crate::peer_service::checks::{
     check_cluster, check_disk, check_member, check_not_self, check_raft_request, check_vote_sender,
     denied,
@@ -168,6 +168,7 @@ impl PeerService {
         // A rejection ends the stream with an error status. The leader would treat a clean end as a pause.
         let refusal = Arc::new(OnceLock::new());
         let last_error = Arc::clone(&refusal);
+        let mut counted = None;
         let appends = request.into_inner().map(move |message| {
             let append = message.and_then(|message| {
                 check_raft_request(&receiver, sender, &message.cluster, message.target)
@@ -180,6 +181,11 @@ impl PeerService {
                     .and_then(|()| failpoint!("consensus::peer::append").map_err(failed))
                     .and_then(|()| append_of(message))
             });
+            if let Ok(append) = &append {
+                counted.get_or_insert_with(|| {
+                    receiver.node().leader_streams.open(append.vote.leader_id)
+                });
+            }
             // Rejections before admission are expected, so they are not logged.
             if let (Err(status), true) = (&append, *receiver.rollback.admitted.borrow()) {
                 log_refused_entries(status);
@@ -234,11 +240,14 @@ impl PeerService {
         let (sender, request) = (Sender::of(&request), request.get_ref());
         let group = self.authorize_raft(sender, &request.cluster, request.target)?;
         check_vote_sender(sender, request.vote.as_ref())?;
-        let request = vote_request(request)?;
+        let (is_early, request) = (request.is_leader_gone, vote_request(request)?);
         if let Some(refusal) = group.vote_refusal(&request) {
             return Ok(Response::new(vote_answer(&refusal)));
         }
-        let answer = group.node().raft.pre_vote(request).await.map_err(failed)?;
+        let mut answer = group.node().raft.pre_vote(request.clone()).await.map_err(failed)?;
+        if is_early && !answer.vote_granted {
+            answer.vote_granted = early_election::grants(group.node(), &request, &answer).await;
+        }
         Ok(Response::new(vote_answer(&answer)))
     }
 

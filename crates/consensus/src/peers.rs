@@ -101,6 +101,19 @@ impl Peers {
         self.client_at(peer, &self.routes.resolve(peer, recorded), lane)
     }
 
+    /// Returns whether a new connection to the peer is refused. A timeout or any other error is not a refusal.
+    pub(crate) async fn refuses_connections(&self, peer: u64, recorded: &str) -> bool {
+        let address = self.routes.resolve(peer, recorded);
+        let error = match &self.network {
+            Some(network) => {
+                let connected = tokio::time::timeout(TCP_TIMEOUT, network.connect(&address)).await;
+                connected.ok().and_then(Result::err)
+            }
+            None => connect_tcp(&address).await.err(),
+        };
+        error.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
     /// Drops the clients for addresses that their members do not have.
     pub(crate) fn close_unused(&self) {
         self.clients

@@ -4,6 +4,7 @@ pub(crate) mod appends;
 pub(crate) mod handover;
 pub(crate) mod heartbeat;
 pub(crate) mod leader_contact;
+pub(crate) mod leader_streams;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod node;

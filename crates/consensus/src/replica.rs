@@ -49,6 +49,7 @@ use crate::peers::table::PeerTable;
 use crate::peers::warning::WarningKind;
 use crate::peers::{Peers, inbound};
 use crate::raft::leader_contact::LeaderContact;
+use crate::raft::leader_streams::LeaderStreams;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
 use crate::raft::node::Node;
@@ -156,6 +157,7 @@ impl Replica {
             peers,
             peer_table: PeerTable::new(initial_members),
             leader_contact: LeaderContact::default(),
+            leader_streams: LeaderStreams::default(),
             leader_changes: Counter::default(),
             notices: Mutex::default(),
             failure,
@@ -418,6 +420,7 @@ fn spawn(
         Box::pin(members::monitor::poll_peers(Arc::clone(group))),
         Box::pin(members::monitor::refresh_condition(Arc::clone(group))),
         Box::pin(members::level::run(Arc::clone(group))),
+        Box::pin(members::early_election::run(Arc::clone(group))),
         Box::pin(raft::watch(Arc::clone(group.node()))),
         Box::pin(tasks::ticker::run(Arc::clone(&group.requests))),
         Box::pin(tasks::log_time::run(Arc::clone(&group.requests))),

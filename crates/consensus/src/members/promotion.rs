@@ -26,7 +26,8 @@ impl Rounds {
     pub(super) fn caught_up(&mut self, node: &Node) -> Vec<u64> {
         let metrics = node.metrics();
         let last = metrics.last_log_index.unwrap_or(0);
-        let learners: Vec<_> = metrics.membership_config.membership().learner_ids().collect();
+        let learners: Vec<_> =
+            metrics.membership_config.membership().non_write_voter_ids().collect();
         self.0.retain(|id, _| learners.contains(id));
         let duration_max = MEMBERSHIP_CHECK_INTERVAL + 2 * node.timing.election_max;
         let has_caught_up = |id: &u64| {

@@ -175,19 +175,19 @@ impl PeerConnection {
         if let Some(mut session) = self.session.take() {
             // The peer may have closed the stream or restarted, so fall through to a new stream on an error.
             if let Ok(answer) = session.request(request.clone()).await {
-                return self.finish_heartbeat(session, answer);
+                return self.finish_heartbeat(session, &answer);
             }
         }
         let result = Session::begin(self.client(self.lane)?, request).await;
         let (session, answer) = self.log_result(result)?;
-        self.finish_heartbeat(session, answer)
+        self.finish_heartbeat(session, &answer)
     }
 
     /// Decodes a heartbeat response. Keeps the stream only on success, since the peer closes it otherwise.
     fn finish_heartbeat(
         &mut self,
         session: Session,
-        answer: pb::AppendEntriesResponse,
+        answer: &pb::AppendEntriesResponse,
     ) -> Rpc<AppendResult<Types>> {
         let answer = append_answer(answer)?;
         if answer.is_ok() {
@@ -203,6 +203,7 @@ impl PeerConnection {
             vote: Some(vote_to_wire(&rpc.vote)),
             last_log_id: rpc.last_log_id.as_ref().map(log_id_to_wire),
             is_leader_transfer: rpc.leadership_transfer_from.is_some(),
+            is_leader_gone: false,
         }
     }
 }
@@ -222,7 +223,7 @@ fn append_request(
     }
 }
 
-fn append_answer(answer: pb::AppendEntriesResponse) -> Rpc<AppendResult<Types>> {
+fn append_answer(answer: &pb::AppendEntriesResponse) -> Rpc<AppendResult<Types>> {
     use pb::append_entries_response::Result as Wire;
     let log_id = answer.log_id.as_ref().map(log_id_of);
     match answer.result {
@@ -272,7 +273,7 @@ impl RaftNetworkV2<Types> for PeerConnection {
         let answer = tokio::time::timeout(limit, call)
             .await
             .unwrap_or_else(|_| Err(Status::deadline_exceeded("the append timed out")));
-        append_answer(self.log_result(answer)?)
+        append_answer(&self.log_result(answer)?)
     }
 
     fn stream_append<S>(
@@ -324,7 +325,8 @@ impl RaftNetworkV2<Types> for PeerConnection {
                     answer = acks.next(&mut answers, timeout) => answer?,
                     () = &mut stopped => Err(shutting_down()),
                 };
-                let answer = answer.map_err(|status| unreachable(&status)).and_then(append_answer);
+                let answer =
+                    answer.map_err(|status| unreachable(&status)).and_then(|it| append_answer(&it));
                 // A former leader reads the stream to its end, and would spin on an error that repeats.
                 let state = answer.is_ok().then_some((answers, acks, guard, stopped));
                 Some((answer, state))

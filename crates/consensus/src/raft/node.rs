@@ -29,6 +29,7 @@ use crate::peers::Peers;
 use crate::peers::table::PeerTable;
 use crate::peers::warning::Notices;
 use crate::raft::leader_contact::{LeaderContact, LeaderOutage};
+use crate::raft::leader_streams::LeaderStreams;
 use crate::raft::log_store::LogStore;
 use crate::raft_types::{LogId, Types, Vote, vote_of};
 use crate::secret_keys::SecretKeys;
@@ -65,6 +66,7 @@ pub(crate) struct Node {
     pub(crate) secret_keys: Arc<SecretKeys>,
     /// The time of the last contact with a leader.
     pub(crate) leader_contact: LeaderContact,
+    pub(crate) leader_streams: LeaderStreams,
     /// The number of observed leader changes.
     pub(crate) leader_changes: Counter,
     /// Warnings from other components of this process, by topic.

@@ -35,6 +35,7 @@ fn vote(cluster: [u8; 16], target: WorkerId) -> pb::VoteRequest {
         vote: Some(high_vote()),
         last_log_id: None,
         is_leader_transfer: true,
+        is_leader_gone: false,
     }
 }
 
