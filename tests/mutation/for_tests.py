@@ -6,6 +6,7 @@ cheapest checker that must detect the bug: a package and arguments for `cargo te
 
 HISTORY = ("stint-core", ["--test", "state", "history::"])
 MODEL = ("stint-commands", ["--test", "commands", "the_state_matches_the_model"])
+ELECTIONS = ("stint-simulation", ["--test", "seeds", "replaced_early"])
 
 
 def storage(name):
@@ -129,6 +130,12 @@ BUGS = [
      "        if self.node.raft.is_leader() {\n"
      "            return Ok(self.node.applied.read().applied.as_ref().map_or(0, |id| id.index));",
      consensus("reads::")),
+    ("a leader reads under its lease", "crates/consensus/src/requests/read.rs",
+     "ReadPolicy::ReadIndex", "ReadPolicy::LeaseRead", ELECTIONS),
+    ("a voter believes that the leader is gone", "crates/consensus/src/members/early_election.rs",
+     "&& is_gone(node, answer.vote).await", "&& (is_gone(node, answer.vote).await || true)", ELECTIONS),
+    ("a rolled-back replica campaigns early", "crates/consensus/src/members/early_election.rs",
+     "&& group.missing_entries().await.is_none()", "", ELECTIONS),
     ("messages from another cluster are accepted", "crates/consensus/src/peer_service/checks.rs",
      "    if cluster == group.node().cluster.as_ref() {\n        return Ok(());",
      "    if cluster.len() == group.node().cluster.len() {\n        return Ok(());",

@@ -21,6 +21,8 @@ pub(crate) enum Fault {
     CutOneWay(usize, usize),
     /// Partitions a host from all others, including clients.
     Isolate(usize),
+    /// Resets and refuses the connections between a replica and these peers, to which it then looks dead.
+    Reject { host: usize, peers: Vec<usize> },
     /// Holds messages between two hosts and then delivers them all at once.
     Hold(usize, usize),
     /// Raises the maximum message latency to this many milliseconds.
@@ -52,7 +54,7 @@ pub(crate) enum Fault {
 }
 
 /// The base weight of each fault, indexed like the match arms of [`Fault::generate`].
-const WEIGHTS: [u64; 17] = [3, 1, 4, 2, 2, 1, 2, 1, 1, 2, 3, 2, 2, 2, 3, 2, 3];
+const WEIGHTS: [u64; 18] = [3, 1, 4, 2, 2, 1, 2, 1, 1, 2, 3, 2, 2, 2, 3, 2, 3, 3];
 
 /// The fault mix of one seed. Varying it per seed produces situations that a uniform mix would rarely reach.
 #[derive(Debug)]
@@ -137,6 +139,11 @@ impl Fault {
             // Only initial members: the fourth replica may not have joined when its disk is copied.
             14 => Self::Rollback(first % INITIAL_MEMBERS),
             15 => Self::HungDisk(first),
+            16 if rng.one_in(3) => Self::Reject { host: first, peers: vec![second] },
+            16 => Self::Reject {
+                host: first,
+                peers: (0..index(hosts)).filter(|peer| *peer != first).collect(),
+            },
             _ => {
                 let offset_ms = i64::try_from(rng.between(200, 3_600_000)).unwrap_or(0);
                 let by_ms = if rng.one_in(2) { offset_ms } else { -offset_ms };
@@ -170,12 +177,13 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 48] = [
+pub(crate) const KINDS: [&str; 49] = [
     "power cut",
     "kill",
     "cut",
     "one-way cut",
     "isolation",
+    "rejection",
     "hold",
     "slow network",
     "slow disk",
@@ -229,6 +237,7 @@ pub(crate) fn kind(fault: &Fault) -> &'static str {
         Fault::Cut(..) => "cut",
         Fault::CutOneWay(..) => "one-way cut",
         Fault::Isolate(_) => "isolation",
+        Fault::Reject { .. } => "rejection",
         Fault::Hold(..) => "hold",
         Fault::SlowNetwork(_) => "slow network",
         Fault::SlowDisk(..) => "slow disk",

@@ -150,6 +150,7 @@ impl FaultInjector {
                     sim.partition(self.name(*target), other);
                 }
             }
+            Fault::Reject { host, peers } => self.reject(*host, peers, true),
             Fault::Hold(target, other) => sim.hold(self.name(*target), self.name(*other)),
             Fault::Loss(target, other) => {
                 sim.set_link_fail_rate(self.name(*target), self.name(*other), LOSS);
@@ -201,6 +202,22 @@ impl FaultInjector {
         }
     }
 
+    fn reset_sync_time(&self, index: usize) {
+        self.host(index).inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
+    }
+
+    fn reject(&self, host: usize, peers: &[usize], is_rejected: bool) {
+        let rejected = &mut self.trace.observations().firewall.rejected;
+        for (from, to) in peers.iter().flat_map(|peer| [(host, *peer), (*peer, host)]) {
+            let route = (self.name(from), self.name(to));
+            if is_rejected {
+                rejected.insert(route);
+            } else {
+                rejected.remove(&route);
+            }
+        }
+    }
+
     fn freeze(&self, sim: &Sim<'_>, index: usize, is_frozen: bool) {
         let Some(host) = self.host(index) else { return };
         host.sim_disk.set_frozen(is_frozen);
@@ -232,6 +249,9 @@ impl FaultInjector {
         let Some(host) = self.hosts.get(index) else { return Ok(()) };
         host.sim_disk.kill()?;
         sim.crash(host.name.as_str());
+        if !is_power_cut {
+            self.trace.observations().firewall.closed.insert(host.name.clone());
+        }
         host.sim_disk.recover(is_power_cut)
     }
 
@@ -250,6 +270,7 @@ impl FaultInjector {
                     sim.repair(self.name(*target), other);
                 }
             }
+            Fault::Reject { host, peers } => self.reject(*host, peers, false),
             Fault::Hold(target, other) => sim.release(self.name(*target), self.name(*other)),
             Fault::Loss(target, other) => {
                 sim.set_link_fail_rate(self.name(*target), self.name(*other), 0.0);
@@ -262,13 +283,9 @@ impl FaultInjector {
             Fault::SlowReplica(target, _) | Fault::Overload(target, _) => {
                 self.trace.observations().overloaded.remove(&self.name(*target));
                 self.slow_down(sim, *target, self.profile.latency_ms);
-                self.host(*target)
-                    .inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
+                self.reset_sync_time(*target);
             }
-            Fault::SlowDisk(target, _) => {
-                self.host(*target)
-                    .inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
-            }
+            Fault::SlowDisk(target, _) => self.reset_sync_time(*target),
             Fault::HungDisk(target) => {
                 self.host(*target).inspect(|host| host.sim_disk.set_frozen(false));
             }

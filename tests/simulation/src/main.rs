@@ -2,7 +2,8 @@
 //!
 //! `STINT_SIM_SEED=7 simulate` checks the guarantees for seed 7. `--trace` also prints every event, `--quiet`
 //! disables fault injection, and `--kinds` only lists the kinds of faults. `STINT_SIM_LOG` is a filter for
-//! the replicas' logs, and `STINT_SIM_DIR` is the directory for their disks.
+//! the replicas' logs, and `STINT_SIM_DIR` is the directory for their disks. `--elections` runs scripted faults
+//! instead of random ones.
 //!
 //! `--loop` spins forever and `--wait` blocks forever, to test how stuck seeds are reported.
 //! `STINT_SIM_CPU_SECONDS` overrides the CPU time limit.
@@ -15,7 +16,9 @@
 mod audit;
 mod client;
 mod disk;
+mod elections;
 mod fault;
+mod firewall;
 mod injector;
 mod net;
 mod observer;
@@ -61,6 +64,10 @@ fn main() -> ExitCode {
     }
     if let Ok(filter) = std::env::var("STINT_SIM_LOG") {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+    }
+    if has_flag("--elections") {
+        elections::run(seed);
+        return ExitCode::SUCCESS;
     }
     let plan = scenario::Plan {
         seed,

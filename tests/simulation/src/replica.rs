@@ -128,7 +128,7 @@ impl Host {
         let identity = Identity { replica: self.id.get(), cluster: CLUSTER };
         let store = Store::open_on(&self.sim_disk.dir(), identity, &self.sim_disk.disk())?;
         self.check_vote(&store)?;
-        let peer_listener = net::listener(PEER_PORT).await?;
+        let peer_listener = net::peer_listener(PEER_PORT, &self.name, &self.trace).await?;
         self.join(&store, &peer_listener).await?;
         let skew = Arc::clone(&self.skew_ms);
         let config = Config {

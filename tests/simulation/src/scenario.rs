@@ -55,10 +55,7 @@ pub(crate) struct Plan {
 
 /// Runs the simulation and returns its trace, which includes any violations.
 pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
-    let dir = match std::env::var_os("STINT_SIM_DIR") {
-        Some(dir) => TempDir::new_in(dir)?,
-        None => TempDir::new()?,
-    };
+    let dir = data_dir()?;
     let trace = Trace::default();
     {
         let mut observations = trace.observations();
@@ -66,14 +63,7 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
         (observations.epoch, observations.lease) = (Timestamp::from_ms(EPOCH_MS), lease());
         (observations.may_fail, observations.may_drop_tombstones) = (true, true);
     }
-    let mut sim = turmoil::Builder::new()
-        .simulation_duration(FAULT_PHASE + RECOVERY_MAX + Duration::from_mins(1))
-        .min_message_latency(Duration::from_micros(200))
-        .max_message_latency(Duration::from_millis(LATENCY_MS))
-        .tcp_capacity(1 << 16)
-        .rng_seed(plan.seed)
-        .enable_tokio_io()
-        .build();
+    let mut sim = new_sim(plan.seed);
     set_clock(Duration::ZERO)?;
     let mut rng = Rng::stream(plan.seed, 2);
     let changes = if plan.has_faults { Changes::generate(&mut rng) } else { Changes::default() };
@@ -118,6 +108,23 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
         trace.violation(violation);
     }
     Ok(trace)
+}
+
+/// Creates the directory for all disks.
+pub(crate) fn data_dir() -> io::Result<TempDir> {
+    std::env::var_os("STINT_SIM_DIR").map_or_else(TempDir::new, TempDir::new_in)
+}
+
+/// Creates a fast network without hosts.
+pub(crate) fn new_sim(seed: u64) -> Sim<'static> {
+    turmoil::Builder::new()
+        .simulation_duration(FAULT_PHASE + RECOVERY_MAX + Duration::from_mins(1))
+        .min_message_latency(Duration::from_micros(200))
+        .max_message_latency(Duration::from_millis(LATENCY_MS))
+        .tcp_capacity(1 << 16)
+        .rng_seed(seed)
+        .enable_tokio_io()
+        .build()
 }
 
 /// Starts the clients, the operator and the auditor.
@@ -226,7 +233,7 @@ fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, retention: LogRetention) -> V
 }
 
 /// Sets the simulated wall clock for the whole process.
-fn set_clock(elapsed: Duration) -> io::Result<()> {
+pub(crate) fn set_clock(elapsed: Duration) -> io::Result<()> {
     let nanoseconds = i64::from(elapsed.subsec_nanos());
     let seconds = i64::try_from(EPOCH_MS / 1_000 + elapsed.as_secs()).unwrap_or(0);
     Ok(clock_settime(ClockId::CLOCK_REALTIME, TimeSpec::new(seconds, nanoseconds))?)

@@ -12,6 +12,7 @@ use stint_checkers::History;
 use stint_core::Event;
 
 use crate::fault::KINDS;
+use crate::firewall::Firewall;
 
 /// A shared handle to everything observed so far.
 #[derive(Debug, Clone, Default)]
@@ -33,6 +34,7 @@ pub(crate) struct Observations {
     pub(crate) faults: BTreeMap<&'static str, u64>,
     /// The hosts that are overloaded now.
     pub(crate) overloaded: BTreeSet<String>,
+    pub(crate) firewall: Firewall,
     /// How many applied states were compared with the first one seen at their index.
     pub(crate) compared: u64,
     /// All violations found so far.

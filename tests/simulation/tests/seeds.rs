@@ -121,6 +121,15 @@ fn stuck_seed_is_reported() {
 }
 
 #[test]
+fn only_a_leader_that_is_gone_is_replaced_early() {
+    let first = number("STINT_SIM_SEED").unwrap_or(1);
+    for seed in first..first + number("STINT_SIM_SEEDS").unwrap_or(1) {
+        let SeedResult { passed, output } = simulate(seed, &["--elections"]);
+        assert!(passed, "STINT_SIM_SEED={seed}: {}", String::from_utf8_lossy(&output));
+    }
+}
+
+#[test]
 fn promises_hold_in_reproducible_simulations() {
     let mut seeds: VecDeque<u64> = match number("STINT_SIM_SEED") {
         Some(seed) => [seed].into(),

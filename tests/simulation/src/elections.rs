@@ -1,0 +1,160 @@
+//! Scripted faults that check when a leader is replaced, and when it is not. Simulated time makes the bounds exact.
+
+mod cluster;
+
+use std::time::Duration;
+
+use stint_consensus::Timing;
+
+use self::cluster::Cluster;
+
+/// The longest failover that counts as early. Raft's own election starts no sooner than 750 ms after a fault.
+const EARLY: Duration = Duration::from_millis(300);
+/// Long enough for an early election, and too short for one by timeout.
+const BRIEF: Duration = Duration::from_millis(350);
+/// Long enough for an election by timeout.
+const LONG: Duration = Duration::from_millis(1_500);
+
+/// Runs all scripts, and panics at the first failure.
+pub(crate) fn run(seed: u64) {
+    let mut three = Cluster::start(seed, 3);
+    a_killed_leader_is_replaced_early(&mut three);
+    the_longest_log_wins(&mut three);
+    a_minority_cannot_depose_the_leader(&mut three);
+    resets_alone_cause_no_election(&mut three);
+    refusals_alone_cause_no_election(&mut three);
+    a_silent_leader_keeps_its_timeout(&mut three);
+    a_rejected_leader_serves_no_stale_read(&mut three);
+    reads_outlast_slow_disks_but_not_hung_ones(&mut three);
+    a_rolled_back_replica_does_not_campaign(&mut three);
+    drop(three);
+
+    let mut five = Cluster::start(seed, 5);
+    a_killed_leader_is_replaced_early(&mut five);
+    the_longest_log_wins(&mut five);
+    a_minority_cannot_depose_the_leader(&mut five);
+    a_silent_voter_does_not_delay_the_election(&mut five);
+}
+
+fn a_killed_leader_is_replaced_early(cluster: &mut Cluster) {
+    let (leader, _) = cluster.settle();
+    cluster.kill(leader);
+    assert_early_election(cluster);
+}
+
+fn the_longest_log_wins(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    let lagging = *followers.last().expect("there are followers");
+    cluster.disk(lagging).set_free(Some(0));
+    cluster.run_for(LONG);
+    cluster.kill(leader);
+    cluster.disk(lagging).set_free(None);
+    assert_early_election(cluster);
+}
+
+fn a_silent_voter_does_not_delay_the_election(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    cluster.silence(followers.last().expect("there are followers"));
+    cluster.kill(leader);
+    assert_early_election(cluster);
+}
+
+fn a_minority_cannot_depose_the_leader(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    // With equal logs and the highest IDs, only the other voters' own checks stop these followers.
+    cluster.pause_writes();
+    for follower in followers.iter().skip(followers.len() / 2) {
+        cluster.reject(leader, follower);
+        cluster.reject(follower, leader);
+    }
+    assert_no_election(cluster, LONG);
+}
+
+fn resets_alone_cause_no_election(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    for follower in followers {
+        cluster.reject(leader, follower);
+    }
+    assert_no_election(cluster, BRIEF);
+}
+
+fn refusals_alone_cause_no_election(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    cluster.pause_writes();
+    // One follower also loses its streams, so that it asks the other.
+    cluster.reject(leader, followers.last().expect("there are followers"));
+    for follower in followers {
+        cluster.reject(follower, leader);
+    }
+    assert_no_election(cluster, LONG);
+}
+
+fn a_silent_leader_keeps_its_timeout(cluster: &mut Cluster) {
+    let (leader, _) = cluster.settle();
+    cluster.silence(leader);
+    assert_no_election(cluster, Timing::default().election_max);
+    cluster.time_to_write_in_new_term();
+}
+
+/// The detection is wrong here: the leader is alive, and its lease is still valid when its successor commits.
+fn a_rejected_leader_serves_no_stale_read(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    for follower in followers {
+        cluster.reject(leader, follower);
+        cluster.reject(follower, leader);
+    }
+    let took = cluster.time_to_write_in_new_term();
+    // An idle connection is reset only with the next heartbeat.
+    assert!(took < EARLY + Timing::default().heartbeat, "the failover took {took:?}");
+    cluster.run_for(BRIEF);
+}
+
+fn reads_outlast_slow_disks_but_not_hung_ones(cluster: &mut Cluster) {
+    let (_, followers) = cluster.settle();
+    for follower in followers {
+        cluster.disk(follower).set_frozen(true);
+    }
+    assert_no_election(cluster, LONG);
+    assert!(cluster.serves_reads_within(BRIEF), "slow disks stop reads");
+    cluster.run_for(3 * LONG);
+    assert!(!cluster.serves_reads_within(BRIEF), "followers with hung disks answer heartbeats");
+}
+
+/// Both followers lack committed entries, and the one with the longer log had acknowledged them.
+fn a_rolled_back_replica_does_not_campaign(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    let &[lagging, victim] = followers.as_slice() else { panic!("followers: {followers:?}") };
+    // A replica with a full disk accepts heartbeats, but no entries.
+    cluster.disk(lagging).set_free(Some(0));
+    cluster.run_for(LONG);
+    cluster.kill(victim);
+    cluster.disk(victim).copy().expect("the disk can be copied");
+    cluster.restart(victim);
+    cluster.run_for(LONG);
+    cluster.kill(victim);
+    cluster.disk(victim).roll_back().expect("the copy exists");
+    cluster.disk(victim).set_free(Some(0));
+    cluster.restart(victim);
+    cluster.run_for(BRIEF);
+
+    cluster.kill(leader);
+
+    assert_no_election(cluster, LONG);
+    cluster.settle();
+}
+
+#[track_caller]
+fn assert_early_election(cluster: &mut Cluster) {
+    let term = cluster.term();
+    let took = cluster.time_to_write_in_new_term();
+    assert!(took < EARLY, "the failover took {took:?}");
+    cluster.run_for(BRIEF);
+    assert_eq!(cluster.term(), term + 1, "one election is enough");
+}
+
+#[track_caller]
+fn assert_no_election(cluster: &mut Cluster, length: Duration) {
+    let term = cluster.term();
+    cluster.run_for(length);
+    assert_eq!(cluster.term(), term, "an election has started");
+}
