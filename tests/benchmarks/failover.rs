@@ -8,7 +8,7 @@ use crate::support::program::stint;
 use crate::support::{Cluster, Options, percentile, print, wait_for};
 
 /// Targets for the interruption after the leader is killed.
-const KILLED_P50: Duration = Duration::from_millis(1_200);
+const KILLED_P50: Duration = Duration::from_millis(333);
 const KILLED_P99: Duration = Duration::from_secs(3);
 
 /// Target for the interruption during a planned leadership transfer.
