@@ -8,6 +8,7 @@ mod joining;
 mod leaving;
 mod names;
 mod placement;
+mod reuse;
 
 use serde_json::Value;
 

@@ -5,6 +5,12 @@ use std::{fs, io};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+mod counters;
+mod open;
+
+pub(crate) use counters::value;
+pub(crate) use open::OpenGroup;
+
 /// The empty child that marks the cgroup of a finished run whose background processes may stay.
 const RELEASED: &str = "released";
 
@@ -56,28 +62,43 @@ impl Group {
         self.add(member);
     }
 
-    /// Creates the cgroup, and moves this process to the guardians' cgroup.
-    pub fn create(&self) -> io::Result<()> {
+    /// Changes the name of the cgroup in this description.
+    pub fn set_name(&mut self, name: &str) {
+        for member in &mut self.members {
+            member.dir.set_file_name(name);
+        }
+        for (file, _) in &mut self.settings {
+            if let Some((dir, file_name)) = file.parent().zip(file.file_name()) {
+                *file = dir.with_file_name(name).join(file_name);
+            }
+        }
+    }
+
+    /// Moves this process to the guardians' cgroup.
+    pub(crate) fn join_guardians(&self) -> io::Result<()> {
         for guardian_dir in &self.guardian_dirs {
             // An empty cgroup may have been removed in the meantime.
             fs::create_dir_all(guardian_dir)?;
             fs::write(guardian_dir.join("cgroup.procs"), "0")?;
         }
-        for member in &self.members {
-            fs::create_dir_all(&member.dir)?;
-        }
-        for (file, value) in &self.settings {
+        Ok(())
+    }
+
+    /// Creates the cgroup, and applies its settings.
+    pub fn create(&self) -> io::Result<()> {
+        self.members.iter().try_for_each(|member| self.create_member(member))
+    }
+
+    fn create_member(&self, member: &Member) -> io::Result<()> {
+        fs::create_dir_all(&member.dir)?;
+        for (file, value) in self.settings.iter().filter(|(file, _)| file.starts_with(&member.dir))
+        {
             // A kernel without swap accounting has no file for the swap limit.
             if file.exists() {
                 fs::write(file, value)?;
             }
         }
         Ok(())
-    }
-
-    /// Moves this process into the run's cgroup.
-    pub fn join(&self) -> io::Result<()> {
-        self.members.iter().try_for_each(|member| fs::write(member.dir.join("cgroup.procs"), "0"))
     }
 
     /// Moves another process into the run's cgroup.

@@ -14,6 +14,7 @@ use rustix::process::{
 };
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 
+use crate::cgroup::OpenGroup;
 use crate::launch::{Account, Launch, Limits};
 use crate::wire::{self, Report};
 
@@ -25,12 +26,18 @@ const OOM_SCORE: &str = "1000";
 
 /// Forks the job's process into its own process group. The returned socket delivers the reason if the start
 /// fails, and closes without a message once `exec` succeeds.
-pub(crate) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
+pub(crate) fn spawn(launch: &Launch, cgroup: &OpenGroup) -> io::Result<(OwnedFd, Pid)> {
     let (ours, theirs) = wire::pair()?;
     let guardian = getpid();
+    // The child does as little as possible, because each page that it touches costs a fault.
+    let mut command = Command::new(&launch.program);
+    command.arg0(&launch.name).args(&launch.arguments).env_clear().envs(&launch.environment);
     let Fork::Parent(child_pid) = fork()? else {
         drop(ours);
-        let reason = exec_job(launch, guardian);
+        let reason = match prepare(launch, cgroup, guardian) {
+            Ok(()) => format!("cannot start \"{}\": {}", launch.name, command.exec()),
+            Err(reason) => reason,
+        };
         // Ignore errors: if the guardian is gone, nothing reads the reason.
         wire::send_packet(&theirs, &Report::Failed(reason).encode(), true).ok();
         std::process::exit(1);
@@ -43,21 +50,10 @@ pub(crate) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     Ok((ours, pid))
 }
 
-/// Executes the job's program. Returns only on failure, with the reason.
-fn exec_job(launch: &Launch, guardian: Pid) -> String {
-    let name = &launch.name;
-    match prepare(launch, guardian) {
-        Ok(mut command) => format!("cannot start \"{name}\": {}", command.exec()),
-        Err(reason) => reason,
-    }
-}
-
-fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
+fn prepare(launch: &Launch, cgroup: &OpenGroup, guardian: Pid) -> Result<(), String> {
     setpgid(None, None).ok();
     let dir = &launch.working_dir;
-    let mut command = Command::new(&launch.program);
-    command.arg0(&launch.name).args(&launch.arguments).env_clear().envs(&launch.environment);
-    launch.cgroup.join().map_err(|error| format!("cannot join the cgroup: {error}"))?;
+    cgroup.join().map_err(|error| format!("cannot join the cgroup: {error}"))?;
     // Raising the score needs no privilege, so this fails only without `/proc`.
     fs::write("/proc/self/oom_score_adj", OOM_SCORE).ok();
     apply_limits(launch.limits)?;
@@ -85,7 +81,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
         // Set this last, because this process's own allocations may fail from here on.
         set_rlimit(Resource::As, bytes, bytes)?;
     }
-    Ok(command)
+    Ok(())
 }
 
 fn apply_limits(limits: Limits) -> Result<(), String> {

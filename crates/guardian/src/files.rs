@@ -1,7 +1,10 @@
-//! Sets up the guardian's file descriptors.
+//! Sets up the guardian's file descriptors, and rereads the kernel's files that it keeps open.
 
-use std::os::fd::{AsRawFd as _, OwnedFd, RawFd};
-use std::{fs, io};
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsFd, AsRawFd as _, BorrowedFd, OwnedFd, RawFd};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
 use rustix::fs::{Mode, OFlags};
 
@@ -35,4 +38,41 @@ pub(crate) fn redirect_stdio_to_null() -> io::Result<()> {
     rustix::stdio::dup2_stdin(&null)?;
     rustix::stdio::dup2_stdout(&null)?;
     Ok(rustix::stdio::dup2_stderr(&null)?)
+}
+
+/// An open file of the kernel, and its contents when it was opened.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    file: File,
+    contents: Vec<u8>,
+}
+
+impl Snapshot {
+    pub(crate) fn take(path: &Path) -> Option<Self> {
+        let file = File::open(path).ok()?;
+        Some(Self { contents: read_from_start(&file).ok()?, file })
+    }
+
+    /// Returns whether the file still has the same contents.
+    pub(crate) fn is_current(&self) -> bool {
+        read_from_start(&self.file).is_ok_and(|contents| contents == self.contents)
+    }
+}
+
+impl AsFd for Snapshot {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.file.as_fd()
+    }
+}
+
+/// Reads a whole file. The kernel generates the contents again for each read at offset 0.
+pub(crate) fn read_from_start(file: &File) -> io::Result<Vec<u8>> {
+    let (mut contents, mut buffer) = (Vec::new(), [0; 2_048]);
+    loop {
+        let count = file.read_at(&mut buffer, u64::try_from(contents.len()).unwrap_or(u64::MAX))?;
+        if count == 0 {
+            return Ok(contents);
+        }
+        contents.extend_from_slice(buffer.get(..count).unwrap_or_default());
+    }
 }

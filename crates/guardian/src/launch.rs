@@ -23,6 +23,8 @@ pub struct Launch {
     pub account: Option<Account>,
     pub limits: Limits,
     pub cgroup: Group,
+    /// Whether the guardian may keep the cgroup for a later launch that describes the same one.
+    pub may_keep_cgroup: bool,
     /// Whether the run gets a PID namespace.
     pub has_pid_namespace: bool,
     /// Whether the worker may release the processes that outlive the first one.
@@ -68,6 +70,7 @@ impl Launch {
             account,
             limits,
             cgroup,
+            may_keep_cgroup,
             has_pid_namespace,
             leaves_background,
             last_pid,
@@ -102,6 +105,7 @@ impl Launch {
             writer.path(file);
             writer.text(value);
         });
+        writer.number(u64::from(*may_keep_cgroup));
         writer.number(u64::from(*has_pid_namespace));
         writer.number(u64::from(*leaves_background));
         writer.number(u64::from(*last_pid));
@@ -145,6 +149,7 @@ impl Launch {
                 })?,
                 settings: reader.list(|reader| Some((reader.path()?, reader.text()?)))?,
             },
+            may_keep_cgroup: reader.number()? == 1,
             has_pid_namespace: reader.number()? == 1,
             leaves_background: reader.number()? == 1,
             last_pid: reader.number_u32()?,
@@ -253,6 +258,7 @@ mod tests {
             account: None,
             limits: Limits::default(),
             cgroup: Group::default(),
+            may_keep_cgroup: false,
             has_pid_namespace: false,
             leaves_background: false,
             last_pid: 4711,
@@ -274,6 +280,7 @@ mod tests {
                 ],
                 settings: vec![("/a/pids.max".into(), "5".to_owned())],
             },
+            may_keep_cgroup: true,
             has_pid_namespace: true,
             leaves_background: true,
             container: Some(ContainerRef { socket: "/s".into(), name: "n".to_owned() }),

@@ -12,7 +12,8 @@
 //!
 //! The guardian is a small executable and does not handle the run's output. It forks to execute
 //! the job's program (`exec`). Starting it costs more than a short job, so it is reused after a run that
-//! ended on its own. A preloaded process executes the guardian itself, after forking the job's process, and passes that
+//! ended on its own, where possible with its cgroup (`cgroup/open`) and its mounts (`pids/mounts`).
+//! A preloaded process executes the guardian itself, after forking the job's process, and passes that
 //! child's PID as a second argument.
 //!
 //! A hung disk may be why the lease was lost, so it must not delay the kill. The guardian therefore never
@@ -118,10 +119,7 @@ fn guard(is_dedicated: bool) -> ExitCode {
                 return ExitCode::SUCCESS;
             }
             Ok(None) => return ExitCode::SUCCESS,
-            Err(reason) => {
-                launch.cgroup.remove();
-                format!("the guardian cannot {reason}")
-            }
+            Err(reason) => format!("the guardian cannot {reason}"),
         },
         Err(reason) => reason,
     };

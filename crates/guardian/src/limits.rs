@@ -33,6 +33,10 @@ pub(crate) const CGROUP_TRIES: usize = 3;
 /// The pause between attempts to remove a cgroup.
 pub(crate) const CGROUP_PAUSE: Duration = Duration::from_millis(2);
 
+/// The most memory that may stay charged to a cgroup that is kept for another run, and so the most that it can add to
+/// that run's peak. It cannot be zero, because the kernel charges 256 KiB in advance for each CPU.
+pub(crate) const KEPT_CGROUP_BYTES_MAX: u64 = 1 << 20;
+
 /// The timeout of a quick request to the container engine.
 pub const ENGINE_QUICK_TIMEOUT: Duration = Duration::from_secs(10);
 

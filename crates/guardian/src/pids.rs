@@ -8,29 +8,29 @@
 //! A worker that is not root does not create a user namespace to get a PID namespace. Other users' files
 //! would appear to belong to `nobody`, which `ssh` rejects, and `sudo` would not work.
 
-use std::ffi::CStr;
-use std::fs::{self, File};
 use std::io;
 use std::os::fd::OwnedFd;
 
 use fork::{Fork, fork};
-use nix::sched::{CloneFlags, setns, unshare};
+use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{Signal as NixSignal, kill};
-use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
-use rustix::process::{
-    Pid, Signal, WaitOptions, chroot, fchdir, set_parent_process_death_signal, setsid, waitpid,
-};
+use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal, setsid, waitpid};
 
 use crate::clock::Boottime;
 use crate::kill_timer::KillTimer;
 use crate::wire::{self, Order};
+
+mod mounts;
+
+pub(crate) use mounts::Mounts;
 
 /// Forks into a new PID namespace. Returns the kill timer in the child, which is PID 1. In the parent,
 /// returns `None` after the namespace is gone.
 pub(crate) fn enter(until: Boottime, last_pid: u32) -> Result<Option<KillTimer>, String> {
     let (outside, inside) = wire::pair().map_err(|error| format!("create sockets: {error}"))?;
     let kill_timer = KillTimer::killing(until)?;
-    unshare(CloneFlags::CLONE_NEWPID).map_err(|error| unshare_error("PID namespace", error))?;
+    unshare(CloneFlags::CLONE_NEWPID)
+        .map_err(|error| format!("create a PID namespace: {}", io::Error::from(error)))?;
     match fork().map_err(|error| format!("start a process: {error}"))? {
         Fork::Parent(guardian_pid) => {
             drop(inside);
@@ -48,7 +48,7 @@ pub(crate) fn enter(until: Boottime, last_pid: u32) -> Result<Option<KillTimer>,
                 return Ok(None);
             }
             setsid().ok();
-            mount_proc(last_pid)?;
+            mounts::mount_proc(last_pid)?;
             Ok(Some(KillTimer::InParent(inside)))
         }
     }
@@ -64,47 +64,6 @@ fn forward_renewals(mut kill_timer: KillTimer, guardian: &OwnedFd, guardian_pid:
         }
     }
     waitpid(Pid::from_raw(guardian_pid), WaitOptions::empty()).ok();
-}
-
-/// Mounts a `/proc` for this namespace, and makes PIDs continue from `last_pid`.
-///
-/// If PIDs restarted in each run, a stale PID file would match a process of the next run.
-pub(crate) fn mount_proc(last_pid: u32) -> Result<(), String> {
-    unshare(CloneFlags::CLONE_NEWNS).map_err(|error| unshare_error("mount namespace", error))?;
-    // Keep the new mount from propagating to the host.
-    mount_change("/proc", MountPropagationFlags::PRIVATE)
-        .and_then(|()| {
-            let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-            mount("proc", "/proc", "proc", flags, None::<&CStr>)
-        })
-        .map_err(|error| format!("mount /proc: {}", io::Error::from(error)))?;
-    // If this file is missing, PIDs start at 2.
-    fs::write("/proc/sys/kernel/ns_last_pid", last_pid.to_string()).ok();
-    Ok(())
-}
-
-/// The host's mount namespace. The guardian returns to it after a run, so that the next run sees the host's
-/// current mounts and none of the previous run's.
-pub(crate) struct Mounts {
-    namespace: File,
-    /// The worker's root directory, which differs from the namespace's under `chroot`.
-    root: File,
-}
-
-impl Mounts {
-    pub(crate) fn of_this_process() -> Option<Self> {
-        Some(Self { namespace: File::open("/proc/self/ns/mnt").ok()?, root: File::open("/").ok()? })
-    }
-
-    /// Returns to the saved namespace and root. Returns false if that is not permitted.
-    pub(crate) fn restore(&self) -> bool {
-        setns(&self.namespace, CloneFlags::CLONE_NEWNS).is_ok()
-            && fchdir(&self.root).and_then(|()| chroot(".")).is_ok()
-    }
-}
-
-fn unshare_error(what: &str, error: nix::Error) -> String {
-    format!("create a {what}: {}", io::Error::from(error))
 }
 
 /// Kills all other processes in this namespace atomically, so that none can fork in between.

@@ -12,9 +12,7 @@ use rustix::time::Timespec;
 
 use crate::clock::Boottime;
 use crate::launch::Launch;
-use crate::limits::{
-    CGROUP_PAUSE, CGROUP_TRIES, KILL_PAUSE_MAX, KILL_PAUSE_MIN, RELEASED_LIFETIME,
-};
+use crate::limits::{KILL_PAUSE_MAX, KILL_PAUSE_MIN, RELEASED_LIFETIME};
 use crate::setup::Resources;
 use crate::usage::Meter;
 use crate::warm::{self, Paused};
@@ -122,7 +120,7 @@ impl GuardedRun {
     fn start(&mut self) -> bool {
         // The worker may have died by now, or its lease may have expired.
         if self.may_start() {
-            match exec::spawn(&self.launch) {
+            match exec::spawn(&self.launch, &self.resources.cgroup) {
                 Ok((exec_socket, leader)) => {
                     (self.exec_socket, self.leader) = (Some(exec_socket), Some(leader));
                     return self.watch();
@@ -133,7 +131,6 @@ impl GuardedRun {
                 }
             }
         }
-        self.launch.cgroup.remove();
         false
     }
 
@@ -163,14 +160,10 @@ impl GuardedRun {
             self.wait();
         }
         self.report_usage();
-        for _ in 0..CGROUP_TRIES {
-            if self.launch.cgroup.remove() {
-                break;
-            }
-            // The kernel is still tearing down the last process.
-            poll(&mut [], Some(&timespec(CGROUP_PAUSE))).ok();
+        let is_reusable = self.killing.is_none() && self.resources.reset(self.meter.has_written());
+        if !is_reusable {
+            self.resources.cgroup.remove();
         }
-        let is_reusable = self.killing.is_none() && self.resources.leave_mounts();
         self.report(if is_reusable { &Report::Reusable } else { &Report::Gone });
         is_reusable
     }
@@ -260,7 +253,11 @@ impl GuardedRun {
         };
         let report = match wire::receive_packet(exec_socket, false) {
             // A PID from the run's namespace would mean nothing to the worker.
-            Ok(None) => Report::Started(Some(leader).filter(|_| !self.has_pid_namespace())),
+            Ok(None) if self.has_pid_namespace() => {
+                self.exec_socket = None;
+                return;
+            }
+            Ok(None) => Report::Started(Some(leader)),
             Ok(Some(packet)) => match Report::decode(&packet) {
                 Some(failed @ Report::Failed(_)) => failed,
                 _ => return,
@@ -328,7 +325,7 @@ impl GuardedRun {
     }
 
     fn report_usage(&mut self) {
-        if let Some(usage) = self.meter.read_if_changed(&self.launch.cgroup) {
+        if let Some(usage) = self.meter.read_if_changed(&self.resources.cgroup) {
             self.report(&Report::Used(usage));
         }
     }
@@ -391,9 +388,9 @@ impl GuardedRun {
             sources.push(PollFd::new(&self.control, PollFlags::IN));
             sources.push(PollFd::new(&self.resources.timer, PollFlags::IN));
         }
-        sources.extend(
-            self.exec_socket.as_ref().map(|exec_socket| PollFd::new(exec_socket, PollFlags::IN)),
-        );
+        // In a namespace only a failed start is reported, and SIGCHLD follows that.
+        let exec_socket = self.exec_socket.as_ref().filter(|_| !self.has_pid_namespace());
+        sources.extend(exec_socket.map(|exec_socket| PollFd::new(exec_socket, PollFlags::IN)));
         poll(&mut sources, pause.as_ref()).ok();
         while let Ok(Some(_)) = self.resources.signals.read_signal() {}
     }

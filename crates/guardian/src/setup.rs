@@ -9,6 +9,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 
+use crate::cgroup::OpenGroup;
 use crate::clock::Boottime;
 use crate::kill_timer::KillTimer;
 use crate::launch::Launch;
@@ -18,9 +19,12 @@ use crate::{memory, pids};
 
 /// The resources that a guardian needs before it starts a run.
 pub(crate) struct Resources {
+    /// The deadline that both timers are set to.
+    pub(crate) until: Boottime,
     pub(crate) kill_timer: KillTimer,
     /// The mount namespace to return to, if the run gets its own.
     pub(crate) mounts: Option<pids::Mounts>,
+    pub(crate) cgroup: OpenGroup,
     /// Fires when the lease expires.
     pub(crate) timer: OwnedFd,
     /// Receives SIGCHLD. Termination signals arrive here too and are ignored: stopping a whole service must
@@ -29,22 +33,27 @@ pub(crate) struct Resources {
 }
 
 /// Receives the next launch and its lease deadline, or `None` if the worker cancels it. The run's standard
-/// streams replace those of this process. A reused guardian passes its kill timer, which must be renewed
+/// streams replace those of this process. A reused guardian passes its resources, which must be kept up to date
 /// while it waits.
 pub(crate) fn receive_launch(
     control: &OwnedFd,
-    mut kill_timer: Option<&mut KillTimer>,
+    mut resources: Option<&mut Resources>,
 ) -> Result<Option<(Launch, Boottime)>, String> {
     let mut until = None;
     let (mut bytes, mut files) = (Vec::new(), Vec::new());
     loop {
+        if bytes.is_empty()
+            && let Some(mounts) = resources.as_mut().and_then(|it| it.mounts.as_mut())
+        {
+            mounts.watch_until_readable(control);
+        }
         let packet = wire::receive_with_files(control, true, &mut files).ok().flatten();
         match packet.as_deref().and_then(Order::decode) {
             Some(Order::Launch(part)) => bytes.extend(part),
             Some(Order::Renew(later)) => {
                 until = Some(later);
-                if let Some(kill_timer) = &mut kill_timer {
-                    kill_timer.renew(later);
+                if let Some(resources) = &mut resources {
+                    resources.renew(later);
                 }
             }
             Some(Order::Pause | Order::Resume | Order::WatchContainer(..)) => {}
@@ -88,7 +97,7 @@ pub(crate) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Resourc
         blocked.add(signal);
     }
     blocked.thread_block().map_err(|error| describe("block signals", error.into()))?;
-    launch.cgroup.create().map_err(|error| describe("create a cgroup", error))?;
+    launch.cgroup.join_guardians().map_err(|error| describe("create a cgroup", error))?;
     let mounts = launch.has_pid_namespace.then(pids::Mounts::of_this_process).flatten();
     let kill_timer = if launch.has_pid_namespace {
         pids::enter(until, launch.last_pid)?
@@ -103,35 +112,42 @@ pub(crate) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Resourc
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)
         .and_then(|timer| until.arm(&timer).map(|()| timer))
         .map_err(|error| describe("set a timer", error.into()))?;
-    Ok(Some(Resources { kill_timer, mounts, timer, signals }))
+    let mut cgroup = OpenGroup::default();
+    cgroup
+        .prepare(&launch.cgroup, launch.may_keep_cgroup)
+        .map_err(|error| describe("create a cgroup", error))?;
+    Ok(Some(Resources { until, kill_timer, mounts, cgroup, timer, signals }))
 }
 
 impl Resources {
     /// Moves the lease deadline to `until`.
     pub(crate) fn renew(&mut self, until: Boottime) {
+        self.until = until;
         until.arm(&self.timer).ok();
         self.kill_timer.renew(until);
     }
 
-    /// Leaves the mount namespace of a finished run, and returns whether the guardian can be reused.
-    pub(crate) fn leave_mounts(&self) -> bool {
-        !self.kill_timer.is_in_parent() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
+    /// Discards whatever a finished run has changed, and returns whether the guardian can be reused.
+    pub(crate) fn reset(&mut self, has_written: bool) -> bool {
+        (!self.kill_timer.is_in_parent() || self.mounts.as_mut().is_some_and(pids::Mounts::end_run))
+            && self.cgroup.reset(has_written)
     }
 
     /// Receives the next run, and sets up its per-run resources: the cgroup and the mounts.
     pub(crate) fn next(&mut self, control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
-        let Some((mut launch, until)) = receive_launch(control, Some(&mut self.kill_timer))? else {
+        let Some((launch, until)) = receive_launch(control, Some(self))? else {
             return Ok(None);
         };
-        self.renew(until);
-        // This process is already in the guardians' cgroup.
-        launch.cgroup.guardian_dirs.clear();
-        launch
-            .cgroup
-            .create()
+        // Most runs start between two renewals, and need not wake the parent that holds the kill timer.
+        if until != self.until {
+            self.renew(until);
+        }
+        self.cgroup
+            .prepare(&launch.cgroup, launch.may_keep_cgroup)
             .map_err(|error| format!("the guardian cannot create a cgroup: {error}"))?;
-        if self.kill_timer.is_in_parent() {
-            pids::mount_proc(launch.last_pid)
+        if let Some(mounts) = &mut self.mounts {
+            mounts
+                .begin_run(launch.last_pid)
                 .map_err(|what| format!("the guardian cannot {what}"))?;
         }
         Ok(Some((launch, until)))

@@ -7,7 +7,7 @@
 //! not exited when its job ends, so it is measured through `/proc` alone, and each job gets the difference. A cgroup's
 //! peak could not be reset between jobs.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
@@ -17,7 +17,7 @@ use async_pidfd::PidFd;
 use nix::time::{ClockId, clock_getcpuclockid};
 use rustix::process::{Pid, WaitOptions, waitpid};
 
-use crate::cgroup::{Group, Member};
+use crate::cgroup::{OpenGroup, value};
 use crate::proc::Stat;
 use crate::wire::Usage;
 
@@ -65,14 +65,23 @@ impl Meter {
     }
 
     /// Returns the current job's resource use, unless no process has ended since the last call.
-    pub(crate) fn read_if_changed(&mut self, cgroup: &Group) -> Option<Usage> {
+    pub(crate) fn read_if_changed(&mut self, cgroup: &OpenGroup) -> Option<Usage> {
         if !std::mem::take(&mut self.is_stale) {
             return None;
         }
         Some(match self.earlier_jobs {
             Some(earlier) => self.reaped.since(earlier),
-            None => cgroup.members.iter().map(of_cgroup).fold(self.reaped, Usage::max),
+            None => cgroup
+                .members()
+                .iter()
+                .map(|it| it.total().since(it.earlier_runs))
+                .fold(self.reaped, Usage::max),
         })
+    }
+
+    /// Returns whether the reaped processes have written to a file on a disk.
+    pub(crate) fn has_written(&self) -> bool {
+        self.reaped.written_bytes > 0
     }
 
     /// Returns the resource use of the job that these processes have finished, and starts on the next job.
@@ -166,100 +175,4 @@ pub(crate) fn reap(pid: Pid) -> Option<(ExitStatus, Usage)> {
         written_bytes: count(rusage.ru_oublock) * BLOCK_BYTES,
     };
     Some((exited.status(), usage))
-}
-
-/// Reads the counters of a cgroup. Those of missing controllers are zero.
-fn of_cgroup(member: &Member) -> Usage {
-    let read = |file: &str| fs::read_to_string(member.dir.join(file)).unwrap_or_default();
-    parse_cgroup(member.is_unified, read)
-}
-
-/// Parses the counters in a cgroup's files. `read` returns an empty string for a missing file.
-fn parse_cgroup(is_unified: bool, read: impl Fn(&str) -> String) -> Usage {
-    let number = |file: &str| read(file).trim().parse::<u64>().unwrap_or(0);
-    if !is_unified {
-        return Usage {
-            peak_memory_bytes: number("memory.max_usage_in_bytes"),
-            ..Usage::default()
-        };
-    }
-    let io = read("io.stat");
-    Usage {
-        cpu_us: value(&read("cpu.stat"), "usage_usec"),
-        peak_memory_bytes: number("memory.peak"),
-        read_bytes: busiest_device(&io, "rbytes="),
-        written_bytes: busiest_device(&io, "wbytes="),
-    }
-}
-
-/// Returns the number after `name` at the start of a line, or 0.
-fn value(text: &str, name: &str) -> u64 {
-    let rest = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-    rest.split_ascii_whitespace().next().and_then(|word| word.parse().ok()).unwrap_or(0)
-}
-
-/// Returns the largest counter of any device in `io.stat`. A sum would count the bytes of a logical volume again for
-/// the disk below it.
-fn busiest_device(text: &str, key: &str) -> u64 {
-    let counters = text.split_ascii_whitespace().filter_map(|word| word.strip_prefix(key));
-    counters.filter_map(|counter| counter.parse().ok()).max().unwrap_or(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn counters_are_found_by_name() {
-        let io = "rchar: 9\nread_bytes: 4096\nwrite_bytes: 512\ncancelled_write_bytes: 7\n";
-        assert_eq!([value(io, "write_bytes:"), value(io, "VmHWM:")], [512, 0]);
-        assert_eq!(value("VmHWM:\t    1764 kB\n", "VmHWM:"), 1_764);
-        let devices = "253:0 rbytes=10 wbytes=30 dbytes=99\n8:0 rbytes=12 wbytes=30 dbytes=99\n";
-        assert_eq!(["rbytes=", "wbytes="].map(|key| busiest_device(devices, key)), [12, 30]);
-    }
-
-    /// A `cpu.stat` as it is without the `cpu` controller.
-    const CPU: (&str, &str) =
-        ("cpu.stat", "usage_usec 2500123\nuser_usec 2000100\nsystem_usec 500023\n");
-
-    fn parse(is_unified: bool, files: &[(&str, &str)]) -> Usage {
-        parse_cgroup(is_unified, |name| {
-            let file = files.iter().find(|(known, _)| *known == name);
-            file.map_or("", |(_, text)| text).to_owned()
-        })
-    }
-
-    #[test]
-    fn cgroup_v2_counters_are_read() {
-        let cpu =
-            format!("{}nr_periods 9\nnr_throttled 8\nthrottled_usec 7\nburst_usec 6\n", CPU.1);
-        // Devices are in no order, one without traffic has no counters, and I/O policies append their own.
-        let io = "7:1 \n\
-            259:0 rbytes=8192 wbytes=6000000000 rios=2 wios=70 dbytes=9000000000 dios=1 cost.usage=5\n\
-            8:32 rbytes=65536 wbytes=512 rios=16 wios=1 dbytes=0 dios=0\n";
-        let files = [
-            ("cpu.stat", cpu.as_str()),
-            ("memory.current", "4096\n"),
-            ("memory.peak", "5368709120\n"),
-            ("io.stat", io),
-        ];
-        let expected = Usage {
-            cpu_us: 2_500_123,
-            peak_memory_bytes: 5 << 30,
-            read_bytes: 65_536,
-            written_bytes: 6_000_000_000,
-        };
-        assert_eq!(parse(true, &files), expected);
-    }
-
-    #[test]
-    fn a_cgroup_without_controllers_has_only_cpu_time() {
-        assert_eq!(parse(true, &[CPU]), Usage { cpu_us: 2_500_123, ..Usage::default() });
-    }
-
-    #[test]
-    fn a_cgroup_v1_has_only_peak_memory() {
-        let files = [("memory.max_usage_in_bytes", "8192\n"), ("cpu.stat", "nr_periods 9\n")];
-        assert_eq!(parse(false, &files), Usage { peak_memory_bytes: 8_192, ..Usage::default() });
-    }
 }

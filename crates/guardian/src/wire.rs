@@ -43,7 +43,7 @@ pub enum Order {
 /// A message from a guardian to the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Report {
-    /// The job's program has started. Holds its PID, unless it is in its own namespace.
+    /// The job's program has started. Holds its PID, unless it is a fork or a container. Not sent from a PID namespace.
     Started(Option<Pid>),
     /// The program could not start, for this reason.
     Failed(String),

@@ -234,7 +234,17 @@ pub(crate) const INSPECTION_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) const REPORT_RESULT_BYTES_MAX: usize = 448 * 1024;
 
 /// How long an idle guardian waits for another run. At lower job rates, its startup cost is negligible.
-pub(crate) const GUARDIAN_IDLE_TIMEOUT: Duration = Duration::from_millis(250);
+pub(crate) const GUARDIAN_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The most directories of dead workers that a starting worker removes from one cgroup hierarchy. Each delays the
+/// start by about a millisecond.
+pub(crate) const ABANDONED_CGROUPS_MAX: usize = 256;
+
+/// The number of attempts to lock the worker's cgroup. Another worker holds the lock only while it removes the cgroup.
+pub(crate) const CGROUP_LOCK_TRIES: usize = 50;
+
+/// The pause between attempts to lock the worker's cgroup.
+pub(crate) const CGROUP_LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// The maximum number of idle guardians: the default limit on concurrent runs.
 pub(crate) const IDLE_GUARDIANS_MAX: usize = RUNS_MAX_DEFAULT;

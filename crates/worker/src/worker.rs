@@ -42,6 +42,9 @@ impl Worker {
         config.check()?;
         let records = RunRecords::open(&config.data_dir)?;
         result::remove_leftovers(&records.dir);
+        if config.runner.is_none() {
+            records.cgroups.remove_abandoned();
+        }
         Ok(Self::spawn(link, config, records, |_| Ok(()))?.0)
     }
 

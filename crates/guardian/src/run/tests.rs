@@ -15,6 +15,8 @@ fn guardian(until: Boottime) -> (GuardedRun, OwnedFd, OwnedFd) {
     let resources = Resources {
         kill_timer: KillTimer::InParent(inside),
         mounts: None,
+        until,
+        cgroup: crate::cgroup::OpenGroup::default(),
         timer: timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC).unwrap(),
         signals: SignalFd::with_flags(&SigSet::empty(), flags).unwrap(),
     };

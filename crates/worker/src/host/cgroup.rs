@@ -1,7 +1,8 @@
 //! Control groups, used where permitted to kill and limit each run as a whole.
 //!
 //! In each hierarchy the worker creates a directory below the cgroup that it was started in. It contains
-//! `guardians`, and one directory per run, named after the lease. If the worker's cgroup was delegated to it,
+//! `guardians`, and one directory per run, named after the lease. Consecutive runs of an action under one guardian
+//! use the name of the first. If the worker's cgroup was delegated to it,
 //! the worker moves itself to `replica` in that directory. Freezing it there freezes neither guardians nor
 //! runs, and cgroup v2 enables controllers only below a cgroup without processes. Without permission the
 //! worker uses no cgroups and falls back to weaker mechanisms.
@@ -9,6 +10,7 @@
 //! Cgroups also keep runs from starving the worker and its guardians (`priority`).
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 use rustix::fs::{Access, AtFlags, CWD, accessat};
@@ -16,6 +18,7 @@ use stint_core::LeaseId;
 use stint_declare::Confinement;
 use stint_guardian::cgroup::{Group, Member};
 
+mod abandoned;
 mod delegation;
 mod memory;
 mod mounts;
@@ -41,10 +44,12 @@ pub(crate) struct Cgroups {
 }
 
 /// The directory of one worker in one hierarchy.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 struct Hierarchy {
     dir: PathBuf,
     is_unified: bool,
+    /// Keeps other workers from removing the directory.
+    _lock: Option<Arc<fs::File>>,
 }
 
 /// The limits that no cgroup can enforce, so that an rlimit must be used.
@@ -177,7 +182,8 @@ impl Cgroups {
             };
             for entry in entries {
                 let name = entry?.file_name();
-                leases.extend(name.to_str().and_then(|name| name.parse().ok()).map(LeaseId));
+                let name = name.to_str().filter(|name| *name != abandoned::MARKER);
+                leases.extend(name.and_then(|name| name.parse().ok()).map(LeaseId));
             }
         }
         leases.sort();
@@ -186,12 +192,19 @@ impl Cgroups {
         Ok(leases)
     }
 
+    /// Removes the empty cgroups that dead workers have left beside this worker's.
+    pub(crate) fn remove_abandoned(&self) {
+        abandoned::remove_all(
+            self.hierarchies().filter_map(|it| Some((it.dir.parent()?, it.is_unified))),
+        );
+    }
+
     /// Removes the worker's empty directories at shutdown.
     pub(crate) fn close(&self) {
         for hierarchy in self.hierarchies() {
             // This fails for a cgroup in use, for example by this process.
             fs::remove_dir(hierarchy.guardians()).ok();
-            fs::remove_dir(&hierarchy.dir).ok();
+            abandoned::remove_if_empty(&hierarchy.dir);
         }
     }
 }
@@ -199,14 +212,20 @@ impl Cgroups {
 impl Hierarchy {
     /// Creates the worker's directory in the cgroup `parent_cgroup`, if permitted.
     fn prepare(parent_cgroup: &Path, key: &str, is_unified: bool) -> Option<Self> {
-        let hierarchy = Self { dir: parent_cgroup.join(key), is_unified };
-        // The directory may be left over from a worker that ran as another user.
-        let created = fs::create_dir_all(hierarchy.guardians())
-            .and_then(|()| Ok(accessat(CWD, &hierarchy.dir, Access::WRITE_OK, AtFlags::EACCESS)?));
-        if let Err(error) = created {
-            tracing::debug!(dir = %hierarchy.dir.display(), %error, "cannot create a cgroup");
-            return None;
-        }
+        let dir = parent_cgroup.join(key);
+        let created = abandoned::create_locked(&dir).and_then(|lock| {
+            fs::create_dir_all(dir.join(mounts::GUARDIANS))?;
+            // The directory may be left over from a worker that ran as another user.
+            accessat(CWD, &dir, Access::WRITE_OK, AtFlags::EACCESS)?;
+            Ok(lock)
+        });
+        let hierarchy = match created {
+            Ok(lock) => Self { dir, is_unified, _lock: lock.map(Arc::new) },
+            Err(error) => {
+                tracing::debug!(dir = %dir.display(), %error, "cannot create a cgroup");
+                return None;
+            }
+        };
         // A root cgroup cannot be frozen or limited and may always contain processes, so no move is needed.
         let is_root = if is_unified {
             !parent_cgroup.join("cgroup.type").exists()
@@ -255,7 +274,7 @@ impl Hierarchy {
     }
 
     fn guardians(&self) -> PathBuf {
-        self.dir.join("guardians")
+        self.dir.join(mounts::GUARDIANS)
     }
 
     fn run(&self, lease: LeaseId) -> Member {
@@ -277,7 +296,8 @@ mod tests {
     #[test]
     fn runs_are_listed_if_a_hierarchy_was_removed() {
         let root = tempfile::tempdir().unwrap();
-        let hierarchy = |name| Hierarchy { dir: root.path().join(name), is_unified: false };
+        let hierarchy =
+            |name| Hierarchy { dir: root.path().join(name), is_unified: false, _lock: None };
         fs::create_dir_all(hierarchy("pids").run(LeaseId(7)).dir).unwrap();
         let cgroups = Cgroups {
             memory: Some(hierarchy("removed")),

@@ -41,13 +41,15 @@ struct RunRecord {
     run_id: RunId,
     boot_id: String,
     guardian: Option<Identity>,
+    /// The name of its cgroup, if that is the lease of an earlier run.
+    cgroup: Option<LeaseId>,
     /// The leader of its process group.
     leader: Option<Identity>,
     container: Option<ContainerRef>,
 }
 
 /// A PID and a start time, which identify a process within one boot.
-type Identity = (i32, u64);
+pub(crate) type Identity = (i32, u64);
 
 impl RunRecords {
     /// Opens the records in `data_dir`, creating the directory if needed.
@@ -89,6 +91,18 @@ impl RunRecords {
         fs::write(self.path(run_id.lease), text)
     }
 
+    /// Creates the record of a run that follows another under the same guardian and in the same cgroup.
+    pub(crate) fn begin_in(
+        &self,
+        run_id: RunId,
+        (pid, started): Identity,
+        cgroup: LeaseId,
+    ) -> io::Result<()> {
+        let (job, boot) = (run_id.job, &self.boot_id);
+        let text = format!("job {job}\nboot {boot}\nguardian {pid} {started}\ncgroup {cgroup}\n");
+        fs::write(self.path(run_id.lease), text)
+    }
+
     /// Records the container that is about to start.
     pub(crate) fn record_container(
         &self,
@@ -124,8 +138,14 @@ impl RunRecords {
 
     /// Removes the record and the cgroup of a run whose processes are all gone.
     pub(crate) fn end(&self, lease: LeaseId) {
+        let record = fs::read_to_string(self.path(lease)).ok().and_then(|text| parse(lease, &text));
+        self.cgroups.remove(record.and_then(|record| record.cgroup).unwrap_or(lease));
+        self.remove_record(lease);
+    }
+
+    /// Like `end`, but leaves the cgroup to the run's guardian, which waits for another run.
+    pub(crate) fn remove_record(&self, lease: LeaseId) {
         self.kept.lock().remove(&lease);
-        self.cgroups.remove(lease);
         if let Err(error) = fs::remove_file(self.path(lease))
             && error.kind() != io::ErrorKind::NotFound
         {
@@ -159,7 +179,10 @@ impl RunRecords {
         if leases.is_empty() {
             return Ok(0);
         }
-        let in_cgroups: usize = leases.iter().map(|lease| self.cgroups.kill(*lease)).sum();
+        let cgroup_of =
+            |lease: &LeaseId| records.get(lease).and_then(|it| it.cgroup).unwrap_or(*lease);
+        let cgroups: BTreeSet<_> = leases.iter().map(cgroup_of).collect();
+        let in_cgroups: usize = cgroups.into_iter().map(|name| self.cgroups.kill(name)).sum();
         let current: Vec<_> =
             records.values().filter(|record| record.boot_id == self.boot_id).collect();
         let processes = proc::all()?;
@@ -343,6 +366,7 @@ fn parse(lease: LeaseId, text: &str) -> Option<RunRecord> {
         run_id: RunId { lease, job },
         boot_id: field("boot ")?.to_owned(),
         guardian: identity("guardian "),
+        cgroup: field("cgroup ").and_then(|name| name.parse().ok()).map(LeaseId),
         leader: identity("leader "),
         container: field("container ")
             .and_then(|rest| rest.split_once(' '))

@@ -1,5 +1,7 @@
 //! Reads the process information from `/proc` that only the worker needs.
 
+use std::os::unix::fs::FileExt as _;
+use std::sync::LazyLock;
 use std::{fs, io};
 
 use rustix::process::Pid;
@@ -21,8 +23,14 @@ pub(crate) fn boot_id() -> io::Result<String> {
 
 /// Returns the most recently allocated PID.
 pub(crate) fn last_pid() -> u32 {
-    let text = fs::read_to_string("/proc/sys/kernel/ns_last_pid").unwrap_or_default();
-    text.trim().parse().unwrap_or(1)
+    static FILE: LazyLock<io::Result<fs::File>> =
+        LazyLock::new(|| fs::File::open("/proc/sys/kernel/ns_last_pid"));
+    let read = || {
+        let mut bytes = [0; 16];
+        let count = FILE.as_ref().ok()?.read_at(&mut bytes, 0).ok()?;
+        str::from_utf8(bytes.get(..count)?).ok()?.trim().parse().ok()
+    };
+    read().unwrap_or(1)
 }
 
 /// Counts the threads of a user, as the kernel does for `RLIMIT_NPROC`.

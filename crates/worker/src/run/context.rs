@@ -97,7 +97,7 @@ impl Context {
             results_dir: config.results_dir.as_deref().map(Arc::from),
             workspaces: Arc::new(Workspaces::new(&config.data_dir)),
             parking: Parking::default(),
-            spare: Pool::new(IDLE_GUARDIANS_MAX, GUARDIAN_IDLE_TIMEOUT, drop),
+            spare: Pool::new(IDLE_GUARDIANS_MAX, GUARDIAN_IDLE_TIMEOUT, Guardian::dismiss_idle),
             warm: Pool::new(WARM_PROCESSES_MAX, WARM_IDLE_TIMEOUT, warm::retire),
             preloaded: Pool::new(WARM_PROCESSES_MAX, WARM_IDLE_TIMEOUT, drop),
             result_shares: Arc::default(),

@@ -56,6 +56,7 @@ pub(crate) fn for_process(
         account,
         limits,
         cgroup,
+        may_keep_cgroup: false,
         has_pid_namespace,
         leaves_background: false,
         last_pid: if has_pid_namespace { proc::last_pid() } else { 0 },

@@ -189,6 +189,7 @@ fn guard(
         disconnect_timeout,
         subscription,
         preloaded: None,
+        cgroup: None,
     })
 }
 
@@ -196,7 +197,7 @@ fn guard(
 fn cgroup(run: &RunInputs, lease: LeaseId, extra_pids: u8) -> Group {
     let mut confinement = run.action.confinement.clone();
     confinement.pids = confinement.pids.map(|count| count.saturating_add(extra_pids.into()));
-    Group { guardian_dirs: Vec::new(), ..run.context.records.cgroups.group(lease, &confinement) }
+    run.context.records.cgroups.group(lease, &confinement)
 }
 
 /// Receives a packet, and returns its sender's ID in this process's namespace.

@@ -104,6 +104,7 @@ impl Guardian {
             disconnect_timeout,
             subscription: guarded,
             preloaded: None,
+            cgroup: None,
         })
     }
 }

@@ -5,12 +5,14 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stint_core::{ActionName, LeaseId};
 use stint_failpoint::failpoint;
 use stint_guardian::Launch;
 
 use super::preload::Preloaded;
 use super::{Context, RunInputs, disconnect_timeout};
-use crate::host::proc::RunId;
+use crate::host::orphans::{Identity, RunRecords};
+use crate::host::proc::{self, RunId};
 use crate::run::handle::Process;
 use crate::run::lease::Subscription;
 
@@ -26,6 +28,45 @@ pub(crate) struct Guardian {
     pub(crate) subscription: Subscription,
     /// The process that has forked this guardian.
     pub(crate) preloaded: Option<Arc<Preloaded>>,
+    pub(crate) cgroup: Option<Box<ReusableCgroup>>,
+}
+
+/// The cgroup of a guardian's latest run. Only another run of the same action and team may get it.
+pub(crate) struct ReusableCgroup {
+    /// The lease of the first run that had it.
+    name: LeaseId,
+    action: ActionName,
+    team: Option<String>,
+    guardian: Identity,
+    records: Arc<RunRecords>,
+}
+
+impl Guardian {
+    /// Ends an idle guardian. It removes its own cgroup, unless it has been killed.
+    pub(super) fn dismiss_idle(self) {
+        if let Some(cgroup) = self.cgroup.as_ref().filter(|_| !self.process.is_unchanged()) {
+            cgroup.records.cgroups.remove(cgroup.name);
+        }
+    }
+}
+
+impl ReusableCgroup {
+    fn new(run: &RunInputs, process: &Process) -> Option<Box<Self>> {
+        Some(Box::new(Self {
+            name: run.attempt.lease,
+            action: run.job.spec.action.clone(),
+            team: run.team().map(str::to_owned),
+            guardian: proc::stat(process.guardian())?.identity(),
+            records: Arc::clone(&run.context.records),
+        }))
+    }
+
+    fn fits(&self, run: &RunInputs) -> bool {
+        // The worker finds the cgroup of a preloaded process by its lease.
+        self.action == run.job.spec.action
+            && self.team.as_deref() == run.team()
+            && !run.action.preloads
+    }
 }
 
 /// The reason why a run did not start.
@@ -53,9 +94,15 @@ pub(crate) fn guard(
         records.end(run_id.lease);
         NotStarted::Failed(format!("{what}: {error}"))
     };
+    let mut spare = take_spare(run, &launch, disconnect_timeout);
+    let mut cgroup =
+        spare.as_mut().and_then(|it| it.cgroup.take()).filter(|cgroup| cgroup.fits(run));
     failpoint!("worker::run::note")
         .map_err(io::Error::from)
-        .and_then(|()| records.begin(run_id))
+        .and_then(|()| match &cgroup {
+            Some(cgroup) => records.begin_in(run_id, cgroup.guardian, cgroup.name),
+            None => records.begin(run_id),
+        })
         .and_then(|()| {
             launch
                 .container
@@ -65,12 +112,20 @@ pub(crate) fn guard(
         .map_err(|error| failed("the worker cannot record the run", error))?;
     let process = failpoint!("worker::run::guardian")
         .map_err(io::Error::from)
-        .and_then(|()| spare_or_new(&run.context, &launch, disconnect_timeout))
+        .and_then(|()| {
+            spare.map_or_else(|| Process::new(&run.context.program), |it| Ok(it.process))
+        })
         .map_err(|error| failed("cannot start the guardian process", error))?;
-    // After a crash, this lets the worker find whatever the guardian has started.
-    records
-        .record_guardian(run_id, process.guardian())
-        .map_err(|error| failed("cannot record the guardian's PID", error))?;
+    if let Some(cgroup) = &cgroup {
+        launch.cgroup.set_name(&cgroup.name.to_string());
+        launch.may_keep_cgroup = true;
+    } else {
+        // After a crash, this lets the worker find whatever the guardian has started.
+        records
+            .record_guardian(run_id, process.guardian())
+            .map_err(|error| failed("cannot record the guardian's PID", error))?;
+        cgroup = ReusableCgroup::new(run, &process);
+    }
     let (guarded, until) =
         lease.guard(run_id, process.link(), disconnect_timeout).ok_or(NotStarted::LeaseExpired)?;
     launch.until = until;
@@ -86,18 +141,19 @@ pub(crate) fn guard(
         disconnect_timeout,
         subscription: guarded,
         preloaded: None,
+        cgroup,
     })
 }
 
-fn spare_or_new(context: &Context, launch: &Launch, timeout: Duration) -> io::Result<Process> {
+/// Takes an idle guardian, if possible one whose cgroup the run can have.
+fn take_spare(run: &RunInputs, launch: &Launch, timeout: Duration) -> Option<Guardian> {
     let fits = |spare: &Guardian| {
         launch.container.is_none()
             && spare.has_pid_namespace == launch.has_pid_namespace
             && spare.disconnect_timeout == timeout
             && spare.process.is_unchanged()
     };
-    context
-        .spare
-        .take(fits)
-        .map_or_else(|| Process::new(&context.program), |spare| Ok(spare.process))
+    let has_cgroup = |spare: &Guardian| spare.cgroup.as_ref().is_some_and(|it| it.fits(run));
+    let pool = &run.context.spare;
+    pool.take(|spare| has_cgroup(spare) && fits(spare)).or_else(|| pool.take(fits))
 }

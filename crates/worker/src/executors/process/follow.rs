@@ -83,7 +83,7 @@ impl ProcessRun<'_> {
             Some(Descendants::Reusable)
                 if finished.ended_by_itself && stop.cause() == ExitCause::Own =>
             {
-                records.end(run_id.lease);
+                records.remove_record(run_id.lease);
                 context.spare.put(spare_generation, guardian);
             }
             Some(Descendants::Staying) => staying = Some(guardian),

@@ -8,6 +8,8 @@ use std::path::{Component, Path, PathBuf};
 pub(super) const PREFIX: &str = "stint-";
 /// The subdirectory that a worker moves itself to.
 pub(super) const REPLICA: &str = "replica";
+/// The subdirectory that guardians move themselves to.
+pub(super) const GUARDIANS: &str = "guardians";
 
 /// The hierarchies that are mounted.
 #[derive(Debug)]
