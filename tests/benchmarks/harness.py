@@ -239,7 +239,7 @@ class Cluster:
 
 
 async def serve_proxy(listener: socket.socket, port: int, one_way_seconds: float) -> None:
-    """Forwards connections to `port`. It keeps reading while earlier bytes wait, so the delay does not limit the rate."""
+    """Forwards connections to `port`. It reads on while earlier bytes wait, so the rate is not limited."""
 
     async def forward(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
         def deliver(data: bytes) -> None:
