@@ -2,6 +2,7 @@
 
 mod client_api;
 mod formats;
+mod history;
 mod in_place;
 pub(crate) mod installation;
 mod levels;

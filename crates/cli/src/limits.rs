@@ -37,6 +37,9 @@ pub(crate) const CONTEXT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long that check waits for one address.
 pub(crate) const CONTEXT_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How often `job list` reports the progress of a search. Most lists are complete sooner.
+pub(crate) const SEARCH_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
 /// How often `--follow` checks why its job has not started. A job that starts sooner needs no explanation.
 pub(crate) const WAIT_REASON_INTERVAL: Duration = Duration::from_secs(3);
 

@@ -13,6 +13,7 @@ mod audit;
 mod audited;
 mod command;
 mod convert;
+mod facet;
 #[cfg(test)]
 mod fuzz;
 #[cfg(test)]
@@ -36,6 +37,7 @@ pub use audited::{AuditRecord, Origin};
 #[cfg(test)]
 pub(crate) use command::decode_proposal;
 pub use command::{bytes_max, check_unstamped, decode_audited, encode_command, level_of, stamp};
+pub use facet::{Facet, facets_of_job, kind_of_status};
 pub use job::{decode_job, decode_lines, encode_job, encode_lines, kind_of_job, status_of_kind};
 pub use limits::{
     AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, DECLARATIONS_BYTES_MAX, HEADER_BYTES_MAX, JOB_BYTES_MAX,

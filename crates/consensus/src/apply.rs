@@ -8,6 +8,7 @@ pub(crate) mod missing_output;
 pub(crate) mod observer;
 pub(crate) mod persist;
 pub(crate) mod recent;
+mod replay_work;
 pub(crate) mod restored;
 pub(crate) mod run_stats;
 pub(crate) mod state_machine;

@@ -44,6 +44,8 @@ pub struct LogRetention {
     pub checkpoint_entries: u64,
     /// The total size of applied entries that triggers a checkpoint.
     pub checkpoint_bytes: u64,
+    /// The applied work, in events, that triggers a checkpoint of an empty state. A larger state needs more.
+    pub checkpoint_work: u64,
     /// The number of entries retained after a checkpoint, so that a lagging follower needs no snapshot.
     pub entries: u64,
     /// The approximate size limit of the retained entries.
@@ -55,6 +57,7 @@ impl Default for LogRetention {
         Self {
             checkpoint_entries: limits::CHECKPOINT_ENTRIES,
             checkpoint_bytes: limits::CHECKPOINT_BYTES,
+            checkpoint_work: limits::history::CHECKPOINT_WORK,
             entries: limits::ENTRIES_KEPT,
             bytes: limits::BYTES_KEPT,
         }

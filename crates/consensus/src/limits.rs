@@ -1,5 +1,6 @@
 //! The limits, timeouts and intervals of this crate, each with its reason.
 
+pub(crate) mod history;
 mod stored;
 
 use std::time::Duration;
@@ -109,18 +110,8 @@ pub(crate) const OUTPUT_BATCH_LINES_MAX: usize = 256;
 /// The size limit of the output lines returned by one read.
 pub(crate) const LINES_BYTES_MAX: usize = 512 * 1024;
 
-/// The maximum number of history records that one page scans for an unindexed filter, which takes a few
-/// milliseconds. The next page continues after them.
-pub(crate) const LIST_RECORDS_MAX: usize = 500;
-
-/// The maximum total size of the records that one page scans, since records can be large.
-pub(crate) const LIST_BYTES_MAX: usize = 8 * 1024 * 1024;
-
 /// The maximum number of live jobs that one page scans under the state lock, which takes a few milliseconds.
 pub(crate) const LIST_LIVE_MAX: usize = 20_000;
-
-/// The number of history keys read at a time while building a page.
-pub(crate) const LIST_STEP: usize = 1_024;
 
 /// The number of entries that triggers a checkpoint, which bounds the replay after a restart.
 pub(crate) const CHECKPOINT_ENTRIES: u64 = 50_000;

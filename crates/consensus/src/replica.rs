@@ -35,6 +35,7 @@ use crate::apply::events::Events;
 use crate::apply::observer::ApplyObserver;
 use crate::apply::restored::restored;
 use crate::apply::state_machine::StateMachine;
+use crate::blocking::blocking;
 use crate::clock::Clock;
 use crate::config::{Addresses, Config, LogRetention, Member};
 use crate::error::Error;
@@ -67,6 +68,7 @@ pub struct Replica(Arc<Handle>);
 struct Handle {
     group: Arc<Group>,
     tasks: Mutex<Option<Tasks>>,
+    retention: LogRetention,
 }
 
 /// The background tasks of a replica.
@@ -167,7 +169,8 @@ impl Replica {
             spawn(&group, listener, tls, config.retention, forward_queue, barrier_queue);
         let initial_members = bootstraps.then_some(config.initial_members);
         running.running.spawn(rollback::run(Arc::clone(&group), initial_members));
-        Ok(Self(Arc::new(Handle { group, tasks: Mutex::new(Some(running)) })))
+        let tasks = Mutex::new(Some(running));
+        Ok(Self(Arc::new(Handle { group, tasks, retention: config.retention })))
     }
 
     fn requests(&self) -> &Arc<Requests> {
@@ -350,6 +353,23 @@ impl Replica {
         self.node().failure.wait().await
     }
 
+    /// Writes a checkpoint if that makes a restart quicker, while the replica keeps working. [`Self::shutdown`] does
+    /// this too, so call it only to shorten the shutdown.
+    pub fn prepare_to_stop(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let (applied, base) =
+                (Arc::clone(&self.node().applied), self.0.retention.checkpoint_work);
+            let write = blocking(move || applied.checkpoint_before_stop(base));
+            let written =
+                tokio::time::timeout(limits::history::STOP_CHECKPOINT_TIMEOUT, write).await;
+            if !matches!(written, Ok(Ok(Ok(())))) {
+                tracing::warn!(
+                    "the last checkpoint failed or timed out; the next start replays the log"
+                );
+            }
+        })
+    }
+
     /// Transfers leadership if necessary, stops the replica and flushes its data. The data directory is
     /// unlocked when the last handle is dropped afterwards.
     pub fn shutdown(&self) -> BoxFuture<'_, Result<(), Error>> {
@@ -357,6 +377,7 @@ impl Replica {
             let tasks = self.0.tasks.lock().take();
             let Some(Tasks { mut running, mut peer_service }) = tasks else { return Ok(()) };
             self.node().hand_over().await;
+            self.prepare_to_stop().await;
             self.node().failure.stop();
             let stopped = self.node().raft.shutdown().await;
             running.abort_all();
@@ -425,6 +446,7 @@ fn spawn(
         Box::pin(tasks::waits::run(Arc::clone(&group.requests))),
         Box::pin(tasks::maintenance::run(Arc::clone(&group.requests), retention)),
         Box::pin(tasks::disk_usage::run(Arc::clone(group.node()))),
+        Box::pin(tasks::index::run(Arc::clone(group.node()))),
         Box::pin(tasks::refill::run(Arc::clone(&group.requests))),
         Box::pin(tasks::sweep::run(Arc::clone(group.node()))),
     ];

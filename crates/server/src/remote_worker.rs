@@ -171,7 +171,7 @@ async fn join_and_run(
         let stop_reason = tokio::select! {
             why = stop_requests.next() => Ok(why),
             error = worker.failed() => Err(error),
-            switch = upgrades.next(Some(&worker)) => return Ok(NextStep::Upgrade(switch, stop_requests)),
+            switch = upgrades.next(None, Some(&worker)) => return Ok(NextStep::Upgrade(switch, stop_requests)),
             never = Requester::answer(requester) => match never {},
             never = reload.run(sighups) => match never {},
             never = Box::pin(authority::refresh(config, route, &cluster)) => match never {},

@@ -243,7 +243,7 @@ async fn until_stopped(
     let requested = tokio::select! {
         why = stop_requests.next() => Ok(why),
         error = components.failed() => Err(error),
-        switch = upgrades.next(components.worker.as_ref()) => {
+        switch = upgrades.next(Some(&components.replica), components.worker.as_ref()) => {
             stop_for_upgrade(components).await;
             return Ok(NextStep::Upgrade(switch, stop_requests));
         }

@@ -64,7 +64,8 @@ from_engine_errors!(
 pub(crate) enum Commit {
     /// Durable on return, together with all earlier commits.
     Durable,
-    /// Like [`Commit::Durable`], and the next open after a crash need not scan the whole file.
+    /// Like [`Commit::Durable`], and the next open after a crash need not scan the whole file. That holds only
+    /// until the next [`Commit::Durable`], so the state file gets none while it is in use.
     Checkpoint,
     /// Visible immediately, and durable with the next durable commit. Losing it while running is fatal.
     Visible,

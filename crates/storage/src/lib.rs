@@ -53,7 +53,7 @@ pub use state::snapshot::{
     Received, SnapshotDecoder, SnapshotItem, SnapshotReader, SnapshotWriter,
 };
 pub use state::{
-    Audited, CheckpointHeader, Counted, Counts, Ended, Filter, Key, Kind, Latest, Oldest, Record,
-    Removed, StateStore, StatsRow,
+    Audited, CheckpointHeader, Counted, Counts, Ended, FacetsOf, Filter, HistoryView, Key, KeySet,
+    Kind, Latest, Oldest, Record, Removed, StateStore, StatsRow, ZoneFilter,
 };
 pub use store::{Disk, StateRebuild, Store, Usage};

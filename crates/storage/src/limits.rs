@@ -92,6 +92,16 @@ pub(crate) const REMOVAL_BYTES: usize = 4 * KIB;
 /// and is followed by an equally long pause.
 pub(crate) const SHRINK_STEP_BYTES: usize = 512 * KIB;
 
+/// The size of the existing records that are indexed per step, for which writers wait about a millisecond.
+pub(crate) const INDEX_STEP_BYTES: usize = 128 * KIB;
+
+/// The number of rows removed per step from each table of an invalid index, for the same reason.
+pub(crate) const INDEX_CLEAR_ROWS: usize = 512;
+
+/// The lengths of the zones, as powers of two milliseconds: 70 minutes and 4 seconds. A year has 7,500 long zones,
+/// which are read in about a millisecond. These are part of the stored format.
+pub(crate) const ZONE_BITS: [u8; 2] = [22, 12];
+
 /// The number of audit records retained; older ones are dropped. At about 200 bytes each they take some 30
 /// MB.
 pub const AUDIT_RECORDS_MAX: u64 = 100_000;

@@ -3,6 +3,7 @@
 mod audit;
 mod checkpoint;
 mod counts;
+mod facets;
 mod garbage;
 mod history;
 mod latest;
@@ -10,6 +11,8 @@ mod record;
 mod shrink;
 pub(crate) mod snapshot;
 mod stats;
+mod view;
+mod zones;
 
 #[cfg(test)]
 mod fuzz;
@@ -39,11 +42,14 @@ pub use self::{
     audit::Audited,
     checkpoint::CheckpointHeader,
     counts::{Counted, Counts, Kind},
+    facets::FacetsOf,
     garbage::Removed,
     history::Oldest,
     latest::Latest,
     record::{Ended, Filter, Key, Record},
     stats::StatsRow,
+    view::{HistoryView, KeySet},
+    zones::ZoneFilter,
 };
 pub(crate) use self::{
     audit::{audit_page, put as put_audit},
@@ -78,6 +84,8 @@ struct Inner {
     incoming: AtomicU64,
     /// The classifier for counting records; unset until counting is enabled.
     kind: OnceLock<Kind>,
+    /// The classifier for indexing records; unset until indexing is enabled.
+    facets_of: OnceLock<FacetsOf>,
     _lock: Arc<DirLock>,
 }
 
@@ -113,7 +121,7 @@ impl StateStore {
         let database = Database::open(path, STATE_CACHE_BYTES, hook.clone())?;
         checkpoint::clear_others(&database)?;
         if database.read(history::lacks_end_index)? {
-            database.write(Commit::Durable, |txn| Tables::open(txn, None)?.build_end_index())?;
+            database.write(Commit::Checkpoint, |txn| Tables::open(txn, None)?.build_end_index())?;
         }
         let inner = Inner {
             path: path.to_owned(),
@@ -123,6 +131,7 @@ impl StateStore {
             checkpoint: Mutex::new(()),
             incoming: AtomicU64::new(0),
             kind: OnceLock::new(),
+            facets_of: OnceLock::new(),
             _lock: lock,
         };
         Ok(Self { inner: Arc::new(inner) })
@@ -149,7 +158,7 @@ impl StateStore {
         failpoint!("storage::state::batch")?;
         self.change(bytes, records.iter().map(|record| record.id), |txn| {
             if !records.is_empty() {
-                let mut tables = Tables::open(txn, self.kind())?;
+                let mut tables = Tables::open(txn, self.kind())?.indexed_by(self.facets_of());
                 records.iter().try_for_each(|record| tables.put(record))?;
                 tables.finish()?;
             }
@@ -173,7 +182,7 @@ impl StateStore {
         // The cost of a removal is the pages that it copies, not the size of the record.
         let bytes = ids.len() * REMOVAL_BYTES;
         self.change(bytes, ids.iter().copied(), |txn| {
-            let mut tables = Tables::open(txn, self.kind())?;
+            let mut tables = Tables::open(txn, self.kind())?.indexed_by(self.facets_of());
             ids.iter().try_for_each(|id| tables.remove(id))?;
             tables.finish()
         })
@@ -274,7 +283,7 @@ impl StateStore {
         let _writer = self.writer();
         let database = self.database();
         if database.read(history::counted)?.is_none() {
-            database.write(Commit::Durable, |txn| Tables::open(txn, Some(kind))?.count(kind))?;
+            database.write(Commit::Checkpoint, |txn| Tables::open(txn, Some(kind))?.count(kind))?;
         }
         // An already stored classifier is the same function.
         self.inner.kind.get_or_init(|| kind);
@@ -363,7 +372,7 @@ impl StateStore {
     /// Makes all earlier writes durable.
     pub fn make_durable(&self) -> Result<(), Error> {
         let mut writer = self.writer();
-        self.database().write(Commit::Durable, |_| Ok(()))?;
+        self.database().write(Commit::Checkpoint, |_| Ok(()))?;
         writer.unsynced_bytes = 0;
         Ok(())
     }
@@ -389,7 +398,8 @@ impl StateStore {
         check_free_space(&self.inner.path)?;
         let number = self.inner.incoming.fetch_add(1, Ordering::Relaxed);
         let path = self.inner.path.with_file_name(format!("{INCOMING}{number}.redb"));
-        Ok(SnapshotWriter::new(create(&path, self.inner.hook.clone())?, self.kind()))
+        let database = create(&path, self.inner.hook.clone())?;
+        Ok(SnapshotWriter::new(database, self.kind(), self.facets_of()))
     }
 
     /// Atomically and durably replaces the checkpoint and history with a received snapshot. Open readers keep
@@ -444,7 +454,7 @@ impl StateStore {
     ) -> Result<(), Error> {
         let unsynced_bytes = writer.unsynced_bytes + bytes;
         if unsynced_bytes > UNSYNCED_BYTES_MAX {
-            self.database().write(Commit::Durable, work)?;
+            self.database().write(Commit::Checkpoint, work)?;
             writer.unsynced_bytes = 0;
         } else {
             self.database().write(Commit::Visible, work)?;
@@ -466,6 +476,7 @@ fn create(path: &Path, hook: Option<Arc<dyn FileHook>>) -> Result<Database, Erro
     let database = Database::create(path, STATE_CACHE_BYTES, hook)?;
     database.write(Commit::Durable, |txn| {
         Tables::open(txn, None)?.begin()?;
+        facets::Progress::Complete.write(txn)?;
         checkpoint::create(txn)
     })?;
     Ok(database)

@@ -42,8 +42,13 @@ const FAULT_PHASE: Duration = Duration::from_secs(30);
 const RECOVERY_MAX: Duration = Duration::from_secs(90);
 
 /// Retention settings that compact the log early.
-const SHORT_RETENTION: LogRetention =
-    LogRetention { checkpoint_entries: 60, checkpoint_bytes: 1 << 20, entries: 20, bytes: 1 << 20 };
+const SHORT_RETENTION: LogRetention = LogRetention {
+    checkpoint_entries: 60,
+    checkpoint_bytes: 1 << 20,
+    checkpoint_work: 40,
+    entries: 20,
+    bytes: 1 << 20,
+};
 
 /// The settings of one simulation.
 #[derive(Debug, Clone, Copy)]

@@ -3,6 +3,7 @@
 mod batch;
 mod file;
 mod result;
+mod search;
 mod workflow;
 
 use std::io::{IsTerminal as _, stderr};
@@ -27,7 +28,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             let mut list_request = list_request(args);
             list_request.short_ids = caller.printer.abbreviates();
             list_request.parent = ids::job_or_none(caller, &list_request.parent).await?;
-            let jobs = caller.client.list_jobs(list_request.clone()).await?;
+            let jobs = search::run(&caller.client, list_request.clone()).await?;
             caller.printer.jobs(&jobs)?;
             if let Some(note) = truncation_note(caller, &list_request, jobs.len()).await {
                 print::note(&note);

@@ -77,7 +77,15 @@ impl Client {
     ///
     /// Returns up to `limit` jobs, fetching as many pages as needed.
     pub async fn list_jobs(&self, which: v0::ListJobsRequest) -> Result<Vec<v0::Job>, Error> {
-        let mut which = which;
+        self.list_jobs_with(which, |_, _| {}).await
+    }
+
+    /// Like [`Self::list_jobs`], but calls `progress` between pages, with the number of jobs so far and the cursor.
+    pub async fn list_jobs_with(
+        &self,
+        mut which: v0::ListJobsRequest,
+        mut progress: impl FnMut(usize, &str),
+    ) -> Result<Vec<v0::Job>, Error> {
         let wanted = match which.limit {
             None => limits::PAGE_DEFAULT,
             Some(0) => limits::PAGE_MAX,
@@ -91,6 +99,7 @@ impl Client {
             if page.next.is_empty() || found >= wanted {
                 return Ok(jobs);
             }
+            progress(jobs.len(), &page.next);
             // Any jobs that remain to be skipped are encoded in `next`.
             (which.after, which.start, which.limit) = (page.next, 0, Some(wanted - found));
         }

@@ -7,14 +7,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use stint_codec::{decode_header, kind_of_job};
+use stint_codec::{decode_header, facets_of_job, kind_of_job};
 use stint_core::{Event, Job, JobId, State};
-use stint_storage::{Audited, Record, Store};
+use stint_storage::{Audited, Record, StateStore, Store};
 use tokio::sync::{Notify, watch};
 
 use crate::apply::events::Feed;
 use crate::apply::observer::{AppliedEntry, ApplyObserver};
 use crate::apply::recent::Position;
+use crate::apply::replay_work::ReplayWork;
 use crate::apply::run_stats::StatsBuffer;
 use crate::blocking::in_place;
 use crate::failure::Failure;
@@ -47,6 +48,7 @@ pub(crate) struct Applied {
     pub(super) bytes: AtomicU64,
     /// The part of `bytes` that the last checkpoint covers.
     pub(super) bytes_checkpointed: AtomicU64,
+    pub(super) work: ReplayWork,
     pub(crate) failure: Failure,
     pub(super) observer: Option<Arc<dyn ApplyObserver>>,
 }
@@ -79,8 +81,7 @@ impl Applied {
         memory: Memory,
         observer: Option<Arc<dyn ApplyObserver>>,
     ) -> Result<Self, io::Error> {
-        let counting = store.state.count_by(kind_of_job);
-        counting.map_err(|error| failure.report("history", &error))?;
+        classify_jobs(&store.state).map_err(|error| failure.report("history", &error))?;
         let view = restore_view(&store, &failure)?;
         let progress = watch::Sender::new(view.applied.as_ref().map(|id| id.index));
         let feed = Arc::new(Feed::after(view.position()));
@@ -97,6 +98,7 @@ impl Applied {
             compacted: Notify::new(),
             bytes: AtomicU64::new(0),
             bytes_checkpointed: AtomicU64::new(0),
+            work: ReplayWork::default(),
             failure,
             observer,
         })
@@ -136,6 +138,11 @@ impl Applied {
         self.bytes().saturating_sub(checkpointed)
     }
 
+    /// Returns whether the work since the last checkpoint justifies another, given the threshold of an empty state.
+    pub(crate) fn is_checkpoint_due(&self, base: u64) -> bool {
+        self.work.pending() >= self.work.threshold(&self.read().state, base)
+    }
+
     pub(crate) fn history_buffer(&self) -> MutexGuard<'_, HistoryBuffer> {
         self.history_buffer.lock()
     }
@@ -168,6 +175,12 @@ impl Applied {
             }
         }
     }
+}
+
+/// Makes a store count and index the jobs that are written to it.
+pub(crate) fn classify_jobs(state: &StateStore) -> Result<(), stint_storage::Error> {
+    state.index_by(facets_of_job);
+    state.count_by(kind_of_job)
 }
 
 pub(super) fn restore_view(store: &Store, failure: &Failure) -> Result<View, io::Error> {

@@ -217,7 +217,7 @@ fn truncated(job: &Job, bytes: usize) -> Vec<u8> {
 }
 
 /// Converts a job to a history record. A deleted job becomes a tombstone.
-fn record(job: &Job) -> Record {
+pub(crate) fn record(job: &Job) -> Record {
     let is_deleted = job.status == Status::Deleted;
     let body = if is_deleted {
         let mut tombstone = job.clone();

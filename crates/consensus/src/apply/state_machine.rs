@@ -88,6 +88,7 @@ impl StateMachine {
             history_buffer.count_audited(&audited);
             view.audited.append(&mut audited);
         }
+        self.0.work.add(done.iter().flat_map(|entry| &entry.events), bytes);
         failpoint!("consensus::apply::applied")?;
         self.persist(&mut done, &mut history_buffer)?;
         drop(history_buffer);
@@ -248,6 +249,7 @@ impl RaftStateMachine<Types> for StateMachine {
             applied
                 .bytes_checkpointed
                 .store(applied.bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+            applied.work.record_checkpoint(applied.work.total(), 0);
             applied.progress.send_replace(index);
             applied.snapshot_installed.notify_one();
             Ok(())

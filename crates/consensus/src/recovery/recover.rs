@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 use tokio_stream::StreamExt as _;
 use tonic::Status;
 
+use crate::apply::applied::classify_jobs;
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::limits::{
@@ -70,6 +71,7 @@ pub async fn recover(config: RecoverConfig) -> Result<Recovered, Error> {
         blocking(move || {
             let bad = |error| log_error(error, identity);
             let store = StateRebuild::open(&dir, identity).map_err(bad)?;
+            classify_jobs(&store.state)?;
             let lineage = store.lineage()?;
             let members = read_log(&store, identity)?;
             Ok::<_, Error>((store, lineage, members))

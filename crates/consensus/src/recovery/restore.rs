@@ -27,6 +27,7 @@ use stint_storage::{
 };
 use stint_tls::Keyring;
 
+use crate::apply::applied::classify_jobs;
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::{INDEXES_SKIPPED, RESTORED_BYTES_UNSYNCED};
@@ -307,6 +308,7 @@ fn fill(
     initial_members: &BTreeMap<WorkerId, Member>,
 ) -> Result<Timestamp, Error> {
     let mut reader = file.rewind()?.blocks()?;
+    classify_jobs(&store.state)?;
     let mut incoming = Some(store.state.receive()?);
     let (mut now, mut unsynced) = (Timestamp::from_ms(0), 0);
     while let Some((kind, content)) = reader.next_block()? {

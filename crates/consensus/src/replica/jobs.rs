@@ -84,7 +84,8 @@ impl Replica {
         let mut live = {
             let view = requests.node.applied.read();
             let enough = from.skip.saturating_add(*limit);
-            let mut live = if filter.matches_only_finished() {
+            let needs_end = filter.ended_since.or(filter.ended_until).is_some();
+            let mut live = if needs_end || filter.matches_only_finished() {
                 Scan::default()
             } else {
                 let scan_max = if filter.is_plain() { usize::MAX } else { LIST_LIVE_MAX };

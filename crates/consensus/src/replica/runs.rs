@@ -71,8 +71,8 @@ impl Replica {
         .await
     }
 
-    /// Adds the action and the latest time of the items to a filter for the children of a fan-out. History has an index
-    /// by those, but none by parent.
+    /// Adds the action and the latest time of the items to a filter for the children of a fan-out. That keeps the list
+    /// cheap while the index by parent is being built.
     pub(super) async fn narrow_to_items(&self, mut filter: Filter) -> Result<Filter, Error> {
         self.read_local(move |applied| {
             let parent = filter.parent.map(|id| find_job(applied, id)).transpose()?.flatten();

@@ -49,6 +49,7 @@ pub(crate) async fn run(requests: Arc<Requests>, retention: LogRetention) {
         // Tests force a checkpoint with this failpoint instead of writing enough data.
         let is_wanted = failpoint!("consensus::upkeep::checkpoint").is_err();
         if (is_wanted
+            || requests.node.applied.is_checkpoint_due(retention.checkpoint_work)
             || requests.node.applied.bytes_since_checkpoint() >= retention.checkpoint_bytes)
             && let Err(error) = requests.node.raft.trigger().snapshot().await
         {

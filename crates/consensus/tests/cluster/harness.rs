@@ -21,8 +21,13 @@ pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
 pub(crate) const CLUSTER: [u8; 16] = [5; 16];
 
 /// Retention settings with frequent checkpoints and a short log.
-pub(crate) const SHORT: LogRetention =
-    LogRetention { checkpoint_entries: 50, checkpoint_bytes: 1 << 30, entries: 10, bytes: 1 << 30 };
+pub(crate) const SHORT: LogRetention = LogRetention {
+    checkpoint_entries: 50,
+    checkpoint_bytes: 1 << 30,
+    checkpoint_work: 1 << 30,
+    entries: 10,
+    bytes: 1 << 30,
+};
 
 pub(crate) fn id(number: u64) -> WorkerId {
     WorkerId::new(number).expect("a small number")

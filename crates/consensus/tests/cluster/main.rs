@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod certificates;
+mod checkpoints;
 mod clocks;
 mod compaction;
 mod declared;

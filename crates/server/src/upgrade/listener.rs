@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
+use stint_consensus::Replica;
 use stint_worker::Worker;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{UnixListener, UnixStream};
@@ -32,7 +33,11 @@ impl UpgradeListener {
 
     /// Serves upgrade requests until one succeeds in saving the worker's runs. On return, the worker has
     /// stopped.
-    pub(crate) async fn next(&self, worker: Option<&Worker>) -> PreparedUpgrade {
+    pub(crate) async fn next(
+        &self,
+        replica: Option<&Replica>,
+        worker: Option<&Worker>,
+    ) -> PreparedUpgrade {
         let Some(listener) = &self.listener else { return std::future::pending().await };
         loop {
             let Ok((mut stream, _)) = listener.accept().await else {
@@ -45,7 +50,7 @@ impl UpgradeListener {
                 continue;
             }
             tracing::info!(program = %self.program.display(), "upgrade requested");
-            match self.prepare(&mut stream, worker).await {
+            match self.prepare(&mut stream, replica, worker).await {
                 Ok(switch) => return switch,
                 Err(error) => {
                     let error = format!("{error:#}");
@@ -60,11 +65,16 @@ impl UpgradeListener {
     async fn prepare(
         &self,
         stream: &mut UnixStream,
+        replica: Option<&Replica>,
         worker: Option<&Worker>,
     ) -> anyhow::Result<PreparedUpgrade> {
         let give_up_at = Instant::now() + UPGRADE_BUSY_TIMEOUT;
         loop {
             check::check_new_program(&self.program, &self.pinned).await?;
+            // The worker still renews its lease, so this does not count toward the time that the switch may take.
+            if let Some(replica) = replica {
+                replica.prepare_to_stop().await;
+            }
             let queue = switch::queue(stream, worker.is_some())
                 .context("cannot save the state of the process")?;
             let handed_over = match worker {

@@ -8,7 +8,12 @@ use crate::database::{
 use crate::limits::CLEAR_STEP_CHUNKS;
 
 /// Maps a generation and chunk number to a checksummed chunk.
-const CHUNKS: TableDefinition<'_, (u64, u32), &[u8]> = TableDefinition::new("checkpoint chunks");
+pub(super) const CHUNKS: TableDefinition<'_, (u64, u32), &[u8]> =
+    TableDefinition::new("checkpoint chunks");
+
+/// The row of [`CHUNKS`] that says how much of history is indexed. Versions that do not maintain the index take it for
+/// a leftover chunk, and remove it before they write anything else.
+pub(super) const INDEX_PROGRESS: (u64, u32) = (u64::MAX, 0);
 
 /// One checksummed row that names the current generation.
 const CURRENT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("checkpoint");
@@ -118,7 +123,8 @@ pub(super) fn clear_others(database: &Database) -> Result<(), Error> {
             let mut keys = Vec::new();
             let table = txn.open_table(CHUNKS)?;
             let before = table.range(..(current.unwrap_or(0), 0))?;
-            let behind = table.range((current.map_or(0, |current| current + 1), 0)..)?;
+            let behind =
+                table.range((current.map_or(0, |current| current + 1), 0)..INDEX_PROGRESS)?;
             for entry in before.chain(behind).take(CLEAR_STEP_CHUNKS) {
                 keys.push(entry?.0.value());
             }

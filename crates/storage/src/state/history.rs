@@ -10,6 +10,7 @@ use crate::database::{
 };
 
 use super::counts::{self, Counts, Kind, KindCounter, Stamp};
+use super::facets::{FacetsOf, Indexer};
 use super::garbage::Garbage;
 use super::record::{Ended, Filter, Index, Key, Record};
 
@@ -18,7 +19,7 @@ pub(super) const RECORDS: TableDefinition<'_, [u8; 16], &[u8]> = TableDefinition
 
 type IndexDefinition = TableDefinition<'static, &'static [u8], ()>;
 
-const BY_TIME: IndexDefinition = TableDefinition::new("by time");
+pub(super) const BY_TIME: IndexDefinition = TableDefinition::new("by time");
 pub(super) const BY_ACTION: IndexDefinition = TableDefinition::new("by action");
 const BY_WORKER: IndexDefinition = TableDefinition::new("by worker");
 const BY_WORKER_ACTION: IndexDefinition = TableDefinition::new("by worker and action");
@@ -31,6 +32,7 @@ pub(crate) struct Tables<'txn> {
     txn: &'txn WriteTransaction,
     garbage: Garbage,
     counter: KindCounter,
+    indexer: Indexer,
     records: Table<'txn, [u8; 16], &'static [u8]>,
     by_time: Table<'txn, &'static [u8], ()>,
     by_action: Table<'txn, &'static [u8], ()>,
@@ -47,6 +49,7 @@ impl<'txn> Tables<'txn> {
             txn,
             garbage: Garbage::default(),
             counter: KindCounter::by(kind),
+            indexer: Indexer::default(),
             records: txn.open_table(RECORDS)?,
             by_time: txn.open_table(BY_TIME)?,
             by_action: txn.open_table(BY_ACTION)?,
@@ -57,12 +60,18 @@ impl<'txn> Tables<'txn> {
         })
     }
 
+    /// Sets the classifier for the facet index and the zones.
+    pub(crate) fn indexed_by(self, facets_of: Option<FacetsOf>) -> Self {
+        Self { indexer: Indexer::by(facets_of), ..self }
+    }
+
     pub(crate) fn put(&mut self, record: &Record) -> Result<(), Fault> {
         let sealed = seal(&record.id, &record.encode());
         let old = self.records.insert(record.id, sealed.as_slice())?;
         let old = old.map(|old| decode(record.id, old.value())).transpose()?;
         self.garbage.put(old.as_ref(), record);
         self.counter.put(old.as_ref(), record);
+        self.indexer.put(old.as_ref(), record);
         let keys = record.keys();
         let old_keys = old.map(|old| old.keys()).unwrap_or_default();
         for (index, key) in old_keys.iter().filter(|key| !keys.contains(key)) {
@@ -79,21 +88,23 @@ impl<'txn> Tables<'txn> {
         let Some(old) = old.map(|old| decode(*id, old.value())).transpose()? else { return Ok(()) };
         self.garbage.remove(&old);
         self.counter.remove(&old);
+        self.indexer.remove(&old);
         for (index, key) in old.keys() {
             self.index(index).remove(key.as_slice())?;
         }
         Ok(())
     }
 
-    /// Stores this transaction's changes to the record counts and to the reclaimable space.
+    /// Stores this transaction's changes to the record counts, the facet index and the reclaimable space.
     pub(super) fn finish(mut self) -> Result<(), Fault> {
         std::mem::take(&mut self.garbage).commit(self.txn)?;
         self.finish_copy()
     }
 
-    /// Stores only the record counts. Use this for a new file, which has no reclaimable space.
+    /// Stores only the counts and the index. Use this for a new file, which has no reclaimable space.
     pub(crate) fn finish_copy(self) -> Result<(), Fault> {
         let stamp = stamp(&self.by_end, &self.records)?;
+        self.indexer.commit(self.txn, &self.by_time)?;
         self.counter.commit(self.txn, stamp)
     }
 
@@ -227,7 +238,6 @@ pub(super) fn list(
     limit: usize,
     is_oldest_first: bool,
 ) -> Result<Vec<Key>, Fault> {
-    use std::ops::Bound::{Excluded, Included};
     let (index, prefix) = filter.prefix();
     let table = txn.open_table(match index {
         Index::Time => BY_TIME,
@@ -237,10 +247,22 @@ pub(super) fn list(
         Index::End => BY_END,
         Index::Tombstone => TOMBSTONES,
     })?;
-    let lowest = [prefix.as_slice(), &[0; Key::BYTES]].concat();
+    keys(&table, &prefix, after, limit, is_oldest_first)
+}
+
+/// Returns up to `limit` of the keys that follow `prefix` in an index.
+pub(super) fn keys(
+    table: &impl ReadableTable<&'static [u8], ()>,
+    prefix: &[u8],
+    after: Option<Key>,
+    limit: usize,
+    is_oldest_first: bool,
+) -> Result<Vec<Key>, Fault> {
+    use std::ops::Bound::{Excluded, Included};
+    let lowest = [prefix, &[0; Key::BYTES]].concat();
     // This is one byte longer than any key with the prefix, so it sorts after all of them.
-    let beyond = [prefix.as_slice(), &[u8::MAX; Key::BYTES + 1]].concat();
-    let after = after.map(|key| [prefix.as_slice(), &key.encode()].concat());
+    let beyond = [prefix, &[u8::MAX; Key::BYTES + 1]].concat();
+    let after = after.map(|key| [prefix, &key.encode()].concat());
     let after = after.as_deref();
     let mut keys = Vec::new();
     let mut keep = |index_key: &[u8]| {

@@ -192,7 +192,8 @@ impl Copy<'_> {
             return Ok(());
         }
         self.new.database().write(Commit::Durable, |txn| {
-            let mut tables = Tables::open(txn, self.store.kind())?;
+            let mut tables =
+                Tables::open(txn, self.store.kind())?.indexed_by(self.store.facets_of());
             records.iter().try_for_each(|record| tables.put(record))?;
             removed.iter().try_for_each(|id| tables.remove(id))?;
             tables.finish_copy()

@@ -1,5 +1,6 @@
 //! Tests of the state file: history against a simple model, checkpoints, failures and power cuts.
 
+mod facets;
 mod faults;
 mod power_cut;
 mod shrink;
@@ -20,6 +21,7 @@ pub(super) fn fresh() -> (TestDir, StateStore) {
 pub(super) fn open(temp: &TestDir) -> StateStore {
     let state = opened(temp);
     state.count_by(kind).unwrap();
+    state.index_by(facets::facets_of);
     state
 }
 
@@ -104,7 +106,7 @@ impl Model {
         });
         let by_action = ACTIONS.chunks(2).all(|actions| self.is_in_by_action(state, actions));
         let are_counted = counted && state.count().unwrap() == count;
-        all && listed && ends && are_listed && are_counted && by_action
+        all && listed && ends && are_listed && are_counted && by_action && self.is_in_index(state)
     }
 
     /// Returns whether the counts and the latest records of some actions match the model.

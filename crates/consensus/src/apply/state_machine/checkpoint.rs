@@ -18,6 +18,7 @@ use stint_storage::Error as StorageError;
 use crate::apply::applied::Applied;
 use crate::apply::state_machine::fatal::panic_text;
 use crate::blocking::blocking;
+use crate::limits::history::STOP_WORK_DIVISOR;
 use crate::limits::{MEMORY_FULL_PERCENT, VERIFIED_JOB_BYTES};
 use crate::raft_types::{
     StoredMembership, Types, log_id_of, log_id_to_wire, stored_membership_of,
@@ -70,6 +71,19 @@ impl RaftSnapshotBuilder<Types> for Checkpointer {
     }
 }
 
+impl Applied {
+    /// Writes a checkpoint if that is quicker than the replay that it saves the next start. Raft is not notified, and
+    /// therefore purges nothing. `base` is as for [`Self::is_checkpoint_due`].
+    pub(crate) fn checkpoint_before_stop(&self, base: u64) -> Result<(), io::Error> {
+        let _exclusive = self.checkpointing.lock();
+        let threshold = self.work.threshold(&self.read().state, base) / STOP_WORK_DIVISOR;
+        if self.work.pending() <= threshold || !self.store.has_free_space().unwrap_or(false) {
+            return Ok(());
+        }
+        write(self)
+    }
+}
+
 /// Replaces the checkpoint, unless the new one is invalid.
 fn write(applied: &Applied) -> Result<(), io::Error> {
     let buffer = applied.retry_while_full("history", || applied.flushed())?;
@@ -79,6 +93,7 @@ fn write(applied: &Applied) -> Result<(), io::Error> {
     }
     applied.retry_while_full("statistics", || applied.try_flush_stats(&buffer))?;
     let bytes = applied.bytes.load(Ordering::Relaxed);
+    let (work, mut size) = (applied.work.total(), 0);
     let view = applied.read();
     let (parts, last, membership) = (view.state.parts(), view.applied, view.membership.clone());
     // Rebuilding the state takes memory, and checking it in place delays the applier.
@@ -94,7 +109,8 @@ fn write(applied: &Applied) -> Result<(), io::Error> {
     applied.retry_while_full("output", || applied.store.output.sync())?;
     let problem = applied.retry_while_full("the checkpoint", || {
         let written = checked.clone().and_then(|()| {
-            let chunks = encode_chunks(parts.clone());
+            size = 0;
+            let chunks = encode_chunks(parts.clone()).inspect(|chunk| size += chunk.len());
             applied.store.state.write_verified_checkpoint(index, &header, chunks, |stored| {
                 unless_panic(|| load(&header, stored, &parts, rebuilds))
             })
@@ -117,6 +133,7 @@ fn write(applied: &Applied) -> Result<(), io::Error> {
     *applied.checkpoint_warning.lock() = warning;
     // After a discarded checkpoint, this delays the next attempt.
     applied.bytes_checkpointed.store(bytes, Ordering::Relaxed);
+    applied.work.record_checkpoint(work, size);
     Ok(())
 }
 

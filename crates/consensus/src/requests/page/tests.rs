@@ -1,8 +1,10 @@
 //! Tests of page boundaries.
 
+mod indexes;
+
 use prost::Message as _;
 use stint_codec::{decode_job, encode_job};
-use stint_core::WorkerId;
+use stint_core::{Timestamp, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Record, Store};
 use tempfile::TempDir;
@@ -48,7 +50,7 @@ fn history(count: u64, rare: u64) -> (TempDir, Store) {
 
 #[test]
 fn a_page_scans_a_bounded_number_of_records() {
-    let count = 4_500;
+    let count = 900;
     let rare = count / 3;
     let (_dir, store) = history(count, rare);
     let filter = Filter { text: Some("needle".to_owned()), ..Filter::default() };
@@ -62,6 +64,7 @@ fn a_page_scans_a_bounded_number_of_records() {
         assert_eq!(found, all[1..]);
         let scanned = usize::try_from(count).expect("a small number");
         assert!(pages >= scanned / LIST_RECORDS_MAX, "{pages} pages");
+        assert!(pages <= scanned / LIST_RECORDS_MAX + 1, "{pages} pages");
     }
 }
 

@@ -7,7 +7,7 @@ use stint_failpoint::failpoint;
 use crate::database::{Commit, Database};
 use crate::directory::{check_free_space, remove_file};
 use crate::limits::RECEIVE_STEP_BYTES;
-use crate::state::{Kind, Slot, Tables, put_audit, put_stats};
+use crate::state::{FacetsOf, Kind, Slot, Tables, put_audit, put_stats};
 use crate::{Audited, CheckpointHeader, Error, Record, StatsRow};
 
 use super::decoder::{SnapshotDecoder, SnapshotItem, bad};
@@ -19,6 +19,7 @@ pub struct SnapshotWriter {
     incoming: Incoming,
     /// The classifier for counting records.
     kind: Option<Kind>,
+    facets_of: Option<FacetsOf>,
     decoder: SnapshotDecoder,
     /// The number of chunks that are written.
     chunks: u32,
@@ -82,10 +83,11 @@ impl Received {
 }
 
 impl SnapshotWriter {
-    pub(crate) fn new(database: Database, kind: Option<Kind>) -> Self {
+    pub(crate) fn new(database: Database, kind: Option<Kind>, facets_of: Option<FacetsOf>) -> Self {
         Self {
             incoming: Incoming::new(database),
             kind,
+            facets_of,
             decoder: SnapshotDecoder::default(),
             chunks: 0,
             records: Vec::new(),
@@ -180,7 +182,7 @@ impl SnapshotWriter {
         let kind = self.kind;
         self.unflushed_bytes = 0;
         database.write(Commit::Lazy, |txn| {
-            let mut tables = Tables::open(txn, kind)?;
+            let mut tables = Tables::open(txn, kind)?.indexed_by(self.facets_of);
             records.iter().try_for_each(|record| tables.put(record))?;
             tables.finish_copy()?;
             put_stats(txn, &stats)?;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 
+use crate::limits::UNSYNCED_BYTES_MAX;
 use crate::state::history;
 use crate::testing::{Recorder, Rng, TestDir};
 use crate::{Record, StateStore};
@@ -28,6 +29,7 @@ fn run_changes(rng: &mut Rng, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expec
     let recorder = Recorder::new(&path);
     let state = StateStore::open(&path, Arc::clone(&temp.lock), Some(recorder.hook())).unwrap();
     state.count_by(kind).unwrap();
+    state.index_by(super::facets::facets_of);
     let mut expected = vec![Expected::default()];
     for change in 1..=changes {
         let (mut model, mut checkpoint) = expected.last().unwrap().clone();
@@ -86,6 +88,7 @@ fn a_power_cut_keeps_every_durable_change() {
             let counted = state.database().read(history::counted).unwrap();
             assert!(counted.is_some(), "seed {seed}, cut at {at}: the counts are stale");
             state.count_by(kind).unwrap();
+            assert!(state.view().unwrap().is_indexed().unwrap(), "seed {seed}, cut at {at}");
             let found = read(&state);
             let fits = expected[durable..=asked]
                 .iter()
@@ -98,5 +101,32 @@ fn a_power_cut_keeps_every_durable_change() {
                 state.count().unwrap()
             );
         }
+    }
+}
+
+#[test]
+fn no_power_cut_makes_the_next_open_scan_the_file() {
+    let mut rng = Rng::xorshift(1);
+    let temp = TestDir::new();
+    let path = temp.file("state.redb");
+    StateStore::create(&path).unwrap();
+    // The second round starts from a crash.
+    for round in 0..2 {
+        let recorder = Recorder::<()>::new(&path);
+        let state = StateStore::open(&path, Arc::clone(&temp.lock), Some(recorder.hook())).unwrap();
+        state.put_records(&[any_record(&mut rng)]).unwrap();
+        state.count_by(kind).unwrap();
+        state.write_checkpoint(round, b"", [vec![1]].into_iter()).unwrap();
+        state.change(UNSYNCED_BYTES_MAX + 1, [], |_| Ok(())).unwrap();
+        state.make_durable().unwrap();
+        let end = recorder.len();
+        drop(state);
+        for at in (0..=end).step_by(4) {
+            fs::write(&path, recorder.cut(at, &mut rng).0).unwrap();
+            let opened =
+                redb::Builder::new().set_repair_callback(redb::RepairSession::abort).open(&path);
+            assert!(opened.is_ok(), "round {round}, cut at {at} of {end}: {opened:?}");
+        }
+        fs::write(&path, recorder.cut(end, &mut rng).0).unwrap();
     }
 }

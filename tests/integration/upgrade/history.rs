@@ -1,0 +1,52 @@
+//! Filtered lists on a replica that alternates between a released program and this one.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::support::cluster::path;
+use crate::support::program::{STINT, stint};
+use crate::support::{Cluster, wait_for};
+
+use super::{mixed_cluster, released_programs, restart_as, wait_until_ready};
+
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn history_is_indexed_again_after_a_rollback() {
+    for program in released_programs() {
+        let mut cluster = mixed_cluster(&program, 3);
+        cluster.spawn_all();
+        wait_until_ready(&cluster, 0);
+        let mut canceled = BTreeSet::new();
+        for round in 1..=2 {
+            change_history(&cluster, &mut canceled);
+            restart_as(&mut cluster, 0, Path::new(STINT));
+            wait_for("the index", || {
+                let log = cluster.log(0);
+                if log.matches("history is indexed").count() == round { Ok(()) } else { Err(log) }
+            });
+            change_history(&cluster, &mut canceled);
+
+            assert_eq!(cluster.stop(0), Some(0));
+            let config = path(&cluster.replicas[0].config);
+            stint(&["repair", "--downgrade", "--config", config]).assert_code(0);
+            cluster.replicas[0].program.clone_from(&program);
+            cluster.spawn(0);
+            wait_until_ready(&cluster, 0);
+        }
+    }
+}
+
+/// Cancels some jobs and deletes the oldest, which writes all to disk. Then checks the list.
+fn change_history(cluster: &Cluster, canceled: &mut BTreeSet<String>) {
+    for _ in 0..3 {
+        let id = cluster.submit(0, r#"{"action":"tick","scheduledAt":"2099-01-01T00:00:00Z"}"#);
+        cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
+        canceled.insert(id);
+    }
+    let oldest = canceled.pop_first().expect("no job");
+    cluster.delete(0, &format!("/api/v0/jobs/{oldest}")).expect("request failed");
+    let page = cluster.get_json(0, "/api/v0/jobs?status=cancel&order=oldest&limit=100");
+    let listed: Vec<_> =
+        page["jobs"].as_array().into_iter().flatten().map(|job| &job["id"]).collect();
+    assert_eq!(listed, canceled.iter().collect::<Vec<_>>());
+}
