@@ -147,24 +147,30 @@ fn the_defaults_loosen_no_check() {
 }
 
 #[test]
-fn xms_edov_renames_nobody_without_the_profile() {
+fn xms_edov_verifies_nothing_without_a_setting() {
     let site = Site::start(1, RULES);
-    let id = json!({"email": "ann@example.org", "xms_edov": true, "groups": []});
-    site.assert_outcome(json!({"id": id}), "u1 is viewer");
-    site.assert_outcome(json!({"id": id, "info": {"email_verified": false}}), "u1 has no role");
+    let answers = json!({"id": {"email": "ann@example.org", "xms_edov": true}});
+    site.assert_outcome(answers.clone(), "oidc.profile is entra");
+    let (code, out, _) = site.terminal(&["sso", "check"], answers);
+    assert!(code == Some(1) && out.contains("oidc.profile is entra"), "{out}");
 }
 
 #[test]
-fn user_info_is_optional_given_a_name_and_groups() {
-    let site = Site::start(1, &format!("user_claim = 'upn'\n{RULES}"));
-    for (id, expected) in [
-        (json!({"upn": "ann", "groups": ["platform"]}), "ann is admin"),
-        (json!({"upn": "ann", "groups": []}), "UserInfo request failed"),
-        (json!({"upn": "ann"}), "the identity provider is unavailable"),
-        (json!({"groups": ["platform"]}), "the identity provider is unavailable"),
-    ] {
-        site.assert_outcome(json!({"id": id, "info": false}), expected);
+fn a_setting_skips_user_info() {
+    Site::start(1, &format!("skip_user_info = true\n{RULES}"))
+        .assert_outcome(json!({"id": {"groups": ["platform"]}, "info": false}), "u1 is admin");
+}
+
+#[test]
+fn user_info_is_required_only_for_claims_in_use() {
+    let site = Site::start(1, "user_claim = 'upn'\ngroups.platform = 'admin'");
+    let complete = json!({"upn": "ann", "groups": ["platform"]});
+    site.assert_outcome(json!({"id": complete, "info": false}), "ann is admin");
+    for id in [json!({"upn": "ann"}), json!({"groups": ["platform"]})] {
+        site.assert_outcome(json!({"id": id, "info": false}), "oidc.skip_user_info");
     }
+    site.cluster.apply("set = 'teams'\n[teams.data]\ngroups.'email:*@example.org' = 'viewer'");
+    site.assert_outcome(json!({"id": complete, "info": false}), "oidc.skip_user_info");
     site.assert_outcome(
         merged(json!({"info": {"sub": "u2"}}), &ann(&json!({}))),
         "does not confirm",

@@ -18,6 +18,6 @@ mod verify;
 pub use attempt::Attempt;
 pub use error::Error;
 pub use limits::CLOCK_SKEW_MAX;
-pub use person::{ClaimRules, Claims, EMAIL_PREFIX, Person};
+pub use person::{ClaimRules, Claims, EMAIL_PREFIX, Person, RoleSources};
 pub use profile::Profile;
 pub use provider::{Config, Provider};

@@ -5,9 +5,6 @@ use std::time::Duration;
 /// The timeout for all requests to the provider in one step of a sign-in. A person is waiting.
 pub(crate) const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The part of that time for a user info request that the sign-in can do without.
-pub(crate) const USER_INFO_TIMEOUT: Duration = Duration::from_secs(6);
-
 /// The tolerated difference between the clocks that take part in a sign-in.
 pub const CLOCK_SKEW_MAX: Duration = Duration::from_mins(1);
 

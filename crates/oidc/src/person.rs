@@ -13,6 +13,7 @@ pub const EMAIL_PREFIX: &str = "email:";
 
 const EMAIL_CLAIM: &str = "email";
 const VERIFIED_CLAIM: &str = "email_verified";
+const ENTRA_VERIFIED_CLAIM: &str = "xms_edov";
 
 /// A person whom the provider has authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,37 +67,64 @@ pub struct ClaimRules {
     pub groups: String,
     /// Whether an address counts as verified if the provider does not say.
     pub trusts_email: bool,
+    /// Whether the user info endpoint is never asked, even if claims are missing.
+    pub skips_user_info: bool,
+}
+
+/// The kinds of claims from which the cluster derives roles.
+#[derive(Debug, Clone, Copy)]
+pub struct RoleSources {
+    has_groups: bool,
+    has_addresses: bool,
+}
+
+impl RoleSources {
+    /// Classifies the groups that have a role. Without any, all claims count, so that a first check shows them.
+    pub fn of<'a>(groups: impl Iterator<Item = &'a String>) -> Self {
+        let (addresses, others): (Vec<_>, Vec<_>) =
+            groups.partition(|it| it.starts_with(EMAIL_PREFIX));
+        let is_empty = addresses.is_empty() && others.is_empty();
+        Self {
+            has_groups: is_empty || !others.is_empty(),
+            has_addresses: is_empty || !addresses.is_empty(),
+        }
+    }
 }
 
 impl ClaimRules {
-    /// Returns whether a claim is missing that the user info endpoint may have.
-    pub(crate) fn wants_user_info(&self, claims: &Claims) -> bool {
-        let names = [&self.user, &self.groups, EMAIL_CLAIM];
-        let is_complete = names.iter().all(|name| claims.find(name).is_some())
-            && claim(&claims.id_token, VERIFIED_CLAIM).is_some();
-        self.profile.has_user_info() && !is_complete
+    /// Returns whether the user info endpoint could change the person's name or roles.
+    pub(crate) fn needs_user_info(&self, claims: &Claims, used: RoleSources) -> bool {
+        let has = |name: &str| claims.find(name).is_some();
+        let verified = is_verified(&claims.id_token, VERIFIED_CLAIM).filter(|_| has(EMAIL_CLAIM));
+        // A provider that leaves the groups to the endpoint may also have the verified address only there.
+        let has_address = verified.is_some_and(|is_verified| is_verified || has(&self.groups));
+        let is_missing = !has(&self.user)
+            || used.has_groups && !has(&self.groups)
+            || (used.has_addresses || self.user == EMAIL_CLAIM) && !has_address;
+        is_missing && !self.skips_user_info
     }
 
-    /// Returns whether the user info endpoint could change neither the name nor the listed groups.
-    pub(crate) fn has_name_and_groups(&self, claims: &Claims) -> bool {
-        self.name(claims).is_some() && claims.find(&self.groups).is_some()
-    }
-
-    /// Returns the value of the user claim. `xms_edov` alone must not rename people who already have tokens.
+    /// Returns the value of the user claim.
     fn name(&self, claims: &Claims) -> Option<String> {
-        if self.user != EMAIL_CLAIM {
-            return claims.text(&self.user).map(str::to_owned);
+        if self.user == EMAIL_CLAIM {
+            self.verified_email(claims)
+        } else {
+            claims.text(&self.user).map(str::to_owned)
         }
-        let is_name = self.profile == Profile::Entra
-            || self.trusts_email
-            || claims.find(VERIFIED_CLAIM).is_some();
-        self.verified_email(claims).filter(|_| is_name)
     }
 
     /// Builds a person, and adds to the `notes` about the sign-in.
-    pub(crate) fn person(&self, claims: Claims, mut notes: Vec<String>) -> Person {
+    pub(crate) fn person(
+        &self,
+        claims: Claims,
+        used: RoleSources,
+        mut notes: Vec<String>,
+    ) -> Person {
         let listed = claims.find(&self.groups).map(|value| self.group_names(value));
-        notes.extend(self.groups_note(&claims));
+        notes.extend(self.groups_note(&claims).map(|note| {
+            let unused = "no groups were read, because every role is given by address";
+            if used.has_groups { note } else { unused.to_owned() }
+        }));
         // Otherwise anyone who can name a group at the provider could get the roles granted to an email address.
         let listed = listed.into_iter().flatten().filter(|group| !group.starts_with(EMAIL_PREFIX));
         let mut groups: BTreeSet<String> = listed.map(str::to_owned).collect();
@@ -112,10 +140,7 @@ impl ClaimRules {
                 ));
             }
         } else if claims.find(EMAIL_CLAIM).is_some() {
-            notes.push(
-                "the address was ignored, because neither `email_verified` nor `xms_edov` is true: verify it at \
-                 the provider, or see oidc.trust_email".to_owned(),
-            );
+            notes.push(format!("the address was ignored, because {}", self.address_note(&claims)));
         }
         let name = self.name(&claims);
         let login = claims.text("preferred_username").filter(|_| self.profile == Profile::Entra);
@@ -154,11 +179,29 @@ impl ClaimRules {
         }
     }
 
+    /// Explains why an address does not count as verified.
+    fn address_note(&self, claims: &Claims) -> &'static str {
+        let has_standard_claim = claims.find(VERIFIED_CLAIM).is_some();
+        let has_entra_claim = claims.find(ENTRA_VERIFIED_CLAIM).is_some();
+        if has_standard_claim || !has_entra_claim && self.profile != Profile::Entra {
+            "`email_verified` is not true: verify it at the provider, or see oidc.trust_email"
+        } else if self.accepts_entra_claim() {
+            "`xms_edov` is not true: add that claim to the ID token, and verify the domain"
+        } else {
+            "`xms_edov` counts only if oidc.profile is entra: set that if the provider is Entra ID"
+        }
+    }
+
+    fn accepts_entra_claim(&self) -> bool {
+        self.profile == Profile::Entra || self.trusts_email
+    }
+
     /// Returns the address from a source that marks it as verified. Only ASCII is folded, because Unicode case folding
     /// maps different addresses to the same one.
     fn verified_email(&self, claims: &Claims) -> Option<String> {
         // Entra ID's claim counts only if no source has the standard one.
-        let flag = if claims.find(VERIFIED_CLAIM).is_some() { VERIFIED_CLAIM } else { "xms_edov" };
+        let is_entra = self.accepts_entra_claim() && claims.find(VERIFIED_CLAIM).is_none();
+        let flag = if is_entra { ENTRA_VERIFIED_CLAIM } else { VERIFIED_CLAIM };
         let is_trusted = self.trusts_email && claims.find(flag).is_none();
         let verified =
             claims.sources().filter(|source| is_verified(source, flag).unwrap_or(is_trusted));
@@ -196,13 +239,23 @@ mod tests {
 
     fn rules() -> ClaimRules {
         let (user, groups) = ("email".to_owned(), "groups".to_owned());
-        ClaimRules { profile: Profile::Generic, user, groups, trusts_email: false }
+        ClaimRules {
+            profile: Profile::Generic,
+            user,
+            groups,
+            trusts_email: false,
+            skips_user_info: false,
+        }
     }
 
     fn read(rules: &ClaimRules, sources: &[Value]) -> NameAndGroups {
         let [id_token, user_info, access_token] =
             [0, 1, 2].map(|index| sources.get(index).cloned().unwrap_or_default());
-        let person = rules.person(Claims { id_token, user_info, access_token }, Vec::new());
+        let person = rules.person(
+            Claims { id_token, user_info, access_token },
+            RoleSources::of([].iter()),
+            Vec::new(),
+        );
         (person.name, person.groups)
     }
 

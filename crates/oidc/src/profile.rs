@@ -47,7 +47,7 @@ impl Profile {
     }
 
     /// Returns whether the user info endpoint can add anything to the ID token.
-    pub(crate) fn has_user_info(self) -> bool {
+    pub fn has_user_info(self) -> bool {
         !matches!(self, Self::Adfs | Self::Entra)
     }
 }

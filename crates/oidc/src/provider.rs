@@ -22,8 +22,8 @@ use tokio::sync::Semaphore;
 
 use crate::attempt::Attempt;
 use crate::error::{Error, format_error_chain};
-use crate::limits::{CONCURRENT_STEPS_MAX, PROVIDER_TIMEOUT, USER_INFO_TIMEOUT};
-use crate::person::{ClaimRules, Claims, Person};
+use crate::limits::{CONCURRENT_STEPS_MAX, PROVIDER_TIMEOUT};
+use crate::person::{ClaimRules, Claims, Person, RoleSources};
 use crate::profile::Profile;
 use crate::transport::{Transport, is_https_or_loopback};
 use crate::verify::Verifier;
@@ -133,7 +133,12 @@ impl Provider {
     }
 
     /// Redeems an authorization code and verifies the ID token. The caller must have compared the state.
-    pub fn identify<'a>(&'a self, attempt: &'a Attempt, code: &'a str) -> Step<'a, Person> {
+    pub fn identify<'a>(
+        &'a self,
+        attempt: &'a Attempt,
+        code: &'a str,
+        used: RoleSources,
+    ) -> Step<'a, Person> {
         self.with_limits(Box::pin(async move {
             let (client, has_both_methods) = self.discover().await?;
             let tokens = self.redeem(&client, has_both_methods, attempt, code).await?;
@@ -149,21 +154,10 @@ impl Provider {
                 }
             }
             // Many providers keep the ID token small, and have the other claims at their UserInfo endpoint.
-            if self.rules.wants_user_info(&claims) {
-                let is_optional = self.rules.has_name_and_groups(&claims);
-                let limit = if is_optional { USER_INFO_TIMEOUT } else { PROVIDER_TIMEOUT };
-                let answer =
-                    tokio::time::timeout(limit, self.user_info(&client, &tokens, subject)).await;
-                match answer.unwrap_or_else(|_| Err(Error::Unavailable("timed out".to_owned()))) {
-                    Ok(found) => claims.user_info = found,
-                    // Rules only grant roles, so fewer claims cannot give more access.
-                    Err(Error::Unavailable(why)) if is_optional => {
-                        notes.push(format!("the UserInfo request failed: {why}"));
-                    }
-                    Err(error) => return Err(error),
-                }
+            if self.rules.needs_user_info(&claims, used) {
+                claims.user_info = self.user_info(&client, &tokens, subject).await?;
             }
-            Ok(self.rules.person(claims, notes))
+            Ok(self.rules.person(claims, used, notes))
         }))
     }
 
@@ -245,7 +239,13 @@ impl Provider {
                 let why = format_error_chain(&error);
                 return Err(Error::InvalidToken(format!("UserInfo does not confirm it: {why}")));
             }
-            Err(error) => return Err(unavailable(&error)),
+            Err(error) => {
+                return Err(Error::Unavailable(format!(
+                    "the ID token lacks a claim that the configuration uses, and the UserInfo request failed: {}; \
+                     add the claim to the ID token, or set oidc.skip_user_info",
+                    format_error_chain(&error)
+                )));
+            }
         };
         serde_json::to_value(claims).map_err(|error| unavailable(&error))
     }

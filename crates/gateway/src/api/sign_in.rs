@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use stint_consensus::Origin;
 use stint_core::limits::NAME_BYTES_MAX;
 use stint_core::{Command, Grants, NewToken, Refusal, Role, State, Timestamp, TokenHash};
-use stint_oidc::{Attempt, Person};
+use stint_oidc::{Attempt, Person, RoleSources};
 
 use super::access::Auth;
 use super::jobs::expect_done;
@@ -56,6 +56,15 @@ impl Api {
     /// Returns the cluster's time, on which all replicas agree.
     pub(crate) fn now(&self) -> Timestamp {
         self.replica.now()
+    }
+
+    /// Returns the kinds of claims that the rules of the cluster and of its teams use.
+    pub(crate) async fn role_sources(&self, sign_ins: &SignIns) -> Result<RoleSources, ApiError> {
+        self.barrier().await?;
+        Ok(self.replica.with_state(|state| {
+            let of_teams = state.teams().flat_map(|(_, team)| team.groups.keys());
+            RoleSources::of(sign_ins.config.groups.keys().chain(of_teams))
+        }))
     }
 
     /// Creates the person's token, with the highest role that any of their groups has in the cluster and in each

@@ -107,6 +107,7 @@ pub(super) const KEYS: &[Key] = &[
     text("oidc.profile"),
     toml("oidc.trusted_audiences"),
     toml("oidc.trust_email"),
+    toml("oidc.skip_user_info"),
     text("oidc.token_lifetime"),
     toml("oidc.groups"),
 ];

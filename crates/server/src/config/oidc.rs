@@ -32,6 +32,7 @@ pub(super) struct Oidc {
     profile: Option<Profile>,
     trusted_audiences: Vec<String>,
     trust_email: bool,
+    skip_user_info: Option<bool>,
     token_lifetime: Option<Spanned<String>>,
     groups: BTreeMap<String, Spanned<String>>,
 }
@@ -73,6 +74,7 @@ pub(super) fn single_sign_on(
             user: raw.user_claim.unwrap_or_else(|| profile.user_claim().to_owned()),
             groups: raw.groups_claim.unwrap_or_else(|| profile.groups_claim().to_owned()),
             trusts_email: raw.trust_email,
+            skips_user_info: raw.skip_user_info.unwrap_or(!profile.has_user_info()),
         },
         tls,
     };

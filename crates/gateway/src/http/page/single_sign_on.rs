@@ -252,7 +252,8 @@ impl Flow<'_> {
                 format!("the identity provider sent no authorization code: {error} {detail}");
             return Err(Failure::new(StatusCode::FORBIDDEN, reason.trim_end()));
         }
-        let person = &self.sign_ins.config.provider.identify(attempt, code).await?;
+        let used = self.api.role_sources(self.sign_ins).await?;
+        let person = &self.sign_ins.config.provider.identify(attempt, code, used).await?;
         if let Some(key) = terminal {
             let (title, text) = self.answer_terminal(key, person, attempt).await?;
             let message = Message { title, text: &text, link: "", link_text: "" };
