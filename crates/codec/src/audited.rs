@@ -64,6 +64,7 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         Command::SubmitAll(jobs) => ("SubmitBatch", batch(jobs)),
         Command::Cancel { job } => ("Cancel", job.to_string()),
         Command::ForceCancel { job } => ("ForceCancel", job.to_string()),
+        Command::ReportFullTeams(_) => ("ReportFullTeams", String::new()),
         Command::EndWaits(_) => ("EndWaits", String::new()),
         Command::Decide { job, decision } => {
             (if decision.is_approved { "Approve" } else { "Reject" }, job.to_string())

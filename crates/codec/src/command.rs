@@ -110,6 +110,7 @@ oneof! {
         Cancel { job } => Cancel(JobRef),
         ForceCancel { job } => ForceCancel(JobRef),
         Decide { job, decision } => Decide(Decide),
+        ReportFullTeams(teams) => ReportFullTeams(ReportFullTeams),
         EndWaits(jobs) => EndWaits(EndWaits),
         Delete { job } => Delete(JobRef),
         SetCapacity { worker, capacity } => SetCapacity(SetCapacity),

@@ -123,6 +123,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Cancel { .. } => "cancel",
         Command::ForceCancel { .. } => "force_cancel",
         Command::Decide { .. } => "decide",
+        Command::ReportFullTeams(_) => "report_full_teams",
         Command::EndWaits(_) => "end_waits",
         Command::Backfill(_) => "backfill",
         Command::Secrets(_) => "secrets",

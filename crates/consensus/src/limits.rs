@@ -1,6 +1,9 @@
 //! The limits, timeouts and intervals of this crate, each with its reason.
 
 mod stored;
+mod teams;
+
+pub(crate) use teams::{IDLE_TEAM_SAMPLE_ROUNDS, TEAM_EVENTS_BYTES};
 
 use std::time::Duration;
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod backfills;
 pub(crate) mod disk_usage;
+pub(crate) mod full_teams;
 pub(crate) mod log_time;
 pub(crate) mod maintenance;
 pub(crate) mod purge;

@@ -99,6 +99,7 @@ impl State {
             Command::Cancel { job } => cancel::cancel(self, events, job),
             Command::ForceCancel { job } => cancel::force(self, events, job),
             Command::EndWaits(jobs) => workflow::wait::end(self, events, &jobs),
+            Command::ReportFullTeams(teams) => Ok(quota::report_full_teams(self, &teams)),
             Command::Decide { job, decision } => {
                 workflow::approval::decide(self, events, job, *decision)
             }

@@ -120,7 +120,7 @@ pub use parameters::{Names, Parameters};
 pub use pause::{Pause as QueuePause, QueueStatus};
 pub use placement::{ParsePreferError, Placement, Prefer};
 pub use policy::{Policy, Priority, UniqueUntil};
-pub use quota::{Quota, QuotaUse, ReserveUse, TeamReserve};
+pub use quota::{Quota, QuotaUse, ReserveUse, TeamReserve, TeamWait};
 pub use remote::{
     RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WorkerInvitation,
 };

@@ -27,6 +27,7 @@ mod limiters;
 mod load;
 mod maps;
 mod members;
+mod notifier_queues;
 mod outdated;
 mod parts;
 mod preference;
@@ -45,7 +46,9 @@ mod run_slots;
 mod secrets;
 mod shape;
 mod shared;
+mod shares;
 mod storms;
+mod team_storage;
 mod teams;
 mod wait;
 mod workspaces;
@@ -250,6 +253,7 @@ impl State {
         assert!(job.status == Status::Waiting, "new job {} has status {}", job.id, job.status);
         self.index.insert(&job);
         self.teams.count(&job.spec.action, None, Some(false));
+        self.record_capacity_use(&job);
         self.flows.insert(&job);
         self.alarms.update(Alarm::Off, &job);
         self.count_load(&job.spec.action, Load::default(), Load::of(&job));
@@ -289,7 +293,7 @@ impl State {
             Some(holder.is_some()),
             Some(job.running_attempt().is_some()),
         );
-        self.teams.move_run(&job.spec.action, holder, teams::lease_holder(&job));
+        self.teams.move_run(&job, holder, teams::lease_holder(&job));
         self.index.set_running(&job.spec.action, was_running, job.counts_as_running());
         self.index.set_status(&job.spec.action, Some(status), Some(job.status));
         self.index.set_worker(ListKey::of(&job), worker, job.extra().worker);
@@ -298,6 +302,7 @@ impl State {
         self.alarms.update(alarm, &job);
         if had_run != job.holds_slot() {
             self.limiters.count_run(&job.spec.action, !had_run);
+            self.teams.count_slots(&self.limiters, &job.spec.action, !had_run);
             if had_run {
                 self.queue.end_run(&job);
                 self.queue.candidates.release(self.limiters.of(&job.spec.action));
@@ -346,7 +351,7 @@ impl State {
         }
         self.index.remove(&job);
         self.teams.count(&job.spec.action, Some(job.running_attempt().is_some()), None);
-        self.teams.move_run(&job.spec.action, teams::lease_holder(&job), None);
+        self.teams.move_run(&job, teams::lease_holder(&job), None);
         self.flows.remove(&job);
         self.consequences.remove(id, job.extra().retried_by);
         self.jobs.remove(&id);

@@ -278,7 +278,7 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
         WaitReason::Worker { id, .. } => {
             v0::WaitDetail { worker_ids: vec![id.to_string()], ..detail }
         }
-        WaitReason::Memory | WaitReason::RunSlots | WaitReason::Soon => detail,
+        WaitReason::Memory | WaitReason::Team(_) | WaitReason::Soon => detail,
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use stint_core::{Epoch, Exit};
-use stint_declare::Action;
+use stint_declare::{Action, Volume};
 use tokio::sync::watch;
 
 use crate::handover::{Files, format};
@@ -13,14 +13,15 @@ use crate::host::proc::RunId;
 use crate::requirements::secret_names;
 use crate::run::access::{self, TokenOutcome};
 use crate::run::hand_back::after_failed_start;
-use crate::run::input::{self, Fetched};
+use crate::run::input::{self, Fetched, InputFiles};
 use crate::run::orders::{self, Orders};
 use crate::run::pool::Generation;
 use crate::run::preload::Preloaded;
 use crate::run::stop::Stop;
 use crate::run::warm::Warm;
 use crate::run::{
-    ClaimedJob, Context, NotStarted, RunInputs, Running, could_not_start, secrets, workspace,
+    ClaimedJob, Context, NotStarted, RunInputs, Running, could_not_start, disk_watch, secrets,
+    workspace,
 };
 
 pub(crate) mod builtin;
@@ -77,7 +78,22 @@ pub(crate) async fn command(
             return after_failed_start(&context, &job, &attempt, reason, &mut orders).await;
         }
     };
+    let watch = disk_watch::files_of(&context, &job, &files)
+        .map(|files| disk_watch::start(&context, attempt.lease, files, &mut orders));
     let run = Arc::new(RunInputs { context, job, attempt, action, access, mask: OnceLock::new() });
+    match watch {
+        Some(watch) => Box::pin(watch.during(execute(run, files, volumes, orders))).await,
+        None => execute(run, files, volumes, orders).await,
+    }
+}
+
+/// Starts the process or container of a prepared run, and waits for its end.
+async fn execute(
+    run: Arc<RunInputs>,
+    files: InputFiles,
+    volumes: Vec<Volume>,
+    mut orders: watch::Receiver<Orders>,
+) -> Option<Exit> {
     let exit = match &run.action.container {
         Some(wanted) => Box::pin(container::run(&run, wanted, files, volumes, &mut orders)).await,
         None => process::run(&run, files, &mut orders).await,
@@ -98,6 +114,7 @@ pub(crate) struct SavedRun {
     pub(crate) files: Files,
     /// The process that has forked it.
     pub(crate) preloaded: Option<Arc<Preloaded>>,
+    pub(crate) team_files: Option<format::TeamFiles>,
 }
 
 /// Continues a run that the previous executable saved. The return value is the same as for
@@ -107,9 +124,11 @@ pub(crate) async fn adopt(
     epoch: Epoch,
     run_id: RunId,
     timeout: Duration,
-    SavedRun { saved, mut files, preloaded }: SavedRun,
+    SavedRun { saved, mut files, preloaded, team_files }: SavedRun,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
+    let watch =
+        team_files.map(|files| disk_watch::start(&context, run_id.lease, files, &mut orders));
     let stop = Stop::restore(saved.stop);
     let continuing = async {
         let mut restore =
@@ -143,8 +162,14 @@ pub(crate) async fn adopt(
             }
         })
     };
-    Box::pin(continuing).await.unwrap_or_else(|error| {
-        tracing::error!(job = %run_id.job, %error, "cannot adopt a run after the upgrade");
-        None
-    })
+    let run = Box::pin(async {
+        continuing.await.unwrap_or_else(|error| {
+            tracing::error!(job = %run_id.job, %error, "cannot adopt a run after the upgrade");
+            None
+        })
+    });
+    match watch {
+        Some(watch) => watch.during(run).await,
+        None => run.await,
+    }
 }

@@ -354,6 +354,12 @@ pub(crate) const BACKGROUND_REPORT_PAUSE: Duration = Duration::from_secs(5);
 /// How long the measured size of a team's workspaces or results is used. Measuring visits every file.
 pub(crate) const DISK_SHARE_SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The pause between two checks of the disks that a team's job writes to.
+pub(crate) const DISK_WATCH_PAUSE: Duration = Duration::from_millis(500);
+
+/// The size of a job's files up to which it is never stopped, so that a team can still clean up.
+pub(crate) const DISK_WATCH_IGNORED_BYTES: u64 = 1024 * 1024;
+
 /// The number of a team's files that one measurement visits, which takes a few seconds.
 pub(crate) const DISK_SHARE_FILES_MAX: usize = 1_000_000;
 

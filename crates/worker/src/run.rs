@@ -19,6 +19,7 @@ pub(crate) mod access;
 mod context;
 mod directive;
 mod disk_share;
+pub(crate) mod disk_watch;
 pub(crate) mod hand_back;
 pub(crate) mod handle;
 pub(crate) mod input;

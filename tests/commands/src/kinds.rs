@@ -25,7 +25,7 @@ kinds! {
     command: Command {
         Tick Submit SubmitAll Cancel ForceCancel Decide EndWaits Bulk PauseQueue ResumeQueue Delete
         SetCapacity Drain Resume Register Offer Confirm Heartbeat Renew Claim AppendLines
-        ReportProgress GiveToken Finish ReportSaturation Leave Expire Disconnect
+        ReportProgress GiveToken Finish ReportSaturation ReportFullTeams Leave Expire Disconnect
         PutCron DeleteCron Fire PauseCron ResumeCron RunCron Backfill
         PutActionConfig DeleteActionConfig Declare Report ReportConditions SetCheckSecret TestNotifier
         PutSettings Compact Close ResetAdmin ResetAfterRecovery CreateToken RevokeToken Secrets

@@ -138,6 +138,22 @@ fn full_storage_ends_retries() {
 }
 
 #[test]
+fn full_storage_holds_a_started_workflow() {
+    let (cluster, _workers) = with_quotas("storage_bytes = '1KiB'");
+    let steps =
+        (1..60).map(|n| format!("steps.s{n} = {{ action = 'cobalt', after = ['s{}'] }}", n - 1));
+    let file = "set = 'cobalt'\n[actions.cobalt]\nshell = 'sleep 0.5'\n[actions.chain]\nsteps.s0.action = 'cobalt'";
+    cluster.apply(&format!("{file}\n{}", steps.collect::<Vec<_>>().join("\n")));
+    let run = cluster.submit(0, r#"{"action":"chain"}"#);
+    let held = wait_for("a step that names the quota", || {
+        let steps = cluster.list(0, &format!("parent={run}&status=waiting")).unwrap();
+        steps.into_iter().find(|it| it.to_string().contains("quota storage_bytes")).ok_or("none")
+    });
+    cluster.apply(TEAMS);
+    cluster.wait_for_status(0, text(&held["id"]), "done");
+}
+
+#[test]
 fn full_storage_holds_a_started_backfill() {
     let (cluster, _workers) = with_quotas("");
     let set_quota = |size: &str| cluster.apply(&format!("{TEAMS}quotas.storage_bytes = '{size}'"));

@@ -142,18 +142,19 @@ fn a_watch_resumes_after_a_burst_of_another_team() {
     let old = quiet.submit("amber-page");
     quiet.stint(&["job", "cancel", &old]).assert_code(0);
     let from = cluster.status(0)["appliedIndex"].as_u64().expect("no index") + 1;
+    let new = quiet.submit("amber-page");
+    assert_eq!(quiet.request("DELETE", &format!("/jobs/{old}"), None).status, 204);
     // The buffer of recent events holds at most 16 MiB.
     let job = json!({"action": "cobalt-page", "parameters": {"text": "x".repeat(50_000)}});
     for _ in 0..40 {
         let batch = busy.post("/jobs/batch", &json!({"jobs": vec![&job; 10]}));
         assert!(batch.status < 300, "{batch:?}");
     }
-    let new = quiet.submit("amber-page");
-    assert_eq!(quiet.request("DELETE", &format!("/jobs/{old}"), None).status, 204);
+    let late = quiet.submit("amber-page");
     let watch = |user: &User<'_>| {
         let (path, bearer) =
             (format!("/api/v0/watch?from={from}"), format!("Bearer {}", user.token));
-        http::request_lines(&cluster.replicas[0].address, "GET", &path, Some(&bearer), None, 3)
+        http::request_lines(&cluster.replicas[0].address, "GET", &path, Some(&bearer), None, 4)
             .expect("request failed")
     };
     assert_eq!(watch(&busy).0, 410);
@@ -163,7 +164,12 @@ fn a_watch_resumes_after_a_burst_of_another_team() {
         let event: Value = serde_json::from_str(line).expect("invalid JSON");
         json!([event["kind"], event["name"]])
     });
-    let expected = json!([["job_submitted", new], ["job_due", new], ["job_deleted", old]]);
+    let expected = json!([
+        ["job_submitted", new],
+        ["job_due", new],
+        ["job_deleted", old],
+        ["job_submitted", late]
+    ]);
     assert_eq!(events.collect::<Value>(), expected);
 }
 

@@ -33,6 +33,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
             })),
         ),
         ("only", submit(Start::Only("load".to_owned()))),
+        ("full_teams", Command::ReportFullTeams(["a".into()].into())),
         ("end_waits", Command::EndWaits(vec![JOB])),
         ("none_failed", submit(Start::After(After { jobs: Vec::new(), when: When::NoneFailed }))),
         ("period", Command::Submit(NewJob { origin: Some(Box::new(origin)), ..new })),

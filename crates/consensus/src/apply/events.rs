@@ -1,14 +1,13 @@
 //! Subscriptions to the events that this replica applies. All subscribers read one shared buffer, each at its
 //! own pace. A subscriber that falls behind the buffer gets an error and must read the state again.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stint_core::{Event, TeamName, Timestamp};
 use tokio::sync::watch;
 
-use crate::apply::recent::{EntryEvents, Position, Recent};
+use crate::apply::recent::{EntryEvents, Position, Recent, TeamPart};
 use crate::error::Error;
 
 /// The buffer of recent events, shared by the applier and all subscribers.
@@ -30,16 +29,16 @@ impl Feed {
         Self { changes: updates(), all: updates(), recent: Mutex::new(recent) }
     }
 
-    /// Appends the events of applied entries, in log order. `of_teams` has each entry's index with the teams that it concerns.
+    /// Appends the events of applied entries, in log order. `of_teams` has each team's part of them.
     pub(crate) fn add(
         &self,
         entries: impl Iterator<Item = (Position, Vec<Event>)>,
-        of_teams: BTreeSet<(TeamName, u64)>,
+        of_teams: Vec<(TeamName, TeamPart)>,
     ) {
         self.change(|recent| {
             entries.for_each(|(position, events)| recent.add(position, events));
-            for (team, index) in of_teams {
-                recent.add_for_team(team, index);
+            for (team, part) in of_teams {
+                recent.add_for_team(team, part);
             }
         });
     }
@@ -47,6 +46,10 @@ impl Feed {
     /// Clears the feed after a snapshot install, which skips the events up to the given entry.
     pub(crate) fn reset(&self, position: Option<Position>) {
         self.change(|recent| *recent = Recent::after(position));
+    }
+
+    pub(crate) fn bytes_of(&self, team: &str) -> [usize; 2] {
+        self.recent.lock().bytes_of(team)
     }
 
     fn change(&self, change: impl FnOnce(&mut Recent)) {

@@ -3,7 +3,7 @@
 use std::collections::{VecDeque, vec_deque};
 use std::sync::Arc;
 
-use stint_core::{Event, TeamName, Timestamp};
+use stint_core::{Event, TeamName, Timestamp, Topic};
 
 use crate::apply::event_size;
 use crate::limits::{
@@ -13,6 +13,7 @@ use crate::limits::{
 mod teams;
 
 use teams::TeamIndex;
+pub(crate) use teams::TeamPart;
 
 /// The events of one log entry. Events are a function of the log, so every replica has the same events at the
 /// same index.
@@ -24,6 +25,20 @@ pub struct EntryEvents {
     pub at: Timestamp,
     /// The events in order; never empty. Output events carry no lines, so read those from the replica.
     pub events: Arc<[Event]>,
+    /// The number of each event, if those of other teams are missing.
+    numbers: Option<Arc<[u32]>>,
+}
+
+impl EntryEvents {
+    /// Returns the events that clients can watch, each with its number among all such events of the entry.
+    pub fn numbered(&self) -> impl Iterator<Item = (&Event, u32)> {
+        let numbers = self.numbers.iter().flat_map(|all| all.iter().copied());
+        public(&self.events).zip(numbers.chain(0..))
+    }
+}
+
+fn public(events: &[Event]) -> impl Iterator<Item = &Event> {
+    events.iter().filter(|it| !matches!(it.describe().1, Topic::Output(_) | Topic::Internal))
 }
 
 /// The index and timestamp of a log entry.
@@ -91,7 +106,7 @@ impl Recent {
         }
         if !events.is_empty() {
             let ring = if is_output { &mut self.output } else { &mut self.changes };
-            ring.push(EntryEvents { index, at, events: events.into() });
+            ring.push(EntryEvents { index, at, events: events.into(), numbers: None });
         }
     }
 
@@ -122,8 +137,13 @@ impl Recent {
     }
 
     /// Records that an added entry has a change that concerns a team. Call it in log order for each team.
-    pub(crate) fn add_for_team(&mut self, team: TeamName, index: u64) {
-        self.teams.add(team, index, self.changes.oldest);
+    pub(crate) fn add_for_team(&mut self, team: TeamName, part: TeamPart) {
+        self.teams.add(team, part, self.changes.oldest);
+    }
+
+    /// Returns the size of a team's reserved events, and the most that it can keep now.
+    pub(crate) fn bytes_of(&self, team: &str) -> [usize; 2] {
+        self.teams.bytes_of(team)
     }
 
     /// Like [`Self::from`], but returns only the entries that concern these teams.
@@ -140,9 +160,13 @@ impl Recent {
             let Some(index) = self.teams.first_from(from, teams) else {
                 return Ok((batch, from.max(self.next)));
             };
-            if let Some((entry, size)) = self.changes.since(index)?.next() {
+            let found = match self.changes.since(index) {
+                Ok(mut rest) => rest.next().cloned(),
+                Err(too_old) => Some(self.teams.reserved(index, teams).ok_or(too_old)?),
+            };
+            if let Some((entry, size)) = found {
                 bytes += size;
-                batch.push(entry.clone());
+                batch.push(entry);
             }
             from = index + 1;
         }

@@ -1,7 +1,6 @@
 //! The Raft state machine. Applies committed entries to the state, history and output, then notifies
 //! proposers and subscribers.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,7 +19,7 @@ use stint_storage::Audited;
 use crate::apply::applied::{Applied, HistoryBuffer, View, restore_view};
 use crate::apply::caller_team::team_of_origin;
 use crate::apply::persist::changes_history;
-use crate::apply::recent::Position;
+use crate::apply::recent::{Position, TeamPart};
 use crate::apply::state_machine::checkpoint::{Checkpointer, current};
 use crate::apply::state_machine::fatal::{decode_failed, guarded};
 use crate::blocking::{blocking, in_place};
@@ -273,15 +272,10 @@ fn buffer_ended_jobs(view: &mut View, index: u64, events: &[Event]) {
     }
 }
 
-/// Returns the index of each entry with every team that may see one of its events.
-fn teams_of(state: &State, done: &[PendingResult]) -> BTreeSet<(TeamName, u64)> {
-    let mut found = BTreeSet::new();
-    for entry in done.iter().take_while(|_| state.has_teams()) {
-        let changed = entry.events.iter().flat_map(|it| state.teams_of_topic(it.describe().1));
-        let deleted = entry.deleted.iter().filter_map(|action| state.team_of_action(action));
-        found.extend(changed.chain(deleted).map(|team| (team, entry.position.index)));
-    }
-    found.into_iter().map(|(team, index)| (team.clone(), index)).collect()
+/// Returns the part of each entry that each team may see.
+fn teams_of(state: &State, done: &[PendingResult]) -> Vec<(TeamName, TeamPart)> {
+    let entries = done.iter().take_while(|_| state.has_teams());
+    entries.flat_map(|it| TeamPart::split(state, it.position, &it.events, &it.deleted)).collect()
 }
 
 /// Returns the size of an entry's payload.

@@ -13,6 +13,11 @@ impl Replica {
     /// The number of records that the audit log keeps.
     pub const AUDIT_RECORDS_MAX: u64 = stint_storage::AUDIT_RECORDS_MAX;
 
+    /// Returns the size of the recent events that are reserved for a team, and the most that it can keep now.
+    pub fn event_bytes_of(&self, team: &str) -> [u64; 2] {
+        self.requests().node.applied.feed.bytes_of(team).map(|it| it.try_into().unwrap_or(u64::MAX))
+    }
+
     /// Counts a team's audit records on disk. [`Self::history_by_team`] writes the buffered ones.
     pub async fn audit_count(&self, team: &TeamName) -> Result<u64, Error> {
         let team = team.clone();

@@ -67,6 +67,7 @@ impl SpaceClass {
             | Command::ForceCancel { .. }
             | Command::Decide { .. }
             | Command::EndWaits(_)
+            | Command::ReportFullTeams(_)
             | Command::PauseQueue { .. }
             | Command::ResumeQueue { .. }
             | Command::Delete { .. }

@@ -49,6 +49,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Disconnect(_)
         | Command::Decide { .. }
         | Command::EndWaits(_)
+        | Command::ReportFullTeams(_)
         | Command::ResetTime(_)
         | Command::Compact(_) => false,
         Command::Tick

@@ -23,7 +23,14 @@ impl Requests {
         &self,
         command: &Command,
     ) -> Result<Result<(), Refusal>, Error> {
-        for team in self.teams_of(actions_of(command)) {
+        let sender = if let Command::TestNotifier { notifier, .. } = command {
+            self.node.applied.read().state.notifier(notifier).map(|it| it.action.clone())
+        } else {
+            None
+        };
+        let mut actions = actions_of(command);
+        actions.extend(&sender);
+        for team in self.teams_of(actions) {
             if let Err(refusal) = self.check_team(&team).await? {
                 return Ok(Err(refusal));
             }

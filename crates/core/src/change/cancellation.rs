@@ -40,10 +40,13 @@ pub(crate) fn stop(state: &mut State, events: &mut Events, id: JobId) {
     stop_children(state, id);
 }
 
-/// Cancels the children of a job that is ending early. It no longer waits for memory for further children.
+/// Cancels the children of a job that is ending early. It no longer waits for memory or storage for more.
 pub(crate) fn stop_children(state: &mut State, id: JobId) {
     state.consequences.push(ConsequenceKind::CancelChildren.of(id));
     state.consequences.wake(id);
+    if state.job_lacks_storage(id) && state.flows.running.contains(&id) {
+        state.consequences.defer(ConsequenceKind::Review.of(id));
+    }
 }
 
 /// Handles [`ConsequenceKind::CancelChildren`]. The blocked steps of a started run are skipped in their turn.

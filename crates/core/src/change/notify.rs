@@ -96,7 +96,11 @@ pub(crate) fn send_or_fold(
         let mut last = Notification { notifier: name.clone(), ..what.clone() };
         let Storm { until, mut sent, last: Notification { folded, .. }, .. } =
             take_or_begin(state, storm_within, &last, is_of_changes);
-        if folded == 0 && sent < storm_max.get() && has_free_space(state, named(state, name)) {
+        if folded == 0
+            && sent < storm_max.get()
+            && has_free_space(state, named(state, name))
+            && state.team_may_notify(named(state, name), &what.subject)
+        {
             sent += 1;
             if is_of_changes {
                 // It counts for the storm of its action too, which folds the repetitions.
@@ -169,7 +173,7 @@ pub(crate) fn end_storms(state: &mut State, events: &mut Events) {
         };
         let notifier = state.notifier_in_force(&last.notifier).filter(|_| last.folded > 0);
         let Some(notifier) = notifier.cloned() else { continue };
-        if has_free_space(state, &notifier) {
+        if has_free_space(state, &notifier) && state.team_may_notify(&notifier, &last.subject) {
             send_in_order(state, events, &notifier, &last);
             last.folded = 0;
         }
@@ -223,6 +227,7 @@ fn send(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Noti
     let spec = spec_of(notifier, &Notification { is_failing, ..what.clone() });
     let of = what.job.unwrap_or(JobId::from_bytes([0; 16]));
     let id = new_job::free_id(state, of, state.now, format!("notification {}", state.last_job));
+    state.count_message(&what.subject);
     create_job(state, events, id, spec, None);
 }
 

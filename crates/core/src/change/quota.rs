@@ -1,8 +1,10 @@
 //! Checks changes to declarations against the quotas of their team. Only growth is refused, so a team that is over a
 //! quota can still edit and remove what it has.
 
+use std::collections::BTreeSet;
+
 use crate::record::{
-    ActionConfig, Declare, DeclaredChange, Level, NewCron, Quota, Refusal, Rule, TeamName,
+    ActionConfig, Declare, DeclaredChange, Level, NewCron, Quota, Refusal, Reply, Rule, TeamName,
 };
 use crate::state::State;
 
@@ -70,4 +72,12 @@ pub(super) fn check_cron(state: &State, new: &NewCron) -> Result<(), Refusal> {
 pub(super) fn check_config(state: &State, new: &ActionConfig) -> Result<(), Refusal> {
     let is_new = !state.action_configs.contains_key(&new.action);
     state.check_quota(&new.action, Quota::ActionConfigs, is_new.into())
+}
+
+/// Holds the workflows of these teams, and lets those of the others continue.
+pub(super) fn report_full_teams(state: &mut State, teams: &BTreeSet<TeamName>) -> Reply {
+    let held = state.flows_without_storage();
+    state.teams.set_full(teams);
+    state.continue_flows(held);
+    Reply::Ok
 }

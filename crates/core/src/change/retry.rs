@@ -15,7 +15,11 @@ pub(crate) fn id_for(state: &State, failing: &Job) -> Option<JobId> {
     let is_refused = state.level >= Level::SIXTH
         && failing.spec.action.starts_with(SENDER_PREFIX)
         && matches!(end, Some((_, AttemptEnd::Exited(SENDER_EXIT_REFUSED))));
-    (is_due && has_worker && !is_refused)
+    // A replica ends the retries of the failures that workers report, but it does not see this one.
+    let is_over_quota =
+        matches!(end, Some((_, AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown)))
+            && state.lacks_storage(&failing.spec.action);
+    (is_due && has_worker && !is_refused && !is_over_quota)
         .then(|| new_job::free_id(state, failing.id, state.now, "retry".to_owned()))
 }
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    ActionName, CronPolicy, DeclaredAction, GRANTS_MAX, Grants, Refusal, Rule, RuleKey, Step,
-    Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
+    ActionName, CronPolicy, DeclaredAction, GRANTS_MAX, Grants, Level, Refusal, Rule, RuleKey,
+    Step, Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
 };
 use crate::state::State;
 
@@ -142,7 +142,9 @@ pub(crate) fn take_effect(state: &mut State, number: u64) -> bool {
     for action in moved {
         state.declared.put(Arc::new(action));
     }
+    let held = state.flows_without_storage();
     state.teams = state.build_teams(accounts(state));
+    state.continue_flows(held);
     state.index_invited_workers();
     // Otherwise a later team of the same name would inherit these tokens.
     let is_gone = |team: &TeamName| state.team(team).is_none();
@@ -165,7 +167,10 @@ pub(crate) fn take_effect(state: &mut State, number: u64) -> bool {
 /// Returns the accounts that match the declarations.
 fn accounts(state: &State) -> Vec<TeamAccount> {
     let names = state.teams().map(|(name, _)| name.clone());
-    let account = |name: TeamName| (name.clone(), TeamAccount { name, ..TeamAccount::default() });
+    let has_default_percent = state.level >= Level::SEVENTH;
+    let account = |name: TeamName| {
+        (name.clone(), TeamAccount { name, has_default_percent, ..TeamAccount::default() })
+    };
     let mut all: BTreeMap<_, _> = names.map(account).collect();
     if !all.is_empty() {
         all.extend([account(TeamName::default())]);
@@ -179,6 +184,10 @@ fn accounts(state: &State) -> Vec<TeamAccount> {
         let Some(account) = all.get_mut(&previous.name) else { continue };
         let removed = previous.actions.iter().filter(|name| !owners.contains_key(name));
         (account.last_lease, account.actions) = (previous.last_lease, removed.cloned().collect());
+        account.has_default_percent = previous.has_default_percent;
+        account.messages_over_storage = previous.messages_over_storage;
+        account.capacities.clone_from(&previous.capacities);
+        account.capacities.retain(|_, action| owners.get(&*action) == Some(&Some(&previous.name)));
     }
     for (name, team) in &owners {
         if let Some(account) = team.and_then(|team| all.get_mut(team)) {

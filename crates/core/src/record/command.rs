@@ -8,8 +8,8 @@ use crate::record::{
     Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing, Incarnation, JobId,
     JobResult, JobSpec, LeaseId, Level, Line, MembersChange, NewCron, NewJobExtra, NewToken,
     Origin, Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain,
-    RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TimeReset, Timestamp,
-    TokenHash, TokenId, Usage, WorkerId,
+    RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName, TimeReset,
+    Timestamp, TokenHash, TokenId, Usage, WorkerId,
 };
 
 mod level;
@@ -31,6 +31,8 @@ pub enum Command {
     Decide { job: JobId, decision: Box<Decision> },
     /// Lets up to [`crate::limits::BULK_MAX`] `wait_for` steps succeed. The leader has found the work that they wait for.
     EndWaits(Vec<JobId>),
+    /// Names all teams that are at their `storage_bytes`, as the leader has measured it.
+    ReportFullTeams(BTreeSet<TeamName>),
     /// Cancels, deletes or retries several jobs. Rare commands are boxed to keep the enum small.
     Bulk(Box<Bulk>),
     /// Stops claims for an action. Its jobs can still be submitted.

@@ -2,11 +2,13 @@
 
 mod secrets;
 mod submissions;
+mod teams;
 mod time;
 mod workflows;
 
 pub use secrets::*;
 pub use submissions::*;
+pub use teams::*;
 pub use time::*;
 pub use workflows::*;
 
@@ -299,9 +301,6 @@ pub const NOTIFIER_PARAMETER_BYTES_MAX: u64 = 16 * 1024;
 /// The number of live jobs of a notifier's action above which notifications are summarized. Creating a
 /// notification ignores [`LIVE_JOBS_MAX`], because a full queue is when it is needed most.
 pub const NOTIFICATIONS_WAITING_MAX: usize = 1_000;
-
-/// The most waiting notifications per notifier of a team at its jobs quota, so that it cannot fill the queue.
-pub const NOTIFICATIONS_OVER_QUOTA_MAX: usize = 8;
 
 /// The most messages that one notifier sends concurrently. Mail servers limit the connections per client.
 pub const SENDING_MAX: u32 = 4;

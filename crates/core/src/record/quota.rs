@@ -3,6 +3,8 @@
 //! A fixed part would be too small for one large team and too large for many. So by default a team may use three
 //! quarters of what the others leave, and a quarter of that always stays free for them.
 
+use std::fmt;
+
 use crate::record::bounds::count;
 use crate::record::{Refusal, TeamName, limits};
 
@@ -33,6 +35,10 @@ named_enum! {
         PausedQueues = "paused_queues",
         Secrets = "secrets",
         SecretBytes = "secret_bytes",
+        /// The part of a worker's named capacity that another team uses too.
+        CapacityPercent = "capacity_percent",
+        /// The part of the slots of a shared limit that another team uses too.
+        LimitPercent = "limit_percent",
     }
 }
 
@@ -47,10 +53,16 @@ impl Quota {
         self.name().ends_with("_bytes")
     }
 
-    /// Returns the limit of the whole cluster, or `None` if it depends on a replica's host.
+    pub const fn is_percent(self) -> bool {
+        matches!(self, Self::CapacityPercent | Self::LimitPercent)
+    }
+
+    /// Returns the limit of the whole cluster, or `None` if it depends on a host or on a declaration.
     pub fn capacity(self) -> Option<u64> {
         Some(match self {
-            Self::MemoryBytes | Self::StorageBytes => return None,
+            Self::MemoryBytes | Self::StorageBytes | Self::CapacityPercent | Self::LimitPercent => {
+                return None;
+            }
             Self::Jobs => count(limits::LIVE_JOBS_MAX),
             Self::ParameterBytes => limits::LIVE_PARAMETER_BYTES_MAX,
             Self::Dependencies => count(limits::DEPENDENCIES_MAX),
@@ -75,6 +87,8 @@ impl Quota {
             limits::TEAM_SECRETS_MAX
         } else if self == Self::SecretBytes {
             limits::TEAM_SECRETS_BYTES_MAX
+        } else if self.is_percent() {
+            100
         } else {
             self.capacity().unwrap_or(u64::MAX)
         }
@@ -120,6 +134,8 @@ named_enum! {
         PreloadedProcesses = "preloaded_processes",
         AuditRecords = "audit_records",
         RequestsAtOnce = "requests_at_once",
+        EventBytes = "event_bytes",
+        NotifierMessages = "notifier_messages",
     }
 }
 
@@ -131,4 +147,31 @@ pub struct ReserveUse {
     pub reserve: String,
     pub used: u64,
     pub limit: u64,
+}
+
+/// The quota or reserve for which a team's job waits.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TeamWait {
+    RunSlots,
+    /// The named capacity of workers.
+    Capacity(String),
+    /// The shared limit of this name.
+    Limit(String),
+    Storage,
+}
+
+impl fmt::Display for TeamWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (quota, name) = match self {
+            Self::RunSlots => return f.write_str(
+                "its team is at its share of run_slots; raise worker.runs_max, or give the team a max_running",
+            ),
+            Self::Storage => return f.write_str(
+                "its team is at its quota storage_bytes; delete jobs, or raise the quota",
+            ),
+            Self::Capacity(name) => (Quota::CapacityPercent, name),
+            Self::Limit(name) => (Quota::LimitPercent, name),
+        };
+        write!(f, "its team is at its quota {quota} of {name:?}, which another team uses too")
+    }
 }

@@ -79,4 +79,10 @@ pub struct TeamAccount {
     pub last_lease: LeaseId,
     /// Its actions. A removed action stays here, so that its history stays with the team.
     pub actions: BTreeSet<ActionName>,
+    /// Whether the percent quotas have a default. Teams from before feature level 7 keep the whole amounts.
+    pub has_default_percent: bool,
+    /// The capacities that its jobs have asked for, each with the first such action. Removing the action ends that use.
+    pub capacities: BTreeMap<String, ActionName>,
+    /// While it is at its `storage_bytes`, the number of notifications about it since it got there.
+    pub messages_over_storage: Option<u32>,
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::record::bounds::count;
 use crate::record::{
     After, AwaitedDay, ConsequenceKind, Day, FanOut, Job, JobId, JobRole, Parameters, StepKind,
-    StepRecord, StepState, TeamName, Timestamp, Workflow, WorkflowRun, limits,
+    StepRecord, StepState, TeamName, TeamWait, Timestamp, Workflow, WorkflowRun, limits,
 };
 use crate::state::{State, WaitReason};
 
@@ -245,6 +245,9 @@ impl State {
         if jobs.is_empty() && self.consequences.has_any(&ConsequenceKind::MEMORY_WAITS, parent.id) {
             return Some(WaitReason::Memory);
         }
+        if jobs.is_empty() && self.lacks_storage(&parent.spec.action) {
+            return Some(WaitReason::Team(TeamWait::Storage));
+        }
         if jobs.is_empty() {
             jobs.push(parent.id);
         }
@@ -293,6 +296,7 @@ impl State {
                 return false;
             }
         }
+        let awaits_review = awaits_review || self.lacks_storage(&job.spec.action);
         match job.extra().flow.as_ref().map(|flow| &flow.role) {
             Some(JobRole::WorkflowRun(run)) => {
                 let mut unfinished = run.steps.iter().filter(|record| !record.state.is_final());

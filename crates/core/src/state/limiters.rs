@@ -42,6 +42,17 @@ impl PartialEq for Limiters {
     }
 }
 
+/// The slots of a shared limit.
+#[derive(Clone, Copy)]
+pub(super) struct SharedLimit<'a> {
+    /// The number of its limiter.
+    pub(super) at: usize,
+    pub(super) key: &'a RuleKey,
+    pub(super) name: &'a str,
+    pub(super) max_running: u64,
+    pub(super) running: u64,
+}
+
 /// The number of jobs that the current claim has taken so far, per limiter.
 pub(crate) type Passed = BTreeMap<usize, u64>;
 
@@ -172,6 +183,16 @@ impl Limiters {
             let Limiter { limit, running, bucket } = self.all.get(at)?;
             let max = limit.max_running?.get();
             (*running >= u64::from(max)).then_some((&bucket.of, max))
+        })
+    }
+
+    /// Returns the action's shared limits that have a `max_running`.
+    pub(super) fn shared(&self, action: &str) -> impl Iterator<Item = SharedLimit<'_>> + use<'_> {
+        self.of(action).iter().filter_map(|at| {
+            let Limiter { limit, running, bucket } = self.all.get(at)?;
+            let RuleKey::Pool(name) = &bucket.of else { return None };
+            let max_running = limit.max_running?.get().into();
+            Some(SharedLimit { at: *at, key: &bucket.of, name, max_running, running: *running })
         })
     }
 

@@ -10,7 +10,6 @@ use crate::record::{
     ActionName, Event, Events, Job, JobId, Level, Placement, Prefer, SENDER_PREFIX, Span,
     Timestamp, Worker, WorkerId, limits,
 };
-use crate::state::run_slots::Selected;
 use crate::state::{Shape, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -58,7 +57,7 @@ impl State {
                 && other.saturated_at(self.now).is_none()
                 && other.fits(&shape.need)
                 && shape.selects(other)
-                && !self.is_at_slot_share(other, action, Selected::default())
+                && self.closed_share_on(other, action, &shape.need).is_none()
                 && self.may_run(other, action)
         };
         match self.preference(shape.placement.as_deref(), action) {

@@ -37,6 +37,9 @@ impl State {
 
     /// Returns a team's use of a resource, or `None` if its capacity depends on a replica's host.
     pub fn quota_use(&self, team: &TeamName, quota: Quota) -> Option<QuotaUse> {
+        if quota.is_percent() {
+            return Some(self.percent_use(team, quota));
+        }
         self.with_limit(team, quota, self.amount_used(team, quota))
     }
 
@@ -77,6 +80,7 @@ impl State {
         let is_own = |action: &&ActionName| actions.contains(*action);
         match quota {
             Quota::Jobs => jobs,
+            Quota::CapacityPercent | Quota::LimitPercent => self.percent_use(team, quota).used,
             Quota::ParameterBytes => usage.load.parameter_bytes,
             Quota::Dependencies => usage.load.dependencies,
             Quota::MemoryBytes => jobs * limits::ITEM_JOB_BYTES + usage.load.parameter_bytes,
@@ -109,7 +113,10 @@ impl State {
             Quota::Jobs => count(self.jobs.len()),
             Quota::ParameterBytes => self.shared_parameter_bytes(),
             Quota::Dependencies => count(self.flows.dependencies.len()),
-            Quota::MemoryBytes | Quota::StorageBytes => 0,
+            Quota::MemoryBytes
+            | Quota::StorageBytes
+            | Quota::CapacityPercent
+            | Quota::LimitPercent => 0,
             Quota::Actions => count(self.declared.len()),
             Quota::ActionBytes => self.declared.bytes(),
             Quota::ActionConfigs => count(self.action_configs.len()),

@@ -8,7 +8,7 @@ use crate::record::{Level, ReserveUse, SENDER_PREFIX, TeamName, TeamReserve, Wor
 use crate::state::State;
 
 /// A team leaves one in this many of the slots that are available to it, rounded down.
-const RESERVE_DIVISOR: u64 = 4;
+pub(super) const RESERVE_DIVISOR: u64 = 4;
 
 /// The jobs that a claim has selected so far.
 #[derive(Debug, Clone, Copy, Default)]

@@ -10,17 +10,20 @@ use crate::record::{
     ActionName, DeclaredAction, DeclaredRule, Job, LeaseId, Level, Quota, Refusal, Rule, RuleKey,
     SENDER_PREFIX, SetName, Subject, Team, TeamAccount, TeamName, TokenId, Topic, Worker, WorkerId,
 };
+use crate::state::limiters::Limiters;
+use crate::state::shares::Shares;
 use crate::state::{Load, State, WaitReason};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Teams {
     /// One for each team, and one with an empty name if there are teams.
-    accounts: BTreeMap<TeamName, TeamAccount>,
+    pub(super) accounts: BTreeMap<TeamName, TeamAccount>,
     /// The inverse of [`TeamAccount::actions`].
     owners: BTreeMap<ActionName, TeamName>,
     usage: BTreeMap<TeamName, TeamUsage>,
     /// The number of leases that each team holds on each worker, without zeros.
     runs: BTreeMap<(WorkerId, TeamName), u64>,
+    pub(super) shares: Shares,
 }
 
 /// The unfinished jobs of a team.
@@ -71,11 +74,12 @@ impl Teams {
     }
 
     /// Counts a job whose lease has started or ended.
-    pub(super) fn move_run(&mut self, action: &str, from: Option<WorkerId>, to: Option<WorkerId>) {
+    pub(super) fn move_run(&mut self, job: &Job, from: Option<WorkerId>, to: Option<WorkerId>) {
         if from == to {
             return;
         }
-        let Some(team) = self.owners.get(action) else { return };
+        let Some(team) = self.owners.get(&job.spec.action) else { return };
+        self.shares.move_capacity(team, &job.need(), from, to);
         if let Some(key) = from.map(|worker| (worker, team.clone()))
             && let Some(runs @ 2..) = self.runs.remove(&key)
         {
@@ -83,6 +87,21 @@ impl Teams {
         }
         if let Some(worker) = to {
             *self.runs.entry((worker, team.clone())).or_default() += 1;
+        }
+    }
+
+    /// Counts a job that has taken or freed a slot in the shared limits of its action.
+    pub(super) fn count_slots(&mut self, limiters: &Limiters, action: &str, is_taken: bool) {
+        if let Some(team) = self.owners.get(action) {
+            limiters.shared(action).for_each(|it| self.shares.count_slot(team, it.name, is_taken));
+        }
+    }
+
+    /// Records which teams are at their `storage_bytes`.
+    pub(crate) fn set_full(&mut self, full: &BTreeSet<TeamName>) {
+        for account in self.accounts.values_mut() {
+            let sent = account.messages_over_storage.unwrap_or(0);
+            account.messages_over_storage = full.contains(&account.name).then_some(sent);
         }
     }
 
@@ -266,14 +285,18 @@ impl State {
                 load.replace(Load::default(), self.loads.get(action).copied().unwrap_or_default());
             }
             teams.usage.insert(account.name.clone(), TeamUsage { running: 0, waiting, load });
+            teams.shares.add_user(self, &account);
             teams.accounts.insert(account.name.clone(), account);
         }
         if !teams.is_empty() {
             let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
-            let running: BTreeSet<_> = runs.collect();
+            let running: BTreeSet<_> = runs.chain(&self.flows.running).collect();
             for job in running.into_iter().filter_map(|id| self.jobs.get(id)).map(Arc::as_ref) {
                 teams.count(&job.spec.action, Some(false), Some(job.running_attempt().is_some()));
-                teams.move_run(&job.spec.action, None, lease_holder(job));
+                teams.move_run(job, None, lease_holder(job));
+                if job.holds_slot() {
+                    teams.count_slots(&self.limiters, &job.spec.action, true);
+                }
             }
         }
         teams

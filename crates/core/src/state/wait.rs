@@ -5,10 +5,9 @@ use std::fmt;
 
 use crate::record::{
     ActionName, Bottleneck, CapacityMap, DayWait, DeclaredAction, Job, JobId, RuleKey, Selector,
-    Timestamp, Worker, WorkerId, limits,
+    TeamWait, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
-use crate::state::run_slots::Selected;
 use crate::state::{ListKey, Runner, Shape, State};
 
 /// The reason why a waiting job has not started.
@@ -78,8 +77,8 @@ pub enum WaitReason {
         of: RuleKey,
         max_running: u32,
     },
-    /// Its team has its share of the slots of every worker that could run it.
-    RunSlots,
+    /// Its team is at a quota, or at its share of every worker that could run it.
+    Team(TeamWait),
     /// All slots of its concurrency key are taken by jobs that are running or ahead of it.
     Key {
         /// The key, truncated.
@@ -145,9 +144,7 @@ impl fmt::Display for WaitReason {
             Self::Limit { of, max_running } => {
                 write!(f, "{of} is at its max_running of {max_running}")
             }
-            Self::RunSlots => f.write_str(
-                "its team is at its share of run_slots; raise worker.runs_max, or give the team a max_running",
-            ),
+            Self::Team(wait) => wait.fmt(f),
             Self::Key { key, max_running } => {
                 write!(f, "the key {key:?} is at its max_running_per_key of {max_running}")
             }
@@ -210,7 +207,7 @@ impl<'a> Waits<'a> {
         let has_workers = matches!(
             reason,
             WaitReason::Soon
-                | WaitReason::RunSlots
+                | WaitReason::Team(_)
                 | WaitReason::CapacityInUse { .. }
                 | WaitReason::Saturated { .. }
         );
@@ -287,7 +284,8 @@ impl State {
             return Some(WaitReason::Key { key, max_running: limit.max_running.get() });
         }
         let closed = self.limiters.closed(self.limiters.of(action), &Passed::new(), self.now);
-        closed.or_else(|| self.why_team_is_full(job))
+        let closed = closed.or_else(|| self.why_team_is_full(job));
+        closed.or_else(|| self.closed_quota(job).map(WaitReason::Team))
     }
 
     /// Returns the live workers that offer the action and match the selectors, or the reason why there are
@@ -396,7 +394,7 @@ impl State {
         if shape.runner == Runner::Cluster {
             return WaitReason::Soon;
         }
-        let has_slot = |it: &Worker| !self.is_at_slot_share(it, action, Selected::default());
+        let has_slot = |it: &Worker| self.closed_share_on(it, action, &shape.need).is_none();
         // Fast path: every submission calls this, and usually one of the first workers can take the job.
         let could_take = |worker: &Worker| {
             worker.is_ready()
@@ -430,9 +428,10 @@ impl State {
         }
         let fitting: Vec<&Worker> =
             open.iter().copied().filter(|worker| worker.fits(need)).collect();
-        if !fitting.is_empty() {
+        if let Some(first) = fitting.first().copied() {
             let free: Vec<_> = fitting.into_iter().filter(|it| has_slot(it)).collect();
-            let otherwise = if free.is_empty() { WaitReason::RunSlots } else { WaitReason::Soon };
+            let closed = self.closed_share_on(first, action, need).filter(|_| free.is_empty());
+            let otherwise = closed.map_or(WaitReason::Soon, WaitReason::Team);
             return self.all_saturated(&free).unwrap_or(otherwise);
         }
         let takes = |job: &JobId| {

@@ -14,5 +14,6 @@ mod results;
 mod resume;
 mod statistics;
 mod steps;
+mod teams;
 mod waits;
 mod workspaces;

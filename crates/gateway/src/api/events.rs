@@ -57,7 +57,7 @@ impl Default for Topics {
 }
 
 impl Topics {
-    /// All public events. Events are numbered against this, so that numbers do not depend on the filter.
+    /// All public events.
     const ALL: Self =
         Self { jobs: true, workers: true, crons: true, named_crons: true, queues: true };
 
@@ -243,10 +243,9 @@ impl WatchReader {
         entry: &'a EntryEvents,
         deleted: &BTreeSet<JobId>,
     ) -> Vec<(&'a Event, Position)> {
-        let public = entry.events.iter().filter(|event| Topics::ALL.includes(event));
-        let positions = (0..).map(|number| Position { index: entry.index, number });
-        let wanted = public
-            .zip(positions)
+        let wanted = entry
+            .numbered()
+            .map(|(event, number)| (event, Position { index: entry.index, number }))
             .filter(|(event, position)| self.topics.includes(event) && self.seen < Some(*position));
         let view = self.caller.view();
         if view.is_all() {

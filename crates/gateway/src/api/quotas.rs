@@ -50,6 +50,14 @@ impl Api {
             TeamReserve::RequestsAtOnce => {
                 reserve_use(reserve, requests.into(), requests_max.into())
             }
+            TeamReserve::EventBytes => {
+                let [used, limit] = self.replica.event_bytes_of(team);
+                reserve_use(reserve, used, limit)
+            }
+            TeamReserve::NotifierMessages => {
+                let found = self.replica.with_state(|state| state.notifier_messages_of(team));
+                reserve_use(reserve, found.used, found.limit)
+            }
             TeamReserve::RunSlots
             | TeamReserve::WorkspaceBytes
             | TeamReserve::ResultBytes

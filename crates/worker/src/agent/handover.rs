@@ -208,6 +208,7 @@ impl Agent {
             last_lease: self.last_lease.0,
             offer_number: self.pending_offer.number,
             disconnect_timeouts_ms: self.disconnects.timeouts_ms(),
+            team_files: self.context.watched.all(),
             runs: outgoing.parked.values_mut().map(take).collect::<io::Result<_>>()?,
         };
         outgoing.request.queue.put(&worker, outgoing.parked.values().map(|parked| &parked.files))
@@ -262,7 +263,12 @@ impl Agent {
                 epoch,
                 run_id,
                 timeout,
-                SavedRun { saved, files, preloaded },
+                SavedRun {
+                    saved,
+                    files,
+                    preloaded,
+                    team_files: worker.team_files.get(&run_id.lease.0).cloned(),
+                },
                 orders,
             );
             let task = self.runs.spawn(run).id();

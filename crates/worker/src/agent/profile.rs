@@ -133,8 +133,9 @@ impl Agent {
         scopes.remove_local(&self.actions);
         let (recent, context) = (self.host_facts.recent_reserves(now), self.context.clone());
         let inspect = move || {
-            let teams = actions.keys().filter_map(|name| scopes.of(name).team);
-            let reserves = recent.unwrap_or_else(|| reserves::measure(&context, &teams.collect()));
+            let teams = actions.keys().filter_map(|name| scopes.of(name).team).collect();
+            context.watched.set_users(&teams, context.cluster.host().is_some());
+            let reserves = recent.unwrap_or_else(|| reserves::measure(&context, &teams));
             drop(context);
             let obstacles = start_warnings(&actions, &scopes, &mut checker);
             let obstacles = runs_as_root(&actions).into_iter().chain(obstacles).collect();

@@ -33,6 +33,18 @@ pub(crate) struct Worker {
     /// The `disconnect_timeout` of each run that has one, by lease.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) disconnect_timeouts_ms: BTreeMap<u64, u64>,
+    /// The runs whose files count towards a team's share of the disk, by lease. Since format 2.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) team_files: BTreeMap<u64, TeamFiles>,
+}
+
+/// The files that the worker has given to a team's run, apart from its result file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct TeamFiles {
+    pub(crate) team: String,
+    /// The record of its workspace.
+    pub(crate) workspace: Option<PathBuf>,
+    pub(crate) inputs: Vec<PathBuf>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

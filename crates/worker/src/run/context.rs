@@ -9,6 +9,7 @@ use stint_core::{ActionName, JobResult, LeaseId, Usage};
 use stint_worker_api::Cluster;
 
 use super::disk_share::DiskShares;
+use super::disk_watch::WatchedRuns;
 use super::pool::Pool;
 use super::preload::Preloaded;
 use super::retire::Retiring;
@@ -55,6 +56,7 @@ pub(crate) struct Context {
     pub(crate) images: Arc<Images>,
     pub(crate) workspaces: Arc<Workspaces>,
     pub(crate) result_shares: Arc<DiskShares>,
+    pub(crate) watched: Arc<WatchedRuns>,
     /// Where admission control finds the processes of each run.
     pub(crate) roots: Arc<Roots>,
     pub(crate) parking: Parking,
@@ -101,6 +103,7 @@ impl Context {
             warm: Pool::new(WARM_PROCESSES_MAX, WARM_IDLE_TIMEOUT, warm::retire),
             preloaded: Pool::new(WARM_PROCESSES_MAX, WARM_IDLE_TIMEOUT, drop),
             result_shares: Arc::default(),
+            watched: Arc::default(),
             supplies: Arc::default(),
             roots: Arc::default(),
             results: Arc::default(),

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use parking_lot::Mutex;
@@ -77,12 +78,21 @@ pub(super) fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
-pub(super) fn measure(mut paths: Vec<PathBuf>) -> u64 {
+pub(super) fn measure(paths: Vec<PathBuf>) -> u64 {
+    measure_changed(paths, UNIX_EPOCH)
+}
+
+/// Returns the size of the files that have changed since a time. Archivers set the modification time, so it is not used.
+pub(super) fn measure_changed(mut paths: Vec<PathBuf>, since: SystemTime) -> u64 {
+    let since = since.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = (since.as_secs().cast_signed(), i64::from(since.subsec_nanos()));
     let mut bytes = 0;
     for left in (0..DISK_SHARE_FILES_MAX).rev() {
         let Some(path) = paths.pop() else { break };
         let Ok(found) = fs::symlink_metadata(&path) else { continue };
-        bytes += found.blocks() * BLOCK_BYTES;
+        if (found.ctime(), found.ctime_nsec()) >= since {
+            bytes += found.blocks() * BLOCK_BYTES;
+        }
         if found.is_dir() {
             paths.extend(entries(&path).take(left.saturating_sub(paths.len())));
         }

@@ -7,7 +7,7 @@ use stint_core::limits::RESERVE_USES_MAX;
 use stint_core::{Quota, ReserveUse, TeamReserve};
 
 use super::disk_share::{self, Space};
-use super::{Context, result};
+use super::{Context, disk_watch};
 use crate::limits::DISK_SHARE_FILES_MAX;
 
 /// The precision of a reported disk limit. Free space always changes a little, which is not worth a log entry.
@@ -20,8 +20,7 @@ pub(crate) fn measure(context: &Context, teams: &BTreeSet<String>) -> Vec<Reserv
         return all;
     }
     let mut workspaces = by_team(context.workspaces.of_teams());
-    let mut results =
-        by_team(context.results_dir.as_deref().into_iter().flat_map(result::of_teams));
+    let mut results = by_team(disk_watch::results(context));
     for team in teams {
         for (reserve, amounts) in [
             (TeamReserve::WorkspaceBytes, workspaces.remove(team).and_then(disk_use)),

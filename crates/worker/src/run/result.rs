@@ -237,6 +237,12 @@ pub(super) fn of_teams(dir: &Path) -> impl Iterator<Item = (String, PathBuf)> {
         .filter_map(|path| Some((path.file_name()?.to_str()?.split_once('@')?.1.to_owned(), path)))
 }
 
+/// Returns the path of the result file of a running job. `dir` is private to the worker.
+pub(super) fn path_of(dir: &Path, lease: LeaseId) -> PathBuf {
+    fs::read_link(dir.join(format!("{lease}.{LINK_EXTENSION}")))
+        .unwrap_or_else(|_| dir.join(format!("{lease}.{LOCAL_EXTENSION}")))
+}
+
 /// Removes the result and input files that a killed worker left behind.
 pub(crate) fn remove_leftovers(dir: &Path) {
     for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {

@@ -56,6 +56,8 @@ pub(crate) async fn enter(
     };
     let (all, is_container) = (Arc::clone(&context.workspaces), action.container.is_some());
     let (action, team) = (Arc::clone(action), context.secrets.scope.team.clone());
+    let is_item = fetched.job.step().is_some_and(|step| step.item.is_some());
+    let checks_item = is_item && context.watched.is_shared();
     let open = move || {
         let account = if is_container {
             all.creator(link, action.confinement.user.as_deref())
@@ -63,6 +65,10 @@ pub(crate) async fn enter(
             account::resolve(&action.confinement)?.account
         };
         all.open_for(team.as_deref(), link, run, account.as_ref())
+            .and_then(|files| match team.as_deref().filter(|_| checks_item) {
+                Some(team) => all.check_item(team, &files).map(|()| files),
+                None => Ok(files),
+            })
             .map_err(|error| format!("cannot use the run's workspace: {error}"))
     };
     let mut path = blocking(open).await?.to_string_lossy().into_owned();
@@ -87,9 +93,22 @@ impl Workspaces {
         if self.dir.join(link.id.to_string()).exists() {
             return Ok(());
         }
+        self.check_team(team, space)
+    }
+
+    fn check_team(&self, team: &str, space: Space) -> io::Result<()> {
         self.shares.take(team, TeamReserve::WorkspaceBytes, 0, space, || {
             self.of_teams().filter(|(owner, _)| owner == team).map(|(_, path)| path).collect()
         })
+    }
+
+    /// Refuses an item to a team that is over its share, because any number of small items could fill the disk.
+    fn check_item(&self, team: &str, files: &Path) -> io::Result<()> {
+        Space::of(files).map_or(Ok(()), |space| self.check_team(team, space))
+    }
+
+    pub(super) fn record_of(&self, link: WorkspaceLink) -> PathBuf {
+        self.dir.join(link.id.to_string())
     }
 
     /// Lists the workspaces of teams, each with its team.
@@ -142,7 +161,7 @@ impl Workspaces {
         let account = account.filter(|it| it.uid != rustix::process::geteuid().as_raw());
         DirBuilder::new().recursive(true).mode(0o700).create(&record)?;
         fs::write(record.join(run.to_string()), "")?;
-        let mut files = elsewhere(&record).unwrap_or_else(|| record.clone()).join(FILES);
+        let mut files = files_in(&record);
         if !files.try_exists()? {
             if link.is_used {
                 return Err(io::Error::other(
@@ -204,6 +223,11 @@ fn create(record: &Path, account: Option<&Account>) -> io::Result<PathBuf> {
     let files = with_mode(with_mode(outer, 0o711)?.join(FILES), 0o700)?;
     chown(&files, Some(account.uid), Some(account.gid))?;
     Ok(files)
+}
+
+/// Returns the directory that the steps get.
+pub(super) fn files_in(record: &Path) -> PathBuf {
+    elsewhere(record).as_deref().unwrap_or(record).join(FILES)
 }
 
 /// Returns the directory outside the record. Any user can reuse its name after a cleanup of temporary files.

@@ -195,6 +195,25 @@ impl Generator<'_> {
             let name = self.named(self.one_of(&["scan", "slow", "unheard"]));
             self.declare_in(self.named("shop").into(), vec![self.put_action(name.into())]);
         }
+        if self.is_at(Level::SEVENTH) {
+            self.share_between_teams();
+        }
+    }
+
+    /// Sometimes gives an action to a second team, and reports some teams as full.
+    fn share_between_teams(&mut self) {
+        if self.one_in(2) {
+            let (team, action) =
+                (self.named("green"), ActionName::from(self.named(self.one_of(&PROCESSES))));
+            let rules = [
+                Rule::Team(team.as_str().into(), Team::default()),
+                Rule::Owner(team.as_str().into(), team.as_str().into()),
+            ];
+            self.declare_in(self.named("default").into(), rules.map(put).into());
+            self.declare_in(team.into(), vec![self.put_action(action)]);
+        }
+        let full = self.state().teams().filter(|_| self.one_in(3)).map(|(name, _)| name.clone());
+        self.propose(Command::ReportFullTeams(full.collect()));
     }
 
     /// Returns a few quotas that are small enough to be reached.

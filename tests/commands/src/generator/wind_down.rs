@@ -20,6 +20,9 @@ impl Generator<'_> {
         for action in self.state().paused().map(|(action, _)| action.into()).collect::<Vec<_>>() {
             self.propose(Command::ResumeQueue { action });
         }
+        if self.state().full_teams().next().is_some() {
+            self.propose(Command::ReportFullTeams([].into()));
+        }
         for _ in 0..ROUNDS_MAX {
             if self.plan.scale == Scale::Large {
                 self.cancel_crowds();

@@ -104,6 +104,7 @@ impl Model {
             | Command::ForceCancel { .. }
             | Command::Decide { .. }
             | Command::EndWaits(_)
+            | Command::ReportFullTeams(_)
             | Command::ReportSaturation { .. }
             | Command::ReportProgress { .. }
             | Command::RemoteWorkers(_)

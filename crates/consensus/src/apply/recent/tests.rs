@@ -192,7 +192,11 @@ fn compaction_events_count_their_job_ids() {
 /// Adds an entry of 100 kB for a team. The buffer holds about 160 of them.
 fn add_large(recent: &mut Recent, index: u64, team: &str) {
     recent.add(at(index), vec![submitted(100_000)]);
-    recent.add_for_team(team.into(), index);
+    recent.add_for_team(team.into(), part(index, 0));
+}
+
+fn part(index: u64, number: u32) -> TeamPart {
+    TeamPart { position: at(index), events: vec![(number, deleted())], bytes: 100_000 }
 }
 
 /// Reads to the end as a watch of these teams does.
@@ -213,7 +217,7 @@ fn teams_read_only_their_own_entries() {
     for (index, team) in (11..).zip(["a", "b", "c", "a", "c"]) {
         add_large(&mut recent, index, team);
     }
-    recent.add_for_team("b".into(), 15);
+    recent.add_for_team("b".into(), part(15, 0));
     assert_eq!(read_as(&recent, 11, &["a"]), Ok(vec![11, 14]));
     assert_eq!(read_as(&recent, 12, &["b", "c"]), Ok(vec![12, 13, 15]));
     assert_eq!(read_as(&recent, 11, &["d"]), Ok(vec![]));
@@ -221,16 +225,28 @@ fn teams_read_only_their_own_entries() {
 }
 
 #[test]
-fn a_team_is_too_late_only_if_its_own_entry_was_evicted() {
+fn a_flood_evicts_only_its_own_teams_events() {
     let mut recent = Recent::after(None);
     for index in 0..400 {
         add_large(&mut recent, index, if [3, 5, 390].contains(&index) { "quiet" } else { "busy" });
     }
     let too_old = Err(TooOld { oldest: recent.changes.oldest });
-    assert_eq!(read_as(&recent, 6, &["quiet"]), Ok(vec![390]));
-    for (from, team) in [(0, "quiet"), (5, "quiet"), (6, "busy")] {
-        assert_eq!(read_as(&recent, from, &[team]), too_old, "{team} from {from}");
+    assert_eq!(read_as(&recent, 0, &["quiet"]), Ok(vec![3, 5, 390]));
+    assert_eq!(read_as(&recent, 6, &["busy"]), too_old);
+    assert!(recent.of_teams(3, &["quiet".into(), "busy".into()]).is_err());
+    assert_eq!(recent.bytes_of("quiet")[0], 300_000);
+}
+
+#[test]
+fn reserved_events_keep_their_numbers() {
+    let mut recent = Recent::after(None);
+    recent.add(at(0), vec![deleted(); 9]);
+    for (team, number) in [("a", 7), ("b", 2), ("c", 2), ("d", 4)] {
+        recent.add_for_team(team.into(), part(0, number));
     }
+    (1..200).for_each(|index| add_large(&mut recent, index, "busy"));
+    let (batch, _) = recent.of_teams(0, &["a", "b", "c"].map(TeamName::from)).unwrap();
+    assert_eq!(batch[0].numbered().map(|(_, number)| number).collect::<Vec<_>>(), [2, 7]);
 }
 
 #[test]

@@ -56,7 +56,10 @@ pub(super) fn start(state: &mut State, events: &mut Events, id: JobId) {
 /// Creates the items that have a free slot, and ends the fan-out after its last item.
 pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
     let is_canceled = state.jobs.get(&id).is_some_and(|job| job.status == Status::CancelRequest);
-    if !is_canceled && let Some(source) = ItemSource::of(state, id) {
+    if !is_canceled
+        && !state.job_lacks_storage(id)
+        && let Some(source) = ItemSource::of(state, id)
+    {
         state.meter.charge(0, source.bind_bytes);
         create_items(state, events, id, &source);
     }

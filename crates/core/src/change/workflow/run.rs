@@ -88,7 +88,8 @@ enum Input {
     Parameters(Filled),
 }
 
-/// Releases or skips a blocked step whose predecessors have finished. Returns false if it has to wait for memory.
+/// Releases or skips a blocked step whose predecessors have finished. Returns false if it has to wait for memory or
+/// storage.
 fn judge(
     state: &mut State,
     events: &mut Events,
@@ -103,6 +104,9 @@ fn judge(
         state.meter.charge(1, 0);
         ending::skip(state, events, id, reason);
         return true;
+    }
+    if state.lacks_storage(&parent.spec.action) && !is_stopping(parent) {
+        return false;
     }
     let Some(input) = input_of(state, parent, job, step) else { return true };
     let failed_steps = failed_steps_for(parent, step);
@@ -193,10 +197,15 @@ fn release_with(state: &mut State, events: &mut Events, id: JobId, input: Result
     }
 }
 
+/// Checks whether only the steps that clean up may still run.
+fn is_stopping(run: &Job) -> bool {
+    run.extra().cancel_requested || run.workflow_run().is_some_and(|it| it.is_past_deadline)
+}
+
 /// Returns the reason for not running a step whose predecessors have finished.
 fn obstacle(job: &Job, index: usize, step: &Step) -> Option<EndReason> {
     let run = job.workflow_run()?;
-    if step.when != When::Always && (job.extra().cancel_requested || run.is_past_deadline) {
+    if step.when != When::Always && is_stopping(job) {
         return Some(cancellation::canceled_with(job));
     }
     let predecessors = run.workflow.predecessors(index).iter();

@@ -41,6 +41,7 @@ impl Command {
                 new.needs_level().max(Level::SIXTH)
             }
             Self::EndWaits(_)
+            | Self::ReportFullTeams(_)
             | Self::ResetTime(_)
             | Self::RedateJobs(_)
             | Self::ClaimExempt { .. } => Level::SEVENTH,

@@ -8,6 +8,7 @@ use super::{WaitingLine, WaitingLines};
 use crate::record::{ActionName, Exemption, JobId, SENDER_PREFIX, Worker, WorkerId, limits};
 use crate::state::limiters::Passed;
 use crate::state::run_slots::Selected;
+use crate::state::shares::ClaimShares;
 use crate::state::{Shape, State};
 
 impl State {
@@ -78,6 +79,7 @@ impl State {
         }
         let (mut picked, mut passed, mut rooms) = (Vec::new(), Passed::new(), BTreeMap::new());
         let (is_outdated, mut skipped) = (self.is_outdated(worker), 0);
+        let mut shares = ClaimShares::default();
         while picked.len() < max
             && let Some(((id, key), shape, limits, mut rest)) = heads.pop()
         {
@@ -87,6 +89,8 @@ impl State {
             if !capacity.fits(&in_use, need)
                 || self.limiters.closed(limiters, &passed, self.now).is_some()
                 || self.is_at_slot_share(worker, action, selected)
+                || shares.closed_limit(self, action, &passed).is_some()
+                || shares.closed_capacity(self, worker, action, need, &in_use).is_some()
             {
                 continue;
             }
@@ -111,6 +115,7 @@ impl State {
                     continue;
                 }
                 in_use.take(need);
+                shares.take(self, action, need);
                 for limiter in limiters {
                     *passed.entry(*limiter).or_default() += 1;
                 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Order;
-use crate::record::{ActionName, JobId};
+use crate::record::{ActionName, JobId, Level};
 use crate::state::limiters::Passed;
 use crate::state::{Runner, Shape, State};
 
@@ -48,9 +48,12 @@ impl State {
 
     /// Returns the first due run that its limits admit. Only the first run of each candidate is examined.
     pub(crate) fn next_run_to_start(&self) -> Option<JobId> {
-        let heads =
-            self.queue.candidates.open.iter().filter_map(|action| self.startable_run(action));
-        heads.min().map(|(_, id)| id)
+        let heads = self.queue.candidates.open.iter().filter_map(|action| {
+            // Teams take turns, as they do for workers.
+            let account = self.teams.account_for(action).filter(|_| self.level >= Level::SEVENTH);
+            Some((account.map(|it| it.last_lease), self.startable_run(action)?))
+        });
+        heads.min().map(|(_, (_, id))| id)
     }
 
     /// Removes the candidates that cannot start a run now.
@@ -73,7 +76,10 @@ impl State {
     }
 
     fn startable_run(&self, action: &str) -> Option<(Order, JobId)> {
-        if self.paused.contains_key(action) || self.closed_limiter(action).is_some() {
+        if self.paused.contains_key(action)
+            || self.lacks_storage(action)
+            || self.closed_limiter(action).is_some()
+        {
             return None;
         }
         let shape = Shape { runner: Runner::Cluster, ..Shape::default() };
@@ -85,6 +91,7 @@ impl State {
     fn closed_limiter(&self, action: &str) -> Option<usize> {
         let is_closed =
             |at: &usize| self.limiters.closed(&[*at], &Passed::new(), self.now).is_some();
-        self.limiters.of(action).iter().copied().find(is_closed)
+        let closed = self.limiters.of(action).iter().copied().find(is_closed);
+        closed.or_else(|| Some(self.limit_at_share(action)?.at))
     }
 }

@@ -7,12 +7,12 @@ use stint_core::{ActionLimits, Command, DeclaredChange, Limit, Rule};
 
 use super::cluster::{Cluster, calling, put_script, put_workflow, step};
 
-fn pool(name: &str, count: u32) -> DeclaredChange {
+pub(super) fn pool(name: &str, count: u32) -> DeclaredChange {
     let limit = Limit { max_running: NonZeroU32::new(count), rate: None };
     DeclaredChange::PutRule(Box::new(Rule::Pool(name.to_owned(), limit)))
 }
 
-fn uses(action: &str, pool: &str) -> DeclaredChange {
+pub(super) fn uses(action: &str, pool: &str) -> DeclaredChange {
     let limits = ActionLimits { uses: [pool.to_owned()].into(), ..ActionLimits::default() };
     DeclaredChange::PutRule(Box::new(Rule::Limits(action.into(), limits)))
 }

@@ -10,7 +10,7 @@ use stint_core::{
 use super::super::cluster::{Cluster, job, new_cron, put_cron};
 use super::super::rules::{nonzero, notifier, put};
 use super::super::secrets::replace_key;
-use super::{action, cluster, of};
+use super::{action, cluster_at, of, shares};
 
 /// The size of each item that fills a quota of bytes.
 const ITEM_BYTES: usize = 60_000;
@@ -23,8 +23,7 @@ struct Teams {
 
 impl Teams {
     fn at(level: Level) -> Self {
-        let mut cluster = cluster(Team::default());
-        cluster.ok(Command::RaiseLevel { to: level });
+        let mut cluster = cluster_at(Team::default(), level);
         cluster.ok(replace_key(1, 0, &[]));
         cluster.offer_slots(1, [].into(), 256);
         Self { cluster, last: 0 }
@@ -102,8 +101,11 @@ impl Teams {
                 Quota::Secrets | Quota::SecretBytes => {
                     commands.push(put_secret(team, name, &text));
                 }
-                Quota::MemoryBytes | Quota::StorageBytes => {
-                    unreachable!("replicas enforce {quota}")
+                Quota::MemoryBytes
+                | Quota::StorageBytes
+                | Quota::CapacityPercent
+                | Quota::LimitPercent => {
+                    unreachable!("the state refuses nothing for {quota}")
                 }
             }
         }
@@ -245,13 +247,21 @@ fn a_team_at_all_its_quotas_does_not_affect_another() {
             true => 100_000,
             false => 1,
         };
+        for quota in shares::quotas() {
+            shares::declare(&mut teams.cluster, quota, 8, &["a", "b"]);
+            assert_eq!(shares::start(&mut teams.cluster, quota, "a", 9), 6, "{quota}");
+        }
         assert_eq!(teams.take("a", Quota::Jobs, 256), Ok(()));
         let running: usize = (0..4).map(|_| teams.cluster.claim(64).len()).sum();
-        assert_eq!(running, 192);
+        assert_eq!(running + 2 * 6, 192);
+        teams.cluster.ok(Command::ReportFullTeams(["a".into()].into()));
         for quota in &order {
             teams.set_quotas([(*quota, teams.use_of(*quota).used + round * unit(*quota))]);
             assert_eq!(teams.exhaust(*quota), *quota, "round {round}");
             teams.assert_unaffected(*quota);
+        }
+        for quota in shares::quotas() {
+            assert_eq!(shares::start(&mut teams.cluster, quota, "b", 2), 2, "{quota}");
         }
         teams.cluster.check();
         order.rotate_left(1);

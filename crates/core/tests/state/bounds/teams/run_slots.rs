@@ -1,6 +1,6 @@
 //! The slots of a worker that several teams may use.
 
-use stint_core::{Command, Level, NewJob, Prefer, Rule, Team, WaitReason};
+use stint_core::{Command, Level, NewJob, Prefer, Rule, Team, TeamWait, WaitReason};
 
 use super::super::cluster::{Cluster, job, worker};
 use super::super::fleet::{OPEN, admit, placed};
@@ -34,7 +34,7 @@ fn the_share_follows_the_runs_of_others() {
     cluster.submit(of(101, "b"));
     assert_eq!(cluster.claim_for(1, 8).len(), 2 + 5);
     let why = |it: &Cluster| it.state.why_waiting(it.state.job(job(19)).unwrap());
-    assert_eq!(why(&cluster), Some(WaitReason::RunSlots));
+    assert_eq!(why(&cluster), Some(WaitReason::Team(TeamWait::RunSlots)));
     assert!(!cluster.state.has_work_for(worker(1)));
     cluster.ok(cluster.ending(job(100), 0));
     assert_eq!(why(&cluster), Some(WaitReason::Soon));
