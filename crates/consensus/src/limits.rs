@@ -3,6 +3,9 @@
 mod elections;
 pub(crate) mod history;
 mod stored;
+mod teams;
+
+pub(crate) use teams::{IDLE_TEAM_SAMPLE_ROUNDS, TEAM_EVENTS_BYTES};
 
 use std::time::Duration;
 
