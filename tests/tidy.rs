@@ -40,7 +40,7 @@ const CRATES: &[Crate] = &[
     },
     Crate { dir: "tls", internal: &["text"], exclusive: &["rustls", "tokio-rustls", "webpki"] },
     Crate { dir: "oidc", internal: &["tls"], exclusive: &["openidconnect"] },
-    Crate { dir: "codec", internal: &["core", "proto"], exclusive: &[] },
+    Crate { dir: "codec", internal: &["core", "proto"], exclusive: &["zlib-rs"] },
     Crate {
         dir: "consensus",
         internal: &["codec", "core", "failpoint", "proto", "schedule", "storage", "tls"],

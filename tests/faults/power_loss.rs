@@ -6,6 +6,7 @@
 //! is left. Needs root, loop devices, `mkfs.ext4` and `perl`.
 
 mod expectations;
+mod output;
 mod setup;
 
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -47,6 +47,7 @@ fn commands() -> [(&'static str, Command); 3] {
             exit: exit.clone(),
             result: None,
             usage: None,
+            output: None,
         })
         .collect();
     [

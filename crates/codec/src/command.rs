@@ -123,7 +123,7 @@ oneof! {
         ReportSaturation { worker, epoch, report } => ReportSaturation(ReportSaturation),
         Claim { worker, epoch, max } => Claim(Claim),
         ClaimExempt { worker, epoch, exemption } => ClaimExempt(ClaimExempt),
-        AppendLines { worker, epoch, job, lease, first, lines } => AppendLines(AppendLines),
+        AppendLines { worker, epoch, job, lease, first, lines: (lines, chunk) } => AppendLines(AppendLines),
         ReportProgress { worker, epoch, job, lease, progress } => ReportProgress(ReportProgress),
         GiveToken { worker, epoch, job, lease, hash, submits } => GiveToken(GiveToken),
         Finish { worker, epoch, runs } => Finish(Finish),

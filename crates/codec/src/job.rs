@@ -1,7 +1,7 @@
-//! Encodes jobs and output lines for history and output storage.
+//! Encodes jobs for history.
 
 use prost::Message as _;
-use stint_core::{Job, Line, Status};
+use stint_core::{Job, Status};
 use stint_proto::log::v1 as pb;
 
 use crate::convert::{Convert, from_wire};
@@ -37,14 +37,4 @@ struct CountedFields {
     status: u32,
     #[prost(uint64, tag = "115")]
     stored_bytes: u64,
-}
-
-/// Encodes a batch of lines for output storage.
-pub fn encode_lines(lines: &[Line]) -> Vec<u8> {
-    pb::LineBatch { lines: lines.iter().map(Convert::to_wire).collect() }.encode_to_vec()
-}
-
-/// Decodes a batch of lines.
-pub fn decode_lines(bytes: &[u8]) -> Decoded<Vec<Line>> {
-    from_wire(decode::<pb::LineBatch>("line batch", bytes)?.lines)
 }

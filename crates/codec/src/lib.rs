@@ -19,6 +19,7 @@ mod fuzz;
 mod golden;
 mod job;
 mod limits;
+mod lines;
 mod record;
 mod reply;
 #[cfg(test)]
@@ -36,11 +37,12 @@ pub use audited::{AuditRecord, Origin};
 #[cfg(test)]
 pub(crate) use command::decode_proposal;
 pub use command::{bytes_max, check_unstamped, decode_audited, encode_command, level_of, stamp};
-pub use job::{decode_job, decode_lines, encode_job, encode_lines, kind_of_job, status_of_kind};
+pub use job::{decode_job, encode_job, kind_of_job, status_of_kind};
 pub use limits::{
     AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, DECLARATIONS_BYTES_MAX, HEADER_BYTES_MAX, JOB_BYTES_MAX,
     PROPOSAL_BYTES_MAX, SECRET_NAMES_BYTES_MAX, STATS_BYTES_MAX,
 };
+pub use lines::{compress_lines, decode_lines, encode_batch, encode_lines, expand_lines, is_chunk};
 pub use record::secret::{describe_secrets, secret_key_of};
 pub use record::stats::{decode_stats, encode_stats};
 pub use reply::{decode_answer, encode_answer};

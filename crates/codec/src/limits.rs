@@ -25,6 +25,15 @@ pub const HEADER_BYTES_MAX: usize = HEADER_WORKERS_BYTES_MAX
 /// all other commands that the core accepts are smaller.
 pub const PROPOSAL_BYTES_MAX: usize = 1000 * KIB;
 
+/// The size limit of the text in a chunk of output, which bounds decompression. It is several batches of a worker.
+pub(crate) const OUTPUT_CHUNK_TEXT_BYTES_MAX: usize = 512 * KIB;
+
+/// The size from which lines are compressed. Less is not worth initializing the compressor.
+pub(crate) const COMPRESSED_BYTES_MIN: usize = 512;
+
+/// The zlib level for output. On log text, level 1 takes 30% more space, and level 3 takes 50% more time to save 8%.
+pub(crate) const COMPRESSION_LEVEL: i32 = 2;
+
 /// The size limit of a declaration or a job batch. 10,000 actions with 50,000 crons take about 9 MB, and an
 /// entry including its log ID may take 16 MiB.
 pub const DECLARATIONS_BYTES_MAX: usize = 15 * KIB * KIB;

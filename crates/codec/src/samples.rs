@@ -62,6 +62,7 @@ fn exit(cause: ExitCause) -> Finished {
         exit: Exit { cause, code: -1, signal: Some(9) },
         result: None,
         usage: None,
+        output: None,
     }
 }
 
@@ -329,7 +330,8 @@ fn job_commands() -> Vec<Command> {
                 line(Stream::Out, "out"),
                 line(Stream::Err, ""),
                 line(Stream::Note, "\u{fffd}"),
-            ],
+            ]
+            .into(),
         },
         Command::Finish {
             worker,

@@ -6,6 +6,7 @@ pub(crate) mod event_size;
 pub(crate) mod events;
 pub(crate) mod missing_output;
 pub(crate) mod observer;
+pub(crate) mod output;
 pub(crate) mod persist;
 pub(crate) mod recent;
 pub(crate) mod restored;

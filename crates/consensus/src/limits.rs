@@ -1,5 +1,6 @@
 //! The limits, timeouts and intervals of this crate, each with its reason.
 
+pub(crate) mod output;
 mod stored;
 
 use std::time::Duration;
@@ -102,9 +103,6 @@ pub(crate) const RETRIES_FOLLOWED_MAX: usize = 32;
 
 /// The maximum number of gaps in a job's output that one read skips.
 pub(crate) const GAPS_PER_READ_MAX: usize = 16;
-
-/// The maximum number of lines in a stored output batch. Long lines make batches smaller.
-pub(crate) const OUTPUT_BATCH_LINES_MAX: usize = 256;
 
 /// The size limit of the output lines returned by one read.
 pub(crate) const LINES_BYTES_MAX: usize = 512 * 1024;

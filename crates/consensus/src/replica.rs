@@ -382,7 +382,7 @@ fn spawn(
     listener: Listener,
     tls: Option<stint_tls::Peers>,
     retention: LogRetention,
-    forward_queue: mpsc::Receiver<crate::requests::handle::Forward>,
+    forward_queue: crate::requests::handle::ForwardQueues,
     barrier_queue: mpsc::Receiver<crate::requests::handle::Waiting>,
 ) -> Tasks {
     let (opened, incoming) = mpsc::channel(1);
@@ -425,6 +425,7 @@ fn spawn(
         Box::pin(tasks::waits::run(Arc::clone(&group.requests))),
         Box::pin(tasks::maintenance::run(Arc::clone(&group.requests), retention)),
         Box::pin(tasks::disk_usage::run(Arc::clone(group.node()))),
+        Box::pin(crate::apply::output::run(Arc::clone(&group.node().applied))),
         Box::pin(tasks::refill::run(Arc::clone(&group.requests))),
         Box::pin(tasks::sweep::run(Arc::clone(group.node()))),
     ];

@@ -128,6 +128,7 @@ impl Bench {
                 exit,
                 result: None,
                 usage: None,
+                output: None,
             })
         };
         self.apply(command).events.iter().filter_map(finished).collect()

@@ -126,7 +126,7 @@ impl State {
                 claim::exempt(self, events, worker, epoch, exemption)
             }
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-                let new = lines::NewLines { first, lines };
+                let new = crate::record::NewLines { first, lines };
                 lines::append(self, events, worker, epoch, job, lease, new)
             }
             Command::ReportProgress { worker, epoch, job, lease, progress } => {

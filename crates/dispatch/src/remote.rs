@@ -7,9 +7,11 @@ mod stream;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use stint_codec::compress_lines;
 use stint_codec::wire::{decode_answer, encode_command};
-use stint_core::{Command, JobId, LeaseId, Refusal, Reply, WorkerId};
+use stint_core::{Command, JobId, LeaseId, Line, LineBatch, Refusal, Reply, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
 use stint_worker_api::{
     ActionCatalog, Call, ClusterClient, Compacted, Error, Host, InputPage, Link,
@@ -53,6 +55,7 @@ pub fn connect(route: Route, identity: Identity) -> Link {
     let (wants, wanted) = watch::channel(Want::Jobs);
     let (addresses_tx, addresses) = watch::channel(route.addresses.clone());
     let me = identity.worker;
+    let accepts_chunks = Arc::<AtomicBool>::default();
     let connection = Connection {
         route,
         identity,
@@ -60,13 +63,22 @@ pub fn connect(route: Route, identity: Identity) -> Link {
         wanted,
         updates_tx,
         addresses_tx,
+        accepts_chunks: Arc::clone(&accepts_chunks),
         clock_ahead: 0,
         misses: 0,
     };
     let connection = AbortOnDropHandle::new(tokio::spawn(connection.run()));
     let output = Semaphore::new(OUTPUT_BYTES_PER_WORKER_MAX);
     Link {
-        cluster: Arc::new(Remote { me, calls, wants, addresses, output, _connection: connection }),
+        cluster: Arc::new(Remote {
+            me,
+            calls,
+            wants,
+            addresses,
+            output,
+            accepts_chunks,
+            _connection: connection,
+        }),
         updates,
     }
 }
@@ -77,6 +89,7 @@ struct Remote {
     wants: watch::Sender<Want>,
     addresses: watch::Receiver<Vec<String>>,
     output: Semaphore,
+    accepts_chunks: Arc<AtomicBool>,
     _connection: AbortOnDropHandle<()>,
 }
 
@@ -119,6 +132,14 @@ impl ClusterClient for Remote {
             let to_worker::Kind::Answer(answer) = answer else { return Err(unexpected()) };
             decode_answer(&answer).map_err(Error::Unavailable)
         })
+    }
+
+    fn accepts_chunks(&self) -> bool {
+        self.accepts_chunks.load(Ordering::Relaxed)
+    }
+
+    fn compress(&self, lines: &[Line]) -> LineBatch {
+        if self.accepts_chunks() { compress_lines(lines) } else { lines.to_vec().into() }
     }
 
     fn want(&self, want: Want) {

@@ -75,7 +75,14 @@ impl Bench {
         let claimed = claimed.expect("the only queued job is claimed");
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
         let lease = claimed.lease().expect("a claimed job has a lease");
-        let runs = vec![Finished { job: claimed.id, lease, exit, result: None, usage: None }];
+        let runs = vec![Finished {
+            job: claimed.id,
+            lease,
+            exit,
+            result: None,
+            usage: None,
+            output: None,
+        }];
         let finish = Command::Finish { worker: self.worker, epoch: EPOCH, runs };
         let ended = self
             .apply(finish)

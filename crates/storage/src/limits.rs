@@ -144,6 +144,15 @@ pub(crate) const PIECE_BYTES_MAX: usize = 2 * KIB;
 /// unsynced came back corrupt.
 pub(crate) const OUTPUT_UNSYNCED_BYTES_MAX: usize = 128 * KIB;
 
+/// The most bytes written to a chunk file between two syncs. A longer sync would delay those of the log.
+pub(crate) const CHUNKS_UNSYNCED_BYTES_MAX: usize = 512 * KIB;
+
+/// The size at which the queue of unwritten output is full. It bridges a slow sync at the highest rate of output.
+pub(crate) const OUTPUT_QUEUE_BYTES_MAX: usize = 8 * MIB;
+
+/// The number of batches at which that queue is full. Each read scans it.
+pub(crate) const OUTPUT_QUEUE_BATCHES_MAX: usize = 2_048;
+
 /// The most keys deleted from sled between two syncs, for the same reason.
 pub(crate) const OUTPUT_UNSYNCED_DELETES_MAX: usize = 500;
 

@@ -7,6 +7,7 @@ mod ledger;
 mod manifest;
 mod period;
 mod piece;
+mod queue;
 mod sweep;
 
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -28,9 +30,10 @@ use crate::error::fits;
 use crate::limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX};
 
 use self::ledger::Ledger;
-use self::period::{Period, PeriodError};
+use self::period::{CHUNKS, Period, PeriodError};
+use self::queue::WriteQueue;
 
-pub use self::{ledger::Loss, piece::Batch, sweep::Swept};
+pub use self::{ledger::Loss, piece::Batch, piece::Layout, sweep::Swept};
 
 /// The directory of the databases.
 const DATA: &str = "output";
@@ -51,6 +54,7 @@ pub struct Output {
 struct Inner {
     ledger: Ledger,
     open: Mutex<Open>,
+    queue: WriteQueue,
     /// The total file size at the last measurement.
     bytes: AtomicU64,
     _lock: Arc<DirLock>,
@@ -91,7 +95,7 @@ impl Output {
         let newest = ledger.periods()?.into_iter().rev().take(PERIODS_OPEN_MAX);
         let newest = newest.collect::<Vec<_>>();
         let (open, bytes) = (Mutex::default(), AtomicU64::new(0));
-        let inner = Inner { ledger, open, bytes, _lock: lock };
+        let inner = Inner { ledger, open, queue: WriteQueue::default(), bytes, _lock: lock };
         let output = Self { inner: Arc::new(inner) };
         for number in newest {
             output.period(number, Absent::Skip)?;
@@ -124,13 +128,23 @@ impl Output {
         line_count: u32,
         batch: &[u8],
     ) -> Result<(), Error> {
-        fits("an output batch", batch, BATCH_BYTES_MAX)?;
+        let batch = Batch { first_line, line_count, bytes: batch.to_vec() };
+        self.write(period, job, &batch, Layout::Pieces)
+    }
+
+    /// Like [`Output::append`], with a choice of layout.
+    pub fn write(
+        &self,
+        period: u32,
+        job: &[u8; 16],
+        batch: &Batch,
+        layout: Layout,
+    ) -> Result<(), Error> {
+        fits("an output batch", &batch.bytes, BATCH_BYTES_MAX)?;
         check_free_space(self.inner.ledger.data())?;
         self.inner.ledger.data().parent().inspect(|dir| reserve::release_if_needed(dir));
         failpoint!("storage::output::append")?;
-        self.with_period(period, Absent::Create, |period| {
-            period.append(job, first_line, line_count, batch)
-        })?;
+        self.with_period(period, Absent::Create, |period| period.append(job, batch, layout))?;
         Ok(())
     }
 
@@ -143,9 +157,24 @@ impl Output {
         from_line: u64,
         bytes_max: usize,
     ) -> Result<Vec<Batch>, Error> {
+        let queued = self.inner.queue.of_job(period, job);
         let batches = self
             .with_period(period, Absent::Skip, |period| period.read(job, from_line, bytes_max))?;
-        Ok(batches.unwrap_or_default())
+        let mut batches = batches.unwrap_or_default();
+        let mut bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
+        for batch in queued.iter().map(|queued| &queued.batch) {
+            let follows = match batches.last() {
+                Some(last) => {
+                    last.end() == batch.first_line && bytes + batch.bytes.len() <= bytes_max
+                }
+                None => (batch.first_line..batch.end()).contains(&from_line),
+            };
+            if follows {
+                bytes += batch.bytes.len();
+                batches.push(batch.clone());
+            }
+        }
+        Ok(batches)
     }
 
     /// Returns the first line at or after `from_line` that starts a stored batch. Use this to skip a gap.
@@ -155,13 +184,16 @@ impl Output {
         job: &[u8; 16],
         from_line: u64,
     ) -> Result<Option<u64>, Error> {
+        let queued = self.inner.queue.of_job(period, job);
         let found =
             self.with_period(period, Absent::Skip, |period| period.next_line(job, from_line))?;
-        Ok(found.flatten())
+        let starts = queued.iter().map(|queued| queued.batch.first_line);
+        Ok(starts.filter(|line| *line >= from_line).chain(found.flatten()).min())
     }
 
     /// Removes the output of a job. This may use the reserve of a full disk.
     pub fn delete(&self, period: u32, job: &[u8; 16]) -> Result<(), Error> {
+        let _writing = self.inner.queue.remove(period, job);
         self.with_period(period, Absent::Skip, |period| period.delete(&[*job]))?;
         Ok(())
     }
@@ -171,11 +203,12 @@ impl Output {
         self.inner.ledger.periods()
     }
 
-    /// Makes all earlier appends and deletions durable.
+    /// Makes all earlier appends, queued batches and deletions durable.
     ///
     /// # Errors
     /// [`Error::DiskFull`] if a period could not be written. Its unsynced output is then reported as a loss.
     pub fn sync(&self) -> Result<(), Error> {
+        self.write_queued()?;
         let periods = self.opened()?.periods.clone();
         for period in periods {
             if let Err(failure) = period.sync() {
@@ -307,6 +340,8 @@ fn bytes_below(dir: &Path) -> Result<u64, Error> {
                 let entry = entry?;
                 match entry.metadata() {
                     Ok(found) if found.is_dir() => dirs.push(entry.path()),
+                    // Deleted chunks leave holes.
+                    Ok(found) if entry.file_name() == CHUNKS => bytes += found.blocks() * 512,
                     Ok(found) => bytes += found.len(),
                     Err(error) if gone(&error) => {}
                     Err(error) => return Err(error),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
 
-use stint_core::{Command, JobId, LeaseId, Refusal, Reply, Retention, WorkerId};
+use stint_core::{Command, JobId, LeaseId, Line, LineBatch, Refusal, Reply, Retention, WorkerId};
 
 use crate::Error;
 
@@ -18,6 +18,12 @@ pub trait ClusterClient: Send + Sync {
 
     /// Proposes a command as this worker, and returns its answer.
     fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>>;
+
+    /// Returns whether the cluster is known to accept compressed output, and a run's last lines with its result.
+    fn accepts_chunks(&self) -> bool;
+
+    /// Compresses lines if the cluster accepts that, and they are large enough.
+    fn compress(&self, lines: &[Line]) -> LineBatch;
 
     /// Requests one [`Update::Offered`](crate::Update::Offered) as soon as a job is available.
     fn want(&self, want: Want);

@@ -33,14 +33,27 @@ pub(crate) const STOP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// The `PATH` of a job whose action sets none.
 pub(crate) const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// The maximum number of output lines per proposal. A job has one batch in flight, so 20,000 ordinary lines a
-/// second take only 20 to 30 log entries. This bounds batches of short lines, and the byte limit bounds the
-/// others.
+/// The maximum number of output lines per proposal. This bounds batches of short lines, and the byte limit bounds
+/// the others.
 pub(crate) const BATCH_LINES_MAX: usize = 1_024;
 
 /// The maximum output bytes per proposal, unless its first line is longer. Keeps a chatty job from flooding
 /// the log.
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024;
+
+/// How long a batch that is not full waits for more lines. A short job ends in this time, and its output then needs no
+/// log entry of its own.
+pub(crate) const BATCH_DELAY: Duration = Duration::from_millis(50);
+
+/// The total size of the batches that a worker's runs have in flight besides the first of each. It is below the
+/// worker's limit, so that one flood leaves room for the lines of other jobs.
+pub(crate) const PIPELINE_BYTES_MAX: usize = 224 * 1024;
+
+/// The minimum size that a compressed batch counts as. This bounds the memory for lines that compress very well.
+pub(crate) const CHUNK_WEIGHT_BYTES_MIN: usize = 8 * 1024;
+
+/// The size limit of the last lines that accompany a result, after compression. Replicas accept as much on a full disk.
+pub(crate) const LAST_LINES_BYTES_MAX: usize = 4 * 1024;
 
 /// A run with a `disconnect_timeout` spools its output once a batch has been in flight for this long.
 pub(crate) const SPOOL_AFTER: Duration = Duration::from_secs(1);

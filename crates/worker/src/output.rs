@@ -29,6 +29,7 @@ mod saved;
 pub(crate) mod shares;
 mod splitter;
 mod spool;
+mod window;
 
 use allowance::Decision;
 use mask::Mask;
@@ -43,6 +44,16 @@ pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
     splitter.push(bytes, &mut lines);
     lines.extend(splitter.finish());
     lines
+}
+
+/// Returns how many of these lines fit into one batch. The first always does.
+fn batch_len<'a>(lines: impl Iterator<Item = &'a Line>) -> usize {
+    let mut bytes = 0;
+    let fits = |(index, line): &(usize, &Line)| {
+        bytes += line.text.len();
+        *index == 0 || bytes <= BATCH_BYTES_MAX
+    };
+    lines.take(BATCH_LINES_MAX).enumerate().take_while(fits).count()
 }
 
 /// The output that has been read from a run's pipes but not yet sent to the log.
@@ -167,15 +178,11 @@ impl Output {
     pub(crate) fn take(&mut self) -> Option<Vec<Line>> {
         let memory = self.memory();
         let mut batch = Vec::from_iter(self.spool.as_mut().and_then(|spool| spool.taken(memory)));
-        let mut bytes = 0;
-        while batch.len() < BATCH_LINES_MAX
-            && let Some(line) = self.waiting.front()
-            && (batch.is_empty() || bytes + line.text.len() <= BATCH_BYTES_MAX)
-        {
-            bytes += line.text.len();
-            batch.extend(self.waiting.pop_front());
+        let count = batch_len(batch.iter().chain(&self.waiting)) - batch.len();
+        for line in self.waiting.drain(..count) {
+            self.waiting_bytes = self.waiting_bytes.saturating_sub(line.text.len());
+            batch.push(line);
         }
-        self.waiting_bytes = self.waiting_bytes.saturating_sub(bytes);
         (!batch.is_empty()).then_some(batch)
     }
 

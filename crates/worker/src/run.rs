@@ -209,7 +209,7 @@ pub(crate) async fn conclude(
     let note =
         note.into_iter().chain(directive::note(&exit.cause)).reduce(|a, b| format!("{a}; {b}"));
     let last = note.map(|text| Line { stream: Stream::Note, text: secrets.text(&text) });
-    lines.flush(last, orders).await.ok().map(|()| secrets.exit(exit))
+    lines.flush(context, last, orders).await.ok().map(|()| secrets.exit(exit))
 }
 
 /// The outcome of a run, according to its guardian.
@@ -301,9 +301,11 @@ impl Lines {
         work.await
     }
 
-    /// Appends the remaining lines and then `last`, unless the lease is lost first.
+    /// Appends the remaining lines and then `last`, unless the lease is lost first. The last few are left in `context`,
+    /// for the report of the result.
     pub(crate) async fn flush(
         mut self,
+        context: &Context,
         last: Option<Line>,
         orders: &mut watch::Receiver<Orders>,
     ) -> Result<(), LeaseLost> {
@@ -311,7 +313,9 @@ impl Lines {
             return end;
         }
         self.pump.close(last);
-        orders::unless_lease_lost(self.pump.run(), orders).await?
+        orders::unless_lease_lost(self.pump.run(), orders).await??;
+        context.put_last_lines(self.pump.sink().run_id.lease, self.pump.last_lines.take());
+        Ok(())
     }
 }
 

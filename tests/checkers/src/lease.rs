@@ -103,7 +103,7 @@ fn check_lines(before: &mut BTreeMap<JobId, LeaseId>, entry: &Entry, report: Rep
     for event in entry.events.iter() {
         let Event::LinesAppended { job, lines, .. } = event else { continue };
         let holder = before.get(&job.id).copied();
-        for line in lines {
+        for line in lines.as_plain().unwrap_or_default() {
             let line_lease = line.text.split_once(' ').and_then(|(lease, _)| lease.parse().ok());
             if line_lease.map(LeaseId) != holder {
                 let id = job.id;

@@ -1,6 +1,6 @@
 //! Checks job output. Lines in the log are numbered from 0, each run's lines are in order with no gaps, and
 //! at the end every member returns the lines in the log. If the log was not observed, all readers of a job
-//! must have received the same lines, numbered from 0.
+//! must have received the same lines, numbered from 0. The recorder must decompress the lines.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ fn logged_lines<'a>(
             violations
                 .push(format!("entry {index}: job {} has {count} lines, then {first}", job.id));
         }
-        job_lines.extend(lines.iter().map(|line| line.text.as_str()));
+        job_lines.extend(lines.as_plain().into_iter().flatten().map(|line| line.text.as_str()));
         if job.extra().line_count != u64::try_from(job_lines.len()).unwrap_or(u64::MAX) {
             violations.push(format!(
                 "entry {index}: job {} has wrong line count {}",

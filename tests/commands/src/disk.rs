@@ -1,8 +1,8 @@
 //! A real data directory. It gets history, audit records, checkpoints and backups, and enforces its limits on them.
 
 use stint_codec::{
-    AuditRecord, decode_audit, decode_header, decode_job, decode_lines, encode_audit,
-    encode_chunks, encode_header, encode_job, encode_lines,
+    AuditRecord, decode_audit, decode_header, decode_job, decode_lines, encode_audit, encode_batch,
+    encode_chunks, encode_header, encode_job, expand_lines,
 };
 use stint_core::{Event, Job, State, WorkerId};
 use stint_storage::{
@@ -48,14 +48,14 @@ impl Disk {
             if let Event::Ended(job) = event {
                 self.add_job(job);
             } else if let Event::LinesAppended { lines, .. } = event {
-                let batch = encode_lines(lines);
+                let batch = encode_batch(lines);
                 assert!(
                     batch.len() <= BATCH_BYTES_MAX,
                     "a batch of output has {} bytes",
                     batch.len()
                 );
                 assert!(
-                    decode_lines(&batch).as_ref() == Ok(lines),
+                    decode_lines(&batch) == Ok(expand_lines(lines.clone())),
                     "output is decoded differently"
                 );
             }

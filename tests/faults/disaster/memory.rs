@@ -29,7 +29,8 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 fn backup_and_restore_use_bounded_memory() {
     let size_mib: usize = number("STINT_BACKUP_MIB", 1_024);
     let options = Options {
-        actions: "[actions.print]\ncommand = [\"sh\", \"-c\", \"yes \\\"$(printf %999s | tr ' ' x)\\\" | head -n 4096\"]\n",
+        // Random text keeps most of its size in the backup.
+        actions: "[actions.print]\nshell = 'head -c 3068928 /dev/urandom | base64 -w 999'\n",
         ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);

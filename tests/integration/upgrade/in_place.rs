@@ -87,6 +87,30 @@ fn background_processes_keep_their_terms_in_an_upgrade() {
     installation.wait_for("alive");
 }
 
+#[test]
+fn batches_in_flight_survive_an_upgrade() {
+    let installation = Installation::new();
+    let cluster = replica(&installation, long_lease());
+    let [started, end] =
+        ["started", "end"].map(|name| installation.file(name).display().to_string());
+    // Long lines keep the pipe full with few lines to compare.
+    let flood = format!(
+        "n=0; while [ ! -e {end} ] && [ $n -lt 20000 ]; do
+           seq -f %0500g $((n + 1)) $((n + 1000)); n=$((n + 1000)); touch {started}
+         done; printf $n > $STINT_RESULT"
+    );
+    let flood =
+        cluster.submit(0, &json!({"action": "sh", "parameters": {"script": flood}}).to_string());
+    installation.wait_for("started");
+
+    upgrade(cluster.pid(0)).assert_code(0);
+
+    installation.touch("end");
+    let FinishedJob { job, out, .. } = assert_ends_as(&cluster, &flood, "done");
+    assert_eq!(job["result"], out.len().to_string());
+    assert!((1..).zip(&out).all(|(number, line)| *line == format!("{number:0500}")));
+}
+
 /// Upgrades process `pid` twice while it runs jobs of every kind, and checks that they are unaffected.
 fn assert_keeps_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     let (until_end, end) = (installation.shell_wait("end"), installation.file("end"));

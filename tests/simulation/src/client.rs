@@ -1,6 +1,7 @@
 //! A client that sends one request at a time to a random replica over the simulated network.
 
 pub(crate) mod admin;
+mod output;
 mod submissions;
 mod workflows;
 
@@ -141,7 +142,11 @@ impl Client {
     async fn read(&mut self) {
         let Some(id) = self.pick_recent_job() else { return };
         let (start, response) = self.send(Method::GET, &format!("/jobs/{id}"), None, None).await;
+        let host = start.via.clone();
         self.record_call(start, Some(id), CallKind::Read, classify(&response, StatusCode::OK));
+        if response.is_ok_and(|(_, job)| job.get("status").is_some_and(|it| it == "done")) {
+            self.check_output(&host, id).await;
+        }
     }
 
     async fn cancel_or_delete(&mut self, kind: CallKind) {

@@ -170,7 +170,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 48] = [
+pub(crate) const KINDS: [&str; 51] = [
     "power cut",
     "kill",
     "cut",
@@ -208,6 +208,9 @@ pub(crate) const KINDS: [&str; 48] = [
     "step released",
     "run resumed",
     "work deferred",
+    "chunk appended",
+    "lines with a result",
+    "finished output read",
     "batch accepted",
     "batch refused",
     "dependant released",

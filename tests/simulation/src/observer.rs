@@ -88,6 +88,18 @@ impl Observer {
         }
     }
 
+    fn count_output(&self, events: &[Event]) {
+        for (index, event) in events.iter().enumerate() {
+            let Event::LinesAppended { lines, .. } = event else { continue };
+            if lines.as_plain().is_none() {
+                self.trace.count("chunk appended");
+            }
+            if matches!(events.get(index + 1), Some(Event::Ended(_))) {
+                self.trace.count("lines with a result");
+            }
+        }
+    }
+
     /// Aborts if one second contains too many entries, which means a livelock has stopped simulated time.
     fn check_livelock(&self, first: &Entry) {
         let observations = self.trace.observations();
@@ -122,7 +134,7 @@ impl consensus::ApplyObserver for Observer {
             bytes.hash(&mut hasher);
             hasher.finish()
         });
-        let after = Entry::after(state, events);
+        let after = Entry::after(state, &decompressed(events));
         let observed = Entry { at: now(), term, command, state: digest, jobs, sizes, ..after };
         let mut observations = self.trace.observations();
         observations.latest.insert(self.name.clone(), (index, sizes.live));
@@ -134,6 +146,7 @@ impl consensus::ApplyObserver for Observer {
         if is_new {
             self.check_livelock(&observed);
             self.count_features(&observed, state);
+            self.count_output(events);
         }
         if let Some(mismatch) = mismatch {
             self.trace.violation(format!("{} at entry {index}: {mismatch}", self.name));
@@ -166,6 +179,16 @@ impl consensus::ApplyObserver for Observer {
                 .violation(format!("equal states: {} at entry {index}: {message}", self.name));
         }
     }
+}
+
+fn decompressed(events: &[Event]) -> Vec<Event> {
+    let mut events = events.to_vec();
+    for event in &mut events {
+        if let Event::LinesAppended { lines, .. } = event {
+            *lines = stint_codec::expand_lines(lines.clone()).into();
+        }
+    }
+    events
 }
 
 fn has_plain_secret(command: &[u8]) -> bool {

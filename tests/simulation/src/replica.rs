@@ -289,10 +289,19 @@ impl Runner for FakeRunner {
         let lease = attempt.lease;
         let running = RunGuard::begin(&self.trace, job, attempt);
         Box::pin(async move {
-            for line in 0..lines {
+            let mut numbers = 0_u64..;
+            for step in 0..lines {
                 tokio::time::sleep(Duration::from_millis(ms / lines.max(1))).await;
-                // The pipe has capacity for all output of a run.
-                drop(output.line(&format!("{lease} {line}")));
+                // Some steps print several batches, and some enough to be compressed.
+                let burst = match (lines, step) {
+                    (12, 1) if lease.0.is_multiple_of(4) => 2_200,
+                    (3 | 5, 2) => 20,
+                    _ => 1,
+                };
+                for line in numbers.by_ref().take(burst) {
+                    // The pipe has capacity for all output of a run.
+                    drop(output.line(&format!("{lease} {line}")));
+                }
             }
             if lines == 0 {
                 tokio::time::sleep(Duration::from_millis(ms)).await;

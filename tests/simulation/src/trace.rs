@@ -141,7 +141,7 @@ fn summarize_event(event: &Event) -> String {
             format!("{} {}", job.status, job.id)
         }
         Event::LinesAppended { job, first, lines } => {
-            format!("lines {first}+{} {}", lines.len(), job.id)
+            format!("lines {first}+{} {}", lines.line_count(), job.id)
         }
         Event::WorkerChanged(worker) => format!("worker {} {:?}", worker.id, worker.status),
         Event::CronTicked(ticked) => format!("tick of {}: {:?}", ticked.cron.action, ticked.record),

@@ -43,6 +43,7 @@ pub(crate) struct Applied {
     pub(crate) snapshot_installed: Notify,
     /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
     pub(crate) compacted: Notify,
+    pub(super) output_queued: Notify,
     /// The total size of the entries applied since startup.
     pub(super) bytes: AtomicU64,
     /// The part of `bytes` that the last checkpoint covers.
@@ -95,6 +96,7 @@ impl Applied {
             memory: Gauge::new(memory),
             snapshot_installed: Notify::new(),
             compacted: Notify::new(),
+            output_queued: Notify::new(),
             bytes: AtomicU64::new(0),
             bytes_checkpointed: AtomicU64::new(0),
             failure,

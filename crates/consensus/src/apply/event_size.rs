@@ -43,9 +43,7 @@ fn of_event(event: &Event) -> usize {
         | Event::Snoozed(job)
         | Event::AwaitsChildren(job)
         | Event::Ended(job) => of_job(job),
-        Event::LinesAppended { job, first: _, lines } => {
-            of_job(job) + of_strings(lines.iter().map(|line| &line.text))
-        }
+        Event::LinesAppended { job, first: _, lines } => of_job(job) + lines.encoded_bytes(),
         Event::Compacted(ids) | Event::Redated { jobs: ids, to: _ } => size_of_val(ids.as_slice()),
         Event::QueuePaused(action) | Event::QueueResumed(action) => action.len(),
         Event::CalendarChanged(name) | Event::CalendarDeleted(name) => name.len(),

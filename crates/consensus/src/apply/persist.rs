@@ -7,12 +7,11 @@
 use std::io;
 
 use parking_lot::MutexGuard;
-use stint_codec::{decode_job, encode_job, encode_lines, shorten};
+use stint_codec::{decode_job, encode_job, shorten};
 use stint_core::{ActionName, Event, Job, JobId, JobSpec, Status, Timestamp};
 use stint_storage::{ACTION_BYTES_MAX, RECORD_BYTES_MAX, Record};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
-use crate::limits::OUTPUT_BATCH_LINES_MAX;
 
 /// Returns whether an event modifies existing history or deletes output. Such an event must be written
 /// immediately, or readers would see stale data. Other finished jobs only add records.
@@ -49,17 +48,7 @@ impl Applied {
                 Event::Compacted(ids) => self.compact(ids, buffer)?,
                 Event::Redated { jobs, to } => self.redate(jobs, *to, buffer)?,
                 Event::LinesAppended { job, first, lines } => {
-                    let mut first = *first;
-                    for lines in lines.chunks(OUTPUT_BATCH_LINES_MAX) {
-                        let count = u32::try_from(lines.len()).unwrap_or(u32::MAX);
-                        let (period, id) = (job.output_day(), job.id.to_bytes());
-                        let bytes = encode_lines(lines);
-                        let output = &self.store().output;
-                        self.retry_while_full("output", || {
-                            output.append(period, &id, first, count, &bytes)
-                        })?;
-                        first += u64::from(count);
-                    }
+                    self.queue_output(job, *first, lines)?;
                 }
                 _ => {}
             }

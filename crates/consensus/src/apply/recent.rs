@@ -84,7 +84,7 @@ impl Recent {
         let mut is_output = true;
         for event in &mut events {
             if let Event::LinesAppended { lines, .. } = event {
-                *lines = Vec::new();
+                *lines = Vec::new().into();
             } else {
                 is_output = false;
             }

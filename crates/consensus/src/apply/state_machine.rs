@@ -130,23 +130,20 @@ impl StateMachine {
     }
 
     /// Buffers the effects of a batch, and flushes if they must be visible now or the buffer is full. The
-    /// thread blocks only for a flush or for output.
+    /// thread blocks only for a flush or for a full output queue.
     fn persist(
         &self,
         done: &mut [PendingResult],
         buffer: &mut HistoryBuffer,
     ) -> Result<(), io::Error> {
-        let any =
-            |matches: fn(&Event) -> bool| done.iter().flat_map(|entry| &entry.events).any(matches);
-        let must_flush = any(changes_history);
-        let has_lines = any(|event| matches!(event, Event::LinesAppended { .. }));
+        let must_flush = done.iter().flat_map(|entry| &entry.events).any(changes_history);
         let mut persist_all = |buffer: &mut HistoryBuffer| {
             done.iter_mut().try_for_each(|PendingResult { entry, events, deleted, .. }| {
                 *deleted = guarded(&self.0.failure, entry, || self.0.persist(events, buffer))??;
                 Ok::<_, io::Error>(())
             })
         };
-        if must_flush || has_lines {
+        if must_flush {
             in_place(|| persist_all(buffer))?;
         } else {
             persist_all(buffer)?;

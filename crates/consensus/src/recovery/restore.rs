@@ -23,10 +23,11 @@ use stint_core::{Ciphertext, Command, Level, SecretKey, SecretsChange, Timestamp
 use stint_failpoint::failpoint;
 use stint_proto::log::v1 as pb;
 use stint_storage::{
-    BackupReader, CheckpointHeader, Durable, Identity, Lineage, SnapshotWriter, Store,
+    BackupReader, Batch, CheckpointHeader, Durable, Identity, Lineage, SnapshotWriter, Store,
 };
 use stint_tls::Keyring;
 
+use crate::apply::output::layout_of;
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::{INDEXES_SKIPPED, RESTORED_BYTES_UNSYNCED};
@@ -320,7 +321,8 @@ fn fill(
             for pb::BackupLines { period, job, first, count, batch } in output.batches {
                 let job =
                     job.try_into().map_err(|_| invalid("the backup has an invalid job id"))?;
-                store.output.append(period, &job, first, count, &batch)?;
+                let batch = Batch { first_line: first, line_count: count, bytes: batch };
+                store.output.write(period, &job, &batch, layout_of(&batch.bytes))?;
             }
             unsynced += content.len();
             if unsynced >= RESTORED_BYTES_UNSYNCED {

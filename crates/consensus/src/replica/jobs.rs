@@ -144,11 +144,12 @@ impl Replica {
             let output = requests.node.applied.store().output.clone();
             let read = move || {
                 let local = output.read(period, &id, first, LINES_BYTES_MAX)?;
-                Ok((local, output.next_line(period, &id, first)?))
+                let local =
+                    local.into_iter().map(|batch| (batch.first_line, batch.bytes)).collect();
+                Ok((decode_batches(local, first, lines_max), output.next_line(period, &id, first)?))
             };
-            let (local, next_local) = requests.node.blocking(read).await?;
-            let local = local.into_iter().map(|batch| (batch.first_line, batch.bytes)).collect();
-            let lines = decode_batches(local, first, lines_max)?;
+            let (lines, next_local) = requests.node.blocking(read).await?;
+            let lines = lines?;
             if !lines.is_empty() {
                 return Ok(lines);
             }
@@ -165,21 +166,22 @@ impl Replica {
     }
 }
 
-/// Decodes consecutive lines from `first` up to the first gap.
+/// Decodes consecutive lines from `first` up to the first gap. It decompresses no batch beyond the limits.
 fn decode_batches(
     batches: Vec<(u64, Vec<u8>)>,
     first: u64,
     lines_max: usize,
 ) -> Result<Vec<(u64, Line)>, Error> {
-    let mut next = first;
+    let (mut next, mut text_bytes) = (first, 0);
     let mut found = Vec::new();
     for (number, bytes) in batches {
-        let lines = decode_lines(&bytes).map_err(Error::failed)?;
-        if number > next {
+        if number > next || found.len() >= lines_max || text_bytes >= LINES_BYTES_MAX {
             break;
         }
+        let lines = decode_lines(&bytes).map_err(Error::failed)?;
         for (number, line) in (number..).zip(lines) {
             if number == next && found.len() < lines_max {
+                text_bytes += line.text.len();
                 found.push((number, line));
                 next += 1;
             }

@@ -13,6 +13,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use crate::limits::output::OUTPUT_FORWARD_DELAY_MAX;
 use crate::limits::{
     FORWARD_BATCH_MAX, FORWARD_DELAY_MAX, FORWARD_IN_FLIGHT_MAX, FORWARD_IN_FLIGHT_TARGET,
 };
@@ -34,6 +35,10 @@ pub(crate) const BATCH_LIMITS: BatchLimits = BatchLimits {
     delay_max: FORWARD_DELAY_MAX,
     in_flight_max: FORWARD_IN_FLIGHT_MAX,
 };
+
+/// The limits for output. Concurrent requests could overtake each other, and lines after a gap must be sent again.
+pub(crate) const OUTPUT_LIMITS: BatchLimits =
+    BatchLimits { in_flight_target: 1, delay_max: OUTPUT_FORWARD_DELAY_MAX, ..BATCH_LIMITS };
 
 /// Batches items until the queue closes. `send` removes one non-empty batch from the pending items, and
 /// returns a future that completes with its response.

@@ -46,7 +46,11 @@ impl SpaceClass {
             // output of other jobs.
             Command::AppendLines { job, lines, .. } => {
                 let action = state.job(*job).map_or("", |job| &job.spec.action);
-                when(is_compaction(action) || action.starts_with(SENDER_PREFIX) || is_tail(lines))
+                when(
+                    is_compaction(action)
+                        || action.starts_with(SENDER_PREFIX)
+                        || lines.as_plain().is_some_and(is_tail),
+                )
             }
             Command::Backfill(change) => match **change {
                 BackfillChange::Start(_) => Self::Memory(WorkSource::Clients),

@@ -21,6 +21,8 @@ pub(crate) struct Requests {
     pub(crate) node: Arc<Node>,
     /// Proposals that are batched and sent to the leader.
     pub(crate) forwards: mpsc::Sender<Forward>,
+    /// The same for output, which must stay in order and must not delay other proposals.
+    pub(crate) output_forwards: mpsc::Sender<Forward>,
     /// Reads that share one request for a read index.
     pub(crate) barriers: mpsc::Sender<Waiting>,
     /// Whether this process bootstraps the cluster and is still waiting for its first feature level.
@@ -65,6 +67,12 @@ pub(crate) struct Forward {
     pub(super) answer: oneshot::Sender<Proposed>,
 }
 
+/// The receivers of queued proposals.
+pub(crate) struct ForwardQueues {
+    pub(super) output: mpsc::Receiver<Forward>,
+    pub(super) others: mpsc::Receiver<Forward>,
+}
+
 /// A caller that waits for a read index.
 pub(crate) type Waiting = oneshot::Sender<Result<u64, Error>>;
 
@@ -74,12 +82,14 @@ impl Requests {
         node: Arc<Node>,
         memory: Memory,
         bootstraps: bool,
-    ) -> (Self, mpsc::Receiver<Forward>, mpsc::Receiver<Waiting>) {
-        let (forwards, forward_queue) = mpsc::channel(FORWARD_QUEUE_MAX);
+    ) -> (Self, ForwardQueues, mpsc::Receiver<Waiting>) {
+        let (output_forwards, output) = mpsc::channel(FORWARD_QUEUE_MAX);
+        let (forwards, others) = mpsc::channel(FORWARD_QUEUE_MAX);
         let (barriers, barrier_queue) = mpsc::channel(FORWARD_QUEUE_MAX);
         let requests = Self {
             node,
             forwards,
+            output_forwards,
             barriers,
             awaits_level: bootstraps.into(),
             memory: Gauge::new(memory),
@@ -88,7 +98,7 @@ impl Requests {
             proposals: LatencyHistogram::default(),
             proposals_failed: Counter::default(),
         };
-        (requests, forward_queue, barrier_queue)
+        (requests, ForwardQueues { output, others }, barrier_queue)
     }
 
     /// Returns whether this replica is bootstrapping the cluster, and requests must wait for its first level.

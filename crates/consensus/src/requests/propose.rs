@@ -26,9 +26,9 @@ use crate::limits::{FORWARD_BYTES_MAX, LEADER_RETRY_DELAY, PROPOSAL_MIB_PER_TIME
 use crate::peers::Lane;
 use crate::peers::failures::unanswered;
 use crate::raft_types::Payload;
-use crate::requests::batcher::{BATCH_LIMITS, run_batcher};
+use crate::requests::batcher::{BATCH_LIMITS, OUTPUT_LIMITS, run_batcher};
 use crate::requests::disk_space::SpaceClass;
-use crate::requests::handle::{Forward, Proposed, Requests};
+use crate::requests::handle::{Forward, ForwardQueues, Proposed, Requests};
 use crate::requests::memory::WorkSource;
 
 /// Returns whether a command is safe to repeat. Most are, because they carry job IDs, lease numbers or line
@@ -105,8 +105,8 @@ impl Requests {
     ) -> BoxFuture<'a, Result<Result<Reply, Refusal>, Error>> {
         Box::pin(async move {
             let started = Instant::now();
-            self.limit_retries(&mut command).await;
             let cutoff = self.limit_output(&mut command).await?;
+            self.limit_retries(&mut command).await;
             let outcome = self.propose_until_answered(&command, origin).await;
             if outcome.is_ok() {
                 self.proposals.record(started.elapsed());
@@ -146,12 +146,13 @@ impl Requests {
         Ok(Ok(command))
     }
 
-    async fn propose_until_answered(
+    pub(super) async fn propose_until_answered(
         &self,
         command: &Command,
         origin: Option<&Origin>,
     ) -> Result<Result<Reply, Refusal>, Error> {
         let repeatable = is_idempotent(command);
+        let queue = if command.line_count() > 0 { &self.output_forwards } else { &self.forwards };
         let command = match self.prepare(command, origin).await? {
             Ok(encoded) => encoded,
             Err(refusal) => return Ok(Err(refusal)),
@@ -164,7 +165,7 @@ impl Requests {
             if let Err(error) = ready {
                 return Err(with_uncertainty(unknown, error));
             }
-            let attempt = self.propose_once(command.clone());
+            let attempt = Self::propose_once(queue, command.clone());
             let left = end.saturating_duration_since(Instant::now());
             let outcome = match tokio::time::timeout(left, attempt).await {
                 Ok(outcome) => outcome,
@@ -209,9 +210,9 @@ impl Requests {
         is_member.then(|| RemoteWorkerRefusal::IdInUse(worker).into())
     }
 
-    async fn propose_once(&self, command: Bytes) -> Proposed {
+    async fn propose_once(queue: &mpsc::Sender<Forward>, command: Bytes) -> Proposed {
         let (answer, answered) = oneshot::channel();
-        if self.forwards.send(Forward { command, answer }).await.is_err() {
+        if queue.send(Forward { command, answer }).await.is_err() {
             return Proposed::Refused(Error::ShuttingDown);
         }
         // The forwarding task has stopped, possibly after sending the proposal.
@@ -309,13 +310,14 @@ impl Requests {
     }
 
     /// Batches local proposals and sends them to the leader.
-    pub(crate) async fn forward(self: Arc<Self>, queue: mpsc::Receiver<Forward>) {
-        run_batcher(BATCH_LIMITS, queue, |pending| {
+    pub(crate) async fn forward(self: Arc<Self>, queues: ForwardQueues) {
+        let send = |pending: &mut Vec<Forward>| {
             // Drop proposals whose callers timed out. They were told that the outcome is unknown.
             pending.retain(|forward| !forward.answer.is_closed());
             (!pending.is_empty()).then(|| self.send_forwards(take_batch(pending)))
-        })
-        .await;
+        };
+        let others = run_batcher(BATCH_LIMITS, queues.others, send);
+        tokio::join!(biased; others, run_batcher(OUTPUT_LIMITS, queues.output, send));
     }
 
     async fn send_forwards(&self, batch: Vec<Forward>) {

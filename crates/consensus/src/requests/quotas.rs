@@ -5,9 +5,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use stint_codec::expand_lines;
 use stint_core::{
-    ActionName, BackfillChange, Bulk, Command, Exit, ExitCause, Line, NewJob, Quota, QuotaUse,
-    Refusal, SENDER_PREFIX, Stream, TEAMS_MAX, TeamName,
+    ActionName, BackfillChange, Bulk, Command, Exit, ExitCause, JobId, Line, LineBatch, NewJob,
+    Quota, QuotaUse, Refusal, SENDER_PREFIX, Stream, TEAMS_MAX, TeamName,
 };
 use stint_storage::NEW_WORK_FREE_BYTES;
 use tokio::time::Instant;
@@ -57,18 +58,33 @@ impl Requests {
         &self,
         command: &mut Command,
     ) -> Result<Option<Refusal>, Error> {
+        if let Command::Finish { runs, .. } = command {
+            for run in runs {
+                let Some(output) = &mut run.output else { continue };
+                // The run must end even if its team's storage cannot be measured.
+                drop(self.limit_lines(run.job, &mut output.lines).await);
+            }
+        }
         let Command::AppendLines { job, lines, .. } = command else { return Ok(None) };
+        self.limit_lines(*job, lines).await
+    }
+
+    async fn limit_lines(
+        &self,
+        job: JobId,
+        lines: &mut LineBatch,
+    ) -> Result<Option<Refusal>, Error> {
         let team = {
             let view = self.node.applied.read();
-            let action = view.state.job(*job).map(|job| &job.spec.action);
+            let action = view.state.job(job).map(|job| &job.spec.action);
             let action = action.filter(|action| !action.starts_with(SENDER_PREFIX));
             action.and_then(|action| view.state.team_with_quotas(action)).cloned()
         };
         // A single note says why a job could not start or was stopped.
-        let is_note = matches!(lines.as_slice(), [Line { stream: Stream::Note, .. }]);
+        let is_note = matches!(lines.as_plain(), Some([Line { stream: Stream::Note, .. }]));
         let Some(team) = team.filter(|_| !is_note) else { return Ok(None) };
         let QuotaUse { quota, used, limit, is_set } = self.storage_use(&team).await?;
-        let bytes: u64 = lines.iter().map(Line::stored_bytes).sum();
+        let bytes = lines.stored_bytes();
         // On a disk that is full for all teams, workers keep their output until there is space.
         if used + bytes <= limit / 100 * STORAGE_OUTPUT_PERCENT
             || !is_set && self.check_disk_space().is_err()
@@ -80,8 +96,8 @@ impl Requests {
             "the team \"{team}\" has reached {STORAGE_OUTPUT_PERCENT}% of its quota {quota} of {limit}, so the rest \
              of the output is dropped; delete jobs, or see `stint team status`"
         );
-        *lines = vec![Line { stream: Stream::Note, text }];
-        Ok(Some(Refusal::TooManyLines { job: *job }))
+        *lines = vec![Line { stream: Stream::Note, text }].into();
+        Ok(Some(Refusal::TooManyLines { job }))
     }
 
     /// Makes the failures of a team without storage final, because each retry stores the parameters again.
@@ -97,19 +113,24 @@ impl Requests {
             };
             let Some(refusal) = self.storage_refusal(&job.spec.action).await else { continue };
             run.exit.cause = cause;
+            let (first, mut lines) = match run.output.take() {
+                Some(output) => (output.first, expand_lines(output.lines)),
+                None => (job.extra().line_count, Vec::new()),
+            };
+            lines.push(Line {
+                stream: Stream::Note,
+                text: format!("the job is not retried: {refusal}"),
+            });
             let note = Command::AppendLines {
                 worker: *worker,
                 epoch: *epoch,
                 job: run.job,
                 lease: run.lease,
-                first: job.extra().line_count,
-                lines: vec![Line {
-                    stream: Stream::Note,
-                    text: format!("the job is not retried: {refusal}"),
-                }],
+                first,
+                lines: lines.into(),
             };
             // The run must end even if its output has no room for the note.
-            drop(self.propose(note, None).await);
+            drop(Box::pin(self.propose_until_answered(&note, None)).await);
         }
     }
 

@@ -8,9 +8,11 @@ use stint_codec::decode_job;
 use stint_core::Job;
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
+use stint_storage::Batch;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::apply::output::layout_of;
 use crate::error::Error;
 use crate::limits::LEADER_RETRY_DELAY;
 use crate::peers::Lane;
@@ -134,7 +136,12 @@ impl Requests {
             let batches = answer.batches.clone();
             let stored = self.node.blocking(move || {
                 batches.iter().try_for_each(|batch| {
-                    output.append(period, &job, batch.first, batch.count, &batch.batch)
+                    let batch = Batch {
+                        first_line: batch.first,
+                        line_count: batch.count,
+                        bytes: batch.batch.to_vec(),
+                    };
+                    output.write(period, &job, &batch, layout_of(&batch.bytes))
                 })
             });
             if let Err(error) = stored.await {

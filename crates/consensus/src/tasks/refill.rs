@@ -127,6 +127,9 @@ impl Requests {
             let state = self.node.applied.store().state.clone();
             let (bodies, last) = self.node.blocking(move || records(&state, after)).await?;
             if last.is_none() {
+                // The caller clears the records of the loss, and the log cannot replay these lines.
+                let output = self.node.applied.store().output.clone();
+                self.node.blocking(move || output.sync()).await?;
                 return Ok(incomplete);
             }
             after = last;

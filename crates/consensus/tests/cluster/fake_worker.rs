@@ -53,15 +53,29 @@ impl FakeWorker {
 
     /// Appends numbered output lines.
     pub(crate) async fn print(self, replica: &Replica, job: (JobId, LeaseId), first: u64, to: u64) {
-        let lines = (first..to).map(line).collect();
+        let lines: Vec<_> = (first..to).map(line).collect();
         let (worker, epoch, (job, lease)) = (self.id, self.epoch, job);
-        let append = Command::AppendLines { worker, epoch, job, lease, first, lines };
+        let append = Command::AppendLines {
+            worker,
+            epoch,
+            job,
+            lease,
+            first,
+            lines: stint_codec::compress_lines(&lines),
+        };
         propose(replica, append).await;
     }
 
     pub(crate) async fn finish(self, replica: &Replica, job: (JobId, LeaseId)) {
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-        let runs = vec![Finished { job: job.0, lease: job.1, exit, result: None, usage: None }];
+        let runs = vec![Finished {
+            job: job.0,
+            lease: job.1,
+            exit,
+            result: None,
+            usage: None,
+            output: None,
+        }];
         propose(replica, Command::Finish { worker: self.id, epoch: self.epoch, runs }).await;
     }
 

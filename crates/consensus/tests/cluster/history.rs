@@ -42,6 +42,7 @@ async fn done(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<JobId> {
                     exit: exit.clone(),
                     result: None,
                     usage: None,
+                    output: None,
                 })
                 .collect()
         });

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use stint_core::Job;
+use stint_core::{Command, Job, LineBatch, OutputChunk, Stream};
 
-use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, line, read, submit};
+use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, line, propose, read, submit};
 use crate::harness::{Cluster, SHORT, timing, until};
 
 /// Runs enough jobs to exceed the retained log, and leaves one running.
@@ -12,8 +12,9 @@ async fn run_jobs_on(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
     let replica = cluster.replica(here);
     let fake = FakeWorker::register(replica, LONG).await;
     let mut jobs = Vec::new();
-    for _ in 0..25 {
-        jobs.push(fake.run(replica, 5).await);
+    // The longer output is compressed.
+    for lines in [5, 50].into_iter().cycle().take(25) {
+        jobs.push(fake.run(replica, lines).await);
     }
     let running = submit(replica).await;
     let lease = fake.claim(replica, running).await;
@@ -210,5 +211,27 @@ async fn lines_on_a_partitioned_peer_are_skipped_until_it_heals() {
             numbers(&cluster, number, &job).await == there
         })
         .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrupt_chunk_affects_only_its_own_lines() {
+    let cluster = Cluster::start(timing(), SHORT).await;
+    let replica = cluster.replica(0);
+    let fake = FakeWorker::register(replica, LONG).await;
+    let job = submit(replica).await;
+    let (worker, epoch, lease) = (fake.id, fake.epoch, fake.claim(replica, job).await);
+    let lines = LineBatch::Compressed(OutputChunk {
+        line_count: 2,
+        text_bytes: u32::MAX,
+        data: vec![7; 99],
+    });
+    propose(replica, Command::AppendLines { worker, epoch, job, lease, first: 0, lines }).await;
+    fake.print(replica, (job, lease), 2, 50).await;
+    fake.finish(replica, (job, lease)).await;
+    for replica in (0..3).map(|number| cluster.replica(number)) {
+        let found = replica.lines(&*read(replica, job).await, 0, 100).await.expect("lines");
+        assert!(found[..2].iter().all(|(_, line)| line.stream == Stream::Note), "{found:?}");
+        assert_eq!(found[2..], (2..50).map(|number| (number, line(number))).collect::<Vec<_>>());
     }
 }

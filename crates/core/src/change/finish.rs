@@ -1,7 +1,7 @@
 //! Handles a worker's report that runs have ended.
 
 use crate::change::attempt::{self, Loss};
-use crate::change::{consequence, ending, retry, workflow};
+use crate::change::{consequence, ending, lines, retry, workflow};
 use crate::record::bounds::result_within_limits;
 use crate::record::{
     Answer, AttemptEnd, Backoff, Ending, Epoch, Events, Exit, ExitCause, Finished, JobId, Reply,
@@ -43,6 +43,10 @@ pub(crate) fn finish(
                     run.exit.cause = ExitCause::BadResult(MASKED.to_owned());
                 }
                 state.resize(run.job, |job| job.extra_mut().result = Some(result));
+            }
+            if let Some(output) = run.output {
+                // The run ends even if the job has reached its limit of lines.
+                drop(lines::append(state, events, worker, epoch, run.job, run.lease, *output));
             }
             if run.usage.is_some() {
                 state.change(run.job, |job| {

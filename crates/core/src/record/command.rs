@@ -6,10 +6,10 @@ use std::sync::Arc;
 use crate::record::{
     ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, Compaction, CronKey,
     Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing, Incarnation, JobId,
-    JobResult, JobSpec, LeaseId, Level, Line, MembersChange, NewCron, NewJobExtra, NewToken,
-    Origin, Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain,
-    RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TimeReset, Timestamp,
-    TokenHash, TokenId, Usage, WorkerId,
+    JobResult, JobSpec, LeaseId, Level, LineBatch, MembersChange, NewCron, NewJobExtra, NewLines,
+    NewToken, Origin, Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report,
+    RetryChain, RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TimeReset,
+    Timestamp, TokenHash, TokenId, Usage, WorkerId,
 };
 
 mod level;
@@ -85,7 +85,7 @@ pub enum Command {
         lease: LeaseId,
         /// The number of the first line.
         first: u64,
-        lines: Vec<Line>,
+        lines: LineBatch,
     },
     /// Replaces the progress of a running job.
     ReportProgress {
@@ -221,9 +221,9 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the number of output lines in the command.
+    /// Returns the number of lines if the command only appends output, and otherwise zero.
     pub fn line_count(&self) -> usize {
-        if let Self::AppendLines { lines, .. } = self { lines.len() } else { 0 }
+        if let Self::AppendLines { lines, .. } = self { lines.line_count() } else { 0 }
     }
 }
 
@@ -350,6 +350,8 @@ pub struct Finished {
     pub result: Option<Arc<JobResult>>,
     /// `None` below feature level 6.
     pub usage: Option<Usage>,
+    /// The last lines of the run. `None` below feature level 7.
+    pub output: Option<Box<NewLines>>,
 }
 
 /// The exit status of a run.

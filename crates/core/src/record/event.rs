@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, Attempt, AttemptEnd, Cron, Job, JobId, Line, Settings, Status,
+    ActionConfig, ActionName, Attempt, AttemptEnd, Cron, Job, JobId, LineBatch, Settings, Status,
     TickOutcome, Ticked, Timestamp, Token, Worker, WorkerStatus,
 };
 
@@ -60,7 +60,7 @@ pub enum Event {
         job: Arc<Job>,
         /// The number of the first line.
         first: u64,
-        lines: Vec<Line>,
+        lines: LineBatch,
     },
     /// A worker registered, died, left or was updated. Not emitted for renewals.
     WorkerChanged(Arc<Worker>),

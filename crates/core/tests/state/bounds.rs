@@ -21,6 +21,7 @@ mod measurements;
 mod names;
 mod notifications;
 mod outdated;
+mod output;
 mod overlap;
 mod placed;
 mod policies;

@@ -104,6 +104,7 @@ mod tests {
             exit: Exit { cause, code: 1, signal: None },
             result: None,
             usage: None,
+            output: None,
         });
         let mut command = Command::Finish {
             worker: WorkerId::new(1).unwrap(),

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stint_codec::compress_lines;
 use stint_consensus::Replica;
 use stint_core::{
-    ActionName, ActionOffer, Command, JobId, LeaseId, Level, Profile, Refusal, Reply, State,
-    WorkerId,
+    ActionName, ActionOffer, Command, JobId, LeaseId, Level, Line, LineBatch, Profile, Refusal,
+    Reply, State, WorkerId,
 };
 use stint_worker_api::{
     ActionCatalog, Call, ClusterClient, Compacted, Host, InputPage, NotificationContext, Want,
@@ -15,7 +16,7 @@ use stint_worker_api::{
 use tokio::sync::Semaphore;
 
 use super::{SessionHandle, compaction, downgrade, failed, queries};
-use crate::limits::OUTPUT_BYTES_PER_WORKER_MAX;
+use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX};
 
 pub(super) struct Local {
     session: SessionHandle,
@@ -51,6 +52,14 @@ impl ClusterClient for Local {
             };
             self.replica().propose(command).await.map_err(failed)
         })
+    }
+
+    fn accepts_chunks(&self) -> bool {
+        self.replica().with_state(State::level) >= Level::SEVENTH
+    }
+
+    fn compress(&self, lines: &[Line]) -> LineBatch {
+        if self.accepts_chunks() { compress_lines(lines) } else { lines.to_vec().into() }
     }
 
     fn want(&self, want: Want) {
@@ -110,7 +119,12 @@ impl Host for Local {
 /// Returns the bytes that a batch of output counts as, or `None` for other commands.
 fn output_weight(command: &Command) -> Option<u32> {
     let Command::AppendLines { lines, .. } = command else { return None };
-    let bytes: usize = lines.iter().map(|line| size_of_val(line) + line.text.len()).sum();
+    let bytes = match lines {
+        LineBatch::Plain(lines) => {
+            lines.iter().map(|line| size_of_val(line) + line.text.len()).sum()
+        }
+        LineBatch::Compressed(chunk) => chunk.data.len().max(BATCH_BYTES_MIN),
+    };
     bytes.min(OUTPUT_BYTES_PER_WORKER_MAX).try_into().ok()
 }
 

@@ -8,9 +8,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::stream::{self, BoxStream};
 use stint_codec::wire::{decode_command, encode_answer};
-use stint_core::{Command, JobId, LeaseId, State, TokenHash, WorkerId};
+use stint_core::{Command, JobId, LeaseId, Level, State, TokenHash, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker::Kind};
 use stint_worker_api::{Error, InputPage, NotificationContext, Update, Want};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -141,10 +142,16 @@ impl WorkerStream {
         let (now, interval) =
             (Instant::now(), idle_timeout.saturating_sub(KEEPALIVE_LEAD).max(idle_timeout / 2));
         self.keepalive = now + idle_timeout / KEEPALIVE_PIGGYBACK_DIVISOR..now + interval;
+        let accepts_chunks = hub.replica.with_state(State::level) >= Level::SEVENTH;
         let now_ms = hub.replica.now().as_ms();
         let addresses = self.addresses.borrow_and_update();
         let addresses = if addresses.has_changed() { addresses.clone() } else { Vec::new() };
-        Kind::Pulse(pb::Pulse { now_ms, patience_ms: wire::ms(idle_timeout), addresses })
+        Kind::Pulse(pb::Pulse {
+            now_ms,
+            patience_ms: wire::ms(idle_timeout),
+            addresses,
+            accepts_chunks,
+        })
     }
 
     fn handle_message(&mut self, message: pb::FromWorker) -> Result<(), Error> {
@@ -237,7 +244,12 @@ impl WorkerStream {
                 "this worker already has {calls_max} pending calls"
             )));
         }
-        self.calls.spawn(async move { wire::answer(call, work.await) });
+        // Tasks start in any order. The first poll queues a proposal, so a job's lines reach the log in order.
+        let mut work = Box::pin(work);
+        let ready = work.as_mut().now_or_never();
+        self.calls.spawn(async move {
+            wire::answer(call, if let Some(ready) = ready { ready } else { work.await })
+        });
         Ok(())
     }
 }

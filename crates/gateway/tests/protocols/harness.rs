@@ -233,19 +233,23 @@ impl<'a> FakeWorker<'a> {
 
     /// Appends output lines.
     pub(crate) async fn print(&self, job: JobId, lease: LeaseId, first: u64, texts: &[&str]) {
-        let lines = texts
+        let lines: Vec<_> = texts
             .iter()
             .map(|text| Line { stream: Stream::Out, text: (*text).to_owned() })
             .collect();
         let (worker, epoch) = (self.id, self.epoch);
-        propose(self.house, Command::AppendLines { worker, epoch, job, lease, first, lines }).await;
+        propose(
+            self.house,
+            Command::AppendLines { worker, epoch, job, lease, first, lines: lines.into() },
+        )
+        .await;
     }
 
     /// Finishes a job with this exit code.
     pub(crate) async fn finish(&self, job: JobId, lease: LeaseId, code: i32) {
         let exit = Exit { cause: ExitCause::Own, code, signal: None };
         let (worker, epoch) = (self.id, self.epoch);
-        let runs = vec![Finished { job, lease, exit, result: None, usage: None }];
+        let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
         propose(self.house, Command::Finish { worker, epoch, runs }).await;
     }
 

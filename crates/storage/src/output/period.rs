@@ -1,4 +1,4 @@
-//! One sled database, with the safeguards that make it crash safe.
+//! One sled database and its chunk file, with the safeguards that make them crash safe.
 //!
 //! sled never calls `fsync`. It cannot open if it was killed while writing its startup snapshot. After a
 //! power cut it may be corrupt, lack pages, or look new and empty. Therefore:
@@ -8,6 +8,7 @@
 //! - An external manifest tallies the pieces that each sync covered, and they are verified after a crash.
 //! - Every call into sled catches panics.
 
+mod chunk_file;
 mod rewrite;
 mod sled_file;
 
@@ -20,13 +21,17 @@ use stint_failpoint::failpoint;
 
 use crate::Error;
 use crate::directory::{create_dir, io_error, lock_mutex, names, remove_file, sync_dir};
-use crate::limits::{OUTPUT_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_DELETES_MAX};
+use crate::limits::{
+    CHUNKS_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_DELETES_MAX,
+};
 
 use super::manifest::{Digest, Manifest, Synced};
-use super::piece::{Assembly, Batch, Piece, cut, key, parse};
+use super::piece::{Assembly, Batch, Layout, Piece, cut, key, parse};
 
+use self::chunk_file::ChunkFile;
 use self::sled_file::{Db, catch_panic, is_unfinished_snapshot, range_lazily};
 
+pub(super) use self::chunk_file::CHUNKS;
 pub(super) use self::sled_file::PeriodError;
 #[cfg(test)]
 pub(super) use self::sled_file::lose_piece;
@@ -42,6 +47,7 @@ pub(super) struct Period {
     db: Option<Db>,
     /// A second handle to sled's file, used to sync it.
     file: File,
+    chunks: ChunkFile,
     manifest: Manifest,
     progress: Mutex<Progress>,
     has_unsynced: AtomicBool,
@@ -55,7 +61,10 @@ struct Progress {
     /// The tally of all pieces, including unsynced ones.
     contents: Digest,
     bytes: usize,
+    chunk_bytes: usize,
     deletes: usize,
+    /// The deleted pieces whose space in the chunk file is freed after the next sync.
+    deleted: Vec<Piece>,
     /// The next generation during a rewrite. Every write is mirrored to it.
     successor: Option<Arc<Period>>,
     /// Whether the next generation is active, so that this one must not be written to.
@@ -94,8 +103,9 @@ impl Period {
         sync_dir(dir)?;
         let synced =
             Synced { number: 1, contents: Digest::default(), is_closed: false, generation };
+        let chunks = ChunkFile::open(dir)?;
         let manifest = Manifest::create(manifest, synced)?;
-        Self::from_parts(number, dir, manifest, db, synced)
+        Self::from_parts(number, dir, manifest, db, chunks, synced)
     }
 
     /// Opens an existing database, and verifies it against its manifest.
@@ -115,14 +125,15 @@ impl Period {
             tracing::warn!(period = number, name, "removed an unfinished sled snapshot");
             remove_file(&dir.join(name))?;
         }
+        let chunks = ChunkFile::open(dir)?;
         // Clear the closed flag first, because sled writes as soon as it opens.
         let opened = manifest
             .write(Synced { is_closed: false, ..synced })
             .and_then(|()| sled_file::open(dir))
-            .and_then(|db| Ok((check(&db, synced)?, db)));
+            .and_then(|db| Ok((check(&db, &chunks, synced)?, db)));
         match opened {
             Ok((found, db)) => {
-                let period = Self::from_parts(number, dir, manifest, db, found)?;
+                let period = Self::from_parts(number, dir, manifest, db, chunks, found)?;
                 // Pieces written after the last sync may have survived a crash, and are not durable yet.
                 period.has_unsynced.store(found.contents != synced.contents, Ordering::Release);
                 Ok(Ok(period))
@@ -136,6 +147,7 @@ impl Period {
         dir: &Path,
         manifest: Manifest,
         db: Db,
+        chunks: ChunkFile,
         synced: Synced,
     ) -> Result<Self, Error> {
         let path = dir.join("db");
@@ -147,6 +159,7 @@ impl Period {
             generation: synced.generation,
             db: Some(db),
             file,
+            chunks,
             manifest,
             progress: Mutex::new(progress),
             has_unsynced: AtomicBool::new(false),
@@ -165,21 +178,22 @@ impl Period {
     pub(super) fn append(
         &self,
         job: &[u8; 16],
-        first_line: u64,
-        line_count: u32,
-        batch: &[u8],
+        batch: &Batch,
+        layout: Layout,
     ) -> Result<(), PeriodError> {
         let mut progress = self.writable()?;
-        for piece in cut(first_line, line_count, batch) {
-            self.put(&mut progress, &key(job, first_line, piece.number), piece)?;
+        for piece in cut(batch, layout) {
+            self.put(&mut progress, &key(job, batch.first_line, piece.number), piece)?;
         }
-        progress.mirror(|successor| successor.append(job, first_line, line_count, batch));
+        progress.mirror(|successor| successor.append(job, batch, layout));
         Ok(())
     }
 
     /// Copies all readable pieces from a quarantined database, and returns their number.
     pub(super) fn salvage(&self, quarantine_dir: &Path) -> Result<u64, PeriodError> {
         let db = sled_file::open(quarantine_dir)?;
+        let chunks = ChunkFile::open(quarantine_dir)
+            .map_err(|error| PeriodError::Broken(error.to_string()))?;
         let mut progress = lock_mutex(&self.progress);
         let mut count = 0;
         let mut last = Vec::new();
@@ -189,7 +203,9 @@ impl Period {
             && key.as_ref() > last.as_slice()
         {
             last = key.to_vec();
-            if let Some(piece) = parse(&key, &value) {
+            if let Some(piece) = parse(&key, &value)
+                && let Ok(Some(piece)) = chunks.load(piece)
+            {
                 self.put(&mut progress, &key, piece)?;
                 count += 1;
             }
@@ -203,13 +219,21 @@ impl Period {
         if progress.is_replaced { Err(PeriodError::Replaced) } else { Ok(progress) }
     }
 
-    fn put(&self, progress: &mut Progress, key: &[u8], piece: Piece) -> Result<(), PeriodError> {
+    fn put(
+        &self,
+        progress: &mut Progress,
+        key: &[u8],
+        mut piece: Piece,
+    ) -> Result<(), PeriodError> {
         let stored = self.catch_panic(|db| Ok(db.get(key)?))?;
-        if stored
-            .and_then(|value| parse(key, &value))
-            .is_some_and(|stored| stored.has_same_content(&piece))
+        if let Some(stored) = stored.and_then(|value| parse(key, &value))
+            && self.chunks.load(stored)?.is_some_and(|stored| stored.has_same_content(&piece))
         {
             return Ok(());
+        }
+        if piece.is_whole() {
+            progress.chunk_bytes += piece.bytes.len();
+            piece.bytes = self.chunks.append(&piece.bytes)?;
         }
         let value = Piece { sync: progress.synced + 1, ..piece }.value(key);
         self.has_unsynced.store(true, Ordering::Release);
@@ -218,7 +242,9 @@ impl Period {
             progress.contents.remove(key, &previous);
         }
         progress.contents.add(key, &value);
-        if progress.bytes >= OUTPUT_UNSYNCED_BYTES_MAX {
+        if progress.bytes >= OUTPUT_UNSYNCED_BYTES_MAX
+            || progress.chunk_bytes >= CHUNKS_UNSYNCED_BYTES_MAX
+        {
             self.sync_all(progress)?;
         }
         Ok(())
@@ -242,12 +268,19 @@ impl Period {
             let mut assembly = Assembly::default();
             for entry in range_lazily(db, key(job, first_line, 0), key(job, u64::MAX, u16::MAX)) {
                 let (key, value) = entry?;
-                let Ok(whole) = assembly.add(&parse_checked(&key, &value)?) else { break };
+                let Some(piece) = self.chunks.load(parse_checked(&key, &value)?)? else {
+                    // The job may have been deleted since its location was read.
+                    if db.get(&key)? != Some(value) {
+                        break;
+                    }
+                    return Err(PeriodError::Damaged("a chunk does not match its checksum".into()));
+                };
+                let Ok(whole) = assembly.add(&piece) else { break };
                 let Some(batch) = whole else { continue };
                 let follows = match batches.last() {
-                    Some(last) => end_of(last) == batch.first_line,
+                    Some(last) => last.end() == batch.first_line,
                     // A batch with no lines counts as containing its first line, so that it can be read back.
-                    None => from_line < end_of(&batch).max(first_line.saturating_add(1)),
+                    None => from_line < batch.end().max(first_line.saturating_add(1)),
                 };
                 bytes += batch.bytes.len();
                 if !follows || (bytes > bytes_max && !batches.is_empty()) {
@@ -293,6 +326,7 @@ impl Period {
                 self.has_unsynced.store(true, Ordering::Release);
                 progress.deletes += 1;
                 if let Some(previous) = self.catch_panic(|db| Ok(db.remove(key)?))? {
+                    progress.deleted.extend(parse(key, &previous).filter(Piece::is_whole));
                     progress.contents.remove(key, &previous);
                 }
                 if progress.deletes >= OUTPUT_UNSYNCED_DELETES_MAX {
@@ -313,6 +347,7 @@ impl Period {
     fn sync_all(&self, progress: &mut Progress) -> Result<(), PeriodError> {
         failpoint!("storage::output::sync")
             .map_err(|reason| PeriodError::Broken(reason.to_string()))?;
+        self.chunks.sync()?;
         let number = progress.synced + 1;
         self.catch_panic(|db| {
             db.insert(SYNCED, &number.to_le_bytes())?;
@@ -324,6 +359,8 @@ impl Period {
             .map_err(|reason| PeriodError::Broken(reason.to_string()))?;
         self.manifest.write(self.synced(progress, number, false))?;
         (progress.synced, progress.bytes, progress.deletes) = (number, 0, 0);
+        progress.chunk_bytes = 0;
+        self.chunks.free(&std::mem::take(&mut progress.deleted));
         self.has_unsynced.store(false, Ordering::Release);
         Ok(())
     }
@@ -367,8 +404,9 @@ impl Drop for Period {
     }
 }
 
-/// Verifies that a database has every piece that the last sync covered. It may also have later pieces.
-fn check(db: &Db, synced: Synced) -> Result<Synced, PeriodError> {
+/// Verifies that a database has every piece that the last sync covered. It may also have later pieces, of which
+/// those without their chunk are removed.
+fn check(db: &Db, chunks: &ChunkFile, synced: Synced) -> Result<Synced, PeriodError> {
     catch_panic(|| {
         let number = db.get(SYNCED)?.and_then(|bytes| bytes.as_ref().try_into().ok());
         let mut number = number.map_or(0, u64::from_le_bytes);
@@ -393,11 +431,18 @@ fn check(db: &Db, synced: Synced) -> Result<Synced, PeriodError> {
                 continue;
             }
             let piece = parse_checked(&key, &value)?;
-            number = number.max(piece.sync);
-            contents.add(&key, &value);
-            if piece.sync <= synced.number {
+            let sync = piece.sync;
+            if sync <= synced.number {
+                if chunks.lacks(&piece) {
+                    return Err(PeriodError::Damaged("its chunk file is truncated".into()));
+                }
                 covered.add(&key, &value);
+            } else if chunks.load(piece)?.is_none() {
+                db.remove(&key)?;
+                continue;
             }
+            number = number.max(sync);
+            contents.add(&key, &value);
         }
         if covered != synced.contents {
             let (found, expected) = (covered, synced.contents);
@@ -414,8 +459,4 @@ fn check(db: &Db, synced: Synced) -> Result<Synced, PeriodError> {
 fn parse_checked(key: &[u8], value: &[u8]) -> Result<Piece, PeriodError> {
     parse(key, value)
         .ok_or_else(|| PeriodError::Damaged("a piece does not match its checksum".into()))
-}
-
-fn end_of(batch: &Batch) -> u64 {
-    batch.first_line.saturating_add(u64::from(batch.line_count))
 }

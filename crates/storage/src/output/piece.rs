@@ -14,6 +14,22 @@ pub struct Batch {
     pub bytes: Vec<u8>,
 }
 
+impl Batch {
+    /// Returns the number of the line after its last.
+    pub(super) fn end(&self) -> u64 {
+        self.first_line.saturating_add(u64::from(self.line_count))
+    }
+}
+
+/// The way in which a batch is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Layout {
+    /// In the database, which writes each byte several times. Every version can read this.
+    Pieces,
+    /// In the chunk file, with its location in the database. Earlier versions cannot read this.
+    Whole,
+}
+
 /// The size of a piece key: job ID, first line and piece number, big-endian so that keys sort.
 pub(super) const KEY_BYTES: usize = 26;
 
@@ -34,13 +50,26 @@ pub(super) struct Piece {
     /// The number of the sync that covers it.
     pub(super) sync: u64,
     pub(super) line_count: u32,
+    /// The number of pieces in the batch, or zero for [`Layout::Whole`]. The database then has the location of the
+    /// bytes in their place.
     pub(super) pieces: u16,
     pub(super) bytes: Vec<u8>,
 }
 
 /// Splits a batch into pieces that have no sync number yet. An empty batch has one piece.
-pub(super) fn cut(first_line: u64, line_count: u32, batch: &[u8]) -> Vec<Piece> {
-    let mut parts: Vec<&[u8]> = batch.chunks(PIECE_BYTES_MAX).collect();
+pub(super) fn cut(batch: &Batch, layout: Layout) -> Vec<Piece> {
+    let Batch { first_line, line_count, ref bytes } = *batch;
+    if layout == Layout::Whole {
+        return vec![Piece {
+            first_line,
+            number: 0,
+            sync: 0,
+            line_count,
+            pieces: 0,
+            bytes: bytes.clone(),
+        }];
+    }
+    let mut parts: Vec<&[u8]> = bytes.chunks(PIECE_BYTES_MAX).collect();
     if parts.is_empty() {
         parts.push(&[]);
     }
@@ -57,6 +86,10 @@ pub(super) fn cut(first_line: u64, line_count: u32, batch: &[u8]) -> Vec<Piece> 
 }
 
 impl Piece {
+    pub(super) fn is_whole(&self) -> bool {
+        self.pieces == 0
+    }
+
     /// Returns whether two pieces are equal apart from their sync numbers.
     pub(super) fn has_same_content(&self, other: &Self) -> bool {
         (self.line_count, self.pieces, &self.bytes)
@@ -109,7 +142,7 @@ impl Assembly {
         }
         batch.bytes.extend_from_slice(&piece.bytes);
         self.next += 1;
-        Ok(if self.next == self.pieces { self.batch.take() } else { None })
+        Ok(if self.next >= self.pieces { self.batch.take() } else { None })
     }
 }
 

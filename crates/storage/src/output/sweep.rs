@@ -52,6 +52,11 @@ impl Output {
         may_drop: bool,
         filter: impl Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error>,
     ) -> Result<Swept, Error> {
+        // A removed job may still have queued output. On a full disk, freeing space comes first.
+        match self.write_queued() {
+            Ok(()) | Err(Error::DiskFull { .. }) => {}
+            Err(error) => return Err(error),
+        }
         let Some(period) = self.period(counts.period, Absent::Skip)? else {
             return Ok(Swept::Removed);
         };

@@ -1,5 +1,6 @@
 //! Tests of output storage, including the quarantine and replacement of a corrupt database.
 
+mod chunks;
 mod damage;
 mod sweep;
 

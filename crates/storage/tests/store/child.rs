@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::{env, thread};
 
-use stint_storage::{Durable, Error, Log, Output, Record, Removed, StateStore, Store};
+use stint_storage::{
+    Batch, Durable, Error, Layout, Log, Output, Record, Removed, StateStore, Store,
+};
 
 use crate::run::{DIR, IDENTITY, Rng, SEED, TASK, content};
 
@@ -183,7 +185,12 @@ fn write_output(output: &Output, mut rng: Rng) -> Result<(), Error> {
     }
     acknowledge(&format!("from {first}"));
     for line in first.. {
-        output.append(period(line), &JOB, line, 1, &content(line, 3000))?;
+        let batch = Batch { first_line: line, line_count: 1, bytes: content(line, 3000) };
+        let layout = if line % 3 == 0 { Layout::Pieces } else { Layout::Whole };
+        output.enqueue(period(line), &JOB, batch, layout);
+        if rng.below(4) == 0 {
+            output.write_queued()?;
+        }
         output.append(period(line), &transient_job(line), 0, 1, &content(line, 300))?;
         if rng.below(100) == 0 {
             let counts = Removed { period: period(line), unswept: 1, swept: PERIOD };

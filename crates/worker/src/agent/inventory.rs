@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use stint_core::{Exit, Finished, JobId, JobResult, LeaseId, Usage};
+use stint_core::{Exit, Finished, JobId, JobResult, LeaseId, NewLines, Usage};
 use tokio::sync::watch;
 use tokio::task::Id;
 use tokio::time::Instant;
 
 use crate::host::proc::RunId;
-use crate::limits::{REPORT_RESULT_BYTES_MAX, REPORT_RUNS_MAX, SHORT_RUN_MAX, UNREPORTED_RUNS_MAX};
+use crate::limits::{
+    LAST_LINES_BYTES_MAX, REPORT_RESULT_BYTES_MAX, REPORT_RUNS_MAX, SHORT_RUN_MAX,
+    UNREPORTED_RUNS_MAX,
+};
 use crate::run::orders::Orders;
 
 /// The runs of one worker, by lease.
@@ -65,7 +68,7 @@ impl Inventory {
 
     /// Queues an exit without a result or measurements for reporting.
     pub(crate) fn report(&mut self, run_id: RunId, exit: Exit) {
-        self.report_run(run_id, exit, None, None);
+        self.report_run(run_id, exit, None, None, None);
     }
 
     /// Queues the outcome of a run for reporting.
@@ -75,6 +78,7 @@ impl Inventory {
         exit: Exit,
         result: Option<Arc<JobResult>>,
         usage: Option<Usage>,
+        output: Option<Box<NewLines>>,
     ) {
         self.unreported.insert(run_id.lease);
         self.ended.push_back(Finished {
@@ -83,6 +87,7 @@ impl Inventory {
             exit,
             result,
             usage,
+            output,
         });
     }
 
@@ -99,6 +104,8 @@ impl Inventory {
         let mut bytes = 0;
         let fits = |run: &&Finished| {
             bytes += run.result.as_deref().map_or(0, JobResult::text_bytes);
+            // A replica may replace the lines with a longer note.
+            bytes += run.output.as_ref().map_or(0, |_| LAST_LINES_BYTES_MAX);
             bytes <= REPORT_RESULT_BYTES_MAX
         };
         let count = self.ended.iter().take(REPORT_RUNS_MAX).take_while(fits).count();

@@ -75,7 +75,7 @@ pub(crate) async fn command(
     let guarded = SimulatedGuardian { context: &context, inbox, killed_at: Instant::now() + left };
     let running = runner.run(&job, &attempt, output);
     let exit = guarded.supervise(running, &mut stop, &mut orders, &mut lines).await?;
-    if lines.flush(None, &mut orders).await == Err(LeaseLost) {
+    if lines.flush(&context, None, &mut orders).await == Err(LeaseLost) {
         return None;
     }
     Some(exit)

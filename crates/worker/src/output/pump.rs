@@ -1,27 +1,32 @@
-//! Carries a run's output into the log, one batch at a time.
+//! Carries a run's output into the log.
 //!
-//! A job finishes only after its output is in the log. In an outage that adds no delay, since the result
-//! cannot be committed either. With a full disk the cluster refuses output but accepts the result, so a
-//! finished run then drops all but its last lines.
+//! A job finishes only after its output is in the log, or in the entry that has its last lines. In an outage that
+//! adds no delay, since the result cannot be committed either. With a full disk the cluster refuses output but accepts
+//! the result, so a finished run then drops all but its last lines.
+//!
+//! Below feature level 7, a run has one uncompressed batch in flight, and its result carries no lines.
 
-use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 
-use stint_core::{Attempt, Command, Epoch, JobId, Line, Refusal, Reply, Stream, WorkerId};
+use stint_core::{
+    Attempt, Command, Epoch, JobId, Line, LineBatch, NewLines, Refusal, Reply, Stream, WorkerId,
+};
 use stint_failpoint::failpoint;
 use stint_worker_api::{Cluster, Error};
 use tokio::time::Instant;
 
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
+use crate::host::wait::sleep_until;
 use crate::limits::{
-    APPEND_RETRY_PAUSE, FULL_DISK_GRACE, FULL_DISK_TAIL_BYTES, LINE_OVERHEAD_BYTES,
+    APPEND_RETRY_PAUSE, BATCH_DELAY, FULL_DISK_GRACE, FULL_DISK_TAIL_BYTES, LAST_LINES_BYTES_MAX,
+    LINE_OVERHEAD_BYTES,
 };
-use crate::output::Output;
 use crate::output::progress::{ProgressPacer, Reporter};
 use crate::output::shares::OutputShare;
+use crate::output::window::{Appended, Window};
+use crate::output::{Output, batch_len};
 
 /// The run has lost its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,15 +64,15 @@ impl OutputSink {
 pub(crate) struct Pump {
     sink: OutputSink,
     pub(crate) output: Output,
-    /// The number of the first line that the cluster has not confirmed.
-    next: u64,
-    /// The lines being appended. The reply is a line count, so a retry must resend exactly these lines.
-    batch: Vec<Line>,
-    append: Option<Append>,
+    window: Window,
+    /// When to send the waiting lines even if they do not fill a batch.
+    send_at: Option<Instant>,
+    /// The lines that the caller must report with the result, once [`Self::run`] has returned.
+    pub(crate) last_lines: Option<NewLines>,
     is_closed: bool,
     /// When a full disk first refused the current batch.
     full_since: Option<Instant>,
-    /// Whether `batch` is the truncated tail of the output, which is sent only once.
+    /// Whether the window has the truncated tail of the output, which is sent only once.
     is_tail: bool,
     reporter: Reporter,
 }
@@ -81,9 +86,9 @@ impl Pump {
         Self {
             sink,
             output,
-            next: first,
-            batch: Vec::new(),
-            append: None,
+            window: Window::new(first),
+            send_at: None,
+            last_lines: None,
             is_closed: false,
             full_since: None,
             is_tail: false,
@@ -101,53 +106,104 @@ impl Pump {
         self
     }
 
-    /// Appends lines until the pump is closed and everything is in the log. Cancel safe.
+    /// Appends lines until the pump is closed and all but `last_lines` are in the log. Cancel safe.
     pub(crate) async fn run(&mut self) -> Result<(), LeaseLost> {
         loop {
-            if self.batch.is_empty() {
-                self.batch = self.output.take().unwrap_or_default();
+            while self.is_batch_due()
+                && let Some(lines) = self.output.take()
+            {
+                self.add(lines);
+                // A job that never stops printing must not occupy this thread with compression.
+                if !self.window.is_empty() {
+                    tokio::task::yield_now().await;
+                }
             }
-            if self.append.is_none() && !self.batch.is_empty() {
-                self.shorten_if_stuck();
-                let (sink, lines) = (self.sink.clone(), self.batch.clone());
-                self.append = Some(Box::pin(append(sink, self.next, lines)));
-            }
+            self.window.send(|first, lines| Box::pin(append(self.sink.clone(), first, lines)));
             if let Some(progress) = self.output.progress.take() {
                 self.reporter.replace(progress);
             }
-            let has_ended = self.is_closed && self.output.has_read_all();
+            let has_ended = self.has_ended();
             let is_reporting = !self.reporter.is_idle();
-            if has_ended && self.append.is_none() && self.output.is_drained() && !is_reporting {
+            if has_ended && self.window.is_empty() && self.output.is_drained() && !is_reporting {
                 return Ok(());
             }
             tokio::select! {
                 () = self.output.read(), if !self.output.has_read_all() => {}
                 () = self.reporter.step(&self.sink, has_ended), if is_reporting => {}
-                appended = pending(&mut self.append) => {
-                    self.append = None;
-                    match appended? {
-                        Appended::LineCount(count) => self.next = count,
-                        Appended::TooManyLines => self.output.discard(),
-                        Appended::DiskFull if self.is_tail => {}
-                        Appended::DiskFull => {
-                            self.full_since.get_or_insert_with(Instant::now);
-                            // A job that blocks on its pipes would never end.
-                            self.output.enable_spool();
-                            continue;
-                        }
-                    }
-                    (self.batch, self.full_since) = (Vec::new(), None);
-                }
+                () = sleep_until(self.send_at), if self.window.is_empty() => {}
+                appended = self.window.advance() => self.on_appended(appended)?,
             }
         }
     }
 
+    fn has_ended(&self) -> bool {
+        self.is_closed && self.output.has_read_all()
+    }
+
+    /// Returns whether to take a batch now. Only a full one is sent while another is in flight.
+    fn is_batch_due(&mut self) -> bool {
+        if self.output.waiting.is_empty() {
+            self.send_at = None;
+            return false;
+        }
+        let (now, is_full) = (Instant::now(), !self.output.has_space());
+        let is_late = *self.send_at.get_or_insert(now + BATCH_DELAY) <= now;
+        if self.window.is_empty() {
+            is_full || is_late || self.has_ended() || !self.sink.cluster.accepts_chunks()
+        } else {
+            is_full && self.sink.cluster.accepts_chunks() && self.window.reserve(&self.sink.share)
+        }
+    }
+
+    /// Adds a batch to the window, or keeps it for the result.
+    fn add(&mut self, lines: Vec<Line>) {
+        self.send_at = None;
+        let encoded = self.sink.cluster.compress(&lines);
+        let is_last = self.is_closed && self.output.is_drained() && self.window.is_empty();
+        if is_last
+            && encoded.encoded_bytes() <= LAST_LINES_BYTES_MAX
+            && self.sink.cluster.accepts_chunks()
+        {
+            self.last_lines = Some(NewLines { first: self.window.next, lines: encoded });
+        } else {
+            self.window.push(lines, encoded);
+        }
+    }
+
+    fn on_appended(&mut self, appended: Appended) -> Result<(), LeaseLost> {
+        match appended {
+            Appended::LineCount(_) => {
+                self.full_since = None;
+                if let Some(spool) = &mut self.output.spool {
+                    spool.confirmed();
+                }
+            }
+            Appended::Expected(_) | Appended::Unknown => {}
+            Appended::TooManyLines => {
+                self.window.clear();
+                self.output.discard();
+            }
+            Appended::DiskFull if self.is_tail => self.window.clear(),
+            Appended::DiskFull => {
+                // A job that blocks on its pipes would never end.
+                self.output.enable_spool();
+                self.shorten_if_stuck();
+            }
+            Appended::LeaseLost => return Err(LeaseLost),
+        }
+        Ok(())
+    }
+
     /// Replaces all remaining output with its tail if the run has finished and the disk stays full.
     fn shorten_if_stuck(&mut self) {
-        let is_stuck = self.full_since.is_some_and(|since| since.elapsed() >= FULL_DISK_GRACE);
-        if is_stuck && self.is_closed && self.output.has_read_all() {
-            self.batch.extend(std::iter::from_fn(|| self.output.take()).flatten());
-            self.batch = tail(self.sink.run_id.job, std::mem::take(&mut self.batch));
+        if self.full_since.get_or_insert_with(Instant::now).elapsed() >= FULL_DISK_GRACE
+            && self.has_ended()
+        {
+            let rest = std::iter::from_fn(|| self.output.take()).flatten();
+            let lines =
+                tail(self.sink.run_id.job, self.window.lines().cloned().chain(rest).collect());
+            self.window.clear();
+            self.window.push(lines.clone(), lines.into());
             self.is_tail = true;
         }
     }
@@ -161,10 +217,10 @@ impl Pump {
     /// Saves the pump for the upgraded executable.
     pub(crate) fn save(&mut self, files: &mut Files) -> io::Result<format::Pump> {
         // An append that is no longer polled would hold connection capacity that other runs need.
-        self.append = None;
+        self.window.cancel();
         self.reporter.cancel();
-        let batch = self.batch.iter().map(Into::into).collect();
-        Ok(format::Pump { next: self.next, batch, output: self.output.save(files)? })
+        let batch = self.window.lines().map(Into::into).collect();
+        Ok(format::Pump { next: self.window.next, batch, output: self.output.save(files)? })
     }
 
     pub(crate) fn restore(
@@ -172,25 +228,13 @@ impl Pump {
         saved: format::Pump,
         files: &mut Files,
     ) -> io::Result<Self> {
-        let batch = saved.batch.into_iter().map(Into::into).collect();
-        Ok(Self { batch, ..Self::new(sink, Output::restore(saved.output, files)?, saved.next) })
-    }
-}
-
-type Append = Pin<Box<dyn Future<Output = Result<Appended, LeaseLost>> + Send>>;
-
-/// The cluster's answer to a batch of lines.
-enum Appended {
-    /// The lines were appended. Holds the job's new line count.
-    LineCount(u64),
-    TooManyLines,
-    DiskFull,
-}
-
-async fn pending(append: &mut Option<Append>) -> Result<Appended, LeaseLost> {
-    match append {
-        Some(append) => append.await,
-        None => std::future::pending().await,
+        let mut pump = Self::new(sink, Output::restore(saved.output, files)?, saved.next);
+        let mut lines: Vec<Line> = saved.batch.into_iter().map(Into::into).collect();
+        while !lines.is_empty() {
+            let count = batch_len(lines.iter());
+            pump.add(lines.drain(..count).collect());
+        }
+        Ok(pump)
     }
 }
 
@@ -198,13 +242,16 @@ async fn pending(append: &mut Option<Append>) -> Result<Appended, LeaseLost> {
 /// count, or `None` if nothing was appended.
 pub(crate) async fn append_lines(
     sink: OutputSink,
-    first: u64,
+    mut first: u64,
     mut lines: Vec<Line>,
 ) -> Result<Option<u64>, LeaseLost> {
     let (mut full_since, mut is_tail) = (None, false);
     loop {
-        match append(sink.clone(), first, lines.clone()).await? {
+        match append(sink.clone(), first, lines.clone().into()).await {
             Appended::LineCount(count) => return Ok(Some(count)),
+            Appended::Expected(expected) => first = expected,
+            Appended::Unknown => {}
+            Appended::LeaseLost => return Err(LeaseLost),
             Appended::DiskFull if !is_tail => {
                 if full_since.get_or_insert_with(Instant::now).elapsed() >= FULL_DISK_GRACE {
                     (lines, is_tail) = (tail(sink.run_id.job, lines), true);
@@ -234,38 +281,27 @@ fn tail(job: JobId, mut lines: Vec<Line>) -> Vec<Line> {
     lines
 }
 
-/// Proposes the lines, retrying until the cluster replies. The command is idempotent.
-async fn append(sink: OutputSink, mut first: u64, lines: Vec<Line>) -> Result<Appended, LeaseLost> {
-    loop {
-        let command = Command::AppendLines {
-            worker: sink.worker,
-            epoch: sink.epoch,
-            job: sink.run_id.job,
-            lease: sink.run_id.lease,
-            first,
-            lines: lines.clone(),
-        };
-        let proposed = match failpoint!("worker::pump::append") {
-            Ok(()) => {
-                let _permit = sink.share.admit(&lines).await;
-                sink.cluster.propose(command).await
-            }
-            Err(why) => Err(Error::Unavailable(why.to_string())),
-        };
-        match proposed {
-            Ok(Ok(Reply::LinesAppended { line_count })) => {
-                return Ok(Appended::LineCount(line_count));
-            }
-            Ok(Err(Refusal::LineGap { expected, .. })) if expected < first => first = expected,
-            Ok(Err(Refusal::TooManyLines { .. })) => return Ok(Appended::TooManyLines),
-            Ok(Ok(_) | Err(_)) => return Err(LeaseLost),
-            Err(error) => {
-                tracing::debug!(job = %sink.run_id.job, %error, "cannot append output; retrying");
-                tokio::time::sleep(APPEND_RETRY_PAUSE).await;
-                if matches!(error, Error::DiskFull(_)) {
-                    return Ok(Appended::DiskFull);
-                }
-            }
+/// Proposes the lines once, and pauses after an error. The command is idempotent.
+async fn append(sink: OutputSink, first: u64, lines: LineBatch) -> Appended {
+    let OutputSink { worker, epoch, run_id: RunId { job, lease }, .. } = sink;
+    let proposed = match failpoint!("worker::pump::append") {
+        Ok(()) => {
+            let _permit = sink.share.admit(&lines).await;
+            sink.cluster
+                .propose(Command::AppendLines { worker, epoch, job, lease, first, lines })
+                .await
+        }
+        Err(why) => Err(Error::Unavailable(why.to_string())),
+    };
+    match proposed {
+        Ok(Ok(Reply::LinesAppended { line_count })) => Appended::LineCount(line_count),
+        Ok(Err(Refusal::LineGap { expected, .. })) => Appended::Expected(expected),
+        Ok(Err(Refusal::TooManyLines { .. })) => Appended::TooManyLines,
+        Ok(Ok(_) | Err(_)) => Appended::LeaseLost,
+        Err(error) => {
+            tracing::debug!(%job, %error, "cannot append output; retrying");
+            tokio::time::sleep(APPEND_RETRY_PAUSE).await;
+            if matches!(error, Error::DiskFull(_)) { Appended::DiskFull } else { Appended::Unknown }
         }
     }
 }

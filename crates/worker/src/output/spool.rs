@@ -19,10 +19,10 @@ static RESERVED: AtomicUsize = AtomicUsize::new(0);
 /// One run's share of the memory for spooled output.
 #[derive(Debug)]
 pub(super) struct Spool {
-    /// When the batch that is in flight was taken.
+    /// When a batch was last taken or confirmed.
     taken_at: Instant,
     reserved: usize,
-    /// The number of lines dropped since that batch was taken.
+    /// The number of lines dropped since the last batch was taken.
     dropped: u64,
 }
 
@@ -65,6 +65,11 @@ impl Spool {
             stream: Stream::Note,
             text: format!("{dropped} lines were dropped while the cluster accepted no output"),
         })
+    }
+
+    /// Records that the cluster has accepted a batch, so it is not stalled.
+    pub(super) fn confirmed(&mut self) {
+        self.taken_at = Instant::now();
     }
 
     fn grow(&mut self) -> bool {

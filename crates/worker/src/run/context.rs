@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stint_core::{ActionName, JobResult, LeaseId, Usage};
+use stint_core::{ActionName, JobResult, LeaseId, NewLines, Usage};
 use stint_worker_api::Cluster;
 
 use super::disk_share::DiskShares;
@@ -72,6 +72,7 @@ pub(crate) struct Context {
     pub(crate) output_shares: Arc<OutputShares>,
     results: Arc<Mutex<BTreeMap<LeaseId, JobResult>>>,
     usages: Arc<Mutex<BTreeMap<LeaseId, Usage>>>,
+    last_lines: Arc<Mutex<BTreeMap<LeaseId, NewLines>>>,
 }
 
 impl Context {
@@ -105,6 +106,7 @@ impl Context {
             roots: Arc::default(),
             results: Arc::default(),
             usages: Arc::default(),
+            last_lines: Arc::default(),
             progress_pacer: Arc::default(),
             output_shares: Arc::default(),
         }
@@ -137,6 +139,15 @@ impl Context {
     /// Removes and returns a finished run's resource use. Call it after every run.
     pub(crate) fn take_usage(&self, lease: LeaseId) -> Option<Usage> {
         self.usages.lock().remove(&lease)
+    }
+
+    pub(crate) fn put_last_lines(&self, lease: LeaseId, lines: Option<NewLines>) {
+        self.last_lines.lock().extend(lines.map(|lines| (lease, lines)));
+    }
+
+    /// Removes and returns the lines that accompany a finished run's result. Call it after every run.
+    pub(crate) fn take_last_lines(&self, lease: LeaseId) -> Option<Box<NewLines>> {
+        self.last_lines.lock().remove(&lease).map(Box::new)
     }
 
     pub(crate) fn supply(&self, team: &str, action: &ActionName) -> Arc<Supply> {

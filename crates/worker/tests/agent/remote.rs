@@ -141,7 +141,7 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
         let lines = vec![Line { stream: Stream::Out, text: "not mine".to_owned() }];
         [
-            Command::AppendLines { worker, epoch, job, lease, first: 0, lines },
+            Command::AppendLines { worker, epoch, job, lease, first: 0, lines: lines.into() },
             Command::GiveToken {
                 worker,
                 epoch,
@@ -153,7 +153,7 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
             Command::Finish {
                 worker,
                 epoch,
-                runs: vec![Finished { job, lease, exit, result: None, usage: None }],
+                runs: vec![Finished { job, lease, exit, result: None, usage: None, output: None }],
             },
         ]
     };
@@ -337,7 +337,7 @@ async fn only_the_lease_holder_gets_the_named_secrets() {
     assert!(matches!(ask(&holder, LeaseId(lease.0 + 1)).await, Err(Error::Refused(_))));
 
     let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-    let runs = vec![Finished { job, lease, exit, result: None, usage: None }];
+    let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
     holder.cluster.propose(Command::Finish { worker, epoch, runs }).await.unwrap().unwrap();
     assert!(matches!(ask(&holder, lease).await, Err(Error::Refused(_))), "after the run");
 }
@@ -349,7 +349,7 @@ async fn a_local_workers_renewal_overtakes_its_output() {
     let job = stint_core::JobId::from_bytes([1; 16]);
     let (worker, epoch, lease) = (link.cluster.me(), Epoch(1), LeaseId(1));
     let lines = vec![Line { stream: Stream::Note, text: "x".repeat(1_000) }; 60];
-    let append = Command::AppendLines { worker, epoch, job, lease, first: 0, lines };
+    let append = Command::AppendLines { worker, epoch, job, lease, first: 0, lines: lines.into() };
     let before = cluster.replica.with_state(State::sequence);
 
     // Refused commands pass through the log too.

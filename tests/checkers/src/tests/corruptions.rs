@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_core::{AttemptEnd, CapacityMap, Event, Job, LeaseId, Status, Timestamp, WorkerStatus};
+use stint_core::{
+    AttemptEnd, CapacityMap, Event, Job, LeaseId, LineBatch, Status, Timestamp, WorkerStatus,
+};
 
 use super::valid::SLOT;
 use super::{rules, stale_reads, steps};
@@ -236,7 +238,7 @@ fn ungranted_lease(history: &mut History) {
 fn stale_lines(history: &mut History) {
     edit_events(history, |events| {
         for event in events {
-            if let Event::LinesAppended { lines, .. } = event {
+            if let Event::LinesAppended { lines: LineBatch::Plain(lines), .. } = event {
                 for line in lines {
                     line.text = "0 0".to_owned();
                 }
@@ -425,7 +427,7 @@ fn submit_as_running(history: &mut History) {
 fn lose_line(history: &mut History) {
     edit_events(history, |events| {
         for event in events {
-            if let Event::LinesAppended { lines, first: 0, .. } = event {
+            if let Event::LinesAppended { lines: LineBatch::Plain(lines), first: 0, .. } = event {
                 lines.pop();
             }
         }
@@ -435,7 +437,7 @@ fn lose_line(history: &mut History) {
 fn swap_lines(history: &mut History) {
     edit_events(history, |events| {
         for event in events {
-            if let Event::LinesAppended { lines, .. } = event {
+            if let Event::LinesAppended { lines: LineBatch::Plain(lines), .. } = event {
                 lines.reverse();
             }
         }

@@ -151,8 +151,15 @@ impl Scenario {
         let lease = job.lease().unwrap_or_default();
         let lines =
             texts.iter().map(|text| Line { stream: Stream::Out, text: format!("{lease} {text}") });
-        let (worker, epoch, lines) = (worker(worker_number), Epoch(1), lines.collect());
-        self.apply(Command::AppendLines { worker, epoch, job: job.id, lease, first, lines });
+        let (worker, epoch, lines) = (worker(worker_number), Epoch(1), lines.collect::<Vec<_>>());
+        self.apply(Command::AppendLines {
+            worker,
+            epoch,
+            job: job.id,
+            lease,
+            first,
+            lines: lines.into(),
+        });
     }
 
     fn finish(&mut self, worker_number: u64, job: JobId, lease: LeaseId, cause: ExitCause) -> Job {
@@ -161,7 +168,7 @@ impl Scenario {
         run.ended = Some(self.now);
         run.code = (cause == ExitCause::Own).then_some(0);
         let exit = Exit { cause, code: 0, signal: None };
-        let runs = vec![Finished { job, lease, exit, result: None, usage: None }];
+        let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
         let events =
             self.apply(Command::Finish { worker: worker(worker_number), epoch: Epoch(1), runs });
         let ended = events.iter().find_map(|event| match event {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_core::{
     Bottleneck, Command, Compaction, Epoch, Exemption, Exit, ExitCause, Finished, Job, JobId,
-    JobResult, LeaseId, Level, Line, Progress, SATURATED_ACTIONS_MAX, Saturation, Status, Stream,
-    Usage, WorkerId, limits,
+    JobResult, LeaseId, Level, Line, LineBatch, NewLines, Progress, SATURATED_ACTIONS_MAX,
+    Saturation, Status, Stream, Usage, WorkerId, limits,
 };
 
 use super::Generator;
@@ -92,7 +92,15 @@ impl Generator<'_> {
         });
         let is_stopped = job.is_some_and(|job| job.status == Status::CancelRequest);
         let result = job.filter(|_| has_result).and_then(|job| self.result(job)).map(Arc::new);
-        Finished { job: id, lease, exit: self.exit(is_stopped), result, usage }
+        let output = (self.is_at(Level::SEVENTH) && self.uses(Feature::Output, 3)).then(|| {
+            let first = job.map_or(0, |job| job.extra().line_count) + u64::from(self.is_faulty(8));
+            let line = Line { stream: Stream::Err, text: "last".to_owned() };
+            Box::new(NewLines {
+                first,
+                lines: self.line_batch(vec![line; self.one_of(&[0, 1, 20])]),
+            })
+        });
+        Finished { job: id, lease, exit: self.exit(is_stopped), result, usage, output }
     }
 
     fn exit(&self, is_stopped: bool) -> Exit {
@@ -143,8 +151,25 @@ impl Generator<'_> {
         let text = self.text(990 * 1024 / count.max(1));
         let stream = self.one_of(&[Stream::Out, Stream::Err, Stream::Note]);
         let line = |number| Line { stream, text: format!("{number}{text}") };
-        let lines = (0..count).map(line).collect();
+        let lines = self.line_batch((0..count).map(line).collect());
         self.propose(Command::AppendLines { worker, epoch, job, lease, first, lines });
+    }
+
+    /// Returns the lines as they are, as a chunk, or as a corrupt chunk.
+    fn line_batch(&self, lines: Vec<Line>) -> LineBatch {
+        if !self.is_at(Level::SEVENTH) || self.one_in(3) {
+            return lines.into();
+        }
+        if !self.is_faulty(2) {
+            return stint_codec::compress_lines(&lines);
+        }
+        let (line_count, text_bytes) =
+            (self.one_of(&[0, 2, 3, u32::MAX]), self.one_of(&[0, 9, u32::MAX]));
+        LineBatch::Compressed(stint_core::OutputChunk {
+            line_count,
+            text_bytes,
+            data: vec![0x78; 9],
+        })
     }
 
     pub(super) fn give_token(&mut self) {

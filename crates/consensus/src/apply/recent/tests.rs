@@ -44,7 +44,7 @@ fn submitted(bytes: usize) -> Event {
 fn output(event: &Event, lines: usize) -> Event {
     let job = Arc::clone(event.job().unwrap());
     let line = Line { stream: Stream::Out, text: "x".repeat(100) };
-    Event::LinesAppended { job, first: 0, lines: vec![line; lines] }
+    Event::LinesAppended { job, first: 0, lines: vec![line; lines].into() }
 }
 
 /// Returns the entry indexes of the batch that starts at `from`.
@@ -111,7 +111,7 @@ fn output_events_do_not_evict_other_events() {
     assert!(found.contains(&99_000), "{found:?}");
     let (batch, _) = recent.from(oldest, true).unwrap();
     let Event::LinesAppended { lines, .. } = &batch[0].events[0] else { panic!("{batch:?}") };
-    assert!(lines.is_empty(), "events do not retain lines");
+    assert_eq!(lines.line_count(), 0, "events do not retain lines");
 }
 
 #[test]

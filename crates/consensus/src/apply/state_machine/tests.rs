@@ -99,6 +99,19 @@ async fn a_checkpoint_is_written_when_memory_is_short() {
     assert_eq!(checkpoint(&machine).await, Some(1));
 }
 
+#[tokio::test]
+async fn queued_output_is_written_before_a_checkpoint() {
+    let (_dir, machine) = open(0, Memory::default());
+    apply(&machine, 1, &submit()).unwrap();
+    let job = Arc::clone(machine.0.read().state.job(JOB).unwrap());
+    let line = stint_core::Line { stream: stint_core::Stream::Out, text: "a".to_owned() };
+    machine.0.queue_output(&job, 0, &vec![line].into()).unwrap();
+    let output = &machine.0.store.output;
+    assert!(output.periods().unwrap().is_empty(), "the applier wrote to the disk");
+    assert_eq!(checkpoint(&machine).await, Some(1));
+    assert_eq!(output.periods().unwrap(), [job.output_day()]);
+}
+
 #[test]
 fn an_oversized_history_record_is_truncated() {
     let (_dir, machine) = open(0, Memory::default());

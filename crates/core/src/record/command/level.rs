@@ -19,6 +19,10 @@ impl Command {
             Self::RunCron { options: Some(options), .. } if options.time.is_period => {
                 Level::SEVENTH
             }
+            Self::AppendLines { lines, .. } if lines.as_plain().is_none() => Level::SEVENTH,
+            Self::Finish { runs, .. } if runs.iter().any(|run| run.output.is_some()) => {
+                Level::SEVENTH
+            }
             Self::GiveToken { submits, .. } if !submits.is_empty() => Level::SEVENTH,
             Self::Finish { runs, .. } if runs.iter().any(controls_retry) => Level::SEVENTH,
             Self::Register(new) if needs_seventh(new.profile.as_deref(), &new.actions) => {

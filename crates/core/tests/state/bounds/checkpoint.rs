@@ -84,6 +84,7 @@ fn next(number: u64, state: &State) -> Command {
                 exit: exit(1),
                 result: None,
                 usage: None,
+                output: None,
             }];
             Command::Finish { worker, epoch, runs }
         }

@@ -104,8 +104,14 @@ impl Cluster {
 
     pub(super) fn ending(&self, job: JobId, code: i32) -> Command {
         let run = self.live(job).running_attempt().expect("the job is running");
-        let runs =
-            vec![Finished { job, lease: run.lease, exit: exit(code), result: None, usage: None }];
+        let runs = vec![Finished {
+            job,
+            lease: run.lease,
+            exit: exit(code),
+            result: None,
+            usage: None,
+            output: None,
+        }];
         Command::Finish { worker: run.worker, epoch: run.epoch, runs }
     }
 

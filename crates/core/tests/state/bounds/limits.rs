@@ -180,7 +180,14 @@ fn the_size_of_a_claim_is_limited() {
 fn append(job: &Job, lease: LeaseId, first: u64, count: usize) -> Command {
     let line = Line { stream: Stream::Out, text: "x".to_owned() };
     let lines = vec![line; count];
-    Command::AppendLines { worker: worker(1), epoch: Epoch(1), job: job.id, lease, first, lines }
+    Command::AppendLines {
+        worker: worker(1),
+        epoch: Epoch(1),
+        job: job.id,
+        lease,
+        first,
+        lines: lines.into(),
+    }
 }
 
 #[test]

@@ -17,6 +17,7 @@ fn finish(job: &Job, exit: Exit, bytes: usize) -> Command {
         exit,
         result,
         usage: None,
+        output: None,
     }];
     Command::Finish { worker: worker(1), epoch: Epoch(1), runs }
 }

@@ -148,8 +148,14 @@ impl Play {
         let Some(job) = self.any_job(|job| job.running_attempt().is_some()) else { return };
         let run = job.running_attempt().expect("the job is running");
         let exit = exit(self.rng.one_in(2).into());
-        let runs =
-            vec![Finished { job: job.id, lease: run.lease, exit, result: None, usage: None }];
+        let runs = vec![Finished {
+            job: job.id,
+            lease: run.lease,
+            exit,
+            result: None,
+            usage: None,
+            output: None,
+        }];
         self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs });
     }
 

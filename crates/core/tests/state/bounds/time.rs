@@ -134,7 +134,7 @@ fn a_running_job_keeps_its_lease_age_and_output_day() {
     cluster.submit(NewJob { retries: Some(1), ..new_job(1) });
     let running = cluster.claim(1).remove(0);
     let (lease, epoch) = (running.lease().unwrap(), cluster.epoch(1));
-    let lines = vec![Line { stream: Stream::Out, text: "a".to_owned() }];
+    let lines = vec![Line { stream: Stream::Out, text: "a".to_owned() }].into();
     cluster.ok(Command::AppendLines {
         worker: worker(1),
         epoch,

@@ -450,8 +450,8 @@ fn of_worker(
             let (job, lease) = run(words, state, names)?;
             let (first, count) = (words.number("the first line")?, words.number("the count")?);
             let line = |n| stint_core::Line { stream: Stream::Out, text: format!("line {n}") };
-            let lines = (first..first + count).map(line).collect();
-            Command::AppendLines { worker, epoch, job, lease, first, lines }
+            let lines: Vec<_> = (first..first + count).map(line).collect();
+            Command::AppendLines { worker, epoch, job, lease, first, lines: lines.into() }
         }
         "compact" => {
             let (job, lease) = run(words, state, names)?;
@@ -465,7 +465,14 @@ fn of_worker(
         }
         "finish" => {
             let (job, lease) = run(words, state, names)?;
-            let runs = vec![Finished { job, lease, exit: exit(words)?, result: None, usage: None }];
+            let runs = vec![Finished {
+                job,
+                lease,
+                exit: exit(words)?,
+                result: None,
+                usage: None,
+                output: None,
+            }];
             Command::Finish { worker, epoch, runs }
         }
         _ => return Err(format!("{verb} is not a command")),

@@ -144,7 +144,8 @@ impl Names {
             Event::QueuePaused(action) => format!("paused {action}"),
             Event::QueueResumed(action) => format!("resumed {action}"),
             Event::LinesAppended { job, first, lines } => {
-                let texts: Vec<_> = lines.iter().map(|line| line.text.as_str()).collect();
+                let texts: Vec<_> =
+                    lines.as_plain().into_iter().flatten().map(|line| line.text.as_str()).collect();
                 format!("lines of {} from {first}: {}", self.of(job.id), texts.join(", "))
             }
             Event::WorkerChanged(worker) => format!("worker {}", described(worker)),

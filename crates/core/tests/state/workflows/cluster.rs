@@ -330,6 +330,7 @@ impl Cluster {
             exit: Exit { cause, code, signal: None },
             result,
             usage: None,
+            output: None,
         }];
         let reply = self.ok(Command::Finish { worker: worker(), epoch: self.epoch, runs });
         assert_eq!(reply, Reply::Finished(vec![Ok(())]));

@@ -78,8 +78,10 @@ impl Period {
             self.catch_panic(|db| {
                 for entry in db.range(from.as_slice()..key_after(job).as_slice()) {
                     let (key, value) = entry?;
-                    bytes += value.len();
-                    pieces.push((key, value));
+                    let piece =
+                        parse(&key, &value).map_or(Ok(None), |piece| self.chunks.load(piece))?;
+                    bytes += piece.as_ref().map_or(0, |piece| piece.bytes.len());
+                    pieces.push((key, piece));
                     if pieces.len() >= OUTPUT_COPY_PIECES || bytes >= OUTPUT_COPY_BYTES {
                         break;
                     }
@@ -91,9 +93,9 @@ impl Period {
             progress.mirror(|successor| {
                 let mut progress = lock_mutex(&successor.progress);
                 // Skip a corrupt piece instead of losing the rest. Readers will notice that it is missing.
-                for (key, value) in &pieces {
-                    if let Some(piece) = parse(key, value) {
-                        successor.put(&mut progress, key, piece)?;
+                for (key, piece) in pieces {
+                    if let Some(piece) = piece {
+                        successor.put(&mut progress, &key, piece)?;
                     }
                 }
                 Ok(())

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    AttemptEnd, Backoff, Ending, Epoch, Event, Exit, ExitCause, Finished, JobId, LeaseId, Line,
-    OnWorkerLoss, Refusal, Reply, Status, Timestamp, WorkerId, limits,
+    AttemptEnd, Backoff, Ending, Epoch, Event, Exit, ExitCause, Finished, JobId, LeaseId,
+    LineBatch, OnWorkerLoss, Refusal, Reply, Status, Timestamp, WorkerId, limits,
 };
 
 use super::{Answer, Model};
@@ -45,7 +45,7 @@ impl Model {
         job: JobId,
         lease: LeaseId,
         first: u64,
-        lines: &[Line],
+        lines: &LineBatch,
     ) -> Answer {
         self.holding(worker, epoch)?;
         let i = self.held(worker, job, lease)?;
@@ -53,18 +53,23 @@ impl Model {
         if first > had {
             return Err(Refusal::LineGap { job, expected: had, got: first });
         }
-        if lines.len() > limits::LINES_PER_ENTRY_MAX {
+        if lines.line_count() > limits::LINES_PER_ENTRY_MAX {
             return Err(Refusal::TooManyLines { job });
         }
         // Skip duplicate lines and append the rest.
-        let mut new = Vec::new();
-        for (number, line) in (first..).zip(lines) {
-            if number == self.jobs[i].job.extra().line_count {
-                self.jobs[i].job.extra_mut().line_count += 1;
-                new.push(line.clone());
-            }
-        }
-        if !new.is_empty() {
+        let is_new: Vec<_> =
+            (first..).take(lines.line_count()).map(|number| number >= had).collect();
+        if is_new.contains(&true) {
+            let new = match lines.as_plain() {
+                Some(lines) => {
+                    let new = lines.iter().zip(is_new).filter(|(_, is_new)| *is_new);
+                    LineBatch::Plain(new.map(|(line, _)| line.clone()).collect())
+                }
+                None if first == had => lines.clone(),
+                None => return Err(Refusal::LineGap { job, expected: had, got: first }),
+            };
+            self.jobs[i].job.extra_mut().line_count +=
+                u64::try_from(new.line_count()).expect("a count");
             let job = Arc::new(self.jobs[i].job.clone());
             self.events.push(Event::LinesAppended { job, first: had, lines: new });
         }
@@ -75,6 +80,9 @@ impl Model {
         self.live_worker(worker, epoch)?;
         let mut answers = Vec::new();
         for run in runs {
+            if let Some(last) = &run.output {
+                drop(self.append(worker, epoch, run.job, run.lease, last.first, &last.lines));
+            }
             let held = self.held(worker, run.job, run.lease);
             answers.push(held.map(|i| self.finish_one(i, &run.exit)));
         }
