@@ -177,7 +177,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 49] = [
+pub(crate) const KINDS: [&str; 52] = [
     "power cut",
     "kill",
     "cut",
@@ -216,6 +216,9 @@ pub(crate) const KINDS: [&str; 49] = [
     "step released",
     "run resumed",
     "work deferred",
+    "chunk appended",
+    "lines with a result",
+    "finished output read",
     "batch accepted",
     "batch refused",
     "dependant released",

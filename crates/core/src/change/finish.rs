@@ -1,7 +1,7 @@
 //! Handles a worker's report that runs have ended.
 
 use crate::change::attempt::{self, Loss};
-use crate::change::{consequence, ending, retry, workflow};
+use crate::change::{consequence, ending, lines, retry, workflow};
 use crate::record::bounds::result_within_limits;
 use crate::record::{
     Answer, AttemptEnd, Backoff, Detail, Ending, Epoch, Events, Exit, ExitCause, Finished, JobId,
@@ -38,6 +38,10 @@ pub(crate) fn finish(
                         .get(&run.job)
                         .is_some_and(|job| state.may_be_masked(worker, job, &result));
                 state.resize(run.job, |job| job.extra_mut().result = Some(result));
+            }
+            if let Some(output) = run.output {
+                // The run ends even if the job has reached its limit of lines.
+                drop(lines::append(state, events, worker, epoch, run.job, run.lease, *output));
             }
             if run.usage.is_some() {
                 state.change(run.job, |job| {
