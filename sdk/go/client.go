@@ -59,8 +59,10 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 	}
 	isRead, isListed := methods.IsRead[method]
 	isSafe := isListed || key != ""
-	get, _ := request.(*stintv0.GetJobRequest)
-	wait, _ := time.ParseDuration(get.GetWait()) // The replica rejects an invalid one.
+	var wait time.Duration
+	if waiting, ok := request.(interface{ GetWait() string }); ok {
+		wait, _ = time.ParseDuration(waiting.GetWait()) // The replica rejects an invalid one.
+	}
 	timeout := attemptTimeout + wait
 	if !isSafe {
 		timeout = c.timeout // A call that cannot be repeated gets all of the remaining time.

@@ -45,6 +45,22 @@ func (c *Client) SubmitJob(ctx context.Context, request *stintv0.SubmitJobReques
 	return stintv0.NewJobsClient(c).SubmitJob(ctx, request)
 }
 
+// SubmitAndWait combines [Client.SubmitJob] and [Client.Wait]. A short job takes one request. If only the wait fails,
+// it returns the submitted job with the error.
+func (c *Client) SubmitAndWait(ctx context.Context, request *stintv0.SubmitJobRequest) (*stintv0.Job, error) {
+	waiting := &stintv0.SubmitJobRequest{Wait: submitWait.String()}
+	proto.Merge(waiting, request)
+	job, err := c.SubmitJob(ctx, waiting)
+	if err != nil || job.FinishedAt != nil && job.RetriedById == "" {
+		return job, err
+	}
+	finished, err := c.Wait(ctx, job.Id)
+	if err != nil {
+		return job, err
+	}
+	return finished, nil
+}
+
 // SubmitAll atomically submits 1 to 10,000 jobs, and returns their ids.
 func (c *Client) SubmitAll(ctx context.Context, jobs []*stintv0.SubmitJobRequest) (ids []string, err error) {
 	for _, job := range jobs {

@@ -36,6 +36,8 @@ const (
 	backoffMax = time.Second
 	// renewAfter limits waits and log streams, because a partitioned replica may keep them open in silence.
 	renewAfter = 15 * time.Second
+	// submitWait is how long a submission waits for its job. It is short, because the caller has no id until then.
+	submitWait = 500 * time.Millisecond
 	// longCallsMax limits the waits and streams on one connection. A replica refuses more than 128.
 	longCallsMax = 100
 	// waitIDsMax is the number of ids that the API accepts in one wait.

@@ -94,7 +94,7 @@ test("an unknown option causes a warning", async () => {
 });
 
 test("a job controls its retries", async () => {
-  assert.equal(await resultOf({ id: 1, mode: "busy" }, { retries: 1 }), 1);
+  assert.equal(await mail.submitAndWait(client, { id: 1, mode: "busy" }, { retries: 1 }), 1);
   const gone = await mail.submit(client, { id: 1, mode: "gone" }, { retries: 2 });
   await assert.rejects(gone.result(), /no such address/);
   assert.equal((await client.jobs({ action, failed: true }).next()).value?.id, gone.id);

@@ -81,6 +81,10 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 	case "wait":
 		job, err := client.Wait(ctx, subject)
 		return report(err, job.GetStatus()+" "+job.GetResult())
+	case "call":
+		parameters := &stintv0.StringMap{Entries: map[string]string{"text": rest[0]}}
+		job, err := client.SubmitAndWait(ctx, &stintv0.SubmitJobRequest{Action: subject, Parameters: parameters})
+		return report(err, job.GetStatus()+" "+job.GetResult())
 	case "wait-all":
 		describe := func(waited *stintv0.WaitedJob) string { return waited.Id + " " + waited.Job.GetStatus() }
 		return reportAll(client.WaitAll(ctx, append(rest, subject)), describe)

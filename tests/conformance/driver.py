@@ -22,6 +22,9 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
         case ["wait", id]:
             job = client.wait(id, follow_retries=True)
             return [f"{job.status} {job.result}"]
+        case ["call", action, text]:
+            job = client.submit_and_wait(action, {"text": text}, follow_retries=True)
+            return [f"{job.status} {job.result}"]
         case ["wait-all", *ids]:
             return (f"{id} {job.status}" for id, job in client.wait_all(ids, follow_retries=True))
         case ["logs", id]:

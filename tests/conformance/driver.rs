@@ -78,12 +78,12 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
                 println!("- {}", job.id);
             }
         }
-        ["wait", id] => {
-            let mut job = client.wait_job(id, None).await?;
-            while !job.retried_by_id.is_empty() {
-                job = client.wait_job(&job.retried_by_id, None).await?;
-            }
-            println!("- {} {}", job.status, job.result.unwrap_or_default());
+        ["wait", id] => print_last_retry(client, client.wait_job(id, None).await?).await?,
+        ["call", action, text] => {
+            let entries = [("text".to_owned(), text.to_owned())].into();
+            let mut request = submission(action);
+            request.parameters = Some(v0::StringMap { entries });
+            print_last_retry(client, client.submit_and_wait(request, None).await?).await?;
         }
         ["wait-all", ref ids @ ..] => {
             let mut finished = client.wait_jobs(ids.iter().copied()).following_retries();
@@ -106,4 +106,12 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
 
 fn submission(action: &str) -> v0::SubmitJobRequest {
     v0::SubmitJobRequest { action: action.to_owned(), ..Default::default() }
+}
+
+async fn print_last_retry(client: &Client, mut job: v0::Job) -> Result<(), Error> {
+    while !job.retried_by_id.is_empty() {
+        job = client.wait_job(&job.retried_by_id, None).await?;
+    }
+    println!("- {} {}", job.status, job.result.unwrap_or_default());
+    Ok(())
 }

@@ -28,6 +28,10 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       const job = await client.wait(subject, { followRetries: true });
       return yield `${job.status} ${job.result ?? ""}`;
     }
+    case "call": {
+      const job = await client.submitAndWait(subject, { text: rest[0] }, { followRetries: true });
+      return yield `${job.status} ${job.result ?? ""}`;
+    }
     case "wait-all":
       for await (const { id, job } of client.waitAll([subject, ...rest], { followRetries: true })) {
         yield `${id} ${job?.status}`;

@@ -14,6 +14,7 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     get ID                             the status
     list ACTION                        the ids
     wait ID                            `STATUS RESULT` of the last retry
+    call ACTION TEXT                   the same for a new job with the parameter `text`, by submit-and-wait
     wait-all ID...                     `ID STATUS` for each
     logs ID                            each line, until the job finishes
     cancel ID                          nothing
@@ -134,6 +135,7 @@ def results_and_refusals(subject: Subject) -> None:
         submit = ["submit", "flaky", f"key-{subject.name}", "text=grüße"]
         [id] = run(*submit)
         equal(run("wait", id), ["done grüße"])
+        equal(run("call", "flaky", "again"), ["done again"])
         equal(run("get", id), ["error"])
         equal(run("wait-all", id, id), [f"{id} done"])
         equal(run(*submit), [id])
@@ -202,6 +204,8 @@ def lost_responses(subject: Subject) -> None:
     lose("CancelJob", "cancel", ids[0])
     raises(Failed, "^unknown .", lose, "RunCron", "run-cron", action)
     equal(len(subject.ids("lost")), len(ids) + 1)
+    equal(lose("SubmitJob", "call", "noop", action), ["done "])
+    equal(len(list(subject.client.jobs(action="noop", text=action))), 1)
 
 
 def broken_streams(subject: Subject) -> None:

@@ -48,5 +48,7 @@ def before_call(context, case, kwargs):
         return
     if isinstance(case.body, dict):
         case.body.update({name: text for name, text in TEXTS.items() if case.body.get(name)})
+    if case.path == "/jobs" and case.query and case.query.get("wait"):
+        case.query["wait"] = "10ms"
     if case.path.startswith(("/crons/", "/action_configs/")):
         case.path_parameters["id"] = ACTION

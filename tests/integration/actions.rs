@@ -4,6 +4,7 @@ mod background;
 mod declared;
 pub(crate) mod gathered;
 mod guards;
+pub(crate) mod prefetch;
 mod preload;
 mod reload;
 mod results;

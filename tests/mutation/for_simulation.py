@@ -22,6 +22,9 @@ BUGS = [
          "    state.live_worker(worker, epoch)?;\n",
          "    if !SABOTAGED {\n        state.live_worker(worker, epoch)?;\n    }\n"),
     ]),
+    ("a worker runs the jobs of a series at once", [
+        ("worker/src/agent/series.rs", "while (!is_open || ", "while (SABOTAGED || !is_open || "),
+    ]),
     ("claims ignore capacity in use", [
         ("core/src/record/capacity.rs",
          "total.saturating_sub(in_use.amount(name))",

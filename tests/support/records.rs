@@ -213,6 +213,7 @@ fn event(received: &v0::WatchResponse) -> Option<Event> {
         "job_worker_lost" => Event::WorkerLost(job()),
         "job_worker_returned" => Event::WorkerReturned(job()),
         "job_snoozed" => Event::Snoozed(job()),
+        "job_requeued" => Event::Requeued(job()),
         "job_resurrected" => Event::Resurrected(job()),
         "job_awaits_children" => Event::AwaitsChildren(job()),
         "job_deleted" if received.job.is_none() => Event::Deleted(parse_id(&received.name)),

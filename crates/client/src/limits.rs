@@ -51,6 +51,9 @@ pub(crate) const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// [`ATTEMPT_TIMEOUT`], but only when the replica has no leader and the next one should be tried anyway.
 pub(crate) const WAIT_PER_REQUEST: Duration = Duration::from_secs(4);
 
+/// How long a submission asks a replica to wait for its job. It is short, because the caller has no id until then.
+pub(crate) const SUBMIT_WAIT: Duration = Duration::from_millis(500);
+
 /// The most ids that a replica accepts in one `WaitJobs`.
 pub(crate) const WAIT_IDS_MAX: usize = 10_000;
 

@@ -20,6 +20,7 @@ const MACHINES: &str = include_str!("../tests/golden/machines.hex");
 const WORKFLOWS: &str = include_str!("../tests/golden/workflows.hex");
 const BACKFILLS: &str = include_str!("../tests/golden/backfills.hex");
 const SECRETS: &str = include_str!("../tests/golden/secrets.hex");
+const SERIES: &str = include_str!("../tests/golden/series.hex");
 const RETRIES: &str = include_str!("../tests/golden/retries.hex");
 const TIME: &str = include_str!("../tests/golden/time.hex");
 const PERIODS: &str = include_str!("../tests/golden/periods.hex");
@@ -178,6 +179,12 @@ fn backfills_match_the_golden_file() {
 fn secrets_match_the_golden_file() {
     let (commands, parts) = (samples::secrets::commands(), samples::secrets::parts());
     assert_golden(SECRETS, &of_level(Level::SIXTH, commands, &parts));
+}
+
+#[test]
+fn series_match_the_golden_file() {
+    let (commands, parts) = (samples::series::commands(), samples::series::parts());
+    assert_golden(SERIES, &of_level(Level::SEVENTH, commands, &parts));
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod replies;
 pub(crate) mod retries;
 pub(crate) mod rules;
 pub(crate) mod secrets;
+pub(crate) mod series;
 pub(crate) mod time;
 pub(crate) mod workflows;
 

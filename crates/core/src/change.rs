@@ -50,6 +50,7 @@ mod retry;
 mod rule;
 mod saturation;
 mod secret;
+mod series;
 mod settings;
 mod submit;
 mod team;

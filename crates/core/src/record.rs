@@ -50,6 +50,7 @@ mod saturation;
 mod scheduled;
 mod secret;
 mod selector;
+mod series;
 mod settings;
 mod slow;
 mod stats;
@@ -135,6 +136,7 @@ pub use secret::{
     WEBHOOK_SECRET_PREFIX, WrappedKey,
 };
 pub use selector::{ParseSelectorError, Selector};
+pub use series::SeriesPlace;
 pub use settings::{Change, Settings, SettingsChange};
 pub use slow::{LongRun, Slow};
 pub use stats::{FinishedRun, Histogram, Percentiles, Period, Stats};

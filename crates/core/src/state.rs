@@ -43,6 +43,7 @@ mod rule_table;
 mod rules;
 mod run_slots;
 mod secrets;
+mod series;
 mod shape;
 mod shared;
 mod storms;
@@ -71,6 +72,7 @@ use remote_workers::RemoteWorkers;
 use retained::Retained;
 use roster::Roster;
 use secrets::Secrets;
+use series::{SeriesIndex, SeriesKey};
 pub(crate) use shape::{Runner, Shape};
 use storms::Storms;
 use teams::Teams;
@@ -131,6 +133,7 @@ pub struct State {
     pub(crate) retained: Retained,
     pub(crate) teams: Teams,
     pub(crate) limiters: Limiters,
+    pub(crate) series: SeriesIndex,
     pub(crate) healths: Healths,
     pub(crate) alarms: Alarms,
     pub(crate) storms: Storms,
@@ -279,6 +282,7 @@ impl State {
         let (was_running, flow_keys) = (slot.counts_as_running(), FlowKeys::of(slot));
         let holder = teams::lease_holder(slot);
         let had_key = slot.held_key().is_some();
+        let series_key = SeriesKey::of(slot);
         f(Arc::make_mut(slot));
         let job = Arc::clone(slot);
         if had_key && job.held_key().is_none() {
@@ -287,7 +291,7 @@ impl State {
         self.teams.count(
             &job.spec.action,
             Some(holder.is_some()),
-            Some(job.running_attempt().is_some()),
+            Some(teams::lease_holder(&job).is_some()),
         );
         self.teams.move_run(&job.spec.action, holder, teams::lease_holder(&job));
         self.index.set_running(&job.spec.action, was_running, job.counts_as_running());
@@ -296,11 +300,14 @@ impl State {
         self.family.update(before, &job);
         self.flows.update(flow_keys, &job);
         self.alarms.update(alarm, &job);
+        self.series.update(series_key, &job);
         if had_run != job.holds_slot() {
             self.limiters.count_run(&job.spec.action, !had_run);
             if had_run {
                 self.queue.end_run(&job);
                 self.queue.candidates.release(self.limiters.of(&job.spec.action));
+            } else if series_key.is_some() {
+                self.queue.inherit_slot(&job);
             }
         }
         match (was_claimable, job.is_claimable()) {

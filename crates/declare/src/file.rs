@@ -122,6 +122,10 @@ impl File {
             || self
                 .rules
                 .values()
+                .any(|rule| matches!(rule, Rule::Limits(_, all) if all.prefetch.is_some()))
+            || self
+                .rules
+                .values()
                 .any(|rule| matches!(rule, Rule::Team(_, team) if !team.quotas.is_empty()))
             || given.flatten().any(|(_, value)| ScheduledTime::has_format(value))
             || self.schedules.iter().any(|schedule| schedule.policy.overlap == Overlap::Wait)

@@ -198,7 +198,7 @@ pub(crate) const FOLLOWERS_MAX: usize = 2_048;
 /// One client may use at most the follower limit divided by this.
 pub(crate) const FOLLOWERS_CLIENT_DIVISOR: usize = 2;
 
-/// The longest `wait` of `GetJob`. A client that has vanished holds its permits for this long.
+/// The longest `wait` of a request. A client that has vanished holds its permits for this long.
 pub(crate) const WAIT_MAX: Duration = Duration::from_mins(5);
 
 /// The maximum number of ids in one `WaitJobs`, which is the size of a batch.

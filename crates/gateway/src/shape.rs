@@ -155,6 +155,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         attempts: latest(job).iter().map(|one| attempt(one, &view.hosts)).collect(),
         wait_reason: view.wait_reason.as_ref().map_or_else(String::new, ToString::to_string),
         line_count: job.extra().line_count,
+        prefetched: job.is_prefetched(),
         cron_id: job.extra().cron.map_or_else(String::new, |link| link.id.to_string()),
         cron_tick: job.extra().cron.and_then(|link| link.tick).map(timestamp),
         scheduled_for: job.extra().scheduled.map(|time| timestamp(time.at)),

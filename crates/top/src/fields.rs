@@ -49,8 +49,11 @@ pub fn step_name(job: &Job) -> String {
     job.item.map_or_else(|| job.step.clone(), |item| format!("{}[{item}]", job.step))
 }
 
-/// Returns the job's status, followed by its percentage of progress while it is running.
+/// Returns the job's status, followed by its percentage of progress while it is running, or by `(prefetched)`.
 pub fn status_with_percent(job: &Job) -> String {
+    if job.prefetched {
+        return plain(&format!("{} (prefetched)", job.status));
+    }
     let percent = job.progress.as_ref().and_then(|progress| progress.percent);
     let percent = percent.filter(|_| job.status == "running");
     plain(
@@ -93,6 +96,7 @@ pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
         ("step", Field::text(&step_name(job))),
         ("action", Field::text(&job.action)),
         ("status", Field::text(&job.status)),
+        ("prefetched", Field::text_if(job.prefetched, "behind other jobs on its worker")),
         ("progress", Field::text(&progress(job))),
         ("ended because", Field::text(&job.end_reason)),
         ("end detail", Field::text(&job.end_detail)),

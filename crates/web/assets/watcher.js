@@ -10,6 +10,7 @@ const TOPICS = { job: "jobs", worker: "workers", cron: "crons", queue: "queues" 
 const KINDS = [
   "job_submitted", "job_released", "job_started", "job_due", "job_claimed", "job_progress", "job_cancel_requested", "job_worker_lost", "job_worker_returned",
   "job_snoozed",
+  "job_requeued",
   "job_resurrected", "job_awaits_children", "job_ended", "job_expired", "job_deleted", "worker_changed", "worker_lost",
   "worker_left", "worker_removed", "cron_changed", "cron_deleted", "cron_fired", "cron_skipped", "queue_paused", "queue_resumed",
 ];

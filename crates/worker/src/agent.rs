@@ -34,6 +34,7 @@ mod phase;
 mod profile;
 mod proposals;
 mod scopes;
+mod series;
 mod stopping;
 mod work;
 
@@ -47,6 +48,7 @@ use offer::PendingOffer;
 use phase::{PendingRegistration, Phase, Renewal};
 use profile::{HostFacts, Inspection};
 use proposals::ProposalResult;
+use series::HeldSeries;
 use stopping::Stopping;
 
 /// The state of the worker's event loop.
@@ -73,6 +75,7 @@ pub(crate) struct Agent {
     renewal: Renewal,
     disconnects: Disconnects,
     inventory: Inventory,
+    series: HeldSeries,
     load: Load,
     runs: JoinSet<Option<Exit>>,
     /// The highest lease ID seen. IDs only grow, so a claim at or below it is a duplicate.
@@ -183,6 +186,7 @@ impl Agent {
             pending_registration: None,
             renewal: Renewal::new(),
             inventory: Inventory::default(),
+            series: HeldSeries::default(),
             runs: JoinSet::new(),
             last_lease: LeaseId::default(),
             work_request: None,
@@ -288,6 +292,7 @@ impl Agent {
         self.maintain_epoch(now);
         self.enforce_timeouts(now);
         self.end_drain(now);
+        self.advance_series(now);
         self.report(now);
         self.refresh(now);
         self.inspect(now);
@@ -304,6 +309,7 @@ impl Agent {
             .into_iter()
             .chain([
                 self.drain_deadline,
+                self.series.due(),
                 self.declared.refresh_due(),
                 self.host_facts.inspection_due(),
             ])

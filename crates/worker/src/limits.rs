@@ -249,6 +249,10 @@ pub(crate) const SHORT_RUN_MAX: Duration = Duration::from_millis(10);
 /// How long the result of a short run may wait for others to share its commit: about two commits.
 pub(crate) const RESULT_DELAY_MAX: Duration = Duration::from_millis(5);
 
+/// How long a result may wait for the rest of its series. Only one report is in flight, so an earlier one would
+/// delay the report that frees the slot by up to a round trip.
+pub(crate) const SERIES_RESULT_DELAY_MAX: Duration = Duration::from_millis(50);
+
 /// How long a warm process waits for another job. Long enough for a schedule that runs every minute.
 pub(crate) const WARM_IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 

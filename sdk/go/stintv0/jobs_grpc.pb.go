@@ -22,7 +22,7 @@ type JobsClient interface {
 	// GET /api/v0/jobs
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
 	// Creates a job, and returns once a majority of replicas has it on disk. It is safe to retry only with an
-	// idempotency key.
+	// idempotency key. With `wait`, it also waits for the job to finish.
 	// POST /api/v0/jobs
 	SubmitJob(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*Job, error)
 	// Creates up to 10,000 jobs atomically, and returns their ids. It is safe to retry only if the batch or
@@ -198,7 +198,7 @@ type JobsServer interface {
 	// GET /api/v0/jobs
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
 	// Creates a job, and returns once a majority of replicas has it on disk. It is safe to retry only with an
-	// idempotency key.
+	// idempotency key. With `wait`, it also waits for the job to finish.
 	// POST /api/v0/jobs
 	SubmitJob(context.Context, *SubmitJobRequest) (*Job, error)
 	// Creates up to 10,000 jobs atomically, and returns their ids. It is safe to retry only if the batch or

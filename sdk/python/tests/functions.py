@@ -37,7 +37,7 @@ def types_round_trip_in_reused_processes(cluster: Cluster, client: Client) -> No
     pinned = bill.options(client, where=f"name == {IDS[0]}")
     texts = ['"a" {b} ü', "null", "-1"]
     bills = [assert_type(pinned.submit(DAY, text, note=text).result(), Bill) for text in texts]
-    bills += [pinned.submit(DAY, "", note=None).result(), pinned.submit(DAY, "x").result()]
+    bills += [pinned.submit(DAY, "", note=None).result(), pinned.submit_and_wait(DAY, "x")]
     equal([(each.customer, each.note) for each in bills], [*zip(texts, texts, strict=True), ("", None), ("x", "none")])
     equal({(each.day, each.total) for each in bills}, {(DAY, Decimal("0.10"))})
     assert len({each.process for each in bills}) < len({each.job for each in bills}) == len(bills)

@@ -63,6 +63,7 @@ def older_clusters_are_polled(cluster: Cluster, client: Client) -> None:
     client.apply(jobs_file("shop"))
     with older(client) as proxy, cluster.client(proxy) as waiter:
         collect_results(cluster, waiter, "older")
+        equal(waiter.submit_and_wait("noop").status, "done")
 
 
 def waiting_needs_no_polling(cluster: Cluster, client: Client) -> None:

@@ -19,7 +19,7 @@ type Fields<M, Without = never> = {
 /** The options of a job. Omitted ones use the action's defaults. Durations are strings, such as `1h30m`. */
 export interface SubmitOptions
   extends CallOptions,
-    Fields<v0.SubmitJobRequest, "action" | "parameters" | "capacityMap" | "delay" | "uniqueUntil"> {
+    Fields<v0.SubmitJobRequest, "action" | "parameters" | "capacityMap" | "delay" | "uniqueUntil" | "wait"> {
   /** The time until the job is due, by the cluster's clock. */
   delay?: Duration;
   /** How long the job holds its `uniqueKey`. Defaults to `finished`. */
@@ -46,7 +46,10 @@ export interface LogOptions extends CallOptions {
 export type JobParameters = Readonly<Record<string, unknown>>;
 
 const rpc = v0.Jobs.method;
-const SUBMIT_OPTIONS = [...optionNames(v0.SubmitJobRequestSchema, "action", "parameters", "capacityMap"), "capacity"];
+const SUBMIT_OPTIONS = [
+  ...optionNames(v0.SubmitJobRequestSchema, "action", "parameters", "capacityMap", "wait"),
+  "capacity",
+];
 const FILTER_OPTIONS = optionNames(v0.ListJobsRequestSchema, "limit");
 
 /** A client for a stint cluster. One instance serves any number of concurrent calls. */
@@ -54,6 +57,18 @@ export class Client extends Calls {
   /** Submits a job exactly once, even if the request is retried. */
   async submit(action: string, parameters?: JobParameters, options: SubmitOptions = {}): Promise<v0.Job> {
     return this.call(rpc.submitJob, submission(action, parameters, this.#completed(options)), options);
+  }
+
+  /** Combines `submit` and `wait`. A short job takes one request. */
+  async submitAndWait(
+    action: string,
+    parameters?: JobParameters,
+    { followRetries, ...options }: SubmitOptions & WaitOptions = {},
+  ): Promise<v0.Job> {
+    const request = submission(action, parameters, this.#completed(options), `${limits.SUBMIT_WAIT_MS}ms`);
+    const job = await this.call(rpc.submitJob, request, options);
+    if (job.finishedAt && !(followRetries && job.retriedById)) return job;
+    return this.wait(job.id, { followRetries, signal: options.signal });
   }
 
   /** Atomically submits one job for each set of parameters, up to 10,000, and returns their ids. */
@@ -154,6 +169,11 @@ export class Client extends Calls {
     return Result.of(await this.wait(id, { ...options, followRetries: true }));
   }
 
+  /** Returns the result of a finished job. Throws `JobFailedError` unless it has succeeded. */
+  async resultOf(job: v0.Job): Promise<Result> {
+    return Result.of(job);
+  }
+
   /** Yields a job's output. Each line comes once and in order, even across a failover. */
   async *logs(id: string, { follow = false, offset: first = 0, signal }: LogOptions = {}): AsyncGenerator<v0.LogLine> {
     let offset = BigInt(first);
@@ -206,7 +226,7 @@ function optionNames(request: DescMessage, ...without: string[]): string[] {
   return [...request.fields.map(({ localName }) => localName).filter((name) => !without.includes(name)), "signal"];
 }
 
-function submission(action: string, parameters: JobParameters | undefined, options: SubmitOptions) {
+function submission(action: string, parameters: JobParameters | undefined, options: SubmitOptions, wait = "") {
   const texts = Object.entries(parameters ?? {})
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => [name, typeof value === "string" ? value : toJson(`the parameter "${name}"`, value)]);
@@ -214,6 +234,7 @@ function submission(action: string, parameters: JobParameters | undefined, optio
   return create(v0.SubmitJobRequestSchema, {
     ...withTimestamps(options),
     action,
+    wait,
     delay: options.delay === undefined ? undefined : delayText(options.delay),
     parameters: parameters && { entries: Object.fromEntries(texts) },
     capacityMap: options.capacity && { entries: Object.fromEntries(amounts) },

@@ -26,6 +26,8 @@ export type ActionHandler = ((run: ServedRun) => unknown) & { readonly action: s
 export interface JobDefinition<Payload, Output> {
   readonly action: string;
   submit(client: Client, payload: Payload, options?: SubmitOptions): Promise<JobHandle<Output>>;
+  /** Submits a job and returns its handle's `result`. A short job takes one request. */
+  submitAndWait(client: Client, payload: Payload, options?: SubmitOptions): Promise<Output>;
   /** Atomically submits one job for each payload, up to 10,000. */
   submitAll(
     client: Client,
@@ -66,6 +68,10 @@ export function defineJob<Payload = void, Output = void>(
     action,
     submit: async (client, payload, given) =>
       handleOf(client, (await client.submit(action, encode(payload), given)).id),
+    submitAndWait: async (client, payload, given) => {
+      const job = await client.submitAndWait(action, encode(payload), { ...given, followRetries: true });
+      return (await client.resultOf(job)).json<Output>();
+    },
     submitAll: async (client, payloads, given) =>
       (await client.submitAll(action, Array.from(payloads, encode), given)).map((id) => handleOf(client, id)),
     handle: (handler) => Object.assign((run: ServedRun) => handler(payloadOf(run), run), { action }),

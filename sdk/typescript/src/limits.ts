@@ -15,6 +15,8 @@ export const BACKOFF_MIN_MS = 50;
 export const BACKOFF_MAX_MS = 1_000;
 /** Waits and log streams are renewed after this long, because a partitioned replica may keep them open in silence. */
 export const RENEW_AFTER_MS = 15_000;
+/** How long a submission waits for its job. It is short, because the caller has no id until then. */
+export const SUBMIT_WAIT_MS = 500;
 /** The waits and streams on one connection. A replica refuses more than 128. */
 export const LONG_CALLS_MAX = 100;
 /** The ids that the API accepts in one wait. */

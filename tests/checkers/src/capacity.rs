@@ -1,7 +1,7 @@
 //! Checks that capacity is never exceeded. After every entry, the capacity used by a worker's jobs must equal
 //! the state's counter and fit the worker's total. If an operator has lowered the total, usage must not grow.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{CapacityMap, WorkerId};
 
@@ -23,7 +23,9 @@ impl Capacities {
         for worker_state in &entry.workers {
             let worker = worker_state.worker;
             let mut used: BTreeMap<String, u64> = BTreeMap::new();
-            for held_lease in entry.leases.iter().filter(|held_lease| held_lease.worker == worker) {
+            let mut slots = BTreeSet::new();
+            let held = entry.leases.iter().filter(|held_lease| held_lease.worker == worker);
+            for held_lease in held.filter(|it| slots.insert((it.slot, &it.need))) {
                 for (name, amount) in held_lease.need.iter() {
                     *used.entry(name.to_owned()).or_default() += amount;
                 }

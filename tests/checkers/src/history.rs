@@ -260,6 +260,8 @@ pub struct HeldLease {
     pub need: CapacityMap,
     /// Whether the run has a `disconnect_timeout`.
     pub outlives_lease: bool,
+    /// The first lease of its series, or else its own. Leases with the same value share a slot.
+    pub slot: LeaseId,
 }
 
 impl HeldLease {
@@ -273,6 +275,7 @@ impl HeldLease {
                 worker: attempt.worker,
                 need: job.need(),
                 outlives_lease: attempt.traits.disconnect_timeout.is_some(),
+                slot: job.extra().series.map_or(attempt.lease, |place| place.first),
             })
         });
         open.collect()

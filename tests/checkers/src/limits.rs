@@ -1,10 +1,10 @@
 //! Checks cluster-wide limits. No claim exceeds the action, per-key or shared limit in effect at its entry,
 //! and no interval of log time has more starts than the rate and burst allow.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{ActionLimits, Event, Job, Limit, Rate, Rule, RuleKey};
+use stint_core::{ActionLimits, Event, Job, LeaseId, Limit, Rate, Rule, RuleKey};
 
 use crate::{Entry, History, Reporter, entries};
 
@@ -20,7 +20,33 @@ pub struct Limits {
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut limits = Limits::default();
-    entries(history, |entry, report| limits.check_entry(entry, report))
+    let mut violations = entries(history, |entry, report| limits.check_entry(entry, report));
+    violations.extend(check_series(history));
+    violations
+}
+
+/// Checks what lets a series count as one job: its runs never overlap, and a job that was given back has not run.
+fn check_series(history: &History) -> Vec<String> {
+    let runs: BTreeMap<_, _> = history.runs.iter().map(|run| (Some(run.lease), run)).collect();
+    let (mut violations, mut leases, mut last_runs) =
+        (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    for (_, _, event) in history.events() {
+        if let Event::Claimed(job) = event {
+            leases.insert(job.id, job.lease());
+            if let Some(run) = runs.get(&job.lease())
+                && let Some(previous) = last_runs.insert(slot_of(job), run)
+                && previous.lease != run.lease
+                && previous.ended.is_none_or(|end| end > run.started)
+            {
+                violations.push(format!("{previous:?} and {run:?} overlap in one slot"));
+            }
+        } else if let Event::Requeued(job) = event
+            && let Some(run) = leases.get(&job.id).and_then(|lease| runs.get(lease))
+        {
+            violations.push(format!("{run:?} was given back as unstarted"));
+        }
+    }
+    violations
 }
 
 impl Limits {
@@ -54,8 +80,13 @@ impl Limits {
 
     /// Returns the limit that this job would exceed if it started now.
     pub fn exceeded_limit(&self, job: &Job) -> Option<String> {
+        if slot_of(job) != job.lease() {
+            return (!self.fits_series(job)).then(|| "its prefetch".to_owned());
+        }
         let is_full = |max: u32, counts_toward: &dyn Fn(&Job) -> bool| {
-            let running = self.running.iter().filter(|other| counts_toward(other)).count();
+            let mut slots = BTreeSet::new();
+            let holders = self.running.iter().filter(|other| slots.insert(slot_of(other)));
+            let running = holders.filter(|other| counts_toward(other)).count();
             u32::try_from(running).unwrap_or(u32::MAX) >= max
         };
         for rule_key in self.rules_for(job) {
@@ -77,6 +108,20 @@ impl Limits {
             }
         }
         None
+    }
+
+    /// Returns whether a prefetched job may share the slot of its series.
+    fn fits_series(&self, job: &Job) -> bool {
+        let series: Vec<_> =
+            self.running.iter().filter(|other| slot_of(other) == slot_of(job)).collect();
+        let rules: Vec<_> =
+            self.rules_for(job).iter().filter_map(|key| self.rules.get(key)).collect();
+        let max = rules.iter().find_map(|limits| limits.prefetch).map_or(1, u32::from);
+        u32::try_from(series.len()).is_ok_and(|count| (1..max).contains(&count))
+            && series.iter().all(|it| {
+                it.spec.action == job.spec.action && it.extra().worker == job.extra().worker
+            })
+            && rules.iter().all(|limits| limits.own.rate.is_none() && limits.per_key.is_none())
     }
 
     fn start(&mut self, job: &Arc<Job>) {
@@ -104,4 +149,9 @@ impl Limits {
             },
         )
     }
+}
+
+/// Returns the lease that identifies the slot of a claimed job. The jobs of a series share one.
+fn slot_of(job: &Job) -> Option<LeaseId> {
+    job.extra().series.map(|place| place.first).or(job.lease())
 }

@@ -60,10 +60,11 @@ impl Teams {
         }
     }
 
-    /// Returns whether a team has more than `max` jobs with a lease, or without one.
-    fn exceeds(&self, entry: &Entry, team: &str, has_lease: bool, max: Option<NonZeroU32>) -> bool {
+    /// Returns whether a team has more than `max` jobs with a slot, or without one.
+    fn exceeds(&self, entry: &Entry, team: &str, has_slot: bool, max: Option<NonZeroU32>) -> bool {
+        let slots: BTreeMap<_, _> = entry.leases.iter().map(|held| (held.slot, held.job)).collect();
         let jobs = self.live.iter().filter(|(job, owner)| {
-            *owner == team && entry.leases.iter().any(|held| held.job == **job) == has_lease
+            *owner == team && slots.values().any(|holder| holder == *job) == has_slot
         });
         let count = u32::try_from(jobs.count()).unwrap_or(u32::MAX);
         max.is_some_and(|max| count > max.get())

@@ -18,7 +18,7 @@ pub const ALLOWED: [(Status, Status, &str); 26] = [
     (Waiting, Deleted, "delete"),
     (Running, Done, "exit 0"),
     (Running, Error, "any failure"),
-    (Running, Waiting, "a snooze"),
+    (Running, Waiting, "a snooze, or a prefetched job goes back"),
     (Running, CancelRequest, "cancel, delete"),
     (Running, WorkerDead, "its worker's lease expired"),
     (Running, WorkerShutdown, "its worker was drained"),
@@ -98,7 +98,9 @@ impl Statuses {
 fn is_valid_event(before: Status, status: Status, event: &Event) -> bool {
     match event {
         Event::Submitted(_) => false,
-        _ if (before, status) == (Running, Waiting) => matches!(event, Event::Snoozed(_)),
+        _ if (before, status) == (Running, Waiting) => {
+            matches!(event, Event::Snoozed(_) | Event::Requeued(_))
+        }
         // One event covers two transitions: a job deleted while running ends and is removed immediately.
         Event::Ended(job) if status == Deleted && job.extra().delete_requested => {
             is_allowed(before, status) || matches!(before, CancelRequest | WorkerResurrection)

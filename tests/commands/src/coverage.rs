@@ -23,6 +23,7 @@ pub(crate) struct Coverage {
 }
 
 const PENDING: &str = "an entry left work to later ones";
+const REQUEUED: &str = "a prefetched job was given back";
 
 /// An attempt count that is only reached if a worker shuts down repeatedly.
 const DOZENS: usize = 64;
@@ -147,6 +148,8 @@ impl Coverage {
         after: &State,
     ) {
         self.kinds.extend(after.has_pending_work().then_some(PENDING));
+        let is_requeued = |event: &Event| matches!(event, Event::Requeued(_));
+        self.kinds.extend(outcome.events.iter().any(is_requeued).then_some(REQUEUED));
         let is_applied = |kind: &&str| outcome.reply.is_ok() || kind.ends_with("RefuseOversized");
         self.kinds.extend(kinds_of(command).into_iter().filter(is_applied));
         let reasons = outcome.events.iter().filter_map(|event| event.job()?.end_reason());
@@ -281,7 +284,8 @@ impl Coverage {
 
     /// Returns the kinds of commands that were never applied, and the reasons that no step ended with.
     pub(crate) fn missing_kinds(&self) -> Vec<&'static str> {
-        let all = KINDS.iter().copied().chain(EndKind::ALL.map(EndKind::name)).chain([PENDING]);
+        let all =
+            KINDS.iter().copied().chain(EndKind::ALL.map(EndKind::name)).chain([PENDING, REQUEUED]);
         all.filter(|kind| !self.kinds.contains(kind)).collect()
     }
 

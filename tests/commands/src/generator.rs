@@ -76,6 +76,7 @@ const MOVES: &[(u64, Feature, Move)] = &[
     (4, Feature::Workflows, |it| it.decide()),
     (12, Feature::Workflows, |it| it.work(2)),
     (3, Feature::Limits, |it| it.change_limits()),
+    (6, Feature::Prefetch, |it| it.claim_series()),
     (3, Feature::Alerts, |it| it.use_notifiers()),
     (4, Feature::ChangingAlerts, |it| it.change_alerts()),
     (4, Feature::ChangingAlerts, |it| it.report_health()),

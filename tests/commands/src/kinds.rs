@@ -38,7 +38,7 @@ kinds! {
         PutCalendar RemoveCalendar PutRule RemoveRule
     }
     disconnect: Disconnect { Reconnect Expire ConfirmOff }
-    exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter Snooze BadResult }
+    exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter Snooze BadResult Unstarted }
     members: MembersChange { Invite Join Remove Lead RevokeInvitation RotateAuthority }
     remote_workers: RemoteWorkersChange { Invite Admit Revoke Readmit }
     report: Report { Start Success Failure }

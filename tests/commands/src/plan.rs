@@ -57,6 +57,8 @@ pub(crate) enum Feature {
     Reports,
     /// Claims of busy workers and ticks that wait, in seeds whose tens digit is a multiple of three.
     Overruns,
+    /// Series of prefetched jobs, in small seeds whose tens digit is 2, 5 or 9.
+    Prefetch,
     /// Backfills and scheduled times.
     Backfills,
     /// Required parameters, ranges and lists of allowed values.
@@ -171,6 +173,9 @@ impl Plan {
         }
         if scale != Scale::Modeled && matches!(seed / 10 % 10, 1 | 4 | 6 | 7 | 9) {
             features.push((Feature::Applications, Level::SEVENTH));
+        }
+        if scale == Scale::Small && matches!(seed / 10 % 10, 2 | 5 | 9) {
+            features.push((Feature::Prefetch, Level::SEVENTH));
         }
         let last_level = if scale == Scale::Modeled { Level::SIXTH } else { newest };
         let mut plan = Self {

@@ -8,6 +8,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::installation::{Installation, upgrade};
+use crate::integration::actions::prefetch::start_series;
 use crate::integration::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
 use crate::support::guardians::{guardians, signal};
 use crate::support::remote::RemoteWorker;
@@ -54,6 +55,20 @@ fn assert_ends_as(cluster: &Cluster, id: &str, status: &str) -> FinishedJob {
     let finished = wait_for_finish(cluster, id);
     assert!(finished.job["status"] == status && finished.job["attempt"] == 1, "{}", finished.job);
     finished
+}
+
+#[test]
+fn prefetched_jobs_go_back_in_an_upgrade() {
+    let installation = Installation::new();
+    let cluster = replica(&installation, long_lease());
+    let [first, second] = start_series(&cluster, [&installation.shell_wait("end"), "true"]);
+
+    upgrade(cluster.pid(0)).assert_code(0);
+
+    assert_eq!(cluster.job(0, &second)["status"], "waiting");
+    installation.touch("end");
+    assert_ends_as(&cluster, &first, "done");
+    assert_ends_as(&cluster, &second, "done");
 }
 
 #[test]

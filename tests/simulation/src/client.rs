@@ -86,7 +86,8 @@ impl Client {
             number += 1;
             let key = format!("{}-{number}", self.name);
             match self.rng.below(40) {
-                0..10 => self.submit(&key).await,
+                0..9 => self.submit(&key).await,
+                9 => self.submit_series(&key).await,
                 10..12 => self.submit_batch(&key).await,
                 12..30 => self.read().await,
                 30..33 => self.cancel_or_delete(CallKind::Cancel).await,

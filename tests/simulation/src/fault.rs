@@ -170,7 +170,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 48] = [
+pub(crate) const KINDS: [&str; 51] = [
     "power cut",
     "kill",
     "cut",
@@ -216,6 +216,9 @@ pub(crate) const KINDS: [&str; 48] = [
     "backfill finished",
     "backfill canceled",
     "team job claimed",
+    "job prefetched",
+    "prefetched job given back",
+    "prefetched job lost",
     "team queue full",
     "secret delivered",
     "secret key rotated",

@@ -77,6 +77,9 @@ impl Observer {
                     "dependant skipped"
                 }
                 Event::Submitted(job) if job.is_backfill() => "backfill job created",
+                Event::Claimed(job) if job.is_prefetched() => "job prefetched",
+                Event::Requeued(_) => "prefetched job given back",
+                Event::WorkerLost(job) if job.extra().attempts.is_empty() => "prefetched job lost",
                 Event::Claimed(job) if team_of(&job.spec.action).is_some() => "team job claimed",
                 Event::WorkerChanged(worker)
                     if state.disconnected_runs(worker).next().is_some() =>

@@ -10,7 +10,7 @@ use stint_core::WorkerId;
 use stint_test_rng::Rng;
 
 use crate::client::send;
-use crate::replica::{ACTION, Invitation, NOTIFIER};
+use crate::replica::{ACTION, Invitation, NOTIFIER, SERIES_ACTION};
 use crate::trace::{Trace, now};
 
 const PAUSE: Duration = Duration::from_millis(400);
@@ -120,6 +120,7 @@ impl Operator {
             notifiers.ops = {{ action = "{NOTIFIER}", storm = {{ max = 1, within = "2s" }} }}
             limits.shared.max_running = {shared}
             actions.beat.uses = ["shared"]
+            actions.{SERIES_ACTION} = {{ prefetch = {max_running}, max_running = {per_key}, uses = ["shared"] }}
             [actions.{ACTION}]
             max_running = {max_running}
             concurrency_key = "{{param:lines}}"

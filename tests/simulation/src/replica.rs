@@ -40,6 +40,8 @@ pub(crate) const CRONS: [(&str, &str); 3] = [
 ];
 /// The name and amount of each worker's capacity. Every job uses one unit.
 pub(crate) const CAPACITY: (&str, u64) = ("place", 2);
+/// The action with `prefetch`.
+pub(crate) const SERIES_ACTION: &str = "charge";
 
 pub(crate) const CLUSTER: [u8; 16] = [7; 16];
 /// A short lease TTL, so that many leases expire in each seed.
@@ -218,17 +220,21 @@ pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::C
     let mut config = stint_worker::Config::new(dir);
     let command =
         CommandLine::parse(&["/simulated".to_owned()]).expect("an absolute path is a command");
-    for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION, NOTIFIER]) {
+    for action in
+        CRONS.map(|(action, _)| action).into_iter().chain([ACTION, SERIES_ACTION, NOTIFIER])
+    {
         config.actions.insert(action.to_owned(), Action::new(command.clone()));
     }
     let mut step_action = Action::new(command);
     step_action.defaults.retries = Some(1);
     config.actions.insert(STEP_ACTION.to_owned(), step_action);
     // Some faults end within this timeout and some after it. Half of the workers have no timeout.
-    if ["two", "three", "forge"].contains(&name)
-        && let Some(action) = config.actions.get_mut(ACTION)
-    {
-        action.traits.disconnect_timeout = Some(stint_core::Span::from_ms(2_000));
+    for action in [ACTION, SERIES_ACTION] {
+        if ["two", "three", "forge"].contains(&name)
+            && let Some(action) = config.actions.get_mut(action)
+        {
+            action.traits.disconnect_timeout = Some(stint_core::Span::from_ms(2_000));
+        }
     }
     config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();
     config.ttl = TTL;

@@ -28,6 +28,7 @@ const FEATURES: &[&str] = &[
     "dependant released",
     "backfill job created",
     "team job claimed",
+    "job prefetched",
     "secret delivered",
 ];
 /// Assumes a host with at least two cores.

@@ -85,7 +85,11 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     for id in &mut args.after {
         *id = ids::job(caller, id).await?;
     }
-    let job = caller.client.submit_job(args.into_request()?).await?;
+    let job = if is_waited_for && !is_followed {
+        caller.client.submit_and_wait_briefly(args.into_request()?, caller.wait_timeout).await?
+    } else {
+        caller.client.submit_job(args.into_request()?).await?
+    };
     if job.existing {
         print::note(&format!("job {} has this unique key and is still unfinished", job.id));
     }
@@ -106,7 +110,13 @@ async fn report_new_job(
         return follow(caller, &job.id).await;
     }
     if is_waited_for {
-        let job = wait(caller, &job.id).await?;
+        let job = if job.finished_at.is_some() {
+            print::note(&progress(job));
+            print_next_steps(job);
+            job.clone()
+        } else {
+            wait(caller, &job.id).await?
+        };
         workflow::show(caller, &job).await?;
         return Ok(Exit::of_job(&job));
     }
@@ -249,6 +259,13 @@ pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
         }
     };
     let job = caller.client.wait_job_with(id, caller.wait_timeout, progress).await?;
+    print_next_steps(&job);
+    Ok(job)
+}
+
+/// Prints how a failed job is or can be repeated.
+fn print_next_steps(job: &v0::Job) {
+    let id = &job.id;
     if job.status == "error" && job.retries_left > 0 {
         print::note(&format!(
             "job {id} will be retried as a new job; see `stint job list --action {}`",
@@ -258,7 +275,6 @@ pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
     if job.status == "error" && job.role == "run" && job.step.is_empty() {
         print::note(&format!("repeat the steps that did not succeed with: stint job resume {id}"));
     }
-    Ok(job)
 }
 
 fn progress(job: &v0::Job) -> String {

@@ -31,6 +31,50 @@ pub fn is_over(job: &v0::Job) -> bool {
 }
 
 impl Client {
+    /// Combines [`Self::submit_job`] and [`Self::wait_job`], and has the errors of both. A short job takes one request.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let job = stint_client::v0::SubmitJobRequest { action: "noop".into(), ..Default::default() };
+    /// println!("{}", client.submit_and_wait(job, None).await?.status);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn submit_and_wait(
+        &self,
+        submission: v0::SubmitJobRequest,
+        timeout: Option<Duration>,
+    ) -> Result<v0::Job, Error> {
+        let began = Instant::now();
+        let job = self.submit_and_wait_briefly(submission, timeout).await?;
+        if job.finished_at.is_some() {
+            return Ok(job);
+        }
+        self.wait_job(&job.id, timeout.map(|timeout| timeout.saturating_sub(began.elapsed()))).await
+    }
+
+    /// Sends only the first request of [`Self::submit_and_wait`]. The job is unfinished if it is long, or if the cluster
+    /// is too old to wait.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let job = stint_client::v0::SubmitJobRequest { action: "noop".into(), ..Default::default() };
+    /// let job = client.submit_and_wait_briefly(job, None).await?;
+    /// println!("{} is {}", job.id, job.status);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn submit_and_wait_briefly(
+        &self,
+        mut submission: v0::SubmitJobRequest,
+        timeout: Option<Duration>,
+    ) -> Result<v0::Job, Error> {
+        let available = self.failover().attempt_timeout(limits::ATTEMPT_TIMEOUT);
+        let wait = limits::SUBMIT_WAIT.min(available.min(timeout.unwrap_or(available)) / 4);
+        submission.wait = format!("{}ms", wait.as_millis());
+        self.submit_job(submission).await
+    }
+
     /// Waits for a job to finish and returns it; its `status` gives the outcome. If it failed with retries
     /// left, the retry is a separate job, which is not waited for.
     ///

@@ -3,7 +3,7 @@
 use stint_core::{
     Attempt, AttemptEnd, Bulk, Children, CronLink, DefaultedField, DefaultedFields, Ending, Job,
     JobExtra, JobResult, JobSpec, Line, Names, NewJob, NewJobExtra, Parent, Policy, Priority,
-    RetryChain, Status, Stream, Timestamp, TraceContext, UniqueUntil,
+    RetryChain, SeriesPlace, Status, Stream, Timestamp, TraceContext, UniqueUntil,
 };
 use stint_proto::log::v1 as pb;
 
@@ -62,6 +62,7 @@ record! {
             submitted_by,
             trace,
             snoozed_until: snoozed_until_ms,
+            series,
             cron,
             scheduled,
             alarm,
@@ -75,6 +76,7 @@ record! {
     JobSpec => JobSpec { action, parameters, capacity_map, deadline, stop_timeout }
     Policy => Policy { priority, unique_key, unique_until, expires_at: expires_at_ms, placement }
     Attempt => Attempt { number, worker, host, epoch, lease, traits, started_at: started_at_ms, end, usage }
+    SeriesPlace => SeriesPlace { first, has_slot, is_prefetched }
     Parent => Parent { job, lease }
     Children => Children { total, left, failed }
     RetryChain => Former { first, attempts }

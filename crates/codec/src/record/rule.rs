@@ -16,7 +16,7 @@ use crate::{DecodeError, Decoded};
 record! {
     Notifier => Notifier { action, parameters, storm_max, storm_within: storm_within_ms }
     Limit => Limit { max_running, rate: (rate_count, rate_per_ms, burst) }
-    ActionLimits => Rule { own: limit, per_key, uses }
+    ActionLimits => Rule { own: limit, per_key, uses, prefetch }
     PerKey => PerKey { key, max_running }
     Alerts => Rule { notify, late: late_ms, slow: (slow_ms, is_slow_auto) with SLOW, expect_every: expect_every_ms }
     ClusterAlerts => ClusterAlerts { notify, grace: grace_ms, heartbeat, heartbeat_every: heartbeat_every_ms }

@@ -75,6 +75,7 @@ tagged! {
         2 => Deadline {},
         3 => Shutdown {},
         5 => LeaseLost {},
+        6 => Unstarted {},
     }
     encode {
         Self::Own => pb::Exit::default(),

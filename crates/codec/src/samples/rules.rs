@@ -34,7 +34,10 @@ fn rules() -> Vec<Rule> {
         Rule::Notifier("ops".into(), notifier),
         Rule::Pool("database".into(), own),
         Rule::Default("studio".into(), notify.clone()),
-        Rule::Limits("mix".into(), ActionLimits { own, per_key, uses: ["database".into()].into() }),
+        Rule::Limits(
+            "mix".into(),
+            ActionLimits { own, per_key, uses: ["database".into()].into(), prefetch: None },
+        ),
         Rule::Alerts(Subject::Action("mix".into()), Alerts::default()),
         Rule::Alerts(weekly(), Alerts { notify, late, slow: slow.map(Slow::After), expect_every }),
         Rule::Alerts(Subject::Check("old".into()), Alerts::default()),

@@ -41,6 +41,7 @@ fn of_event(event: &Event) -> usize {
         | Event::WorkerReturned(job)
         | Event::Resurrected(job)
         | Event::Snoozed(job)
+        | Event::Requeued(job)
         | Event::AwaitsChildren(job)
         | Event::Ended(job) => of_job(job),
         Event::LinesAppended { job, first: _, lines } => {
@@ -128,6 +129,7 @@ fn of_job(job: &Job) -> usize {
         submitted_by: _,
         trace,
         snoozed_until: _,
+        series: _,
         cron: _,
         scheduled: _,
         alarm: _,

@@ -181,6 +181,7 @@ fn final_cause(exit: &Exit) -> Option<ExitCause> {
         ExitCause::NoRetry
         | ExitCause::BadResult(_)
         | ExitCause::Snooze(_)
+        | ExitCause::Unstarted
         | ExitCause::Canceled
         | ExitCause::Shutdown
         | ExitCause::LeaseLost => None,

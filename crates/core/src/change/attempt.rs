@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{consequence, ending, notify};
+use crate::change::{consequence, ending, notify, series};
 use crate::record::{
     AttemptEnd, Ending, Event, Events, Job, JobId, Notification, Occasion, OnWorkerLoss, Span,
     Status, limits,
@@ -40,16 +40,32 @@ impl Loss {
 /// Ends the current attempt of a job and releases its capacity. Returns `None` if the job is not running.
 pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Option<Arc<Job>> {
     let (now, job) = (state.now, state.jobs.get(&id)?);
-    let (holder, need) = (job.running_attempt()?.worker, job.need());
+    let (holder, need) = (job.running_attempt()?.worker, job.held_capacity());
+    let place = job.extra().series;
+    let is_lost = matches!(end, AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown);
     state.change_worker(holder, |worker| {
         worker.runs.remove(&id);
         worker.capacity_in_use.release(&need);
     });
-    Some(state.change(id, |job| {
+    let job = state.change(id, |job| {
         job.end_attempt(now, end);
         job.extra_mut().token = None;
         job.extra_mut().submits.clear();
-    }))
+    });
+    series::pass_slot(state, place, !is_lost);
+    Some(job)
+}
+
+/// Requeues a job that its worker has not started. Only a job of a series gets its attempt back.
+pub(crate) fn give_back(state: &mut State, events: &mut Events, id: JobId) {
+    let Some(job) = state.jobs.get(&id) else { return };
+    if job.extra().series.is_some_and(|place| Some(place.first) != job.lease())
+        && !job.has_used_lease()
+    {
+        series::take_back(state, events, id, Status::Waiting);
+    } else {
+        lose(state, events, id, Loss::Shutdown);
+    }
 }
 
 /// Ends the attempt of a job that has asked to run again after `delay`. It keeps its retries and its children.
@@ -77,6 +93,9 @@ pub(crate) fn snooze(state: &mut State, events: &mut Events, id: JobId, delay: S
 
 /// Removes one run from its worker. The job either ends or becomes claimable again.
 pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
+    if state.jobs.get(&id).is_some_and(|job| job.is_prefetched()) {
+        return series::take_back(state, events, id, loss.status());
+    }
     let Some(job) = end_run(state, id, loss.attempt_end()) else { return };
     let worker = job.extra().worker.filter(|_| loss != Loss::Shutdown);
     let what = if loss == Loss::Outage { "lost its lease" } else { "died" };

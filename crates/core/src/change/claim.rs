@@ -1,9 +1,12 @@
 //! Handles claims: a worker asks for jobs, and the state machine chooses them.
 
+use std::collections::VecDeque;
+use std::sync::Arc;
+
 use crate::change::{consequence, disconnect, ending, workflow};
 use crate::record::{
-    Answer, Attempt, Epoch, Event, Events, Exemption, JobId, LeaseId, Level, Refusal, Reply,
-    Status, Worker, WorkerId, limits,
+    Alarm, Answer, Attempt, Epoch, Event, Events, Exemption, Job, JobId, LeaseId, Level, Refusal,
+    Reply, SeriesPlace, Status, Worker, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -56,38 +59,81 @@ fn lease(
     let host = worker.host().filter(|_| state.level >= Level::SIXTH).unwrap_or_default().to_owned();
     let has_timeout = picked.iter().any(|(_, traits)| traits.disconnect_timeout.is_some());
     disconnect::count_claim(state, id, has_timeout);
-    let mut count = 0;
+    let (before, mut firsts) = (state.last_lease, Vec::new());
     for (job, traits) in &picked {
         if !may_start(state, events, *job, id) {
             continue;
         }
-        count += 1;
-        state.last_lease = LeaseId(state.last_lease.0 + 1);
-        let (lease, now) = (state.last_lease, state.now);
-        let job = state.change(*job, |job| {
-            job.set_status(Status::Running, now);
-            job.begin_attempt(Attempt {
-                number: job.extra().attempt_count + 1,
-                worker: id,
-                host: host.clone(),
-                epoch,
-                lease,
-                traits: *traits,
-                started_at: now,
-                end: None,
-                usage: None,
-            });
-        });
-        state.change_worker(id, |worker| {
-            worker.runs.insert(job.id, lease);
-            worker.capacity_in_use.take(&job.need());
-        });
-        state.limiters.count_start(&job.spec.action, now);
-        state.teams.record_turn(&job.spec.action, lease);
-        state.record_last_worker(&job.spec.action, id);
-        events.push(Event::Claimed(job));
+        let attempt = Attempt {
+            number: 0,
+            worker: id,
+            host: host.clone(),
+            epoch,
+            lease: LeaseId::default(),
+            traits: *traits,
+            started_at: state.now,
+            end: None,
+            usage: None,
+        };
+        firsts.push(grant(state, events, *job, attempt, None));
     }
-    Ok(Reply::Claimed { count })
+    prefetch(state, events, id, &firsts);
+    Ok(Reply::Claimed { count: u32::try_from(state.last_lease.0 - before.0).unwrap_or(u32::MAX) })
+}
+
+/// Gives a job the next lease, with the other values of `attempt`.
+fn grant(
+    state: &mut State,
+    events: &mut Events,
+    job: JobId,
+    attempt: Attempt,
+    series: Option<SeriesPlace>,
+) -> Arc<Job> {
+    state.last_lease = LeaseId(state.last_lease.0 + 1);
+    let (id, lease, now) = (attempt.worker, state.last_lease, state.now);
+    let job = state.change(job, |job| {
+        job.set_status(Status::Running, now);
+        job.begin_attempt(Attempt { number: job.extra().attempt_count + 1, lease, ..attempt });
+        if series.is_some() {
+            (job.extra_mut().series, job.extra_mut().alarm) = (series, Alarm::Off);
+        }
+    });
+    state.change_worker(id, |worker| {
+        worker.runs.insert(job.id, lease);
+        worker.capacity_in_use.take(&job.held_capacity());
+    });
+    state.limiters.count_start(&job.spec.action, now);
+    state.teams.record_turn(&job.spec.action, lease);
+    state.record_last_worker(&job.spec.action, id);
+    events.push(Event::Claimed(Arc::clone(&job)));
+    job
+}
+
+/// Adds a series to each claimed job that may have one. The series take turns, so jobs start about in queue order.
+fn prefetch(state: &mut State, events: &mut Events, worker: WorkerId, firsts: &[Arc<Job>]) {
+    let counts =
+        firsts.iter().filter_map(|job| Some((job, state.prefetch_count(job, firsts.len())?)));
+    let mut open: VecDeque<_> = counts.filter(|(_, count)| *count > 0).collect();
+    let leases = state.workers.get(&worker).map_or(0, |worker| worker.runs.len());
+    let in_claim =
+        usize::try_from(limits::CLAIM_MAX).unwrap_or(usize::MAX).saturating_sub(firsts.len());
+    for _ in 0..in_claim.min(SeriesPlace::WORKER_LEASES_MAX.saturating_sub(leases)) {
+        let Some((first, count)) = open.pop_front() else { return };
+        let Some((next, attempt)) = state.next_to_prefetch(first).zip(first.running_attempt())
+        else {
+            continue;
+        };
+        if !may_start(state, events, next, worker) {
+            continue;
+        }
+        let place = SeriesPlace { first: attempt.lease, has_slot: true, is_prefetched: false };
+        if state.series.next_in(place.first).is_none() {
+            state.change(first.id, |job| job.extra_mut().series = Some(place));
+        }
+        let behind = SeriesPlace { has_slot: false, is_prefetched: true, ..place };
+        grant(state, events, next, attempt.clone(), Some(behind));
+        open.extend((count > 1).then_some((first, count - 1)));
+    }
 }
 
 /// Checks whether a selected job can start, and cancels it if it has expired. The expiry of an earlier job of the same

@@ -30,7 +30,10 @@ pub(crate) fn finish(
             // An interrupted run is repeated, and the result comes from the next run.
             let is_cut_short = matches!(
                 run.exit.cause,
-                ExitCause::Shutdown | ExitCause::LeaseLost | ExitCause::Snooze(_)
+                ExitCause::Shutdown
+                    | ExitCause::LeaseLost
+                    | ExitCause::Unstarted
+                    | ExitCause::Snooze(_)
             );
             if let Some(result) = run.result.filter(|_| !is_cut_short) {
                 result_within_limits(&result, bytes_max)?;
@@ -77,6 +80,7 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit) {
         ExitCause::Deadline => AttemptEnd::DeadlineExceeded,
         ExitCause::Shutdown => return attempt::lose(state, events, id, Loss::Shutdown),
         ExitCause::LeaseLost => return attempt::lose(state, events, id, Loss::Outage),
+        ExitCause::Unstarted => return attempt::give_back(state, events, id),
         ExitCause::Snooze(delay) => return attempt::snooze(state, events, id, delay),
         ExitCause::CouldNotStart(reason) => AttemptEnd::CouldNotStart(truncated(reason)),
         ExitCause::BadResult(reason) => AttemptEnd::BadResult(truncated(reason)),

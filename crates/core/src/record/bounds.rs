@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionName, ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
-    DeclaredOffer, JobResult, JobSpec, Parameters, Profile, Refusal, Rule, TEAM_MEMBERS_MAX,
-    check_labels, limits,
+    DeclaredOffer, JobResult, JobSpec, Parameters, Profile, Refusal, Rule, SeriesPlace,
+    TEAM_MEMBERS_MAX, check_labels, limits,
 };
 
 pub(crate) fn at_most<N: Ord + TryInto<u64>>(
@@ -161,6 +161,7 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
         }
         Rule::Limits(_, all) => {
             at_most("number of limits in `uses`", all.uses.len(), limits::USES_MAX)?;
+            at_most("prefetch", all.prefetch.map_or(1, u32::from), SeriesPlace::JOBS_MAX)?;
             let Some(per_key) = &all.per_key else { return Ok(()) };
             at_most("number of parts in a key", per_key.key.len(), limits::KEY_PARTS_MAX)?;
             at_most("max_running_per_key", per_key.max_running.get(), limits::RUNNING_PER_KEY_MAX)

@@ -386,6 +386,8 @@ pub enum ExitCause {
     Shutdown,
     /// The worker killed it, or never started it, because the lease had lapsed.
     LeaseLost,
+    /// The worker gives back a prefetched job that it has not started.
+    Unstarted,
     /// The process could not be started, for the given reason.
     CouldNotStart(String),
 }

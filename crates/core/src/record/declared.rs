@@ -94,6 +94,9 @@ impl DeclaredChange {
             }
             Self::PutAction { offer, .. } if offer.placement.is_some() => Level::FIFTH,
             Self::PutCron(new) => new.needs_level(),
+            Self::PutRule(rule) if matches!(&**rule, Rule::Limits(_, all) if all.prefetch.is_some()) => {
+                Level::SEVENTH
+            }
             Self::PutRule(rule) if matches!(&**rule, Rule::Team(_, team) if !team.quotas.is_empty()) => {
                 Level::SEVENTH
             }

@@ -33,6 +33,8 @@ pub enum Event {
     Resurrected(Arc<Job>),
     /// The job's process asked to run again later, and the job is waiting.
     Snoozed(Arc<Job>),
+    /// A worker gave back a prefetched job, which is waiting again and has no attempt.
+    Requeued(Arc<Job>),
     /// The job has no run and will not start another. It finishes when its last child does.
     AwaitsChildren(Arc<Job>),
     /// The job finished and moved from the state to history.
@@ -149,6 +151,7 @@ impl Event {
             Self::WorkerReturned(job) => ("job_worker_returned", Topic::Job(job)),
             Self::Resurrected(job) => ("job_resurrected", Topic::Job(job)),
             Self::Snoozed(job) => ("job_snoozed", Topic::Job(job)),
+            Self::Requeued(job) => ("job_requeued", Topic::Job(job)),
             Self::AwaitsChildren(job) => ("job_awaits_children", Topic::Job(job)),
             Self::Ended(job) if job.status == Status::Deleted => ("job_deleted", Topic::Job(job)),
             Self::Ended(job) if job.extra().is_expired => ("job_expired", Topic::Job(job)),

@@ -292,7 +292,7 @@ impl Job {
 
     /// Checks whether the job counts against the limits of its action.
     pub(crate) fn holds_slot(&self) -> bool {
-        self.running_attempt().is_some() || self.is_started_workflow()
+        self.running_attempt().is_some() && !self.shares_slot() || self.is_started_workflow()
     }
 
     /// Checks whether the job is one of the running jobs of its action. A fan-out only shares the action of its items.

@@ -8,8 +8,8 @@ use crate::record::bounds::count;
 use crate::record::{
     ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
     DefaultedFields, Ending, Epoch, Flow, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss,
-    Parameters, Policy, ReportedProgress, ScheduledTime, Span, Status, Timeout, Timestamp,
-    TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
+    Parameters, Policy, ReportedProgress, ScheduledTime, SeriesPlace, Span, Status, Timeout,
+    Timestamp, TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
 };
 
 /// The submitter's description of the work to run.
@@ -86,6 +86,8 @@ pub struct JobExtra {
     pub attempt_count: u32,
     /// All attempts, oldest first, at most [`ATTEMPTS_MAX`](crate::limits::ATTEMPTS_MAX).
     pub attempts: Vec<Attempt>,
+    /// Its place in a series, while it has a lease as part of one.
+    pub series: Option<SeriesPlace>,
     /// The number of output lines over all attempts.
     pub line_count: u64,
     /// The size of its output and, once it has finished, of its record. Only the jobs of teams count this.
@@ -145,6 +147,7 @@ impl JobExtra {
         reclaims: 0,
         attempt_count: 0,
         attempts: Vec::new(),
+        series: None,
         line_count: 0,
         stored_bytes: 0,
         disowned_lease: None,
@@ -466,6 +469,7 @@ impl Job {
     pub(crate) fn end_attempt(&mut self, now: Timestamp, end: AttemptEnd) {
         let id = self.id;
         self.extra_mut().alarm = Alarm::Off;
+        self.extra_mut().series = None;
         if let Some(attempt) = self.extra_mut().attempts.last_mut() {
             assert!(attempt.end.is_none(), "job {id}: its attempt ended twice");
             attempt.end = Some((now, end));

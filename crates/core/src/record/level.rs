@@ -27,7 +27,7 @@ pub const LEVELS: &[&str] = &[
      scheduled times and backfills, and alerts about the cluster",
     "a budget for the work of one entry, limits on what workflows hold, resetting log time, claims \
      of busy workers, ticks that wait, jobs that leave background processes, the periods of schedules, \
-     follow-up jobs, retry control, delays, `unique_until`, trace contexts, \
+     follow-up jobs, retry control, delays, `unique_until`, trace contexts, `prefetch`, \
      quotas of teams, tags, workspaces, `wait_for`, runs of one step, preloading, scheduled backups, \
      repairs of resumed runs, `none_failed`, and offsets and formats of scheduled times",
 ];

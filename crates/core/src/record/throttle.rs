@@ -32,6 +32,8 @@ pub struct ActionLimits {
     pub per_key: Option<PerKey>,
     /// The names of the shared limits that it uses.
     pub uses: BTreeSet<String>,
+    /// The most jobs that a worker holds in one slot. Needs feature level 7.
+    pub prefetch: Option<NonZeroU32>,
 }
 
 /// A concurrency limit per key, such as a customer or host that is given in a job's parameters.

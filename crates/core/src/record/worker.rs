@@ -189,9 +189,9 @@ impl Worker {
         self.status == WorkerStatus::Running && self.is_confirmed && !self.is_revoked()
     }
 
-    /// Checks whether it is running fewer jobs than its maximum.
-    pub(crate) fn has_free_space(&self) -> bool {
-        let runs = u32::try_from(self.runs.len()).unwrap_or(u32::MAX);
+    /// Checks whether it can run more than `runs` jobs at once.
+    pub(crate) fn has_free_space(&self, runs: usize) -> bool {
+        let runs = u32::try_from(runs).unwrap_or(u32::MAX);
         self.profile.as_ref().is_none_or(|profile| runs < profile.runs_max)
     }
 

@@ -32,6 +32,8 @@ pub enum Violation {
     DeadHolder(WorkerId),
     #[error("the capacity in use on worker {0} does not match its running jobs")]
     Capacity(WorkerId),
+    #[error("a series of prefetched jobs does not hold exactly one slot, or is not indexed")]
+    Series,
     /// The last attempt is open although the job is not running, or the reverse.
     #[error("the last attempt of job {0} does not match its status {1}")]
     Attempt(JobId, Status),
@@ -140,6 +142,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
         return Err(Violation::Paused { paused: state.paused.len() });
     }
     state.workers.keys().try_for_each(|id| check_worker(state, *id))?;
+    if !state.series_are_valid() {
+        return Err(Violation::Series);
+    }
     check_family(state)?;
     if let Some(job) = state.invalid_flow().or_else(|| state.overlooked_run()) {
         return Err(Violation::Flow(job));
@@ -354,7 +359,7 @@ fn check_worker(state: &State, id: WorkerId) -> Result<(), Violation> {
     let mut in_use = CapacityMap::default();
     for (job, lease) in &worker.runs {
         match state.jobs.get(job) {
-            Some(job) if job.lease() == Some(*lease) => in_use.take(&job.need()),
+            Some(job) if job.lease() == Some(*lease) => in_use.take(&job.held_capacity()),
             Some(_) | None => return Err(Violation::WorkerWithoutRun(id, *job, *lease)),
         }
     }

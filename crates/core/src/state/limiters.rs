@@ -108,6 +108,11 @@ impl Limiters {
         self.of_action.contains_key(action)
     }
 
+    /// Returns the action's own limit and the shared ones that it uses.
+    pub(crate) fn limits_of(&self, action: &str) -> impl Iterator<Item = Limit> {
+        self.of(action).iter().filter_map(|at| Some(self.all.get(at)?.limit))
+    }
+
     /// Returns the wait reason from the first of these limiters that admits no further job.
     pub(crate) fn closed(
         &self,

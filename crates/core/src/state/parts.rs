@@ -219,6 +219,7 @@ impl State {
         }
         self.index.insert(&job);
         self.flows.insert(&job);
+        self.series.update(None, &job);
         if job.is_claimable() {
             self.enqueue(&job);
         }

@@ -54,7 +54,7 @@ impl State {
             other.id != worker.id
                 && other.is_ready()
                 && other.draining.is_none()
-                && other.has_free_space()
+                && other.has_free_space(self.slots_used(other))
                 && other.saturated_at(self.now).is_none()
                 && other.fits(&shape.need)
                 && shape.selects(other)
@@ -64,10 +64,13 @@ impl State {
         match self.preference(shape.placement.as_deref(), action) {
             None => false,
             Some(Prefer::Spread) => {
-                runs > 0 && self.workers().any(|other| other.runs.len() < runs && could_take(other))
+                runs > 0
+                    && self
+                        .workers()
+                        .any(|other| self.slots_used(other) < runs && could_take(other))
             }
             Some(Prefer::Pack) => {
-                self.workers().any(|other| other.runs.len() > runs && could_take(other))
+                self.workers().any(|other| self.slots_used(other) > runs && could_take(other))
             }
             Some(Prefer::Same) => {
                 let last = self.preferences.last_workers.get(action);

@@ -132,6 +132,16 @@ impl Queue {
         }
     }
 
+    /// Counts a job that takes over the slot of its series against a per-key limit that was added after its claim.
+    pub(crate) fn inherit_slot(&mut self, job: &Job) {
+        if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
+            keyed.add_run(
+                self.shapes.get_mut(&job.spec.action).unwrap_or(&mut WaitingLines::new()),
+                job,
+            );
+        }
+    }
+
     /// Rebuilds an action's subqueues for a new per-key limit. `jobs` are its live jobs, except those
     /// scheduled for later.
     pub(crate) fn set_per_key<'a>(

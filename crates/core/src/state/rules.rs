@@ -251,5 +251,6 @@ fn sender_limits() -> ActionLimits {
         own: Limit { max_running: NonZeroU32::new(limits::SENDING_MAX), rate: None },
         per_key: Some(PerKey { key, max_running: NonZeroU32::MIN }),
         uses: BTreeSet::new(),
+        prefetch: None,
     }
 }

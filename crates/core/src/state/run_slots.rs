@@ -26,7 +26,7 @@ impl State {
         selected: Selected,
     ) -> bool {
         let Some(team) = self.team_with_quotas(action) else { return false };
-        let Some(free) = free_slots(worker) else { return false };
+        let Some(free) = free_slots(self, worker) else { return false };
         let free = free.saturating_sub(count(selected.all));
         let reserved =
             (free + self.teams.runs_on(worker.id, team) + selected.of_team) / RESERVE_DIVISOR;
@@ -38,7 +38,7 @@ impl State {
     /// Returns a team's use of a worker's slots, if the worker has reported their number.
     pub fn run_slots_of(&self, worker: &Worker, team: &TeamName) -> Option<ReserveUse> {
         let used = self.teams.runs_on(worker.id, team);
-        let available = free_slots(worker)? + used;
+        let available = free_slots(self, worker)? + used;
         let reserved =
             if self.leaves_slots(worker, team) { available / RESERVE_DIVISOR } else { 0 };
         let reserve = TeamReserve::RunSlots.to_string();
@@ -52,7 +52,7 @@ impl State {
     }
 }
 
-fn free_slots(worker: &Worker) -> Option<u64> {
+fn free_slots(state: &State, worker: &Worker) -> Option<u64> {
     let max = worker.profile.as_ref().map(|it| it.runs_max).filter(|max| *max > 0)?;
-    Some(u64::from(max).saturating_sub(count(worker.runs.len())))
+    Some(u64::from(max).saturating_sub(count(state.slots_used(worker))))
 }

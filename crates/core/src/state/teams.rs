@@ -272,7 +272,7 @@ impl State {
             let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
             let running: BTreeSet<_> = runs.collect();
             for job in running.into_iter().filter_map(|id| self.jobs.get(id)).map(Arc::as_ref) {
-                teams.count(&job.spec.action, Some(false), Some(job.running_attempt().is_some()));
+                teams.count(&job.spec.action, Some(false), Some(lease_holder(job).is_some()));
                 teams.move_run(&job.spec.action, None, lease_holder(job));
             }
         }
@@ -285,6 +285,7 @@ impl State {
     }
 }
 
+/// Returns the worker on which the job has a slot. The other jobs of a series count as waiting.
 pub(super) fn lease_holder(job: &Job) -> Option<WorkerId> {
-    job.running_attempt().map(|attempt| attempt.worker)
+    job.running_attempt().filter(|_| !job.shares_slot()).map(|attempt| attempt.worker)
 }

@@ -31,6 +31,7 @@ mod rules;
 mod saturated;
 mod scheduled;
 mod secrets;
+mod series;
 mod snoozes;
 mod teams;
 mod throttled;

@@ -4,13 +4,14 @@ use std::num::NonZeroU32;
 
 use serde::Deserialize;
 use stint_core::{
-    ActionLimits, Alerts, Limit, Mismatch, Notification, Notifier, Occasion, Parameters, PerKey,
-    Rate, Rule, SENDER_PREFIX, Slow, check_environment, limits,
+    ActionLimits, Alerts, Limit, Mismatch, Notification, Notifier, Occasion, OnWorkerLoss,
+    Parameters, PerKey, Rate, Rule, SENDER_PREFIX, SeriesPlace, Slow, check_environment, limits,
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::tables::{Read, split_off, table};
+use crate::Action;
 use crate::error::KeyError;
 use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
 use crate::names::is_name;
@@ -34,6 +35,7 @@ pub(super) const ACTION_RULE_KEYS: &[&str] = &[
     "rate",
     "burst",
     "uses",
+    "prefetch",
     "late",
     "slow",
     "expect_every",
@@ -54,6 +56,7 @@ schema::table! {
     max_running_per_key: Option<Spanned<Count>> =
         all.per_key.as_ref().filter(|it| it.max_running.get() > 1).map(|it| it.max_running.to_string()),
     uses: Option<Names<{ limits::USES_MAX }>> => uses,
+    prefetch: Option<Count> => prefetch,
     late: Option<Period>,
     slow: Option<SlowValue>,
     expect_every: Option<Period>,
@@ -123,13 +126,15 @@ pub(super) fn keys(rule: &Rule) -> String {
     keys.into_text()
 }
 
-/// Parses the [`ACTION_RULE_KEYS`].
+/// Parses the [`ACTION_RULE_KEYS`]. `action` is the definition in the same table, if any.
 pub(super) fn of_action(
     path: &str,
+    action: Option<&Action>,
     value: Spanned<DeValue<'_>>,
     errors: &mut Vec<KeyError>,
 ) -> Option<(ActionLimits, Alerts)> {
     let has_key = value.get_ref().get("concurrency_key").is_some();
+    let prefetch = value.get_ref().get("prefetch").map(Spanned::span);
     check_burst_has_rate(path, &value, errors);
     let mut raw = table::<ActionTable>(path, value, errors)?.value;
     if let Some(count) = &raw.max_running_per_key {
@@ -150,7 +155,28 @@ pub(super) fn of_action(
     let per_key = raw.concurrency_key.take().map(|key| PerKey { key: key.0, max_running });
     let mut limits = raw.read(ActionLimits { per_key, ..ActionLimits::default() });
     limits.own = with_burst(limits.own, burst);
+    limits.prefetch.take_if(|count| count.get() == 1);
+    if let Some((place, what)) = prefetch.zip(prefetch_problem(&limits, action)) {
+        errors.push(KeyError::new(&place, &format!("{path}.prefetch: {what}")));
+    }
     Some((limits, alerts.read(Alerts::default())))
+}
+
+/// Returns why an action cannot have its `prefetch`.
+fn prefetch_problem(limits: &ActionLimits, action: Option<&Action>) -> Option<String> {
+    let (found, most) = (limits.prefetch?.get(), SeriesPlace::JOBS_MAX);
+    let conflict = if limits.own.rate.is_some() {
+        "`rate`, because the worker decides when a prefetched job starts"
+    } else if limits.per_key.is_some() {
+        "`concurrency_key`, because jobs with different keys would share a slot"
+    } else if action.is_some_and(|it| it.traits.on_worker_loss == OnWorkerLoss::Abandon) {
+        "`on_worker_loss = \"abandon\"`, because it is unknown which jobs a lost worker has started"
+    } else if action.is_some_and(|it| it.workflow.is_some()) {
+        "`steps`, because no worker runs a workflow itself"
+    } else {
+        return (found > most).then(|| format!("{found} is out of range: expected 1 to {most}"));
+    };
+    Some(format!("cannot be combined with {conflict}: remove one of them"))
 }
 
 /// Parses a `[limits.NAME]` table.

@@ -36,6 +36,11 @@ impl Batch {
         for (index, job) in jobs.into_iter().enumerate() {
             all.push(read(job).map_err(|error| error.in_batch(index))?);
         }
+        if let Some(index) = all.iter().position(|job| !job.wait.is_zero()) {
+            let reason =
+                "a job in a batch cannot have it; pass the returned ids to POST /jobs/wait";
+            return Err(ApiError::invalid_value("wait", reason.to_owned()).in_batch(index));
+        }
         Ok(Self { jobs: all, key: None })
     }
 

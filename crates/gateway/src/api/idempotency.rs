@@ -92,6 +92,23 @@ impl Api {
         if let Some(job) = self.replica.job(new.id).await.map_err(ApiError::from_read_error)? {
             return match_existing(job, &new);
         }
+        self.propose_once(caller, new).await
+    }
+
+    /// Like [`Self::submit_once`], but the leader saves the read barrier for a key that it does not know. The state
+    /// still detects a job from the entries that the leader has yet to apply.
+    pub(super) async fn submit_once_quickly(
+        &self,
+        caller: &Caller,
+        new: NewJob,
+    ) -> Result<Arc<Job>, ApiError> {
+        if self.replica.is_leader() && matches!(self.replica.applied_job(new.id).await, Ok(None)) {
+            return self.propose_once(caller, new).await;
+        }
+        self.submit_once(caller, new).await
+    }
+
+    async fn propose_once(&self, caller: &Caller, new: NewJob) -> Result<Arc<Job>, ApiError> {
         let reply = self.propose(caller, Command::Submit(new.clone())).await;
         match reply.map_err(|error| ApiError::from_submit_error(error, new.id))? {
             // A different id means that an existing job has the same unique key. The same id may come from a

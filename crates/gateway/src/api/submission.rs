@@ -1,6 +1,7 @@
 //! Validates a request to run a job, and turns it into the job to propose.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use stint_core::limits::TRACE_STATE_BYTES_MAX;
 use stint_core::{
@@ -10,7 +11,7 @@ use stint_core::{
 use stint_proto::v0;
 use stint_trace::TraceParent;
 
-use super::{ApiError, Caller, IdempotencyKey, after};
+use super::{ApiError, Caller, IdempotencyKey, after, wait_time};
 use crate::parse;
 
 /// A request to run a job.
@@ -30,6 +31,8 @@ pub(crate) struct Submission {
     /// The only step of the workflow to run.
     pub(crate) only: Option<String>,
     pub(crate) key: Option<IdempotencyKey>,
+    /// How long the response waits for the job to finish.
+    pub(crate) wait: Duration,
 }
 
 impl Submission {
@@ -73,7 +76,8 @@ impl Submission {
                 "it cannot be combined with `after`".to_owned(),
             ));
         }
-        Ok(Self { spec, retries, scheduled_at, delay, trace, policy, after, only, key })
+        let wait = wait_time(&request.wait)?;
+        Ok(Self { spec, retries, scheduled_at, delay, trace, policy, after, only, key, wait })
     }
 
     /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
@@ -84,7 +88,18 @@ impl Submission {
         generated: u64,
         level: Level,
     ) -> NewJob {
-        let Self { spec, retries, scheduled_at, delay, trace, policy, after, only, key: _ } = self;
+        let Self {
+            spec,
+            retries,
+            scheduled_at,
+            delay,
+            trace,
+            policy,
+            after,
+            only,
+            key: _,
+            wait: _,
+        } = self;
         let trace = trace.or_else(|| Some(trace_context(caller.context.trace?, "")));
         // Instrumented clients send a context unasked, so it must not fail their submissions during an upgrade.
         let trace = trace.filter(|_| level >= Level::SEVENTH);

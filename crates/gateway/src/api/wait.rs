@@ -1,4 +1,4 @@
-//! Waits for jobs to finish: for one in `GetJob`, and for many in `WaitJobs`.
+//! Waits for jobs to finish: for one in `GetJob` and `SubmitJob`, and for many in `WaitJobs`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -79,7 +79,7 @@ pub(crate) struct WaitReader {
     _permits: (StreamPermits, QuotaPermit),
 }
 
-/// Parses the `wait` of `GetJob`. Zero means no wait.
+/// Parses the `wait` of a request. Zero means no wait.
 pub(crate) fn wait_time(text: &str) -> Result<Duration, ApiError> {
     let time = parse::timeout("wait", text)?.map_or(Duration::ZERO, |time| time.span().into());
     if time > limits::WAIT_MAX {
@@ -104,13 +104,7 @@ impl Api {
         let end = Instant::now() + time;
         let finished = async {
             let awaited = vec![Awaited::new(String::new(), id)];
-            let mut reader = self.wait_jobs(caller, awaited, false).await?;
-            while let Some(mut batch) = reader.next().await? {
-                if let Some(waited) = batch.pop() {
-                    return Ok(waited.job);
-                }
-            }
-            Ok::<_, ApiError>(None)
+            self.wait_jobs(caller, awaited, false).await?.only_job().await
         };
         match tokio::time::timeout_at(end, finished).await {
             Ok(Ok(Some(view))) => Ok(view),
@@ -123,8 +117,45 @@ impl Api {
         }
     }
 
+    /// Like [`Self::get_job_when_finished`], for a job that this request has submitted. If the wait fails, it returns
+    /// `submitted`, because an error could make the client submit the job again.
+    pub(crate) async fn wait_for_submitted(
+        self: &Arc<Self>,
+        caller: &Caller,
+        submitted: JobView,
+        time: Duration,
+    ) -> JobView {
+        let id = submitted.job.id;
+        let latest = async {
+            self.authorize(caller, Operation::GetJob, Resource::Job(id)).await.ok()?;
+            if self.replica.with_state(|state| state.job(id).is_none()) {
+                return self.get_job_when_finished(caller, id, time).await.ok();
+            }
+            // This replica has applied the submission, so it sees the end without a read barrier.
+            let reader =
+                self.wait_reader(caller, vec![Awaited::new(String::new(), id)], false).ok()?;
+            match tokio::time::timeout(time, reader.only_job()).await {
+                Ok(finished) => finished.ok()?,
+                Err(_) => self.get_job(caller, id).await.ok(),
+            }
+        };
+        let is_existing = submitted.is_existing;
+        latest.await.map_or(submitted, |view| JobView { is_existing, ..view })
+    }
+
     /// Starts to wait for jobs, after this replica has caught up with the log.
     pub(crate) async fn wait_jobs(
+        self: &Arc<Self>,
+        caller: &Caller,
+        awaited: Vec<Awaited>,
+        follows_retries: bool,
+    ) -> Result<WaitReader, ApiError> {
+        let reader = self.wait_reader(caller, awaited, follows_retries)?;
+        self.barrier().await?;
+        Ok(reader)
+    }
+
+    fn wait_reader(
         self: &Arc<Self>,
         caller: &Caller,
         awaited: Vec<Awaited>,
@@ -138,7 +169,6 @@ impl Api {
                 limits::AWAITED_JOBS_MAX
             ))
         })?;
-        self.barrier().await?;
         let (signal, signals) = mpsc::unbounded_channel();
         Ok(WaitReader {
             api: Arc::clone(self),
@@ -164,6 +194,16 @@ impl WaitReader {
         }
         let (api, caller) = (Arc::clone(&self.api), self.caller.clone());
         api.while_authorized(&caller, self.next_batch()).await.map(Some)
+    }
+
+    /// Returns the finished job of a wait for one id, or `None` if it does not exist.
+    async fn only_job(mut self) -> Result<Option<JobView>, ApiError> {
+        while let Some(mut batch) = self.next().await? {
+            if let Some(waited) = batch.pop() {
+                return Ok(waited.job);
+            }
+        }
+        Ok(None)
     }
 
     async fn next_batch(&mut self) -> Result<Vec<Waited>, ApiError> {

@@ -16,10 +16,16 @@ impl Call {
 
     pub(crate) async fn submit_job(&self, request: Submission) -> Result<v0::Job> {
         let (api, caller) = self.authorize(Resource::Action(&request.spec.action)).await?;
-        if request.after.is_some() {
-            return Ok(shape::job(&Box::pin(api.submit_job_after(caller, request)).await?));
+        let wait = request.wait;
+        let mut view = if request.after.is_some() {
+            Box::pin(api.submit_job_after(caller, request)).await?
+        } else {
+            api.submit_job(caller, request).await?
+        };
+        if !wait.is_zero() && !view.job.is_finished() {
+            view = Box::pin(api.wait_for_submitted(caller, view, wait)).await;
         }
-        Ok(shape::job(&api.submit_job(caller, request).await?))
+        Ok(shape::job(&view))
     }
 
     pub(crate) async fn submit_jobs(&self, request: Batch) -> Result<v0::SubmitJobsResponse> {

@@ -47,6 +47,7 @@ impl Location {
         } else if method == Method::GET
             || operation == Operation::CancelJob
             || operation == Operation::DeleteSecret
+            || operation == Operation::SubmitJob && name == "wait"
             || name == "name" && path.starts_with("/crons/{id}")
         {
             // An action can have several crons, so `name` completes the path's id.

@@ -7,6 +7,7 @@
 //!
 //! Under a limit of four, the first of four short jobs would still take a commit for itself, and the others would wait
 //! for it. So its result waits a moment, and all four share one commit.
+//! A result from the middle of a series frees no slot, so it waits longer and takes no claim with it.
 
 use stint_core::{Command, Exemption};
 use stint_failpoint::failpoint;
@@ -16,7 +17,7 @@ use tokio::time::Instant;
 use super::Agent;
 use super::phase::Phase;
 use super::proposals::{Proposal, ProposalResult};
-use crate::limits::{CLAIM_STREAK_MAX, RESULT_DELAY_MAX};
+use crate::limits::{CLAIM_STREAK_MAX, RESULT_DELAY_MAX, SERIES_RESULT_DELAY_MAX};
 
 /// The worker's share of the waiting jobs, according to an offer.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +37,8 @@ pub(super) struct LastClaim {
     /// The number of jobs in the reply, which can overtake the updates that carry them.
     granted: u32,
     received: u32,
+    /// The number of received jobs that need no slot of their own.
+    prefetched: u32,
     /// Whether jobs of the same action were still waiting after the claim.
     has_backlog: bool,
     /// Whether that was so after the claim before it.
@@ -49,7 +52,8 @@ impl LastClaim {
         self.granted = granted;
     }
 
-    pub(super) fn on_job(&mut self, has_backlog: bool) {
+    pub(super) fn on_job(&mut self, has_backlog: bool, is_prefetched: bool) {
+        self.prefetched += u32::from(is_prefetched);
         self.received = self.received.saturating_add(1);
         self.has_backlog |= has_backlog;
     }
@@ -89,9 +93,13 @@ impl Agent {
     /// Returns whether results should wait for other short runs, and records when that wait ends.
     pub(super) fn delays_results(&mut self, now: Instant) -> bool {
         let last = &self.in_flight.last_claim;
-        let is_limited = last.has_backlog && last.received < last.max;
-        let due = self.in_flight.results_due.unwrap_or(now + RESULT_DELAY_MAX);
-        let delays = is_limited && now < due && self.inventory.expects_more_results(now);
+        let is_limited = last.has_backlog && last.received - last.prefetched < last.max;
+        let is_within_series = self.is_within_series();
+        let latest =
+            now + if is_within_series { SERIES_RESULT_DELAY_MAX } else { RESULT_DELAY_MAX };
+        let due = self.in_flight.results_due.map_or(latest, |due| due.min(latest));
+        let delays = now < due
+            && (is_within_series || is_limited && self.inventory.expects_more_results(now));
         self.in_flight.results_due = delays.then_some(due);
         delays
     }

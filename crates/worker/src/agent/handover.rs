@@ -232,6 +232,7 @@ impl Agent {
         let (epoch, runs) = (Epoch(worker.epoch), worker.runs.len());
         self.phase = Phase::Active(epoch);
         self.last_lease = LeaseId(worker.last_lease);
+        self.series.adopted_up_to = self.last_lease;
         self.pending_offer.number = worker.offer_number;
         self.renewed(worker.renewed_at.into());
         self.runs_to_sweep = self.context.records.run_ids()?;

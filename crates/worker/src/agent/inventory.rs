@@ -141,6 +141,11 @@ impl Inventory {
         self.running.keys().copied()
     }
 
+    /// Returns the leases of the queued results.
+    pub(crate) fn ended(&self) -> impl DoubleEndedIterator<Item = LeaseId> {
+        self.ended.iter().map(|run| run.lease)
+    }
+
     /// Returns the job that runs under `lease`.
     pub(crate) fn job(&self, lease: LeaseId) -> Option<JobId> {
         self.running.get(&lease).map(|run| run.job)

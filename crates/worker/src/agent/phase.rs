@@ -11,6 +11,7 @@ use stint_worker_api::renewal_wait;
 use tokio::time::Instant;
 
 use super::proposals::Proposal;
+use super::series::HeldSeries;
 use super::{Agent, InFlight, Search, SearchResult};
 use crate::limits::{
     BACKOFF_MAX, LEASE_MARGIN_DIVISOR, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX,
@@ -97,6 +98,7 @@ impl Agent {
         self.context.clear_pools();
         self.inventory.order_all(|orders| orders.is_lost = true);
         self.inventory.forget_all();
+        self.series = HeldSeries::default();
         self.disconnects.clear();
         self.proposals.abort_all();
         self.in_flight = InFlight::default();

@@ -38,6 +38,7 @@ impl Agent {
             return;
         }
         self.drain_deadline = None;
+        self.series.end_all(now);
         let runs = self.inventory.running().len();
         tracing::info!(runs, "the drain deadline has passed; stopping the remaining runs");
         let kill_at = now + self.config.drain_limit;

@@ -68,7 +68,7 @@ fn end_first_of_two(agent: &mut Agent, took: Duration, has_backlog: bool) -> (In
             RunId { lease: LeaseId(lease), ..RUN_ID },
             agent.runs.spawn(std::future::pending()).id(),
         );
-        agent.in_flight.last_claim.on_job(has_backlog);
+        agent.in_flight.last_claim.on_job(has_backlog, false);
         agent.inventory.begin(run_id, watch::channel(Orders::default()).0, task, true, start);
         task
     });

@@ -31,12 +31,18 @@ impl Agent {
         if self.delays_results(now) {
             return;
         }
+        let frees_slot = !self.is_within_series();
+        self.series.continued.clear();
         let Some(runs) = self.inventory.take_ended() else { return };
         self.in_flight.is_finish = true;
         let command = Command::Finish { worker: self.me, epoch, runs: runs.clone() };
         let finish =
             self.proposing(failpoint!("worker::work::finish"), Proposal::Finish(runs), command);
-        let claim = if self.continues_streak(now) { self.begin_claim(now, true) } else { None };
+        let claim = if frees_slot && self.continues_streak(now) {
+            self.begin_claim(now, true)
+        } else {
+            None
+        };
         let Some(claim) = claim else {
             self.proposals.spawn(async move { vec![finish.await] });
             return;
@@ -71,14 +77,23 @@ impl Agent {
             }
             Update::Claimed { job, is_notification, has_backlog } => {
                 if self.accept_claimed(&job) {
-                    self.in_flight.last_claim.on_job(has_backlog);
-                    self.start_job(&job, is_notification);
+                    let is_held = self.hold(&job, is_notification);
+                    self.in_flight.last_claim.on_job(has_backlog, is_held);
+                    if !is_held {
+                        self.start_job(&job, is_notification);
+                    }
                 }
             }
             Update::Canceled(lease) => {
+                if let Some(run_id) = self.series.remove(lease) {
+                    self.give_back(run_id);
+                }
                 self.inventory.order(lease, |orders| orders.is_canceled = true);
             }
-            Update::Lost(lease) => self.inventory.order(lease, |orders| orders.is_lost = true),
+            Update::Lost(lease) => {
+                self.series.remove(lease);
+                self.inventory.order(lease, |orders| orders.is_lost = true);
+            }
             Update::Declared => self.declared.invalidate(),
             Update::Upgraded => self.pending_offer.add(),
             Update::ClockAhead(minutes) => self.on_clock_skew(minutes),
@@ -90,6 +105,7 @@ impl Agent {
     fn reconcile(&mut self, epoch: Epoch, granted: &BTreeSet<LeaseId>) {
         (self.work_request, self.offered) = (None, None);
         self.in_flight.last_claim.forget();
+        self.series.end_all(Instant::now());
         self.declared.invalidate();
         if self.phase.epoch() != Some(epoch) {
             return;
@@ -118,6 +134,7 @@ impl Agent {
         self.context.roots.remove(ended.run_id.lease);
         if self.context.records.take_disk_failure() {
             self.load.admission.disk_failed(Instant::now());
+            self.series.end_all(Instant::now());
         }
         if self.phase == Phase::CleaningUp {
             // One search covers all leftovers once the last run has ended.
@@ -153,7 +170,7 @@ impl Agent {
         true
     }
 
-    fn start_job(&mut self, job: &Arc<Job>, is_notification: bool) {
+    pub(super) fn start_job(&mut self, job: &Arc<Job>, is_notification: bool) {
         let Some(attempt) = job.running_attempt() else { return };
         let run_id = RunId { lease: attempt.lease, job: job.id };
         if self.decline_if_expired(run_id) {
@@ -219,7 +236,7 @@ impl Agent {
     }
 
     /// Looks up an action by name. For a declared action, also returns the rule to check when it starts.
-    fn find_action(&self, name: &str) -> Option<(Arc<Action>, Option<Rule>)> {
+    pub(super) fn find_action(&self, name: &str) -> Option<(Arc<Action>, Option<Rule>)> {
         let local = self.actions.get(name).map(|action| (Arc::clone(action), None));
         local
             .or_else(|| Some((Arc::clone(self.declared.get(name)?), self.config.accepts.rule())))

@@ -84,6 +84,7 @@ class Client:
 
     submit = blocking(AsyncClient.submit)
     submit_all = blocking(AsyncClient.submit_all)
+    submit_and_wait = blocking(AsyncClient.submit_and_wait)
     job = blocking(AsyncClient.job)
     jobs = iterating(AsyncClient.jobs)
     cancel = blocking(AsyncClient.cancel)

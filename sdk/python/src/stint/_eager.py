@@ -128,6 +128,17 @@ class EagerClient(AsyncClient):
             job.parent._failed_children += 1
         return job._record
 
+    async def submit_and_wait(
+        self,
+        action: str,
+        parameters: Mapping[str, str] | None = None,
+        *,
+        timeout: float | None = None,
+        follow_retries: bool = False,
+        **options: Unpack[Submission],
+    ) -> v0.Job:
+        return await self.submit(action, parameters, **options)
+
     async def submit_all(
         self, action: str, parameters: Iterable[Mapping[str, str]], **options: Unpack[Submission]
     ) -> list[str]:

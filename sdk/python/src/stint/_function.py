@@ -74,6 +74,13 @@ class Function(Generic[P, R, C]):
         parameters = self.signature.parameters(*args, **kwargs)
         return self.handle_async((await self._async_client().submit(self.name, parameters, **self._options)).id)
 
+    def submit_and_wait(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Like `submit(...).result()`, but a short job takes one request."""
+        return run(self._submit_and_wait(self._blocking_client(), self.signature.parameters(*args, **kwargs)))
+
+    async def submit_and_wait_async(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return await self._submit_and_wait(self._async_client(), self.signature.parameters(*args, **kwargs))
+
     def submit_on_commit(self, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Submits a job when Django's default database commits, or at once outside a transaction."""
         from django.db import transaction
@@ -103,6 +110,11 @@ class Function(Generic[P, R, C]):
 
     def handle_async(self, id: str) -> AsyncHandle[R]:
         return AsyncHandle(id, self._async_client(), self.signature.result.decode)
+
+    async def _submit_and_wait(self, client: AsyncClient, parameters: Mapping[str, str]) -> R:
+        job = await client.submit_and_wait(self.name, parameters, follow_retries=True, **self._options)
+        handle: AsyncHandle[R] = AsyncHandle(job.id, client, self.signature.result.decode)
+        return await handle._result_of(job)
 
     def _blocking_client(self) -> AsyncClient:
         if isinstance(self._client, AsyncClient):

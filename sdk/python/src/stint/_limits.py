@@ -31,6 +31,8 @@ TRACEBACK_BYTES_MAX = 60 << 10
 PROBLEMS_MAX = 3
 # How long a replica holds a call for one job that has not finished. It is shorter than ATTEMPT_TIMEOUT.
 HOLD = 5.0
+# The same for a submission. It is short, because the caller does not have the job's id until then.
+SUBMIT_HOLD = 0.5
 # The number of held calls of one client. Further waiters poll, so that a connection's streams are never used up.
 HOLDS_MAX = 100
 # The number of ids in one wait stream, which is the API's limit.

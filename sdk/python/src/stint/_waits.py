@@ -3,9 +3,10 @@
 import asyncio
 import math
 import time
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing, suppress
 from itertools import islice
+from typing import Unpack
 
 from . import _limits as limits
 from . import errors, v0
@@ -13,6 +14,7 @@ from ._calls import Calls
 from ._failure import AttemptFailed
 from ._result import job_failed, read_referenced
 from ._settings import Replica
+from ._submission import Submission, submission
 from .v0 import rpc
 
 FINISHED = {"done", "error", "cancel", "deleted"}
@@ -47,12 +49,37 @@ class Deadline:
 
 
 class Waits(Calls):
+    async def submit_and_wait(
+        self,
+        action: str,
+        parameters: Mapping[str, str] | None = None,
+        *,
+        timeout: float | None = None,
+        follow_retries: bool = False,
+        **options: Unpack[Submission],
+    ) -> v0.Job:
+        """Combines `submit` and `wait`. A short job takes one request."""
+        deadline, request = Deadline(timeout), submission(action, parameters, options)
+        if is_held := self._holds.acquire(blocking=False):
+            request.wait = f"{int(min(limits.SUBMIT_HOLD, self._timeout / 4, deadline.remaining()) * 1000)}ms"
+        try:
+            job = await self.call(rpc.Jobs.SubmitJob, request)
+        finally:
+            if is_held:
+                self._holds.release()
+        if job.HasField("finished_at") and not (follow_retries and job.retried_by_id):
+            return job
+        return await self._wait(job.id, deadline, follow_retries)
+
     async def wait(self, id: str, *, timeout: float | None = None, follow_retries: bool = False) -> v0.Job:
         """Waits until the job finishes and returns it, or its last retry with `follow_retries`. Check its `status`.
 
         Raises `StillWaiting` after `timeout` seconds. With a timeout, it keeps waiting during a cluster outage.
         """
-        deadline, pause = Deadline(timeout), limits.BACKOFF_MIN
+        return await self._wait(id, Deadline(timeout), follow_retries)
+
+    async def _wait(self, id: str, deadline: Deadline, follow_retries: bool) -> v0.Job:
+        pause = limits.BACKOFF_MIN
         previous = None
         job, was_held = await self._get_when_finished(id, deadline, self._timeout)
         while True:
@@ -72,7 +99,7 @@ class Waits(Calls):
                 seconds = min(max(deadline.remaining(), limits.BACKOFF_MAX), self._timeout)
                 previous, (job, was_held) = job, await self._get_when_finished(id, deadline, seconds)
             except errors.Unreachable:
-                if timeout is None:
+                if deadline.timeout is None:
                     raise
                 if not deadline.remaining():
                     raise deadline.exceeded(job) from None

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{
-    ActionLimits, ActionName, Alerts, ClusterAlerts, Command, DeclaredChange, KeyPart, Level,
-    Limit, Notifier, Notify, Occasion, PerKey, Quota, Rate, Report, Role, Rule, RuleKey,
-    SENDER_PREFIX, Slow, Span, Subject, TEAM_MEMBERS_MAX, Team, limits,
+    ActionLimits, ActionName, Alerts, ClusterAlerts, Command, DeclaredChange, Job, KeyPart, Level,
+    Limit, NewJob, Notifier, Notify, Occasion, PerKey, Quota, Rate, Report, Role, Rule, RuleKey,
+    SENDER_PREFIX, SeriesPlace, Slow, Span, Subject, TEAM_MEMBERS_MAX, Team, limits,
 };
 
 use super::Generator;
@@ -50,8 +50,35 @@ impl Generator<'_> {
         });
         let mut changes: Vec<_> =
             uses.iter().map(|name| put(Rule::Pool(name.clone(), self.limit()))).collect();
-        changes.push(put(Rule::Limits(action, ActionLimits { own: self.limit(), per_key, uses })));
+        let prefetch =
+            self.uses(Feature::Prefetch, 2).then(|| self.positive(4, SeriesPlace::JOBS_MAX));
+        changes.push(put(Rule::Limits(
+            action,
+            ActionLimits { own: self.limit(), per_key, uses, prefetch },
+        )));
         changes
+    }
+
+    /// Gives an action `prefetch` and a backlog, and claims from it.
+    pub(super) fn claim_series(&mut self) {
+        // Only the cluster creates notifications.
+        let is_ordinary = |job: &Job| {
+            job.spec.parameters.as_ref().is_none_or(|all| !all.contains_key("notifier"))
+        };
+        let waiting =
+            self.pick(self.state().jobs().filter(|job| job.is_claimable() && is_ordinary(job)));
+        let spec = waiting.map_or_else(|| self.spec(), |job| job.spec.clone());
+        let (own, prefetch) =
+            (Limit { rate: None, ..self.limit() }, Some(self.positive(6, SeriesPlace::JOBS_MAX)));
+        let limits = ActionLimits { own, prefetch, ..ActionLimits::default() };
+        self.declare(vec![put(Rule::Limits(spec.action.clone(), limits))]);
+        for _ in 0..self.below(8) {
+            self.propose(Command::Submit(NewJob { spec: spec.clone(), ..self.new_job() }));
+        }
+        self.claim();
+        if self.one_in(4) {
+            self.declare(self.put_limits(spec.action));
+        }
     }
 
     fn limit(&self) -> Limit {

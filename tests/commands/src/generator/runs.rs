@@ -97,6 +97,9 @@ impl Generator<'_> {
 
     fn exit(&self, is_stopped: bool) -> Exit {
         let of = |cause, code| Exit { cause, code, signal: None };
+        if self.uses(Feature::Prefetch, 6) {
+            return of(ExitCause::Unstarted, 0);
+        }
         if self.uses(Feature::Applications, 4) {
             return match self.below(6) {
                 0 => of(ExitCause::NoRetry, 1),

@@ -93,7 +93,7 @@ impl Generator<'_> {
             warnings: (0..warnings).map(|_| self.text(limits::WARNING_BYTES_MAX)).collect(),
             place: if id.get() > REPLICAS_MAX { 1 + u64::from(self.is_faulty(10)) } else { 0 },
             keeps_runs,
-            level: if keeps_runs && self.has(Feature::Repairs) {
+            level: if keeps_runs && self.has(Feature::Repairs) || self.has(Feature::Prefetch) {
                 Level::SEVENTH
             } else {
                 Level::FIRST

@@ -8,7 +8,7 @@ use stint_checkers::{CallKind, CallResult, KEY};
 
 use super::admin::DECLARED_ACTIONS;
 use super::{Client, classify, id_of};
-use crate::replica::{ACTION, CAPACITY};
+use crate::replica::{ACTION, CAPACITY, SERIES_ACTION};
 
 const TRIES_MAX: usize = 8;
 const PAUSE: Duration = Duration::from_millis(300);
@@ -16,7 +16,21 @@ const PAUSE: Duration = Duration::from_millis(300);
 impl Client {
     pub(super) async fn submit(&mut self, key: &str) {
         let job = self.random_job(key);
-        self.submit_until_answered("/jobs", job, &[key.to_owned()]).await;
+        let path = if self.rng.one_in(4) { "/jobs?wait=200ms" } else { "/jobs" };
+        self.submit_until_answered(path, job, &[key.to_owned()]).await;
+    }
+
+    /// Submits enough jobs for a series. Some are so slow that those behind them go back.
+    pub(super) async fn submit_series(&mut self, key: &str) {
+        let keys: Vec<_> = (0..5).map(|at| format!("{key}.{at}")).collect();
+        let job = |key: &String| {
+            let (ms, lines) =
+                (*self.rng.one_of(&["0", "20", "300", "1200"]), *self.rng.one_of(&["0", "1"]));
+            let parameters = json!({"ms": ms, "lines": lines, "code": "0", KEY: key});
+            json!({"action": SERIES_ACTION, "parameters": parameters, "capacityMap": {CAPACITY.0: 1}})
+        };
+        let jobs: Vec<_> = keys.iter().map(job).collect();
+        self.submit_until_answered("/jobs/batch", json!({"jobs": jobs}), &keys).await;
     }
 
     /// Submits a batch. In some batches, the cluster must refuse the last job and therefore all.

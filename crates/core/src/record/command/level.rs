@@ -20,6 +20,7 @@ impl Command {
                 Level::SEVENTH
             }
             Self::GiveToken { submits, .. } if !submits.is_empty() => Level::SEVENTH,
+            Self::Finish { runs, .. } if runs.iter().any(is_unstarted) => Level::SEVENTH,
             Self::Finish { runs, .. } if runs.iter().any(controls_retry) => Level::SEVENTH,
             Self::Register(new) if needs_seventh(new.profile.as_deref(), &new.actions) => {
                 Level::SEVENTH
@@ -217,6 +218,10 @@ fn controls_retry(run: &Finished) -> bool {
             | ExitCause::Snooze(_)
             | ExitCause::BadResult(_)
     )
+}
+
+fn is_unstarted(run: &Finished) -> bool {
+    run.exit.cause == ExitCause::Unstarted
 }
 
 fn is_finish_of_sixth(run: &Finished) -> bool {

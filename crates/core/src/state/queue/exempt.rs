@@ -19,7 +19,8 @@ pub(super) struct ExemptSlots<'a> {
 impl<'a> ExemptSlots<'a> {
     pub(super) fn new(state: &'a State, worker: &Worker, first_runs_left: u32) -> Self {
         let (mut running, mut overrun, mut short_runs) = (BTreeSet::new(), BTreeSet::new(), 0);
-        for job in worker.runs.keys().filter_map(|id| state.jobs.get(id)) {
+        let leased = worker.runs.keys().filter_map(|id| state.jobs.get(id));
+        for job in leased.filter(|job| job.holds_slot()) {
             let action = job.spec.action.as_str();
             let age = job.running_attempt().map(|attempt| state.now.since(attempt.started_at));
             running.insert(action);

@@ -81,6 +81,14 @@ impl Keyed {
         }
     }
 
+    /// Counts a running job that does not come from a subqueue.
+    pub(super) fn add_run(&mut self, lines: &mut WaitingLines, job: &Job) {
+        let kind = self.kind_of(job);
+        self.lanes.entry(kind.clone()).or_default().admit(job.place());
+        *self.running.entry(kind.clone()).or_default() += 1;
+        self.balance(lines, kind.0);
+    }
+
     /// Releases the slot of a job whose run has ended.
     pub(super) fn end(&mut self, lines: &mut WaitingLines, job: &Job) {
         let kind = self.kind_of(job);

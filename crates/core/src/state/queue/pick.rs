@@ -90,7 +90,7 @@ impl State {
             {
                 continue;
             }
-            let runs = worker.runs.len() + picked.len();
+            let runs = self.slots_used(worker) + picked.len();
             if self.is_reserved_for_others(worker, runs, action, shape, id) {
                 continue;
             }

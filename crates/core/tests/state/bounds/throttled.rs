@@ -169,6 +169,7 @@ impl Play {
             per_key: (!rng.one_in(4))
                 .then(|| PerKey { key, max_running: nonzero(1 + rng.below(2)) }),
             uses: rng.one_in(2).then(|| "db".to_owned()).into_iter().collect(),
+            prefetch: None,
         };
         let action = rng.weighted(&ACTIONS.map(|action| (1, action))).into();
         let change = match rng.below(8) {

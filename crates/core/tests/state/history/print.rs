@@ -132,6 +132,7 @@ impl Names {
             Event::WorkerLost(job) => format!("worker lost {}", self.job(job)),
             Event::WorkerReturned(job) => format!("worker returned {}", self.job(job)),
             Event::Snoozed(job) => format!("snoozed {}", self.job(job)),
+            Event::Requeued(job) => format!("requeued {}", self.job(job)),
             Event::Resurrected(job) => format!("resurrected {}", self.job(job)),
             Event::AwaitsChildren(job) => format!("awaits children {}", self.job(job)),
             Event::Ended(job) => format!("ended {}", self.job(job)),

@@ -143,7 +143,10 @@ impl Reader {
         errors: &mut Vec<KeyError>,
     ) {
         let action = name.get_ref();
-        let Some((limits, alerts)) = rules::of_action(path, value, errors) else { return };
+        let definition = self.actions.get(action.as_str()).map(|(definition, _)| definition);
+        let Some((limits, alerts)) = rules::of_action(path, definition, value, errors) else {
+            return;
+        };
         if limits != ActionLimits::default() {
             self.rule(Rule::Limits(action.into(), limits), path, name, errors);
         }

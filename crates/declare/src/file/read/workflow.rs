@@ -184,12 +184,13 @@ impl Reader {
                 errors.push(KeyError::new(&key.span(), &format!("{path}.{key}: {why}")));
             }
         }
-        if let Some(rules) = split_off(&mut value, ACTION_RULE_KEYS) {
-            self.action_rules(name, &path, rules, errors);
-        }
+        let rules = split_off(&mut value, ACTION_RULE_KEYS);
         // A clash of names is reported when all sources are read.
         if let Some(action) = definition::action(name, key, value, &self.defaults, errors) {
             self.actions.insert(name.get_ref().into(), (action, (self.number, name.span())));
+        }
+        if let Some(rules) = rules {
+            self.action_rules(name, &path, rules, errors);
         }
         let step_keys = "\"after\", \"when\", \"may_fail\", \"skip_exit_codes\", \"for_each\"";
         for error in errors.iter_mut().skip(before) {

@@ -127,6 +127,9 @@ impl<'a> ReferenceCheck<'a> {
                         name,
                     );
                 }
+                if limits.prefetch.is_some() {
+                    self.needs_no_shared_rate(action, &limits.uses);
+                }
                 if let Some(per_key) = &limits.per_key {
                     self.needs_valid_key(
                         action,
@@ -153,6 +156,21 @@ impl<'a> ReferenceCheck<'a> {
             let keys = [table.as_slice(), &["notify", occasion.name()]].concat();
             for name in names {
                 self.needs_rule(&keys, &RuleKey::Notifier(name.clone()), "notifiers", name);
+            }
+        }
+    }
+
+    /// Checks that an action with `prefetch` uses no shared limit that has a rate.
+    fn needs_no_shared_rate(&mut self, action: &'a str, uses: &BTreeSet<String>) {
+        for name in uses {
+            let key = RuleKey::Pool(name.clone());
+            let rule = self.wanted.rules.get(&key).or_else(|| Some(&self.current.rule(&key)?.rule));
+            if matches!(rule, Some(Rule::Pool(_, limit)) if limit.rate.is_some()) {
+                let message = format!(
+                    "cannot be combined with the `rate` of [limits.{name}], because the worker decides when a \
+                     prefetched job starts: remove one of them"
+                );
+                self.report(&["actions", action, "prefetch"], &message);
             }
         }
     }

@@ -75,7 +75,7 @@ fn request_of(text: &str) -> Result<v0::SubmitJobRequest, ApiError> {
     let names = v0::SubmitJobRequest::FIELDS.iter().map(|field| (field.json_name, Value::Null));
     let fields = json::parse(text.as_bytes(), Fields::new(names.collect()))?;
     let Some(name) = fields.unknown.first() else { return fields.into_request() };
-    let mut names: Vec<_> = fields.names().collect();
+    let mut names: Vec<_> = fields.names().filter(|name| *name != "wait").collect();
     names.sort_by_key(|name| *name != "idempotencyKey");
     Err(ApiError::invalid_value(
         name,

@@ -130,6 +130,7 @@ impl Model {
             | ExitCause::RetryAfter(_)
             | ExitCause::Snooze(_)
             | ExitCause::BadResult(_) => unreachable!("retry control is not modeled"),
+            ExitCause::Unstarted => unreachable!("prefetch is not modeled"),
             ExitCause::Shutdown => self.lose(i, Status::WorkerShutdown, false),
             ExitCause::LeaseLost => self.lose(i, Status::WorkerDead, false),
         }

@@ -98,7 +98,7 @@ export type WatchResponse = Message<"stint.v0.WatchResponse"> & {
 
   /**
    * The kind of event: bookmark, job_submitted, job_due, job_claimed, job_progress, job_cancel_requested, job_worker_lost,
-   * job_worker_returned, job_resurrected, job_snoozed, job_awaits_children, job_ended,
+   * job_worker_returned, job_resurrected, job_snoozed, job_requeued, job_awaits_children, job_ended,
    * job_expired (instead of job_ended),
    * job_deleted, worker_changed, worker_lost, worker_left, worker_removed, cron_changed, cron_deleted,
    * cron_fired, cron_skipped, queue_paused or queue_resumed. A bookmark means that all events up to its index

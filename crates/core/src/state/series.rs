@@ -1,0 +1,118 @@
+//! Indexes the series of prefetched jobs, and decides which jobs may form one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::record::{
+    Job, JobId, LeaseId, Level, OnWorkerLoss, Rule, RuleKey, SeriesPlace, UniqueUntil, Worker,
+    WorkerId,
+};
+use crate::state::maps::decrement;
+use crate::state::{Shape, State};
+
+/// The jobs that share the slot of another job.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct SeriesIndex {
+    /// Keyed by the first lease of the series, and then by the job's own.
+    jobs: BTreeMap<(LeaseId, LeaseId), JobId>,
+    counts: BTreeMap<WorkerId, usize>,
+}
+
+/// A job's entry in the [`SeriesIndex`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SeriesKey {
+    first: LeaseId,
+    lease: LeaseId,
+    worker: WorkerId,
+}
+
+impl SeriesKey {
+    pub(super) fn of(job: &Job) -> Option<Self> {
+        let first = job.extra().series.filter(|place| !place.has_slot)?.first;
+        job.running_attempt().map(|run| Self { first, lease: run.lease, worker: run.worker })
+    }
+}
+
+impl SeriesIndex {
+    pub(super) fn update(&mut self, before: Option<SeriesKey>, job: &Job) {
+        let after = SeriesKey::of(job);
+        if before == after {
+            return;
+        }
+        if let Some(key) = before {
+            self.jobs.remove(&(key.first, key.lease));
+            decrement(&mut self.counts, &key.worker);
+        }
+        if let Some(key) = after {
+            self.jobs.insert((key.first, key.lease), job.id);
+            *self.counts.entry(key.worker).or_default() += 1;
+        }
+    }
+
+    /// Returns the job that gets the slot of a series next.
+    pub(crate) fn next_in(&self, first: LeaseId) -> Option<JobId> {
+        self.jobs.range((first, first)..=(first, LeaseId(u64::MAX))).next().map(|(_, id)| *id)
+    }
+}
+
+impl State {
+    /// Returns the number of jobs that the worker's leases let it run at once.
+    pub(crate) fn slots_used(&self, worker: &Worker) -> usize {
+        worker.runs.len().saturating_sub(self.series.counts.get(&worker.id).copied().unwrap_or(0))
+    }
+
+    /// Returns the most jobs to prefetch behind one that has just been claimed, as one of `claimed`. Each slot gets
+    /// only its share of the queue, so that a few jobs still run in parallel.
+    pub(crate) fn prefetch_count(&self, job: &Job, claimed: usize) -> Option<usize> {
+        let action = &job.spec.action;
+        if !self.limiters.is_limited(action) {
+            return None;
+        }
+        let Rule::Limits(_, limits) = self.rule_in_force(&RuleKey::Limits(action.clone()))? else {
+            return None;
+        };
+        let (prefetch, run) = (limits.prefetch?, job.running_attempt()?);
+        // `stint apply` refuses the last three, but a worker's own file or another set can still bring them about.
+        let is_possible = self.workers.get(&run.worker)?.level() >= Some(Level::SEVENTH)
+            && run.number == 1
+            && job.extra().reclaims == 0
+            && job.workspace().is_none()
+            && run.traits.on_worker_loss == OnWorkerLoss::Reclaim
+            && self.queue.per_key(action).is_none()
+            && self.limiters.limits_of(action).all(|limit| limit.rate.is_none());
+        let slots =
+            match self.limiters.limits_of(action).filter_map(|limit| limit.max_running).min() {
+                Some(max) => usize::try_from(max.get()).ok()?,
+                None => claimed * self.workers_of_action(action).filter(|it| it.is_ready()).count(),
+            };
+        let share = self.queue.len_of(action) / slots.max(1);
+        is_possible.then_some(share.min(usize::try_from(prefetch.get() - 1).ok()?))
+    }
+
+    /// Returns the first job in the subqueue that `first` came from, if it can be prefetched. Giving it back must
+    /// restore it exactly, and a job that may have killed its worker must not take others with it again.
+    pub(crate) fn next_to_prefetch(&self, first: &Job) -> Option<JobId> {
+        let id = self.queue.jobs_of(&first.spec.action, &Shape::of(first)).next()?;
+        let job = self.jobs.get(&id)?;
+        let is_suitable = job.extra().attempt_count == 0
+            && job.extra().reclaims == 0
+            && job.policy.unique_until == UniqueUntil::Finished
+            && !job.has_expired(self.now.plus(SeriesPlace::HOLD_MAX));
+        is_suitable.then_some(id)
+    }
+
+    /// Checks that each series holds one slot on one worker, and that the index matches the jobs.
+    pub(super) fn series_are_valid(&self) -> bool {
+        let (mut index, mut all, mut with_slot) =
+            (SeriesIndex::default(), BTreeSet::new(), BTreeSet::new());
+        for job in self.jobs.values() {
+            let Some(place) = job.extra().series else { continue };
+            let Some(run) = job.running_attempt() else { return false };
+            index.update(None, job);
+            all.insert((place.first, run.worker));
+            if place.has_slot && !with_slot.insert((place.first, run.worker)) {
+                return false;
+            }
+        }
+        all == with_slot && index == self.series
+    }
+}

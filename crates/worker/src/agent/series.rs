@@ -1,0 +1,135 @@
+//! Holds prefetched jobs, and starts each one when the job before it in its series has ended.
+//!
+//! Giving a job back is always safe and costs it nothing, so that is the answer to everything unusual: a slow job, a
+//! cancellation, a changed action, a lapsed lease, a shutdown or an upgrade.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_core::{Exit, ExitCause, Job, LeaseId, SeriesPlace};
+use stint_declare::Action;
+use tokio::time::Instant;
+
+use super::Agent;
+use super::phase::Phase;
+use crate::host::proc::RunId;
+
+/// The series of the current epoch.
+#[derive(Debug, Default)]
+pub(super) struct HeldSeries {
+    /// Keyed by the first lease. A series stays while it has a run, because more of its jobs may arrive.
+    all: BTreeMap<LeaseId, Series>,
+    /// The runs that have passed their slot on since the last report.
+    pub(super) continued: BTreeSet<LeaseId>,
+    /// The last lease before an upgrade in place. The current run of an earlier series is unknown.
+    pub(super) adopted_up_to: LeaseId,
+}
+
+#[derive(Debug)]
+struct Series {
+    /// The job that was started last.
+    current: LeaseId,
+    waiting: VecDeque<HeldJob>,
+    /// The definition at the time of the claim. `None` for a built-in action.
+    action: Option<Arc<Action>>,
+    /// When the jobs that are still waiting go back.
+    ends_at: Instant,
+}
+
+#[derive(Debug)]
+struct HeldJob {
+    run_id: RunId,
+    job: Arc<Job>,
+    is_notification: bool,
+}
+
+impl HeldSeries {
+    /// Returns when the next jobs have to go back.
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.all
+            .values()
+            .filter(|series| !series.waiting.is_empty())
+            .map(|series| series.ends_at)
+            .min()
+    }
+
+    /// Starts no further job of any series.
+    pub(super) fn end_all(&mut self, now: Instant) {
+        self.all.values_mut().for_each(|series| series.ends_at = now);
+    }
+
+    /// Removes a job that has not started.
+    pub(super) fn remove(&mut self, lease: LeaseId) -> Option<RunId> {
+        self.all.values_mut().find_map(|series| {
+            let at = series.waiting.binary_search_by_key(&lease, |held| held.run_id.lease).ok()?;
+            series.waiting.remove(at).map(|held| held.run_id)
+        })
+    }
+}
+
+impl Agent {
+    /// Holds a claimed job if it is behind another in a series. Returns false if it should start now.
+    pub(super) fn hold(&mut self, job: &Arc<Job>, is_notification: bool) -> bool {
+        let Some((SeriesPlace { first, .. }, lease)) = job.extra().series.zip(job.lease()) else {
+            return false;
+        };
+        if first == lease {
+            return false;
+        }
+        let run_id = RunId { lease, job: job.id };
+        if first <= self.series.adopted_up_to {
+            self.give_back(run_id);
+            return true;
+        }
+        let action = self.find_action(&job.spec.action).map(|(action, _)| action);
+        let series = self.series.all.entry(first).or_insert_with(|| Series {
+            current: first,
+            waiting: VecDeque::new(),
+            action,
+            ends_at: Instant::now() + Duration::from(SeriesPlace::HOLD_MAX),
+        });
+        series.waiting.push_back(HeldJob { run_id, job: Arc::clone(job), is_notification });
+        true
+    }
+
+    /// Starts or gives back the held jobs that are due for it.
+    pub(super) fn advance_series(&mut self, now: Instant) {
+        let mut all = std::mem::take(&mut self.series.all);
+        all.retain(|_, series| self.advance(series, now));
+        self.series.all = all;
+    }
+
+    /// Advances one series, and returns whether it still has a run.
+    fn advance(&mut self, series: &mut Series, now: Instant) -> bool {
+        let is_open = now < series.ends_at
+            && matches!(self.phase, Phase::Active(_))
+            && self.stopping.is_none()
+            && self.upgrade.may_claim();
+        while (!is_open || self.inventory.job(series.current).is_none())
+            && let Some(next) = series.waiting.pop_front()
+        {
+            let action = self.find_action(&next.job.spec.action).map(|(action, _)| action);
+            if is_open && action == series.action && self.context.lease.may_start(next.run_id.lease)
+            {
+                self.series
+                    .continued
+                    .insert(std::mem::replace(&mut series.current, next.run_id.lease));
+                self.start_job(&next.job, next.is_notification);
+            } else {
+                self.give_back(next.run_id);
+            }
+        }
+        self.inventory.job(series.current).is_some()
+    }
+
+    pub(super) fn give_back(&mut self, run_id: RunId) {
+        self.inventory.report(run_id, Exit { cause: ExitCause::Unstarted, code: 0, signal: None });
+    }
+
+    /// Returns whether results are queued, and none of them frees a slot.
+    pub(super) fn is_within_series(&self) -> bool {
+        !self.series.continued.is_empty()
+            && self.inventory.ended().rev().all(|lease| self.series.continued.contains(&lease))
+    }
+}

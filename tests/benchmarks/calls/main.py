@@ -1,0 +1,126 @@
+"""Measures calls of a function that adds two numbers: one at a time, and many with four at a time.
+
+The old program submits and waits in two requests, and has no `prefetch`. Celery and BullMQ use one Redis server that
+syncs every write. BullMQ runs its jobs inside the worker's process.
+"""
+
+import gc
+import statistics
+import subprocess
+import sys
+import tempfile
+from argparse import Namespace
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+import stint
+from celery import group
+
+import celery_tasks
+from harness import HOST, Cluster, Daemon, Figures, argument_parser, compare, format_figure, free_port, run, wait_until
+from hosts import HERE as RIVALS
+from speed import call_rate, latency_ms
+from stint_functions import add
+
+ONE, MANY, REMOTE = "one call, ms", "many calls, 1/s", "many calls from a remote worker, 1/s"
+ROUND_TRIP_MS = 20
+# Without `prefetch`, a remote worker gets this fraction of the calls, so that a round takes seconds.
+SLOW_DIVISOR = 5
+
+
+def deploy(cluster: Cluster, prefetch: int) -> None:
+    text = subprocess.check_output([sys.executable, "-m", "stint", "declare", "stint_functions"], cwd=RIVALS, text=True)
+    cluster.apply(text.replace("max_running", f"prefetch = {prefetch}\nmax_running") if prefetch > 1 else text)
+
+
+def stint_rate(client: stint.Client, count: int) -> float:
+    def call_many(calls: int) -> list[int]:
+        return stint.gather(add.options(client).submit_all({"a": number, "b": 1} for number in range(calls)))
+
+    return warm_rate(call_many, count)
+
+
+def warm_rate(call_many: Callable[[int], list[int]], count: int) -> float:
+    """Measures the second of two batches. A smaller first one would not start the processes of every worker."""
+    call_many(count)
+    return call_rate(call_many, count)
+
+
+def measure_stint(options: Namespace, program: str) -> Figures:
+    is_new, figures = program == options.new, {}
+    with Cluster(program) as cluster, stint.Client(cluster.address, token="", ca="") as client:
+        function = add.options(client)
+        deploy(cluster, 1)
+        figures[MANY] = figures["many calls without prefetch, 1/s"] = stint_rate(client, options.many)
+        figures[ONE] = latency_ms(lambda number: function.submit(number, 1).result(), options.single)
+        figures["one call in two requests, ms"] = figures[ONE]
+        if is_new:
+            figures[ONE] = latency_ms(lambda number: function.submit_and_wait(number, 1), options.single)
+            deploy(cluster, options.prefetch)
+            figures[MANY] = stint_rate(client, options.many)
+    with (
+        Cluster(program, local_workers=False, round_trip_ms=ROUND_TRIP_MS) as cluster,
+        stint.Client(cluster.address, token="", ca="") as client,
+    ):
+        cluster.add_remote_worker()
+        deploy(cluster, options.prefetch if is_new else 1)
+        figures[REMOTE] = stint_rate(client, options.many if is_new else max(1, options.many // SLOW_DIVISOR))
+    return figures
+
+
+def celery_many(count: int) -> list[int]:
+    return list(group([celery_tasks.add.s(number, 1) for number in range(count)]).apply_async().get())
+
+
+def measure_rivals(options: Namespace) -> list[tuple[str, str, float]]:
+    """Returns the medians, each with its system and measurement."""
+    with tempfile.TemporaryDirectory() as work, ExitStack() as stack:
+
+        def start(name: str, *command: str) -> Daemon:
+            daemon = Daemon(command, Path(work, name))
+            stack.callback(daemon.stop)
+            daemon.start()
+            return daemon
+
+        port = str(free_port())
+        durable = ["--dir", work, "--appendonly", "yes", "--appendfsync", "always"]
+        redis = start("redis", "redis-server", "--bind", HOST, "--port", port, *durable)
+        wait_until("Redis", lambda: "Ready to accept" in redis.log.read_text())
+        url = f"redis://{HOST}:{port}"
+        settings = celery_tasks.configure({"broker_url": url, "result_backend": url, "worker_prefetch_multiplier": 64})
+        variables = [f"{name}={value}" for name, value in settings.items()]
+        start(
+            "celery", "env", "C_FORCE_ROOT=1", *variables, "celery", "--app=celery_tasks", "worker", "--concurrency=4"
+        )
+        start("bullmq", "node", options.bullmq, port)
+        wait_until("Celery's worker", lambda: celery_tasks.app.control.ping(limit=1))
+        measurements: list[tuple[str, str, Callable[[], float]]] = [
+            ("Celery", MANY, lambda: warm_rate(celery_many, options.many)),
+            ("Celery", ONE, lambda: latency_ms(lambda it: int(celery_tasks.add.delay(it, 1).get()), options.single)),
+            ("BullMQ", MANY, lambda: float(run(["node", options.bullmq, port, str(options.many)]))),
+        ]
+        # Celery's results unsubscribe when they are collected, and would wait for a stopped Redis.
+        stack.callback(gc.collect)
+        return [
+            (system, name, statistics.median(measure() for _ in range(options.rounds)))
+            for system, name, measure in measurements
+        ]
+
+
+def main() -> None:
+    parser = argument_parser(__doc__)
+    parser.add_argument("--single", type=int, default=200, help="calls one at a time; default: %(default)s")
+    parser.add_argument("--many", type=int, default=3000, help="calls in one batch; default: %(default)s")
+    parser.add_argument("--prefetch", type=int, default=64, help="default: %(default)s")
+    parser.add_argument("--bullmq", required=True, help="the compiled bullmq.ts, which compare-calls provides")
+    options = parser.parse_args()
+    _, ours = compare(options.old, options.new, options.rounds, partial(measure_stint, options))
+    print(f"\n| median of {options.rounds} | rival | new | new / rival |\n|---|---|---|---|")
+    for system, name, theirs in measure_rivals(options):
+        print(f"| {system}: {name} |", *(f"{format_figure(it)} |" for it in (theirs, ours[name], ours[name] / theirs)))
+
+
+if __name__ == "__main__":
+    main()
