@@ -51,6 +51,7 @@ mod retry;
 mod rule;
 mod saturation;
 mod secret;
+mod series;
 mod settings;
 mod submit;
 mod team;

@@ -177,7 +177,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 52] = [
+pub(crate) const KINDS: [&str; 55] = [
     "power cut",
     "kill",
     "cut",
@@ -227,6 +227,9 @@ pub(crate) const KINDS: [&str; 52] = [
     "backfill finished",
     "backfill canceled",
     "team job claimed",
+    "job prefetched",
+    "prefetched job given back",
+    "prefetched job lost",
     "team queue full",
     "secret delivered",
     "secret key rotated",

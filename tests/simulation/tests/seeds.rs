@@ -31,6 +31,7 @@ const FEATURES: &[&str] = &[
     "dependant released",
     "backfill job created",
     "team job claimed",
+    "job prefetched",
     "secret delivered",
 ];
 /// Assumes a host with at least two cores.

@@ -8,8 +8,8 @@ use crate::record::{
     Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing, Incarnation, JobId,
     JobResult, JobSpec, LeaseId, Level, LineBatch, MembersChange, NewCron, NewJobExtra, NewLines,
     NewToken, Origin, Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report,
-    RetryChain, RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName, TimeReset,
-    Timestamp, TokenHash, TokenId, Usage, WorkerId,
+    RetryChain, RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName,
+    TimeReset, Timestamp, TokenHash, TokenId, Usage, WorkerId,
 };
 
 mod level;
@@ -390,6 +390,8 @@ pub enum ExitCause {
     Shutdown,
     /// The worker killed it, or never started it, because the lease had lapsed.
     LeaseLost,
+    /// The worker gives back a prefetched job that it has not started.
+    Unstarted,
     /// The process could not be started, for the given reason.
     CouldNotStart(String),
 }
