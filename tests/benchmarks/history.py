@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """Compares filtered lists and restarts of two programs after a million jobs, and repeats them for the new one after ten.
 
 Needs an idle machine, and 1.2 GB of disk for each million jobs. A restart after SIGKILL depends on how long ago the
