@@ -97,7 +97,10 @@ fn wrong_accept(operation: &ApiOperation, cases: &mut Vec<Case>) {
 }
 
 /// Returns a valid body for an operation that has required fields, so that only its ID or query is wrong.
-fn required_body(path: &str) -> Option<&'static [u8]> {
+fn required_body(method: &str, path: &str) -> Option<&'static [u8]> {
+    if (method, path) == ("POST", "/jobs") {
+        return Some(br#"{"action":"noop"}"#);
+    }
     path.ends_with("/backfill").then_some(br#"{"from":"2026-01-01","to":"2026-01-02"}"#.as_slice())
 }
 
@@ -111,7 +114,11 @@ fn hostile_ids(operation: &ApiOperation, cases: &mut Vec<Case>) {
         let id_prefix: String = id.chars().take(40).collect();
         cases.push(Case {
             name: format!("{method} {path} of {id_prefix}"),
-            bytes: json(method, &operation.path_for(id), required_body(path).unwrap_or(b"{}")),
+            bytes: json(
+                method,
+                &operation.path_for(id),
+                required_body(method, path).unwrap_or(b"{}"),
+            ),
             allowed: vec![(404, None)],
         });
     }
@@ -136,8 +143,9 @@ fn wrong_queries(operation: &ApiOperation, cases: &mut Vec<Case>) {
                 bytes: request(
                     method,
                     &format!("{}?{query}={value}", operation.path_for("x")),
-                    required_body(path).map_or("", |_| "Content-Type: application/json\r\n"),
-                    required_body(path).unwrap_or_default(),
+                    required_body(method, path)
+                        .map_or("", |_| "Content-Type: application/json\r\n"),
+                    required_body(method, path).unwrap_or_default(),
                 ),
                 allowed: if path.contains("{id}") {
                     vec![INVALID, (404, None)]
