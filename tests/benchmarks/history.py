@@ -79,8 +79,9 @@ def submit(cluster: Cluster, job: object, count: int) -> None:
 
 def wait_for_queue(cluster: Cluster, unfinished_max: int) -> None:
     def is_short() -> bool:
-        counts = cluster.call("/statistics")["jobs"]
-        return int(counts["waiting"]) + int(counts["running"]) <= unfinished_max
+        # A busy replica omits the counts after a second.
+        counts = cluster.call("/statistics").get("jobs")
+        return bool(counts) and int(counts["waiting"]) + int(counts["running"]) <= unfinished_max
 
     wait_until("the jobs to finish", is_short, pause=0.1)
 

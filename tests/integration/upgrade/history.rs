@@ -16,6 +16,7 @@ fn history_is_indexed_again_after_a_rollback() {
         let mut cluster = mixed_cluster(&program, 3);
         cluster.spawn_all();
         wait_until_ready(&cluster, 0);
+        let has_first_format = cluster.replicas[0].data_dir.join("log.redb").exists();
         let mut canceled = BTreeSet::new();
         for round in 1..=2 {
             change_history(&cluster, &mut canceled);
@@ -27,8 +28,10 @@ fn history_is_indexed_again_after_a_rollback() {
             change_history(&cluster, &mut canceled);
 
             assert_eq!(cluster.stop(0), Some(0));
-            let config = path(&cluster.replicas[0].config);
-            stint(&["repair", "--downgrade", "--config", config]).assert_code(0);
+            if has_first_format {
+                let config = path(&cluster.replicas[0].config);
+                stint(&["repair", "--downgrade", "--config", config]).assert_code(0);
+            }
             cluster.replicas[0].program.clone_from(&program);
             cluster.spawn(0);
             wait_until_ready(&cluster, 0);
