@@ -307,7 +307,7 @@ impl State {
         self.series.update(series_key, &job);
         if had_run != job.holds_slot() {
             self.limiters.count_run(&job.spec.action, !had_run);
-            self.teams.count_slots(&self.limiters, &job.spec.action, !had_run);
+            self.teams.count_slots(&self.limiters, &job);
             if had_run {
                 self.queue.end_run(&job);
                 self.queue.candidates.release(self.limiters.of(&job.spec.action));

@@ -59,7 +59,8 @@ fn lease(
     let host = worker.host().filter(|_| state.level >= Level::SIXTH).unwrap_or_default().to_owned();
     let has_timeout = picked.iter().any(|(_, traits)| traits.disconnect_timeout.is_some());
     disconnect::count_claim(state, id, has_timeout);
-    let (before, mut firsts) = (state.last_lease, Vec::new());
+    let held = |state: &State| state.worker(id).map_or(0, |worker| worker.runs.len());
+    let (before, mut firsts) = (held(state), Vec::new());
     for (job, traits) in &picked {
         if !may_start(state, events, *job, id) {
             continue;
@@ -78,7 +79,9 @@ fn lease(
         firsts.push(grant(state, events, *job, attempt, None));
     }
     prefetch(state, events, id, &firsts);
-    Ok(Reply::Claimed { count: u32::try_from(state.last_lease.0 - before.0).unwrap_or(u32::MAX) })
+    Ok(Reply::Claimed {
+        count: u32::try_from(held(state).saturating_sub(before)).unwrap_or(u32::MAX),
+    })
 }
 
 /// Gives a job the next lease, with the other values of `attempt`.

@@ -1,6 +1,7 @@
 //! Keeps a part of a named capacity or shared limit free for the other teams that use it.
 //!
-//! A team that holds none of it can always start one job, so a job that needs the whole amount still runs. A share grows
+//! A team that holds none of it can always start one job, so a job that needs the whole amount still runs. It can
+//! also start one process while only workflow runs hold its slots, because those may wait for it. A share grows
 //! only when a holder ends or when workers or declarations change, and those events already wake the workers.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,8 @@ pub(super) struct Shares {
     limit_users: BTreeMap<String, BTreeSet<TeamName>>,
     capacities: BTreeMap<(WorkerId, TeamName), CapacityMap>,
     slots: BTreeMap<(TeamName, String), usize>,
+    /// The part of `slots` that jobs with a process hold.
+    process_slots: BTreeMap<(TeamName, String), usize>,
 }
 
 impl Shares {
@@ -62,12 +65,15 @@ impl Shares {
         }
     }
 
-    pub(super) fn count_slot(&mut self, team: &TeamName, limit: &str, is_taken: bool) {
-        let key = (team.clone(), limit.to_owned());
-        if is_taken {
-            *self.slots.entry(key).or_default() += 1;
-        } else {
-            decrement(&mut self.slots, &key);
+    pub(super) fn count_slot(&mut self, team: &TeamName, limit: &str, job: &Job) {
+        let of_processes = job.has_process().then_some(&mut self.process_slots);
+        for slots in of_processes.into_iter().chain([&mut self.slots]) {
+            let key = (team.clone(), limit.to_owned());
+            if job.holds_slot() {
+                *slots.entry(key).or_default() += 1;
+            } else {
+                decrement(slots, &key);
+            }
         }
     }
 }
@@ -117,9 +123,11 @@ impl<'a> ClaimShares<'a> {
         let team = state.team_with_quotas(action)?;
         state.limiters.shared(action).find(|limit| {
             state.held_slots(team, *limit).is_some_and(|mut holding| {
-                holding.own += self.slots.get(&(team, limit.at)).unwrap_or(&0);
+                let taken = self.slots.get(&(team, limit.at));
+                holding.own += taken.unwrap_or(&0);
                 holding.in_use += passed.get(&limit.at).unwrap_or(&0);
                 state.exceeds_share(team, holding, 1)
+                    && (taken.is_some() || !state.is_first_process(team, action, limit.name))
             })
         })
     }
@@ -176,6 +184,16 @@ impl State {
         Some(TeamWait::Capacity(name.to_owned()))
     }
 
+    /// Sends the team of a workflow run that has taken a shared limit to the end of the line. Turns are ordered by
+    /// lease, so this uses up a lease number.
+    pub(crate) fn record_turn_of_run(&mut self, action: &str) {
+        if self.team_with_quotas(action).is_some() && self.limiters.shared(action).next().is_some()
+        {
+            self.last_lease.0 += 1;
+            self.teams.record_turn(action, self.last_lease);
+        }
+    }
+
     pub(super) fn limit_at_share(&self, action: &str) -> Option<SharedLimit<'_>> {
         ClaimShares::default().closed_limit(self, action, &Passed::new())
     }
@@ -193,7 +211,7 @@ impl State {
         &self,
         action: &str,
     ) -> impl Iterator<Item = (&RuleKey, u32)> + use<'_> {
-        let team = self.team_with_quotas(action);
+        let team = self.team_with_quotas(action).filter(|_| self.workflow(action).is_some());
         self.limiters.shared(action).filter_map(move |limit| {
             let holding = self.held_slots(team?, limit)?;
             let share = self.share(team?, Holding { in_use: 0, ..holding });
@@ -241,6 +259,12 @@ impl State {
             in_use: limit.running,
             own,
         })
+    }
+
+    /// Checks whether a job of the action would be the team's only process in a limit.
+    fn is_first_process(&self, team: &TeamName, action: &str, limit: &str) -> bool {
+        self.workflow(action).is_none()
+            && !self.teams.shares.process_slots.contains_key(&(team.clone(), limit.to_owned()))
     }
 
     fn exceeds_share(&self, team: &str, holding: Holding, more: u64) -> bool {

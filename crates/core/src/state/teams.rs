@@ -91,9 +91,10 @@ impl Teams {
     }
 
     /// Counts a job that has taken or freed a slot in the shared limits of its action.
-    pub(super) fn count_slots(&mut self, limiters: &Limiters, action: &str, is_taken: bool) {
+    pub(super) fn count_slots(&mut self, limiters: &Limiters, job: &Job) {
+        let action = job.spec.action.as_str();
         if let Some(team) = self.owners.get(action) {
-            limiters.shared(action).for_each(|it| self.shares.count_slot(team, it.name, is_taken));
+            limiters.shared(action).for_each(|it| self.shares.count_slot(team, it.name, job));
         }
     }
 
@@ -295,7 +296,7 @@ impl State {
                 teams.count(&job.spec.action, Some(false), Some(lease_holder(job).is_some()));
                 teams.move_run(job, None, lease_holder(job));
                 if job.holds_slot() {
-                    teams.count_slots(&self.limiters, &job.spec.action, true);
+                    teams.count_slots(&self.limiters, job);
                 }
             }
         }

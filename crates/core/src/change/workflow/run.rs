@@ -34,6 +34,7 @@ pub(crate) fn start_next(state: &mut State, events: &mut Events) -> bool {
         job.flow_mut().started_at = Some(now);
     });
     state.limiters.count_start(&job.spec.action, now);
+    state.record_turn_of_run(&job.spec.action);
     state.consequences.defer(ConsequenceKind::Review.of(id));
     events.push(Event::Started(job));
     true

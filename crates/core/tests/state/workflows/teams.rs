@@ -5,7 +5,9 @@ use stint_core::{
     WaitReason, When, limits,
 };
 
-use super::cluster::{Cluster, FLOW, WORK, calling, fan_out, put_script, put_workflow, step, when};
+use super::cluster::{
+    Cluster, FLOW, WORK, approval, calling, fan_out, put_script, put_workflow, step, when,
+};
 use super::limits::{pool, uses};
 
 fn declare_in(cluster: &mut Cluster, set: &str, changes: Vec<DeclaredChange>) {
@@ -125,9 +127,32 @@ fn a_backlog_of_runs_does_not_keep_a_limit() {
 fn a_deadlock_within_a_share_is_reported() {
     let mut cluster = with_teams(2);
     let runs = [("a", "db", "api"), ("b", "api", "db")].map(|(name, held, needed)| {
-        let flow = put_workflow(name, vec![calling(needed, "only", &[])]);
-        cluster.declare(vec![put_script(needed, ""), uses(needed, needed), flow, uses(name, held)]);
+        let flow =
+            put_workflow(name, vec![step("first", &[]), calling(needed, "only", &["first"])]);
+        let nested = put_workflow(needed, vec![step("inner", &[])]);
+        cluster.declare(vec![nested, uses(needed, needed), flow, uses(name, held)]);
         cluster.start(name)
     });
+    assert_eq!(finish_claimed(&mut cluster), 2);
     assert_eq!(cluster.state.deadlocked_runs().len(), runs.len());
+}
+
+#[test]
+fn a_share_does_not_keep_a_run_from_its_own_steps() {
+    let mut cluster = with_teams(2);
+    let flow = put_workflow(FLOW, vec![calling("query", "a", &[]), calling("query", "b", &[])]);
+    cluster.declare(vec![put_script("query", ""), uses("query", "db"), flow, uses(FLOW, "db")]);
+    let run = cluster.start(FLOW);
+    assert!(cluster.state.deadlocked_runs().is_empty());
+    assert_eq!([finish_claimed(&mut cluster), finish_claimed(&mut cluster)], [1, 1]);
+    assert_eq!(cluster.job(run).status, Status::Done);
+}
+
+#[test]
+fn runs_without_a_process_take_turns() {
+    let mut cluster = with_teams(1);
+    cluster.declare(vec![put_workflow(FLOW, vec![approval("a", &[], 60_000)]), uses(FLOW, "db")]);
+    let [first, _, other] = [FLOW, FLOW, "site"].map(|name| cluster.start(name));
+    cluster.ok(Command::Cancel { job: first });
+    assert_eq!(cluster.job(other).status, Status::Running);
 }
