@@ -8,8 +8,8 @@ use stint_checkers::{
     Capacities, Entry, JobSnapshot, Leases, Limits, PendingNotifications, check_jobs,
 };
 use stint_core::{
-    Command, CronKey, Event, Generation, Job, JobId, Level, Outcome, Rule, RuleKey, SENDER_PREFIX,
-    State, Status, TickOutcome, Timestamp, UniqueUntil, WorkerId, WorkerStatus,
+    AttemptEnd, Command, CronKey, Event, Generation, Job, JobId, Level, Outcome, Rule, RuleKey,
+    SENDER_PREFIX, State, Status, TickOutcome, Timestamp, UniqueUntil, WorkerId, WorkerStatus,
 };
 
 use crate::plan::{Feature, Plan};
@@ -258,8 +258,15 @@ fn watch_retries(outcome: &Outcome, after: &State) -> Checked {
         let is_due = has_failed && job.retries_left > 0 && !job.extra().cancel_requested;
         // A server can refuse a notification for good, and the only worker of a job can be gone.
         let is_sender = job.spec.action.starts_with(SENDER_PREFIX);
-        let is_optional =
-            is_sender || job.policy.pinned_to().is_some_and(|id| after.worker(id).is_none());
+        let is_lost = matches!(
+            job.extra().attempts.last().and_then(|run| run.end.as_ref()),
+            Some((_, AttemptEnd::WorkerDead | AttemptEnd::WorkerShutdown))
+        );
+        let is_team_full =
+            after.full_teams().any(|it| after.team_of_action(&job.spec.action) == Some(it));
+        let is_optional = is_sender
+            || is_lost && is_team_full
+            || job.policy.pinned_to().is_some_and(|id| after.worker(id).is_none());
         let retry = retries.remove(&job.id);
         ensure(retry.is_some() == is_due || is_due && is_optional, || {
             format!("{}: retry {retry:?}", job.id)

@@ -72,11 +72,8 @@ impl Teams {
                 Quota::ActionConfigs => {
                     changes.push(action(&name));
                     let (id, action) = (ActionConfigId::from_bytes(id), name.into());
-                    commands.push(Command::PutActionConfig(ActionConfig {
-                        id,
-                        action,
-                        parameters: None,
-                    }));
+                    let config = ActionConfig { id, action, parameters: None };
+                    commands.push(Command::PutActionConfig(config));
                 }
                 Quota::PausedQueues => {
                     changes.push(action(&name));
