@@ -9,7 +9,7 @@ mod plan;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use stint_core::{Filter, Job, JobId, ListKey, Order, Scan};
+use stint_core::{Detail, Filter, Job, JobId, ListKey, Order, Scan};
 use stint_storage::{Error as StorageError, HistoryView, StateStore};
 
 use self::candidates::Candidates;
@@ -146,8 +146,8 @@ impl ScanBudget {
         let record = view.record(&id.to_bytes()).map_err(|error| failed(&error))?;
         let Some(record) = record else { return Ok(false) };
         self.bytes += record.body.len();
-        // Parameters are stored verbatim, so most records can be rejected without decoding them.
-        let lacks_text = filter.text.as_ref().is_some_and(|text| !contains(&record.body, text));
+        // Parameters other than phrases are stored verbatim, so most records can be rejected without decoding them.
+        let lacks_text = filter.text.as_ref().is_some_and(|text| !may_contain(&record.body, text));
         if lacks_text || !plan::end_times(filter).contains(&record.ended_at) {
             return Ok(false);
         }
@@ -156,8 +156,9 @@ impl ScanBudget {
     }
 }
 
-fn contains(bytes: &[u8], text: &str) -> bool {
-    text.is_empty() || bytes.utf8_chunks().any(|chunk| chunk.valid().contains(text))
+fn may_contain(bytes: &[u8], text: &str) -> bool {
+    let may_match = |part: &str| part.contains(text) || Detail::may_be_in(part);
+    text.is_empty() || bytes.utf8_chunks().any(|chunk| may_match(chunk.valid()))
 }
 
 /// Merges the sorted live jobs with history. Returns the page and the cursor of the next one.

@@ -47,6 +47,11 @@ impl Detail {
         &self.0
     }
 
+    /// Returns whether text may include a stored phrase, whose words a search of that text would miss.
+    pub fn may_be_in(text: &str) -> bool {
+        text.split(MARKER).skip(1).any(|rest| rest.starts_with('['))
+    }
+
     /// Returns it as an argument for another phrase.
     pub(crate) fn phrase(&self) -> Phrase {
         Phrase::decode(&self.0).unwrap_or_else(|| Phrase::verbatim(&self.0))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stint_codec::facets_of_job;
-use stint_core::{ActionName, CronId, OnWorkerLoss, Status};
+use stint_core::{ActionName, CronId, Notification, Occasion, OnWorkerLoss, Status, Subject};
 use stint_test_rng::Rng;
 
 use super::*;
@@ -204,6 +204,25 @@ fn rare_matches_take_one_page() {
             let (page, rest) = read(&store.state, &list, Scan::default()).expect("a page");
             assert_eq!((page.len(), rest.is_some()), (count, count == list.limit), "{list:?}");
         }
+    }
+}
+
+#[test]
+fn a_search_finds_the_wording_of_a_finished_notification() {
+    let dir = TempDir::new().expect("a directory");
+    let store = open_indexed(&dir);
+    let notification = Notification {
+        detail: Detail::from_stored("\0[1,3]".to_owned()),
+        ..Notification::new(Occasion::Failure, Subject::Action("a".into()), Timestamp::from_ms(1))
+    };
+    let mut sent = finished_job();
+    sent.spec.parameters = Some(notification.to_parameters());
+    store.state.put_records(&[record(&sent)]).expect("a write");
+    for (text, count) in [("exit code 3", 1), ("exit code 4", 0)] {
+        let filter = Filter { text: Some(text.to_owned()), ..Filter::default() };
+        let list = List { filter, limit: 10, ..List::default() };
+        let (page, _) = read(&store.state, &list, Scan::default()).expect("a page");
+        assert_eq!(page.len(), count, "{text}");
     }
 }
 
