@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use openraft::async_runtime::WatchReceiver as _;
 use stint_core::{Command, Level, Quota};
 
 use crate::error::Error;
@@ -12,10 +11,10 @@ use crate::requests::handle::Requests;
 
 /// Runs until shutdown.
 pub(crate) async fn run(requests: Arc<Requests>) {
-    let mut server = requests.node.raft.server_metrics();
+    let mut role = requests.node.role.subscribe();
     let mut progress = requests.node.applied.progress();
     for round in (0..IDLE_TEAM_SAMPLE_ROUNDS).cycle() {
-        let is_leader = server.borrow_and_update().state.is_leader();
+        let is_leader = role.borrow_and_update().is_leader;
         progress.borrow_and_update();
         let has_teams = requests.node.applied.read().state.has_teams();
         let is_active = is_leader && has_teams && requests.level() >= Level::SEVENTH;
@@ -26,7 +25,7 @@ pub(crate) async fn run(requests: Arc<Requests>) {
         if !is_active {
             tokio::select! {
                 changed = progress.changed(), if is_leader => if changed.is_err() { return },
-                changed = server.changed() => if changed.is_err() { return },
+                changed = role.changed() => if changed.is_err() { return },
             }
         }
     }
