@@ -81,6 +81,15 @@ impl Client {
     }
 
     /// Like [`Self::list_jobs`], but calls `progress` between pages, with the number of jobs so far and the cursor.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let all = stint_client::v0::ListJobsRequest::default();
+    /// let jobs = client.list_jobs_with(all, |found, _| println!("{found} so far")).await?;
+    /// println!("{} jobs", jobs.len());
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn list_jobs_with(
         &self,
         mut which: v0::ListJobsRequest,
