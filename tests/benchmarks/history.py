@@ -1,4 +1,5 @@
-"""Compares filtered lists and restarts of two programs after a million jobs, and repeats them for the new one after ten.
+#!/usr/bin/env python3
+"""Compares filtered lists and restarts of two programs after a million jobs, and of the new one after ten million.
 
 Needs an idle machine, and 1.2 GB of disk for each million jobs. A restart after SIGKILL depends on how long ago the
 last checkpoint was, so its time varies between rounds.

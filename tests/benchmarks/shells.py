@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """Compares the rate of jobs that each start a shell with the rate of `xargs`, for two programs.
 
 Needs an idle machine. Run it as root, so that the jobs get cgroups and namespaces.
