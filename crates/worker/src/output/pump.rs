@@ -119,6 +119,9 @@ impl Pump {
                 }
             }
             self.window.send(|first, lines| Box::pin(append(self.sink.clone(), first, lines)));
+            if let Some(spool) = &mut self.output.spool {
+                spool.in_flight_bytes = self.window.text_bytes_max();
+            }
             if let Some(progress) = self.output.progress.take() {
                 self.reporter.replace(progress);
             }

@@ -22,6 +22,8 @@ pub(super) struct Spool {
     /// When a batch was last taken or confirmed.
     taken_at: Instant,
     reserved: usize,
+    /// The size of the unconfirmed batches, which count towards the limits too.
+    pub(super) in_flight_bytes: usize,
     /// The number of lines dropped since the last batch was taken.
     dropped: u64,
 }
@@ -37,7 +39,7 @@ pub(super) enum Step {
 
 impl Spool {
     pub(super) fn new() -> Self {
-        Self { taken_at: Instant::now(), reserved: 0, dropped: 0 }
+        Self { taken_at: Instant::now(), reserved: 0, in_flight_bytes: 0, dropped: 0 }
     }
 
     /// Decides what to do with a buffer of `bytes`.
@@ -45,7 +47,7 @@ impl Spool {
         let stalled_for = self.taken_at.elapsed();
         if stalled_for < SPOOL_AFTER {
             Step::WaitUntil(self.taken_at + SPOOL_AFTER)
-        } else if bytes < self.reserved || self.grow() {
+        } else if bytes + self.in_flight_bytes < self.reserved || self.grow() {
             Step::Read
         } else if stalled_for < SPOOL_DROP_AFTER {
             Step::WaitUntil(self.taken_at + SPOOL_DROP_AFTER)

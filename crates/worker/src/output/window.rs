@@ -12,6 +12,7 @@ use stint_core::{Line, LineBatch};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::shares::OutputShare;
+use crate::limits::BATCH_BYTES_MAX;
 
 /// The outcome of one attempt to append a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +58,11 @@ impl Window {
 
     pub(super) fn is_empty(&self) -> bool {
         self.batches.is_empty()
+    }
+
+    /// Returns an upper bound on the text of all batches.
+    pub(super) fn text_bytes_max(&self) -> usize {
+        self.batches.len() * BATCH_BYTES_MAX
     }
 
     /// Returns the lines that may already be in the log, from number `next` on.

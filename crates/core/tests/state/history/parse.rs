@@ -465,14 +465,8 @@ fn of_worker(
         }
         "finish" => {
             let (job, lease) = run(words, state, names)?;
-            let runs = vec![Finished {
-                job,
-                lease,
-                exit: exit(words)?,
-                result: None,
-                usage: None,
-                output: None,
-            }];
+            let exit = exit(words)?;
+            let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
             Command::Finish { worker, epoch, runs }
         }
         _ => return Err(format!("{verb} is not a command")),
