@@ -140,12 +140,14 @@ fn a_deadlock_within_a_share_is_reported() {
 #[test]
 fn a_share_does_not_keep_a_run_from_its_own_steps() {
     let mut cluster = with_teams(2);
-    let flow = put_workflow(FLOW, vec![calling("query", "a", &[]), calling("query", "b", &[])]);
-    cluster.declare(vec![put_script("query", ""), uses("query", "db"), flow, uses(FLOW, "db")]);
-    let run = cluster.start(FLOW);
+    let runs = [("a", "db", "api"), ("b", "api", "db")].map(|(name, held, needed)| {
+        let flow = put_workflow(name, vec![calling(needed, "only", &[])]);
+        cluster.declare(vec![put_script(needed, ""), uses(needed, needed), flow, uses(name, held)]);
+        cluster.start(name)
+    });
     assert!(cluster.state.deadlocked_runs().is_empty());
-    assert_eq!([finish_claimed(&mut cluster), finish_claimed(&mut cluster)], [1, 1]);
-    assert_eq!(cluster.job(run).status, Status::Done);
+    assert_eq!(finish_claimed(&mut cluster), 2);
+    assert_eq!(runs.map(|run| cluster.job(run).status), [Status::Done; 2]);
 }
 
 #[test]
