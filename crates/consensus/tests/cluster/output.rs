@@ -2,10 +2,18 @@
 
 use std::sync::Arc;
 
-use stint_core::{Command, Job, LineBatch, OutputChunk, Stream};
+use stint_core::{Command, Job, Level, LineBatch, OutputChunk, State, Stream};
 
 use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, line, propose, read, submit};
 use crate::harness::{Cluster, SHORT, timing, until};
+
+/// Starts a cluster, and waits for the feature level that has compressed output.
+async fn start() -> Cluster {
+    let cluster = Cluster::start(timing(), SHORT).await;
+    let has_level = |number| cluster.replica(number).with_state(State::level) >= Level::SEVENTH;
+    until("the level", async || (0..3).all(has_level)).await;
+    cluster
+}
 
 /// Runs enough jobs to exceed the retained log, and leaves one running.
 async fn run_jobs_on(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
@@ -43,7 +51,7 @@ async fn lag(cluster: &mut Cluster) -> (usize, usize, Vec<Arc<Job>>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn output_is_refilled_after_a_snapshot() {
-    let mut cluster = Cluster::start(timing(), SHORT).await;
+    let mut cluster = start().await;
     let (absent, here, jobs) = lag(&mut cluster).await;
     cluster.start_one(absent).await;
     for job in &jobs {
@@ -68,7 +76,7 @@ async fn output_is_refilled_after_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_refill_resumes_after_a_restart() {
-    let mut cluster = Cluster::start(timing(), SHORT).await;
+    let mut cluster = start().await;
     let (absent, here, jobs) = lag(&mut cluster).await;
     let job = Arc::clone(&jobs[0]);
     let (day, id) = (job.output_day(), job.id.to_bytes());
@@ -98,7 +106,7 @@ async fn an_unfinished_refill_resumes_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_output_is_reported_until_it_is_refilled() {
-    let mut cluster = Cluster::start(timing(), SHORT).await;
+    let mut cluster = start().await;
     let jobs = run_jobs_on(&cluster, 0).await;
     for number in 0..3 {
         until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
@@ -169,7 +177,7 @@ async fn numbers(cluster: &Cluster, number: usize, job: &Job) -> Vec<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_combine_peers_and_skip_lost_lines() {
-    let mut cluster = Cluster::start(timing(), SHORT).await;
+    let mut cluster = start().await;
     // Lines 30-49 and 90-99 are lost everywhere. Only replica 1 has 10-19, and only replica 2 has 60-79. The
     // first line after the gap is on a peer, although replica 0 has later ones.
     let kept: [&[u64]; 3] = [&[0, 20, 80], &[10, 50, 80], &[50, 60, 70]];
@@ -216,7 +224,7 @@ async fn lines_on_a_partitioned_peer_are_skipped_until_it_heals() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrupt_chunk_affects_only_its_own_lines() {
-    let cluster = Cluster::start(timing(), SHORT).await;
+    let cluster = start().await;
     let replica = cluster.replica(0);
     let fake = FakeWorker::register(replica, LONG).await;
     let job = submit(replica).await;
