@@ -73,6 +73,7 @@ const MOVES: &[(u64, Feature, Move)] = &[
     (3, Feature::Workflows, |it| it.declare_workflows()),
     (6, Feature::LargeRuns, |it| it.run_new_workflow()),
     (12, Feature::LargeActions, |it| it.use_new_action()),
+    (2, Feature::LargeActions, |it| it.start_large_workers()),
     (4, Feature::Workflows, |it| it.resume_run()),
     (4, Feature::Workflows, |it| it.decide()),
     (12, Feature::Workflows, |it| it.work(2)),

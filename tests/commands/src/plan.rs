@@ -67,7 +67,7 @@ pub(crate) enum Feature {
     Extremes,
     /// Runs whose graph and results are both at their limits, which come with workflows and [`Self::Extremes`].
     LargeRuns,
-    /// Many small jobs of an action whose declaration is at its limits, which come with [`Self::Extremes`].
+    /// Declared and offered actions at their limits, with small jobs, which come with [`Self::Extremes`].
     LargeActions,
     /// Nested workflows that take parameters, or run for each item.
     NestedInputs,

@@ -45,11 +45,23 @@ impl Generator<'_> {
         self.stretch = 6;
         let offer = ActionOffer { declarations: self.declarations(), ..ActionOffer::default() };
         self.stretch = 0;
-        let parameters = self.maybe(2, || self.parameters(limits::PARAMETER_BYTES_MAX));
-        let spec = JobSpec { parameters, ..JobSpec::of(self.named("unheard")) };
+        let spec = JobSpec::of(self.named("unheard"));
         let (name, definition) = (spec.action.clone(), String::new());
         self.declare(vec![DeclaredChange::PutAction { name, definition, offer: offer.into() }]);
-        self.submit_copies(NewJob::new(self.job_id(), self.id_sequence(), spec));
+        for _ in 0..8 {
+            let parameters = Some(self.parameters(limits::PARAMETER_BYTES_MAX));
+            let spec = JobSpec { parameters, ..spec.clone() };
+            self.propose(Command::Submit(NewJob::new(self.job_id(), self.id_sequence(), spec)));
+        }
+        if self.one_in(8) {
+            self.submit_copies(NewJob::new(self.job_id(), self.id_sequence(), spec));
+        }
+    }
+
+    /// Starts several workers whose own actions and profiles are at their limits.
+    pub(super) fn start_large_workers(&mut self) {
+        self.stretch = 5;
+        (0..12).for_each(|_| self.start_worker(self.replica()));
     }
 
     /// Submits many copies of one job, which may be a run, a child or a dependant.

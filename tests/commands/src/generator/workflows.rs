@@ -59,7 +59,10 @@ impl Generator<'_> {
     pub(super) fn run_new_workflow(&mut self) {
         let mut steps = Vec::new();
         self.stretch = 7;
-        for kind in [9, self.below(7), self.below(7)] {
+        // These kinds read the first step's result.
+        let second =
+            if self.has(Feature::NestedInputs) { self.one_of(&[1, 4, 4]) } else { self.below(7) };
+        for kind in [9, second, self.below(7)] {
             steps.push(self.workflow_step(0, &steps, kind, None, limits::WORKFLOW_BYTES_MAX / 2));
         }
         self.stretch = 0;
