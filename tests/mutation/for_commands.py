@@ -55,13 +55,13 @@ BUGS: list[tuple[str, list[tuple[str, str, str]]]] = [
 
 # The seed that is tried first for each bug. A search found it, and finds another if the generator changes.
 FIRST_SEEDS: dict[str, int] = {
-    "a refusal overflows its audit record": 377,
-    "a claim expects a job that an expiry has ended": 654,
+    "a refusal overflows its audit record": 37,
+    "a claim expects a job that an expiry has ended": 8915,
     "the lists of fan-outs take any amount of memory": 16,
-    "items that fail at once escape the budget": 76,
-    "a result is parsed for each placeholder": 2687,
-    "workers overflow the header of a checkpoint": 377,
-    "a blocked job of a forgotten worker invalidates a checkpoint": 123,
-    "the defaults of a batch take any amount of memory": 6049,
-    "steps wait for each other's memory": 1798448288345,
+    "items that fail at once escape the budget": 106,
+    "a result is parsed for each placeholder": 637,
+    "workers overflow the header of a checkpoint": 137,
+    "a blocked job of a forgotten worker invalidates a checkpoint": 753,
+    "the defaults of a batch take any amount of memory": 437,
+    "steps wait for each other's memory": 545,
 }
