@@ -58,6 +58,11 @@ fn every_kind_of_command_keeps_the_promises() {
 }
 
 #[test]
+fn a_job_that_is_parked_during_its_claim_counts_against_its_key() {
+    search([1_798_521_300_316].into_iter(), Level::NEWEST);
+}
+
+#[test]
 fn large_inputs_stay_within_all_limits() {
     // In the last seeds, one entry causes thousands of notifications with many parameters.
     search([7, 8, 17, 18, 19, 27, 1_798_505_660_059, 1_798_509_863_269].into_iter(), Level::NEWEST);

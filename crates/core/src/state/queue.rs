@@ -88,7 +88,13 @@ impl Queue {
         let mut was_in = open.is_some();
         match (self.keyed.get_mut(&job.spec.action), open) {
             (Some(keyed), Some((_, key))) if job.holds_slot() => keyed.start(lines, job, key),
-            (Some(keyed), _) => was_in = keyed.remove(lines, job),
+            (Some(keyed), _) => {
+                was_in = keyed.remove(lines, job);
+                // A claim can release an earlier job of the key, which parks one that it has already selected.
+                if job.holds_slot() {
+                    keyed.add_run(lines, job);
+                }
+            }
             (None, _) => {}
         }
         if lines.get(&shape).is_some_and(|line| line.len() == 0) {
