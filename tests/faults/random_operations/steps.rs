@@ -222,11 +222,15 @@ impl Operator {
             return self.set_clocks();
         }
         // Retention ignores a jump only from level 7, and a recent join of an older release delays that level.
-        self.until("the newest feature level", |operator| {
+        let is_newest = self.until("the newest feature level", |operator| {
             let status = json(&operator.call(&["cluster", "status", "--output=json"])?);
             let is_newest = status["featureLevel"] == status["newestFeatureLevel"];
-            is_newest.then_some(()).ok_or(status.to_string())
+            let may_rise = operator.running().len() == operator.members.len();
+            (is_newest || !may_rise).then_some(is_newest).ok_or(status.to_string())
         });
+        if !is_newest {
+            return self.note("  left out, because a member that is down holds the level back");
+        }
         self.jump = seconds;
         self.set_clocks();
         self.until("log time to follow the clocks", |operator| {
