@@ -75,6 +75,10 @@ impl Operator {
 
     /// Returns the member that a local or remote argument of `scp` names.
     fn host_of_keyring(&self, argument: &str) -> Option<usize> {
+        if argument.starts_with("HOST:") {
+            let has_leader = |host: &usize| self.status(*host).is_ok_and(|it| it["leaderID"] != "");
+            return self.members.keys().copied().find(has_leader);
+        }
         self.members.keys().copied().find(|host| {
             argument == self.site.path(*host, KEYRING)
                 || argument == format!("{}:DATA_DIR/authority.json", self.site.ip(*host))

@@ -76,7 +76,9 @@ pub(super) fn is_sole_voter(node: &Node) -> bool {
 pub(crate) fn is_shut_out(node: &Node) -> bool {
     let is_local =
         |mismatch| matches!(mismatch, KeyringMismatch::Removed | KeyringMismatch::LocalOutdated);
-    let is_outdated = |managed: &Arc<Managed>| managed.mismatches().into_values().any(is_local);
+    let is_outdated = |managed: &Arc<Managed>| {
+        managed.has_newer_caller() || managed.mismatches().into_values().any(is_local)
+    };
     node.peers.managed().is_some_and(is_outdated) || node.applied.read().state.is_removed(node.id)
 }
 
@@ -110,15 +112,23 @@ fn local_warning(node: &Node, managed: &Managed) -> Option<String> {
     let mut mismatches = managed.mismatches();
     mismatches.retain(|id, _| members.contains_key(id));
     let leader = node.metrics().current_leader;
-    let (peer, is_certain) = newer_peer(&mismatches, leader, node.leader_outage().is_some())?;
+    let has_outage = node.leader_outage().is_some();
+    let (host, source, is_certain) = match newer_peer(&mismatches, leader, has_outage) {
+        Some((peer, is_certain)) => {
+            (host_of(members.get(&peer)?), format!("replica {peer:012x}"), is_certain)
+        }
+        // The rollback has also undone changes of address, so this replica reaches no member.
+        None if has_outage && managed.has_newer_caller() => {
+            ("HOST", "any working replica and HOST is its host".to_owned(), true)
+        }
+        None => return None,
+    };
     let condition = if is_certain { "" } else { "if the other replicas have a leader, then " };
-    let address = members.get(&peer)?;
     Some(format!(
         "{condition}this replica's {KEYRING_FILE} is from before a rotation of the authority, as after a \
          rollback of its data, so the other replicas reject it. On its host, run \
-         `scp {}:DATA_DIR/{KEYRING_FILE} {}`, where DATA_DIR is the data directory of replica {peer:012x}, \
+         `scp {host}:DATA_DIR/{KEYRING_FILE} {}`, where DATA_DIR is the data directory of {source}, \
          and then restart this replica. {}",
-        host_of(address),
         managed.keyring_file().display(),
         replacement(node.id.get())
     ))
