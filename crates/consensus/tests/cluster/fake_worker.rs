@@ -54,7 +54,7 @@ impl FakeWorker {
     /// Appends numbered output lines.
     pub(crate) async fn print(self, replica: &Replica, job: (JobId, LeaseId), first: u64, to: u64) {
         let lines: Vec<_> = (first..to).map(line).collect();
-        let has_chunks = replica.with_state(stint_core::State::level) >= stint_core::Level::SEVENTH;
+        let has_chunks = replica.with_state(State::level) >= stint_core::Level::SEVENTH;
         let lines = if has_chunks { stint_codec::compress_lines(&lines) } else { lines.into() };
         let (worker, epoch, (job, lease)) = (self.id, self.epoch, job);
         let append = Command::AppendLines { worker, epoch, job, lease, first, lines };
