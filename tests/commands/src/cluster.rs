@@ -26,6 +26,9 @@ const DRAIN_ENTRIES_MAX: usize = 5_000;
 /// The number of those entries that have the seed's own budget, with which a crowd would take millions.
 const TINY_TICKS_MAX: usize = 500;
 
+/// The most jobs of one history. The test keeps them all, so a runaway seed must fail before it fills the machine.
+const JOBS_MAX: usize = 2_000_000;
+
 /// The memory that a small replica has for the defaults of one submission.
 const DEFAULTS_BYTES_MAX: u64 = 64 << 20;
 
@@ -102,6 +105,11 @@ impl Cluster {
         }
     }
 
+    /// Makes each further command do as little as possible of the pending work.
+    pub(crate) const fn use_least_budget(&mut self) {
+        self.plan.budget.jobs = 1;
+    }
+
     fn commit(&mut self, command: &Command, budget: Budget) {
         let name = "u".repeat(limits::NAME_BYTES_MAX);
         let origin =
@@ -174,6 +182,7 @@ impl Cluster {
                 let earlier = self.history.insert(job.id, Arc::clone(job));
                 assert!(earlier.is_none() || self.plan.is_aged, "job {} ended twice", job.id);
                 self.ended.push(Arc::clone(job));
+                assert!(self.ended.len() <= JOBS_MAX, "more than {JOBS_MAX} jobs have ended");
             }
         }
     }

@@ -3,9 +3,9 @@
 //! Only a job that waits for a worker or a limit may be canceled here, because the history may have made it impossible
 //! to run. Parents, runs, fan-outs and blocked jobs must then end by themselves.
 
-use stint_core::{BackfillChange, Command, Disconnect, Job, WorkerStatus};
+use stint_core::{BackfillChange, Command, Disconnect, Job, JobId, Level, WorkerStatus};
 
-use super::{DAY_MS, Generator};
+use super::{DAY_MS, Generator, LOAD_MAX};
 use crate::plan::{Feature, Scale};
 
 /// The most rounds that finishing all jobs may take.
@@ -91,16 +91,30 @@ impl Generator<'_> {
         let roots = self.state().jobs().filter(|job| job.extra().parent.is_none());
         let (parents, others): (Vec<_>, Vec<_>) =
             roots.partition(|job| job.extra().children.left > 0);
-        let others: Vec<_> = others.iter().map(|job| job.id).collect();
-        for job in parents.iter().map(|job| job.id).collect::<Vec<_>>() {
-            let is_forced = self.is_at(stint_core::Level::SIXTH);
-            self.propose(if is_forced {
+        let [parents, others] =
+            [parents, others].map(|jobs| jobs.iter().map(|job| job.id).collect::<Vec<_>>());
+        let mut is_crowded = false;
+        for job in parents {
+            // Each entry also continues the other runs, whose millions of items would not fit in the test's memory.
+            // Only level 7 has a budget that holds them back.
+            let to = self.plan.last_level;
+            if !is_crowded && to >= Level::SEVENTH && self.cluster.load > 2 * LOAD_MAX {
+                is_crowded = true;
+                self.cluster.use_least_budget();
+                self.propose(Command::RaiseLevel { to });
+                self.cancel_in_bulk(&others);
+            }
+            self.propose(if self.is_at(Level::SIXTH) {
                 Command::ForceCancel { job }
             } else {
                 Command::Cancel { job }
             });
         }
-        for jobs in others.chunks(stint_core::limits::BULK_MAX) {
+        self.cancel_in_bulk(&others);
+    }
+
+    fn cancel_in_bulk(&mut self, jobs: &[JobId]) {
+        for jobs in jobs.chunks(stint_core::limits::BULK_MAX) {
             self.propose(Command::Bulk(Box::new(stint_core::Bulk::Cancel(jobs.to_vec()))));
         }
     }
