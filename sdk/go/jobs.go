@@ -58,6 +58,7 @@ func (c *Client) SubmitAndWait(ctx context.Context, request *stintv0.SubmitJobRe
 	if err != nil {
 		return job, err
 	}
+	finished.Existing = job.Existing
 	return finished, nil
 }
 

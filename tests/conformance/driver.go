@@ -85,6 +85,9 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 		parameters := &stintv0.StringMap{Entries: map[string]string{"text": rest[0]}}
 		job, err := client.SubmitAndWait(ctx, &stintv0.SubmitJobRequest{Action: subject, Parameters: parameters})
 		return report(err, job.GetStatus()+" "+job.GetResult())
+	case "call-unique":
+		job, err := client.SubmitAndWait(ctx, &stintv0.SubmitJobRequest{Action: subject, UniqueKey: rest[0]})
+		return report(err, strconv.FormatBool(job.GetExisting()))
 	case "wait-all":
 		describe := func(waited *stintv0.WaitedJob) string { return waited.Id + " " + waited.Job.GetStatus() }
 		return reportAll(client.WaitAll(ctx, append(rest, subject)), describe)

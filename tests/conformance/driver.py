@@ -25,6 +25,8 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
         case ["call", action, text]:
             job = client.submit_and_wait(action, {"text": text}, follow_retries=True)
             return [f"{job.status} {job.result}"]
+        case ["call-unique", action, key]:
+            return [str(client.submit_and_wait(action, unique_key=key).existing).lower()]
         case ["wait-all", *ids]:
             return (f"{id} {job.status}" for id, job in client.wait_all(ids, follow_retries=True))
         case ["logs", id]:

@@ -85,6 +85,10 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
             request.parameters = Some(v0::StringMap { entries });
             print_last_retry(client, client.submit_and_wait(request, None).await?).await?;
         }
+        ["call-unique", action, key] => {
+            let request = v0::SubmitJobRequest { unique_key: key.to_owned(), ..submission(action) };
+            println!("- {}", client.submit_and_wait(request, None).await?.existing);
+        }
         ["wait-all", ref ids @ ..] => {
             let mut finished = client.wait_jobs(ids.iter().copied()).following_retries();
             while let Some(waited) = finished.next().await? {

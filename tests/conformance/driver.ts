@@ -32,6 +32,8 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       const job = await client.submitAndWait(subject, { text: rest[0] }, { followRetries: true });
       return yield `${job.status} ${job.result ?? ""}`;
     }
+    case "call-unique":
+      return yield String((await client.submitAndWait(subject, {}, { uniqueKey: rest[0] })).existing);
     case "wait-all":
       for await (const { id, job } of client.waitAll([subject, ...rest], { followRetries: true })) {
         yield `${id} ${job?.status}`;

@@ -15,6 +15,7 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     list ACTION                        the ids
     wait ID                            `STATUS RESULT` of the last retry
     call ACTION TEXT                   the same for a new job with the parameter `text`, by submit-and-wait
+    call-unique ACTION KEY             `existing` of a submit-and-wait with this unique key: `true` or `false`
     wait-all ID...                     `ID STATUS` for each
     logs ID                            each line, until the job finishes
     cancel ID                          nothing
@@ -234,6 +235,18 @@ def older_cluster(subject: Subject) -> None:
         assert proxy.calls["GetJob"] < 10 + 20 * (time.monotonic() - started), "polls without a pause"
 
 
+def existing_job(subject: Subject) -> None:
+    id = subject.client.submit("noop", unique_key=subject.name, delay="1h").id
+    direct = subject.cluster.addresses[IDS[0]]
+    with closing(Proxy(direct, "old")) as proxy, subject.driver(STINT_ADDRESS=proxy.address) as run:
+        existing = run.start("call-unique", "noop", subject.name)
+        # The job outlasts the submission, whose response is the only one with `existing`.
+        wait_until(lambda: proxy.calls["GetJob"] > 0)
+        subject.client.cancel(id)
+        equal(list(existing), ["true"])
+        equal(run("call-unique", "noop", subject.name), ["false"])
+
+
 def job_wrapper(subject: Subject) -> None:
     action, client = f"work-{subject.name}", subject.client
     with subject.driver() as run:
@@ -384,7 +397,7 @@ def run_check(check: Callable[[Subject], None], subject: Subject) -> str:
 def main() -> None:
     faulthandler.dump_traceback_later(5 * TIMEOUT, exit=True)
     commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in sys.argv[3:])}
-    checks = [results_and_refusals, credentials, lost_responses, broken_streams, older_cluster]
+    checks = [results_and_refusals, credentials, lost_responses, broken_streams, older_cluster, existing_job]
     # The Python package tests its jobs itself, and the Rust client has no wrapper.
     of_jobs = {check: ["typescript", "go"] for check in (job_wrapper, hooks)}
     of_jobs |= {check: ["typescript", "go", "rust"] for check in (retry_control, follow_ups)}

@@ -68,7 +68,7 @@ export class Client extends Calls {
     const request = submission(action, parameters, this.#completed(options), `${limits.SUBMIT_WAIT_MS}ms`);
     const job = await this.call(rpc.submitJob, request, options);
     if (job.finishedAt && !(followRetries && job.retriedById)) return job;
-    return this.wait(job.id, { followRetries, signal: options.signal });
+    return { ...(await this.wait(job.id, { followRetries, signal: options.signal })), existing: job.existing };
   }
 
   /** Atomically submits one job for each set of parameters, up to 10,000, and returns their ids. */

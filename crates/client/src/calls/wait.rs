@@ -50,7 +50,9 @@ impl Client {
         if job.finished_at.is_some() {
             return Ok(job);
         }
-        self.wait_job(&job.id, timeout.map(|timeout| timeout.saturating_sub(began.elapsed()))).await
+        let left = timeout.map(|timeout| timeout.saturating_sub(began.elapsed()));
+        let finished = self.wait_job(&job.id, left).await?;
+        Ok(v0::Job { existing: job.existing, ..finished })
     }
 
     /// Sends only the first request of [`Self::submit_and_wait`]. The job is unfinished if it is long, or if the cluster

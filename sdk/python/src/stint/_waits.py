@@ -69,7 +69,9 @@ class Waits(Calls):
                 self._holds.release()
         if job.HasField("finished_at") and not (follow_retries and job.retried_by_id):
             return job
-        return await self._wait(job.id, deadline, follow_retries)
+        finished = await self._wait(job.id, deadline, follow_retries)
+        finished.existing = job.existing
+        return finished
 
     async def wait(self, id: str, *, timeout: float | None = None, follow_retries: bool = False) -> v0.Job:
         """Waits until the job finishes and returns it, or its last retry with `follow_retries`. Check its `status`.
