@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, text, wait_for};
 
 const JOBS_FILE: &str = "[actions.sh]\nmax_running = 1\nprefetch = 8";
 
@@ -16,6 +16,11 @@ fn cluster() -> Cluster {
 /// Submits scripts for the action `sh` as one series, and returns their ids once it has been claimed.
 pub(crate) fn start_series<const N: usize>(cluster: &Cluster, scripts: [&str; N]) -> [String; N] {
     cluster.apply(JOBS_FILE);
+    submit_series(cluster, scripts)
+}
+
+/// Like `start_series`, for an action `sh` that already has `prefetch`.
+fn submit_series<const N: usize>(cluster: &Cluster, scripts: [&str; N]) -> [String; N] {
     let jobs =
         Vec::from(scripts.map(|script| json!({"action": "sh", "parameters": {"script": script}})));
     let answer = cluster
@@ -81,6 +86,51 @@ fn a_restart_costs_only_the_started_job_an_attempt() {
         assert_ends(&cluster, &first, "done", 2);
         assert_ends(&cluster, &second, "done", 1);
     }
+}
+
+#[test]
+fn an_edit_applies_to_the_unstarted_jobs_of_a_series() {
+    let worker = "declared_actions = true";
+    let cluster =
+        Cluster::start(&Options { lease_ttl: "1m", worker, actions: "", ..Options::one_replica() });
+    cluster.wait_for_newest_level();
+    let declare = |version: &str| {
+        let shell = format!("printf {version} > $STINT_RESULT; eval \"$STINT_PARAM_SCRIPT\"");
+        cluster
+            .apply(&format!("{JOBS_FILE}\nshell = '{shell}'\n[actions.{version}]\nshell = 'true'"));
+    };
+    declare("old");
+    let gate = cluster.dir().join("gate");
+    let script = format!("touch {0}; while [ -e {0} ]; do sleep 0.02; done", gate.display());
+    let [first, second] = submit_series(&cluster, [&script, "true"]);
+    wait_for("the first job's process", || gate.metadata());
+
+    declare("new");
+    // The worker gets this job only after it has seen the edit.
+    cluster.run_job(0, r#"{"action":"new"}"#);
+    std::fs::remove_file(gate).unwrap();
+
+    assert_eq!(assert_ends(&cluster, &first, "done", 1)["result"], "old");
+    let job = assert_ends(&cluster, &second, "done", 1);
+    assert_eq!(job["result"], "new");
+    assert_eq!(job["attempts"][0]["lease"], 4, "the job has given lease 2 back");
+}
+
+#[test]
+fn a_drain_costs_only_the_started_job_an_attempt() {
+    let cluster = cluster();
+    let [first, second] = start_series(&cluster, ["[ $STINT_ATTEMPT = 2 ] || sleep 600", "true"]);
+    let running = cluster.job(0, &first);
+    let worker = text(&running["workerID"]);
+
+    cluster.stint_ok(&["worker", "drain", worker, "--limit", "1ms", "--wait", "--timeout", "1m"]);
+
+    let job = cluster.job(0, &second);
+    assert!(job["status"] == "waiting" && job["attempt"] == 0, "{job}");
+    cluster.stint_ok(&["worker", "resume", worker]);
+    assert_ends(&cluster, &first, "done", 2);
+    let job = assert_ends(&cluster, &second, "done", 1);
+    assert_eq!(job["attempts"][0]["lease"], 4, "the job has given lease 2 back");
 }
 
 #[test]
