@@ -7,7 +7,7 @@ mod search;
 mod workflow;
 
 use std::io::{IsTerminal as _, stderr};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use stint_client::{Error, LogRange, Timestamp, v0};
 use stint_console::args::Output;
@@ -86,6 +86,7 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     for id in &mut args.after {
         *id = ids::job(caller, id).await?;
     }
+    let began = Instant::now();
     let job = if is_waited_for && !is_followed {
         caller.client.submit_and_wait_briefly(args.into_request()?, caller.wait_timeout).await?
     } else {
@@ -97,15 +98,16 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     if let Some(at) = at {
         print::note(&format!("scheduled for {}", local::with_zone_name(&at)));
     }
-    report_new_job(caller, &job, is_followed, is_waited_for).await
+    report_new_job(caller, &job, is_followed, is_waited_for, began.elapsed()).await
 }
 
-/// Follows a new job, waits for it, or only prints its ID.
+/// Follows a new job, waits for it, or only prints its ID. The request that created it has already waited for `spent`.
 async fn report_new_job(
     caller: &Caller,
     job: &v0::Job,
     is_followed: bool,
     is_waited_for: bool,
+    spent: Duration,
 ) -> anyhow::Result<Exit> {
     if is_followed {
         return follow(caller, &job.id).await;
@@ -116,7 +118,7 @@ async fn report_new_job(
             print_next_steps(job);
             job.clone()
         } else {
-            wait(caller, &job.id).await?
+            continue_wait(caller, &job.id, spent).await?
         };
         workflow::show(caller, &job).await?;
         return Ok(Exit::of_job(&job));
@@ -251,6 +253,11 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
 
 /// Waits for a job to finish, printing its progress to standard error.
 pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
+    continue_wait(caller, id, Duration::ZERO).await
+}
+
+/// Like [`wait`], but `spent` of the timeout has already passed.
+async fn continue_wait(caller: &Caller, id: &str, spent: Duration) -> Result<v0::Job, Error> {
     let mut last_printed = String::new();
     let progress = |job: &v0::Job| {
         let text = progress(job);
@@ -259,9 +266,12 @@ pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
             last_printed = text;
         }
     };
-    let job = caller.client.wait_job_with(id, caller.wait_timeout, progress).await?;
-    print_next_steps(&job);
-    Ok(job)
+    let left = caller.wait_timeout.map(|timeout| timeout.saturating_sub(spent));
+    let mut outcome = caller.client.wait_job_with(id, left, progress).await;
+    if let Err(Error::StillWaiting { waited, .. }) = &mut outcome {
+        *waited += spent;
+    }
+    outcome.inspect(print_next_steps)
 }
 
 /// Prints how a failed job is or can be repeated.

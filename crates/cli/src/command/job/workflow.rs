@@ -4,6 +4,7 @@
 //! limited number of streams.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use stint_client::{Code, Error, LogRange, is_over, v0};
 use stint_console::args::Output;
@@ -49,7 +50,7 @@ pub(super) async fn resume(caller: &Caller, args: Resume) -> anyhow::Result<Exit
         ..Default::default()
     };
     let job = caller.client.resume_job_with(request).await?;
-    super::report_new_job(caller, &job, args.follow, args.wait).await
+    super::report_new_job(caller, &job, args.follow, args.wait, Duration::ZERO).await
 }
 
 pub(super) async fn decide(caller: &Caller, args: Decide, is_approved: bool) -> anyhow::Result<()> {
