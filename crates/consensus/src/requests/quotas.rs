@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stint_codec::expand_lines;
+use stint_codec::{compress_lines, expand_lines};
 use stint_core::{
     ActionName, BackfillChange, Bulk, Command, Exit, ExitCause, JobId, Line, LineBatch, NewJob,
     Quota, QuotaUse, Refusal, SENDER_PREFIX, Stream, TEAMS_MAX, TeamName,
@@ -120,21 +120,22 @@ impl Requests {
             };
             let Some(refusal) = self.storage_refusal(&job.spec.action).await else { continue };
             run.exit.cause = cause;
-            let (first, mut lines) = match run.output.take() {
-                Some(output) => (output.first, expand_lines(output.lines)),
-                None => (job.extra().line_count, Vec::new()),
-            };
-            lines.push(Line {
-                stream: Stream::Note,
-                text: format!("the job is not retried: {refusal}"),
-            });
+            let line =
+                Line { stream: Stream::Note, text: format!("the job is not retried: {refusal}") };
+            if let Some(output) = &mut run.output {
+                let mut lines = expand_lines(output.lines.clone());
+                lines.push(line);
+                output.lines = compress_lines(&lines);
+                continue;
+            }
+            // A worker leaves space in its report only for the runs that have last lines.
             let note = Command::AppendLines {
                 worker: *worker,
                 epoch: *epoch,
                 job: run.job,
                 lease: run.lease,
-                first,
-                lines: lines.into(),
+                first: job.extra().line_count,
+                lines: vec![line].into(),
             };
             // The run must end even if its output has no room for the note.
             drop(Box::pin(self.propose_until_answered(&note, None)).await);

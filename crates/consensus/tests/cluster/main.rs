@@ -15,6 +15,7 @@ mod joint;
 mod leases;
 mod output;
 mod promotion;
+mod quotas;
 mod reads;
 mod recover;
 mod relay;
