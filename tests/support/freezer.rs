@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The child that allows other workers to remove an abandoned cgroup.
+const MARKER: &str = "0";
+
 /// A process that is frozen until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Frozen {
@@ -28,10 +31,21 @@ pub(crate) fn remove_leftovers(data_dir: &Path) {
     for dir in
         roots.flat_map(|root| cgroups.iter().map(|cgroup| Path::new(root).join(cgroup).join(&key)))
     {
-        for child in fs::read_dir(&dir).into_iter().flatten().flatten() {
-            fs::remove_dir(child.path()).ok();
+        remove_unless_busy(&dir);
+    }
+}
+
+/// Removes a worker's cgroup. If a guardian is still exiting, the marker stays, so that a later worker does it.
+fn remove_unless_busy(dir: &Path) {
+    let mut is_busy = false;
+    for child in fs::read_dir(dir).into_iter().flatten().flatten() {
+        if child.file_name() != MARKER && child.file_type().is_ok_and(|kind| kind.is_dir()) {
+            is_busy |= fs::remove_dir(child.path()).is_err();
         }
-        fs::remove_dir(&dir).ok();
+    }
+    if !is_busy {
+        fs::remove_dir(dir.join(MARKER)).ok();
+        fs::remove_dir(dir).ok();
     }
 }
 
@@ -79,4 +93,19 @@ impl Drop for Frozen {
         fs::write(root, self.pid.to_string()).ok();
         fs::remove_dir(&self.dir).ok();
     }
+}
+
+#[test]
+fn a_busy_cgroup_keeps_its_marker() {
+    let root = tempfile::tempdir().expect("cannot create a directory");
+    let dir = root.path().join("worker");
+    let (marker, occupant) = (dir.join(MARKER), dir.join("guardians/occupant"));
+    for path in [&marker, &occupant] {
+        fs::create_dir_all(path).expect("cannot create a directory");
+    }
+    remove_unless_busy(&dir);
+    assert!(marker.exists());
+    fs::remove_dir(occupant).expect("cannot remove a directory");
+    remove_unless_busy(&dir);
+    assert!(!dir.exists());
 }
