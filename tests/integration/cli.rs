@@ -208,25 +208,28 @@ fn bench_outage_measures_a_leader_kill() {
 }
 
 #[test]
-fn watch_replays_events_and_exits_on_a_closed_pipe() {
-    let cluster = Cluster::start(&Options::one_replica());
-    let id = cluster.run_job(0, r#"{"action":"noop"}"#);
-    for (format, ended) in [("json", "\"job_ended\""), ("table", "job_ended")] {
-        let mut watch = Command::new(STINT)
-            .args(["--address", &cluster.addresses(), "--output", format, "watch", "--from", "0"])
+fn streams_replay_the_past_and_exit_on_a_closed_pipe() {
+    let actions = "[actions.quiet]\nshell = 'echo started $STINT_JOB_ID; exec sleep 600'";
+    let cluster = Cluster::start(&Options { actions, ..Options::one_replica() });
+    let running = cluster.submit(0, r#"{"action":"quiet"}"#);
+    let done = cluster.run_job(0, r#"{"action":"noop"}"#);
+    for (args, last, id) in [
+        (&["--output", "json", "watch", "--from", "0"][..], "\"job_ended\"", &done),
+        (&["watch", "--from", "0"], "job_ended", &done),
+        (&["job", "logs", "--follow", &running], "started", &running),
+    ] {
+        let mut stream = Command::new(STINT)
+            .args(["--address", &cluster.addresses()])
+            .args(args)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
             .expect("spawn failed");
-        let out = BufReader::new(watch.stdout.take().expect("no pipe"));
-        let mut lines = out.lines().map_while(Result::ok);
-        let line = lines.find(|line| line.contains(ended)).expect("no end event");
-        assert!(line.contains(&id), "{line}");
-        drop(lines);
-        // Writing the next event to the closed pipe ends the command.
-        cluster.submit(0, r#"{"action":"noop"}"#);
-        let code = watch.wait().expect("wait failed").code();
-        assert_eq!(code, Some(0), "{format}");
+        let out = BufReader::new(stream.stdout.take().expect("no pipe"));
+        let line = out.lines().map_while(Result::ok).find(|line| line.contains(last));
+        assert!(line.as_ref().is_some_and(|line| line.contains(id)), "{args:?}: {line:?}");
+        wait_for("the command to exit", || stream.try_wait().expect("wait failed").ok_or(args));
+        assert_eq!(stream.wait().expect("wait failed").code(), Some(0), "{args:?}");
     }
 }
 

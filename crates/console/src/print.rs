@@ -4,6 +4,8 @@ use std::io::{self, BufRead as _, IsTerminal, Read as _, Write};
 
 use serde::Serialize;
 use thiserror::Error;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 
 pub mod table;
 mod terminal;
@@ -24,6 +26,21 @@ pub enum Error {
 impl From<io::Error> for Error {
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe { Self::Closed } else { Self::Failed(error) }
+    }
+}
+
+/// Runs `printing` until the reader closes standard output. Its next write would notice that too, but may never come.
+pub async fn until_closed<T, E: From<Error>>(
+    printing: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    // A file cannot be polled, and has no reader.
+    #[expect(deprecated, reason = "the replacement is unsafe, and standard output is never closed")]
+    let Ok(out) = AsyncFd::with_interest(io::stdout(), Interest::ERROR) else {
+        return printing.await;
+    };
+    tokio::select! {
+        result = printing => result,
+        Ok(_) = out.ready(Interest::ERROR) => Err(Error::Closed.into()),
     }
 }
 

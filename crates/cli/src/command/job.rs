@@ -14,6 +14,7 @@ use stint_console::args::Output;
 use stint_console::args::job::{Command, List, Logs, Submit};
 use stint_console::exit::Exit;
 use stint_console::local;
+use stint_console::print::until_closed;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Caller, bulk, ids};
@@ -42,7 +43,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Logs(args) => {
             let Logs { id, follow, offset, limit } = args;
             let id = ids::job(caller, &id).await?;
-            logs(caller, &id, LogRange { follow, offset, limit }).await?;
+            until_closed(Box::pin(logs(caller, &id, LogRange { follow, offset, limit }))).await?;
         }
         Command::Attempts(one) => {
             let id = ids::job(caller, &one.id).await?;
