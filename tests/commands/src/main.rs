@@ -63,6 +63,11 @@ fn a_job_that_is_parked_during_its_claim_counts_against_its_key() {
 }
 
 #[test]
+fn missed_ticks_cancel_each_replaced_run_once() {
+    search([1_798_533_754_087].into_iter(), Level::NEWEST);
+}
+
+#[test]
 fn large_inputs_stay_within_all_limits() {
     // In the last seeds, one entry causes thousands of notifications with many parameters.
     search([7, 8, 17, 18, 19, 27, 1_798_505_660_059, 1_798_509_863_269].into_iter(), Level::NEWEST);

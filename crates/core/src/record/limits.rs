@@ -385,8 +385,8 @@ pub const REMOVED_WORKERS_MAX: usize = WORKERS_MAX;
 /// dropped last.
 pub const TICK_WORKERS_KEPT: usize = 256;
 
-/// The number of steps of runs, and of jobs and skips from `everywhere` ticks, after which an entry defers the remaining ticks. A
-/// tick is never split.
+/// The number of steps of runs, of replaced jobs, and of jobs and skips from `everywhere` ticks, after which an entry
+/// defers the remaining ticks. A tick is never split.
 pub const EVERYWHERE_PER_ENTRY_MAX: usize = 4_096;
 
 /// The most jobs in one batch. A full batch delays other proposals by some tens of milliseconds.

@@ -256,8 +256,12 @@ fn apply_overlap_policy(
         return after_all(state, &oldest).filter(|_| are_all).map(Some).ok_or(first);
     }
     for job in oldest.into_iter().take(max) {
-        // This cannot fail: each job was live, and canceling one does not end another.
-        drop(cancel::cancel(state, events, job));
+        // A job that is slow to stop would otherwise be canceled again by every later tick.
+        let is_canceled = state.jobs.get(&job).is_some_and(|job| job.extra().cancel_requested);
+        if !is_canceled || state.level < Level::SEVENTH {
+            // This cannot fail: each job was live, and canceling one does not end another.
+            drop(cancel::cancel(state, events, job));
+        }
     }
     if are_all { Ok(None) } else { Err(first) }
 }
@@ -292,13 +296,18 @@ impl JobsLeft {
     const FULL: Self = Self(limits::EVERYWHERE_PER_ENTRY_MAX);
 
     /// Truncates a firing to the ticks that fit the budget, and returns false if none fit. The other ticks
-    /// stay due, and the leader proposes them again. A tick that creates a single job is free.
+    /// stay due, and the leader proposes them again. A tick that only creates a single job is free.
     fn admits(&mut self, state: &State, cron: &Cron, firing: &mut Firing) -> bool {
-        let jobs = if cron.policy.everywhere {
-            state.workers.len().max(1)
+        let (targets, mut jobs) = if cron.policy.everywhere {
+            let workers = state.workers.len().max(1);
+            (workers, workers)
         } else {
-            workflow::check::step_count(state, &cron.spec.action, 0).unwrap_or(0)
+            (1, workflow::check::step_count(state, &cron.spec.action, 0).unwrap_or(0))
         };
+        if cron.policy.overlap == Overlap::Replace && state.level >= Level::SEVENTH {
+            let earlier: usize = jobs_of(state, cron).into_iter().map(BTreeSet::len).sum();
+            jobs += earlier.min(targets * limits::REPLACED_PER_TICK_MAX);
+        }
         if jobs == 0 {
             return true;
         }

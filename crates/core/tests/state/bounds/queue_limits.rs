@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Bulk, Command, CronPolicy, Event, Firing, Job, JobSpec, NewCron, NewJob, Overlap, Parameters,
-    Parent, Refusal, SkipReason, Span, State, TickOutcome, Timestamp, limits,
+    Bulk, Command, CronPolicy, Event, Firing, Job, JobSpec, Level, NewCron, NewJob, Overlap,
+    Parameters, Parent, Refusal, SkipReason, Span, State, TickOutcome, Timestamp, limits,
 };
 
 use super::cluster::{ACTION, Cluster, exit, job, new_cron, new_job, number, put_cron, spec};
@@ -144,6 +144,25 @@ fn replacing_many_jobs_takes_several_ticks() {
     let left: Vec<_> = cluster.state.jobs().map(|job| job.id).collect();
     assert!(matches!(fate, TickOutcome::Fired(job) if left == [job]), "{fate:?}, {left:?}");
     cluster.check();
+}
+
+#[test]
+fn one_entry_replaces_a_limited_number_of_jobs() {
+    let mut cluster = early();
+    cluster.ok(Command::RaiseLevel { to: Level::SEVENTH });
+    cluster.ok(put(spec(None), Overlap::Replace));
+    for job in (0..number(limits::EVERYWHERE_PER_ENTRY_MAX + 5)).map(job) {
+        cluster.ok(Command::RunCron { cron: ACTION.into(), job, id_sequence: 0, options: None });
+    }
+    let firing = cluster.next_tick();
+    let ticks: Vec<_> = (0..100).map(|ms| firing.cursor.plus(Span::from_ms(ms))).collect();
+    let first_left = ticks[limits::EVERYWHERE_PER_ENTRY_MAX / limits::REPLACED_PER_TICK_MAX];
+    cluster.now_ms = ticks[99].as_ms();
+
+    cluster.ok(Command::Fire(vec![Firing { ticks, ..firing }]));
+
+    assert_eq!(cluster.state.jobs().len(), 5);
+    assert_eq!(cluster.state.cron(ACTION).unwrap().next_run, Some(first_left));
 }
 
 #[test]
