@@ -107,7 +107,7 @@ phrases! {
     68 same_variable(other: &str, variable: &str)
         "and {other:?} would both be the variable {variable}: rename one of them"
     69 first_token() "the first token of the cluster"
-    70 reset_token() "drawn on the machine of a replica"
+    70 reset_token() "created by `stint token reset-admin`"
     71 still_snoozing(attempts: u32) "still snoozing at the limit of {attempts} attempts"
     72 masked_result()
         "the job ran, but its result has ***, which may be a masked secret, and a later step reads it"
