@@ -77,7 +77,7 @@ impl Host {
         let file = self.worker.file("daemon");
         let script = format!(
             "[ ${{dirs##*/}} != $STINT_LEASE ] || {{ echo > {0}; exit; }}; \
-             (env -i setsid sh -c \"echo $dirs > {0}; exec sleep 60\" &); sleep 60",
+             (env -i setsid sh -c \"echo $dirs > {0}; exec sleep 600\" &); sleep 600",
             file.display()
         );
         wait_for("a job in a kept cgroup", || {
@@ -228,6 +228,29 @@ fn a_run_in_a_kept_cgroup_is_fenced() {
     wait_until_none("the kernel to kill the run", &dirs, has_processes);
     host.worker.signal(Signal::CONT);
     wait_until_none("the worker to remove the cgroup", &dirs, Path::exists);
+}
+
+/// The run's record is not synced, so a cut of the disk's power can leave it empty.
+#[test]
+fn a_restart_ends_the_run_in_a_kept_cgroup_even_without_its_record() {
+    let Some(mut host) = Host::start("5s") else { return };
+    for loses_record in [false, true] {
+        let dirs = host.start_daemon("open");
+        host.worker.signal(Signal::STOP);
+        host.signal_guardians(Signal::KILL);
+        host.worker.kill();
+        if loses_record {
+            for record in fs::read_dir(host.worker.file("data/runs")).unwrap() {
+                fs::write(record.unwrap().path(), "").unwrap();
+            }
+        }
+        assert!(has_processes(&dirs[0]));
+
+        host.worker.spawn(&host.cluster);
+        host.run([("open", ":")]);
+
+        assert!(!dirs.iter().any(|dir| dir.exists()), "{loses_record}: {dirs:?}");
+    }
 }
 
 #[test]
