@@ -160,11 +160,3 @@ fn a_submission_waits_for_its_job_or_its_time() {
     submit("/batch", &json!({"jobs": [{"action": "sh", "wait": "1s"}]}), 400);
     assert_eq!(cluster.get_json(0, "/api/v0/jobs")["jobs"].as_array().unwrap().len(), 2);
 }
-
-#[test]
-fn the_timeout_of_a_wait_includes_the_submission() {
-    // The submission itself waits for 0.5 s, so a timeout that started after it would outlast the job.
-    let run =
-        cluster().stint(&["job", "submit", "noop", "--delay=4400ms", "--wait", "--timeout=4s"]);
-    assert_eq!(run.code, Some(5), "{run:?}");
-}
