@@ -60,6 +60,6 @@ pub(crate) fn names() -> String {
 }
 
 pub(crate) fn live_descendants(ancestor: Pid) -> io::Result<Vec<Stat>> {
-    let found = proc::descendants(&proc::all()?, ancestor);
+    let found = proc::descendants(&proc::all_except(Some(ancestor))?, ancestor);
     Ok(found.into_iter().filter(|process| !process.is_zombie).collect())
 }

@@ -40,6 +40,9 @@ pub(crate) fn redirect_stdio_to_null() -> io::Result<()> {
     Ok(rustix::stdio::dup2_stderr(&null)?)
 }
 
+/// The size of one read from a file of the kernel.
+const READ_BYTES: usize = 2_048;
+
 /// An open file of the kernel, and its contents when it was opened.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
@@ -55,6 +58,12 @@ impl Snapshot {
 
     /// Returns whether the file still has the same contents.
     pub(crate) fn is_current(&self) -> bool {
+        // The kernel returns at most a page per read. A file that leaves half of one free needs only one read.
+        let mut buffer = [0; READ_BYTES];
+        if self.contents.len() < READ_BYTES {
+            let read = self.file.read_at(&mut buffer, 0);
+            return read.is_ok_and(|count| buffer.get(..count) == Some(&self.contents));
+        }
         read_from_start(&self.file).is_ok_and(|contents| contents == self.contents)
     }
 }
@@ -67,7 +76,7 @@ impl AsFd for Snapshot {
 
 /// Reads a whole file. The kernel generates the contents again for each read at offset 0.
 pub(crate) fn read_from_start(file: &File) -> io::Result<Vec<u8>> {
-    let (mut contents, mut buffer) = (Vec::new(), [0; 2_048]);
+    let (mut contents, mut buffer) = (Vec::new(), [0; READ_BYTES]);
     loop {
         let count = file.read_at(&mut buffer, u64::try_from(contents.len()).unwrap_or(u64::MAX))?;
         if count == 0 {

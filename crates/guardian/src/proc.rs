@@ -34,22 +34,31 @@ impl Stat {
     }
 }
 
+/// The length to which a `stat` file is read. The fields that we need come well before it.
+const STAT_BYTES_MAX: usize = 1_024;
+
 /// Lists all visible processes.
 pub fn all() -> io::Result<Vec<Stat>> {
+    all_except(None)
+}
+
+pub(crate) fn all_except(skipped: Option<Pid>) -> io::Result<Vec<Stat>> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc")? {
         let name = entry?.file_name();
         let pid = name.to_str().and_then(|name| name.parse().ok()).and_then(Pid::from_raw);
         // Skip processes that exit during the scan.
-        found.extend(pid.and_then(stat));
+        found.extend(pid.filter(|_| pid != skipped).and_then(stat));
     }
     Ok(found)
 }
 
 /// Reads one process, if it exists.
 pub fn stat(pid: Pid) -> Option<Stat> {
-    let text = fs::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
-    parse_stat(pid, &String::from_utf8_lossy(&text))
+    let file = fs::File::open(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
+    let mut bytes = [0; STAT_BYTES_MAX];
+    let count = rustix::io::read(file, &mut bytes).ok()?;
+    parse_stat(pid, &String::from_utf8_lossy(bytes.get(..count)?))
 }
 
 /// Returns a process's name, with control characters replaced.
