@@ -1,5 +1,7 @@
 //! Splits a byte stream into lines.
 
+use std::io::BufRead as _;
+
 use stint_core::{Line, Stream};
 
 use super::escape::{CONTINUATION, escape};
@@ -32,14 +34,12 @@ impl Splitter {
     }
 
     /// Adds the lines that `bytes` complete.
-    pub(super) fn push(&mut self, bytes: &[u8], lines: &mut Vec<Line>) {
-        let mut parts = bytes.split_inclusive(|byte| *byte == b'\n');
-        let rest = parts.next_back();
-        for part in parts.chain(rest.filter(|part| part.ends_with(b"\n"))) {
-            self.rest.extend_from_slice(part.strip_suffix(b"\n").unwrap_or(part));
+    pub(super) fn push(&mut self, mut bytes: &[u8], lines: &mut Vec<Line>) {
+        while bytes.read_until(b'\n', &mut self.rest).is_ok()
+            && self.rest.pop_if(|last| *last == b'\n').is_some()
+        {
             self.complete(lines);
         }
-        self.rest.extend_from_slice(rest.filter(|part| !part.ends_with(b"\n")).unwrap_or_default());
         // Escaping never shortens text, so more bytes than the limit need several pieces, and an incomplete
         // last character cannot be in the first.
         while self.rest.len() > self.line_bytes_max {

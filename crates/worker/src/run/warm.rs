@@ -109,10 +109,11 @@ pub(crate) fn retire((guardian, warm): (Guardian, Warm)) {
 }
 
 /// Returns the invocation without per-job variables. It still changes when a secret does.
-fn without_job_variables(invocation: &Invocation) -> Invocation {
-    let mut common = invocation.clone();
-    common.environment.retain(|name, _| !is_job_variable(name));
-    common
+fn without_job_variables(invocation: &Invocation) -> impl PartialEq {
+    let Invocation { name, program, arguments, environment, working_dir, account, confinement } =
+        invocation;
+    let common: Vec<_> = environment.iter().filter(|(name, _)| !is_job_variable(name)).collect();
+    (name, program, arguments, common, working_dir, account, confinement)
 }
 
 fn is_job_variable(variable: &str) -> bool {
