@@ -51,7 +51,7 @@ class Build:
         sys.exit(f"`{self.program} dev` did not run a job within 30 s")
 
     def rate(self, load: str) -> float:
-        bench = self.command("bench", load, f"--seconds={SECONDS}", "--json=-")
+        bench = self.command("bench", load, f"--seconds={SECONDS}", "--keep", "--json=-")
         run = subprocess.run(bench, capture_output=True, text=True, check=False)
         if run.returncode != 0:
             sys.exit(f"`{self.program} bench {load}` failed: {run.stderr}")

@@ -150,6 +150,7 @@ class Cluster:
         self.directory = Path(self._stack.enter_context(tempfile.TemporaryDirectory(prefix="stint-benchmark-")))
         self.replicas = [Replica(program, number, self.directory, settings) for number in (1, 2, 3)]
         self.remote_workers: list[Daemon] = []
+        self.advertised: list[str] = []
         self.address = ",".join(replica.address for replica in self.replicas)
 
     def __enter__(self) -> Self:
@@ -197,9 +198,10 @@ class Cluster:
         return worker
 
     def _start(self) -> None:
+        self.advertised = [self._advertise(replica) for replica in self.replicas]
         members = ", ".join(
-            f'{{ id = "{it.id}", client_address = "{self._advertise(it)}", peer_address = "{it.peer_address}" }}'
-            for it in self.replicas
+            f'{{ id = "{it.id}", client_address = "{advertised}", peer_address = "{it.peer_address}" }}'
+            for it, advertised in zip(self.replicas, self.advertised, strict=True)
         )
         self._stack.callback(self._stop_replicas)
         for replica in self.replicas:

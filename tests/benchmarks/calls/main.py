@@ -26,7 +26,7 @@ from stint_functions import add
 
 ONE, MANY, REMOTE = "one call, ms", "many calls, 1/s", "many calls from a remote worker, 1/s"
 ROUND_TRIP_MS = 20
-# Without `prefetch`, a remote worker gets this fraction of the calls, so that a round takes seconds.
+# A distant client, or a remote worker without `prefetch`, gets this fraction of the calls to keep a round short.
 SLOW_DIVISOR = 5
 
 
@@ -67,7 +67,19 @@ def measure_stint(options: Namespace, program: str) -> Figures:
         cluster.add_remote_worker()
         deploy(cluster, options.prefetch if is_new else 1)
         figures[REMOTE] = stint_rate(client, options.many if is_new else max(1, options.many // SLOW_DIVISOR))
-    return figures
+    return figures | {"one call from a distant client, ms": distant_call_ms(options, program)}
+
+
+def distant_call_ms(options: Namespace, program: str) -> float:
+    with (
+        Cluster(program, round_trip_ms=ROUND_TRIP_MS) as cluster,
+        stint.Client(",".join(cluster.advertised), token="", ca="") as client,
+    ):
+        deploy(cluster, 1)
+        function, count = add.options(client), max(1, options.single // SLOW_DIVISOR)
+        if program == options.new:
+            return latency_ms(lambda number: function.submit_and_wait(number, 1), count)
+        return latency_ms(lambda number: function.submit(number, 1).result(), count)
 
 
 def celery_many(count: int) -> list[int]:
