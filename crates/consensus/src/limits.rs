@@ -142,6 +142,8 @@ pub(crate) const PROPOSAL_MIB_PER_TIMEOUT: u32 = 4;
 /// The number of proposal batches in flight, unless one takes longer than [`FORWARD_DELAY_MAX`]: one being
 /// written to the disks, and one in transit.
 pub(crate) const FORWARD_IN_FLIGHT_TARGET: usize = 2;
+/// How often a growing batch yields to other tasks before it is sent. More does not raise the rate of submissions.
+pub(crate) const FORWARD_YIELDS_MAX: usize = 3;
 /// How long a batch waits behind those in flight. This is far longer than local disks and networks need.
 pub(crate) const FORWARD_DELAY_MAX: Duration = Duration::from_millis(10);
 /// The hard limit of proposal batches in flight, enough to fill a link with half a second of latency.

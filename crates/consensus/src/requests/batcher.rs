@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use crate::limits::output::OUTPUT_FORWARD_DELAY_MAX;
 use crate::limits::{
     FORWARD_BATCH_MAX, FORWARD_DELAY_MAX, FORWARD_IN_FLIGHT_MAX, FORWARD_IN_FLIGHT_TARGET,
+    FORWARD_YIELDS_MAX,
 };
 
 /// The limits on batches in flight.
@@ -67,8 +68,22 @@ pub(crate) async fn run_batcher<T, Sent: Future<Output = ()>>(
             }
         }
         is_late = false;
+        gather(&mut queue, &mut pending).await;
         while let Some(sent) = send(&mut pending) {
             in_flight.push(sent);
+        }
+    }
+}
+
+/// Lets the tasks that are ready add their items. Tokio runs a task right after the one that woke it, so the first
+/// of many requests that have arrived together would otherwise be a batch by itself.
+async fn gather<T>(queue: &mut mpsc::Receiver<T>, pending: &mut Vec<T>) {
+    for _ in 0..FORWARD_YIELDS_MAX {
+        tokio::task::yield_now().await;
+        let before = pending.len();
+        pending.extend((before..FORWARD_BATCH_MAX).map_while(|_| queue.try_recv().ok()));
+        if pending.len() == before {
+            return;
         }
     }
 }
@@ -151,6 +166,18 @@ mod tests {
         sending.put(2..50).await;
         sending.answer(1);
         sending.wait_until_sent(&[vec![0], (2..50).collect()]).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn tasks_that_are_ready_together_share_a_batch() {
+        let sending = TestBatcher::begin(BATCH_LIMITS);
+        let queue = sending.queue.clone();
+        tokio::spawn(async move {
+            for queue in std::iter::repeat_n(queue, 8) {
+                tokio::spawn(async move { queue.send(1).await });
+            }
+        });
+        sending.wait_until_sent(&[vec![1; 8]]).await;
     }
 
     #[tokio::test]
