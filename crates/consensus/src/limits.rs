@@ -120,8 +120,8 @@ pub(crate) const LINES_BYTES_MAX: usize = 512 * 1024;
 /// The maximum number of live jobs that one page scans under the state lock, which takes a few milliseconds.
 pub(crate) const LIST_LIVE_MAX: usize = 20_000;
 
-/// The number of entries that triggers a checkpoint, which bounds the replay after a restart.
-pub(crate) const CHECKPOINT_ENTRIES: u64 = 50_000;
+/// The number of entries that triggers a checkpoint of the longest queue, with one job for each entry.
+pub(crate) const CHECKPOINT_ENTRIES: u64 = 500_000;
 
 /// The number of entries retained after a checkpoint. A follower that lags by fewer needs no snapshot.
 pub(crate) const ENTRIES_KEPT: u64 = 10_000;

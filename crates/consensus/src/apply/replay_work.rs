@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use stint_core::{Event, State};
 
 use crate::limits::history::{
-    CHECKPOINT_BYTES_PER_WORK, CHECKPOINT_PAYOFF, ENTRY_BYTES_PER_WORK, WORK_PER_RECORD,
+    CHECKPOINT_BYTES_PER_WORK, CHECKPOINT_PAYOFF, ENTRY_BYTES_PER_WORK, ENTRY_WORK_MIN,
+    WORK_PER_RECORD,
 };
 
 /// The work of applying entries, in events.
@@ -23,8 +24,9 @@ pub(super) struct ReplayWork {
 
 impl ReplayWork {
     /// Counts applied entries, by their events and their total size.
-    pub(super) fn add<'a>(&self, events: impl Iterator<Item = &'a Event>, bytes: usize) {
-        let work = wide(events.map(work_of).sum()) + wide(bytes) / ENTRY_BYTES_PER_WORK;
+    pub(super) fn add<'a>(&self, entries: impl Iterator<Item = &'a [Event]>, bytes: usize) {
+        let of_entry = |events: &[Event]| ENTRY_WORK_MIN.max(events.iter().map(work_of).sum());
+        let work = wide(entries.map(of_entry).sum()) + wide(bytes) / ENTRY_BYTES_PER_WORK;
         self.total.fetch_add(work, Ordering::Relaxed);
     }
 

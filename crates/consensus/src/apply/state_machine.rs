@@ -87,7 +87,7 @@ impl StateMachine {
             history_buffer.count_audited(&audited);
             view.audited.append(&mut audited);
         }
-        self.0.work.add(done.iter().flat_map(|entry| &entry.events), bytes);
+        self.0.work.add(done.iter().map(|entry| &entry.events[..]), bytes);
         failpoint!("consensus::apply::applied")?;
         self.persist(&mut done, &mut history_buffer)?;
         drop(history_buffer);

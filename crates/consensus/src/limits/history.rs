@@ -34,6 +34,9 @@ pub(crate) const INDEX_RETRY_DELAY: Duration = Duration::from_mins(1);
 /// and a job's life has three.
 pub(crate) const CHECKPOINT_WORK: u64 = 200_000;
 
+/// The least work of an entry, which must be read and decoded even if it has no events.
+pub(crate) const ENTRY_WORK_MIN: usize = 4;
+
 /// The bytes of log entries that count as one unit of work.
 pub(crate) const ENTRY_BYTES_PER_WORK: u64 = 256;
 

@@ -6,9 +6,10 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use stint_consensus::LogRetention;
+use stint_core::{Command, limits};
 use stint_storage::{Disk, FileHook};
 
-use crate::fake_worker::{FakeWorker, LONG, read, submit};
+use crate::fake_worker::{FakeWorker, LONG, propose, read, submit};
 use crate::harness::{Cluster, timing, until};
 use crate::history::assert_counts_match;
 use crate::restart::populate;
@@ -29,14 +30,30 @@ async fn finished_jobs_trigger_a_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_growing_queue_triggers_no_checkpoint() {
-    let cluster = start(20).await;
+async fn a_long_queue_postpones_the_checkpoint() {
+    // With an empty queue, a shutdown would write one after 75 entries.
+    let cluster = start(2_400).await;
     FakeWorker::register(cluster.replica(0), LONG).await;
-    for _ in 0..30 {
+    for _ in 0..100 {
         submit(cluster.replica(0)).await;
     }
     cluster.replica(0).prepare_to_stop().await;
     assert_eq!(checkpoint(&cluster, 0), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_without_events_trigger_a_checkpoint() {
+    let cluster = start(200).await;
+    for _ in 0..50 {
+        propose(cluster.replica(0), Command::Tick).await;
+    }
+    until("a checkpoint", async || checkpoint(&cluster, 0).is_some()).await;
+}
+
+#[test]
+fn a_full_queue_is_not_written_again_after_fewer_entries() {
+    let jobs = u64::try_from(limits::LIVE_JOBS_MAX).unwrap();
+    assert!(LogRetention::default().checkpoint_entries >= jobs);
 }
 
 /// Keeps the contents of one file at each of its syncs, which is what a power cut before the next sync may leave.
@@ -69,7 +86,7 @@ impl FileHook for SyncedImages {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_power_cut_during_a_shutdown_loses_nothing() {
-    let mut cluster = start(100).await;
+    let mut cluster = start(200).await;
     let (number, hook) = (cluster.follower().await, SyncedImages::default());
     let images = Arc::clone(&hook.images);
     cluster.stop(number).await;
