@@ -37,7 +37,7 @@ mod integration {
     mod bench;
     mod cli;
     mod cluster;
-    mod containers;
+    pub(crate) mod containers;
     mod declarations;
     mod lifecycle;
     mod lists;

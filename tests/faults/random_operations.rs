@@ -2,7 +2,8 @@
 //!
 //! A seed determines a sequence (`plan`), which an operator performs with the command line (`operator`, `steps`).
 //! Afterwards the cluster must be healthy and have every accepted job (`checks`). Apart from the sequence, the
-//! operator does only what the cluster's messages suggest (`advice`).
+//! operator does only what the cluster's messages suggest (`advice`). `soak` and `loaded_upgrade` use the same
+//! operator on a busy cluster.
 //!
 //! To add an operation, give it a variant and a move in `plan`, and perform it in `steps`. That changes the
 //! sequence of every seed, so choose new [`FIXED_SEEDS`] if `the_fixed_seeds_use_every_operation` fails.
@@ -10,9 +11,13 @@
 mod addresses;
 mod advice;
 mod checks;
+mod loaded_upgrade;
 mod operator;
 mod plan;
+mod soak;
 mod steps;
+mod usage;
+mod workflows;
 
 use std::collections::HashSet;
 use std::mem::discriminant;

@@ -23,13 +23,13 @@ tar c . | docker import -c 'ENV PATH=/usr/bin:/bin' -c 'ENTRYPOINT ["echo"]' -c 
 "#;
 
 /// A container engine and an image that only this test uses.
-struct Engine {
-    socket: String,
+pub(crate) struct Engine {
+    pub(crate) socket: String,
     image: &'static str,
 }
 
 impl Engine {
-    fn shared(image: &'static str) -> Self {
+    pub(crate) fn shared(image: &'static str) -> Self {
         let host = std::env::var("DOCKER_HOST");
         Self::at(&host.expect("DOCKER_HOST=$(tests/external/docker-engine start DIRECTORY)"), image)
     }

@@ -45,6 +45,8 @@ pub(super) struct Operator {
     pub(super) jump: i64,
     /// The steps and remedies so far.
     pub(super) journal: Vec<String>,
+    /// The name of the test, for the command that repeats a failure.
+    pub(super) test: &'static str,
     seed: u64,
     began: Instant,
 }
@@ -70,6 +72,7 @@ impl Operator {
             passed: 0,
             jump: 0,
             journal: Vec::new(),
+            test: "chosen_seeds",
             seed,
             began: Instant::now(),
         }
@@ -102,6 +105,19 @@ impl Operator {
         self.until(&format!("`stint {}`", args.join(" ")), |operator| operator.call(args))
     }
 
+    /// Applies a jobs file, in which `$DESK` stands for the operator's directory.
+    pub(super) fn apply(&mut self, jobs: &str) {
+        let file = self.write("jobs.toml", &jobs.replace("$DESK/", &self.site.path(DESK, "")));
+        self.run(&["apply", "--yes", &file]);
+    }
+
+    /// Writes a file on the operator's host, and returns its path.
+    pub(super) fn write(&self, name: &str, text: &str) -> String {
+        let file = self.site.path(DESK, name);
+        fs::write(&file, text).expect("I/O error");
+        file
+    }
+
     /// Runs a command once, on the first member that answers.
     pub(super) fn call(&self, args: &[&str]) -> Attempt<String> {
         let mut hosts: Vec<_> = self.members.keys().copied().collect();
@@ -132,6 +148,10 @@ impl Operator {
         hosts.filter(|host| self.site.service(*host).is_some()).collect()
     }
 
+    pub(super) fn pid(&mut self, host: usize) -> u32 {
+        self.site.service(host).expect("the host was not started").id()
+    }
+
     pub(super) fn has_exited(&mut self, host: usize) -> bool {
         let service = self.site.service(host).expect("the host was not started");
         service.try_wait().expect("wait failed").is_some()
@@ -155,8 +175,8 @@ impl Operator {
             ["STINT_UNDER_TEST", "STINT_RELEASED"].into_iter().filter_map(variable).collect();
         format!(
             "{report}to repeat it: {programs}STINT_OPERATIONS_SEEDS={} cargo test --workspace --test it -- \
-             --ignored --nocapture random_operations::chosen_seeds",
-            self.seed
+             --ignored --nocapture random_operations::{}",
+            self.seed, self.test
         )
     }
 }

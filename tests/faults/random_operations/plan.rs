@@ -62,6 +62,34 @@ pub(super) enum Operation {
     },
 }
 
+impl Operation {
+    /// Returns whether this replaces the process of a running member, or changes its clock.
+    fn disturbs(self, member: usize) -> bool {
+        match self {
+            Self::Remove(host)
+            | Self::Kill(host)
+            | Self::Stop(host)
+            | Self::Upgrade(host)
+            | Self::Readdress(host)
+            | Self::Skew { host, .. } => host == member,
+            Self::ReaddressAll
+            | Self::Restore { .. }
+            | Self::Jump { .. }
+            | Self::SwitchOff { .. } => true,
+            Self::Join(_)
+            | Self::StartRemoved(_)
+            | Self::MakeLeader(_)
+            | Self::Start(_)
+            | Self::RotateAuthority { .. }
+            | Self::RotateSecretKey
+            | Self::Backup
+            | Self::CopyDisk(_)
+            | Self::RollBack(_)
+            | Self::CheckTime => false,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
     pub(super) operation: Operation,
@@ -92,6 +120,22 @@ impl Plan {
         Self { steps: super::addresses::insert(seed, &planner.steps, &released), released }
     }
 
+    /// Returns a sequence of `moves` moves during which the founder's process keeps running, with the right time.
+    pub(super) fn sparing_founder(seed: u64, moves: u64) -> Self {
+        let (mut planner, mut made) = (Planner::new(Rng::new(seed), false), 0);
+        let spares = |step: &Step| !step.operation.disturbs(FOUNDER);
+        while made < moves {
+            let (chosen, mut trial) = (planner.choose(MOVES), planner.clone());
+            if chosen(&mut trial).is_some() && trial.steps.iter().all(spares) {
+                (planner, made) = (trial, made + 1);
+            }
+        }
+        planner.finish();
+        let mut steps = super::addresses::insert(seed, &planner.steps, &[]);
+        steps.retain(spares);
+        Self { steps, released: Vec::new() }
+    }
+
     /// Returns whether history can have an age limit, because no job will really get old.
     pub(super) fn has_retention(&self) -> bool {
         !self.steps.iter().any(|step| matches!(step.operation, Operation::SwitchOff { .. }))
@@ -119,6 +163,7 @@ const MOVES: &[(u64, Move)] = &[
 ];
 
 /// The steps so far, and the state of the cluster after them.
+#[derive(Clone)]
 struct Planner {
     rng: Rng,
     steps: Vec<Step>,

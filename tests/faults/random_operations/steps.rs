@@ -22,12 +22,10 @@ impl Operator {
     pub(super) fn create_cluster(&mut self, has_retention: bool) {
         self.prepare_host(DESK);
         self.create(FOUNDER, &[]);
-        let (secret, actions) = (self.site.path(DESK, "secret"), self.site.path(DESK, "jobs.toml"));
-        fs::write(&secret, "made-up").expect("I/O error");
-        fs::write(&actions, ACTIONS).expect("I/O error");
+        let secret = self.write("secret", "made-up");
         self.run(&["secret", "set", "db", "--file", &secret]);
         self.rotate_secret_key();
-        self.run(&["apply", "--yes", &actions]);
+        self.apply(ACTIONS);
         self.run(&["cron", "set", "noop", "@hourly", "--name=hourly", "--yes"]);
         self.run(&["cron", "set", "noop", "* * * * * *", "--yes"]);
         if has_retention {
@@ -69,10 +67,15 @@ impl Operator {
         }
     }
 
-    /// Submits a job, unless the members that run with the right time are no majority.
-    pub(super) fn submit_job(&mut self) {
+    /// Returns whether the members that run with the right time are a majority.
+    pub(super) fn has_majority(&mut self) -> bool {
         let sound = self.running().into_iter().filter(|host| self.members[host].skew == 0).count();
-        if 2 * sound > self.members.len() {
+        2 * sound > self.members.len()
+    }
+
+    /// Submits a job, if the cluster can accept it.
+    pub(super) fn submit_job(&mut self) {
+        if self.has_majority() {
             let key = self.journal.len().to_string();
             let id = self.run(&["job", "submit", "check", "--idempotency-key", &key]);
             self.accepted.push(id.trim().to_owned());
@@ -127,7 +130,7 @@ impl Operator {
     }
 
     fn stop(&mut self, host: usize) {
-        signal(self.site.service(host).expect("not running").id(), Signal::TERM);
+        signal(self.pid(host), Signal::TERM);
         let member = self.members.remove(&host).expect("not a member");
         self.wait_for_exit(host, "the replica to stop");
         self.members.insert(host, member);
@@ -141,10 +144,12 @@ impl Operator {
     }
 
     fn upgrade(&mut self, host: usize) {
-        self.wait_until_serving(host);
+        if self.members.contains_key(&host) {
+            self.wait_until_serving(host);
+        }
         self.released.remove(&host);
         self.install(host);
-        let pid = self.site.service(host).expect("not running").id().to_string();
+        let pid = self.pid(host).to_string();
         let mut command = self.site.command(host);
         command.args(["upgrade", "--pid", &pid]);
         finish(command).assert_code(0);
@@ -153,14 +158,14 @@ impl Operator {
     fn rotate_authority(&mut self, waits: bool) {
         // A client's authority is accepted for only a few rotations.
         let authority = self.run(&["cluster", "authority"]);
-        fs::write(self.site.path(DESK, "ca.pem"), authority).expect("I/O error");
+        self.write("ca.pem", &authority);
         let flags: &[&str] = if waits { &["--wait"] } else { &[] };
         self.run(&[&["cluster", "rotate-authority"], flags].concat());
     }
 
     fn rotate_secret_key(&mut self) {
         let key = self.run(&["secret", "rotate-key"]);
-        fs::write(self.site.path(DESK, "recovery.key"), key).expect("I/O error");
+        self.write("recovery.key", &key);
     }
 
     fn back_up(&mut self) {
@@ -266,7 +271,7 @@ impl Operator {
     }
 
     /// Gives a host its program and its clock.
-    fn prepare_host(&self, host: usize) {
+    pub(super) fn prepare_host(&self, host: usize) {
         fs::create_dir_all(self.site.path(host, "")).expect("I/O error");
         self.set_clock(host, 0);
         self.install(host);

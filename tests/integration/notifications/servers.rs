@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
@@ -105,7 +105,7 @@ fn read(stream: &TcpStream) -> Option<(String, Request)> {
 
 /// Debian's aiosmtpd. It listens on the cluster's own address, so that no other test takes its port while it
 /// is down.
-pub(super) struct MailServer {
+pub(crate) struct MailServer {
     host: String,
     port: u16,
     tls: &'static str,
@@ -118,12 +118,17 @@ impl MailServer {
     /// Prepares a server without starting it. With `starttls`, it requires STARTTLS and a password.
     pub(super) fn new(cluster: &Cluster, port: u16, tls: &'static str) -> Self {
         let (host, _) = cluster.replicas[0].address.split_once(':').expect("no port");
-        let (authority, stem) = (Authority::new(cluster.dir()), cluster.dir().join(tls));
+        Self::on(host, cluster.dir(), port, tls)
+    }
+
+    /// Like `new`, but with any loopback address, and a directory for its files.
+    pub(crate) fn on(host: &str, dir: &Path, port: u16, tls: &'static str) -> Self {
+        let (authority, stem) = (Authority::new(dir), dir.join(tls));
         authority.sign(host, &stem);
         Self { host: host.to_owned(), port, tls, stem, ca: authority.certificate, child: None }
     }
 
-    pub(super) fn start(mut self) -> Self {
+    pub(crate) fn start(mut self) -> Self {
         let child = Command::new("/usr/bin/python3")
             .args(["-c", include_str!("smtp.py"), &self.host, &self.port.to_string()])
             .args([self.tls, path(&self.stem), PASSWORD])
@@ -137,7 +142,7 @@ impl MailServer {
     }
 
     /// Returns the table of a notifier that sends to this server, with `extra` added to `mail`.
-    pub(super) fn notifier(&self, name: &str, extra: &str) -> String {
+    pub(crate) fn notifier(&self, name: &str, extra: &str) -> String {
         let Self { host, port, .. } = self;
         let from = "Zoë at stint <stint@example.org>";
         format!(
@@ -145,7 +150,7 @@ impl MailServer {
         )
     }
 
-    pub(super) fn mails(&self) -> Vec<Value> {
+    pub(crate) fn mails(&self) -> Vec<Value> {
         let text = fs::read_to_string(self.stem.with_extension("mails")).unwrap_or_default();
         text.lines().map(|line| serde_json::from_str(line).expect("invalid JSON")).collect()
     }
