@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares filtered lists and restarts of two programs after a million jobs, and of the new one after ten million.
 
-Needs an idle machine, and 1.2 GB of disk for each million jobs. A restart after SIGKILL depends on how long ago the
+Needs an idle machine, and 1.7 GB of disk for each million jobs. A restart after SIGKILL depends on how long ago the
 last checkpoint was, so its time varies between rounds.
 """
 
