@@ -136,7 +136,9 @@ impl Soak {
         let jobs = |action: &str, count| format!("{{\"action\": \"{action}\"}}\n").repeat(count);
         let batch = operator
             .write("batch", &(jobs("noop", NOOPS_PER_ROUND) + &jobs("greet", CALLS_PER_ROUND)));
-        operator.run(&["job", "submit", "--from", &batch]);
+        // Without a new key, the same file would count as a repeated submission.
+        let key = format!("--idempotency-key=round-{}", self.rounds);
+        operator.run(&["job", "submit", "--from", &batch, &key]);
         let delayed = operator.run(&["job", "submit", "noop", "--at=1h", "--priority=9"]);
         let after =
             operator.run(&["job", "submit", "relay", "--after", delayed.trim(), "--when=always"]);
