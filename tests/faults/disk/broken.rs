@@ -173,8 +173,10 @@ fn leader_stops_when_its_disk_turns_read_only() {
     setup.disks[0].trigger_fs_error();
     // The worker renews its lease at least every second, which causes a write.
     let log = setup.wait_for_failure(0);
-    assert!(log.contains("Read-only file system"), "{log}");
-    assert!(log.contains("fix the disk, then restart the replica"), "{log}");
+    // ext4 answers new writes with EROFS, but a sync that is waiting for the aborted journal with EIO.
+    let errors = ["Read-only file system (os error 30)", "Input/output error (os error 5)"];
+    let advice = "fix the disk, then restart the replica";
+    assert!(errors.iter().any(|error| log.contains(&format!("{error}; {advice}"))), "{log}");
     setup.assert_runs_job(1);
     // The replica does not start on a read-only disk either.
     setup.cluster.spawn(0);
