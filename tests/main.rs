@@ -43,7 +43,7 @@ mod integration {
     mod lists;
     pub(crate) mod members;
     pub(crate) mod notifications;
-    mod operations;
+    pub(crate) mod operations;
     mod overload;
     mod overview;
     mod parity;
@@ -54,7 +54,7 @@ mod integration {
     mod retention;
     mod secrets;
     pub(crate) mod setup;
-    mod sign_in;
+    pub(crate) mod sign_in;
     mod stats;
     mod teams;
     mod top;

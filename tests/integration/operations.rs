@@ -13,4 +13,4 @@ mod noisy_client;
 mod readiness;
 mod status;
 mod supervisor;
-mod traces;
+pub(crate) mod traces;

@@ -1,7 +1,7 @@
 //! Single sign-on with unusual tokens, and from a terminal. `tests/external/browser` uses a real provider and browser.
 
 mod profiles;
-mod provider;
+pub(crate) mod provider;
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;

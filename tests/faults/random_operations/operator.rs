@@ -43,6 +43,8 @@ pub(super) struct Operator {
     pub(super) passed: i64,
     /// The seconds by which all clocks are wrong.
     pub(super) jump: i64,
+    /// The text that is added to each replica's configuration.
+    pub(super) config: String,
     /// The steps and remedies so far.
     pub(super) journal: Vec<String>,
     /// The name of the test, for the command that repeats a failure.
@@ -71,6 +73,7 @@ impl Operator {
             released: released_program(seed).map(with_program).unwrap_or_default(),
             passed: 0,
             jump: 0,
+            config: String::new(),
             journal: Vec::new(),
             test: "chosen_seeds",
             seed,

@@ -12,8 +12,10 @@ use super::usage::Usage;
 use super::workflows::WORKER;
 use crate::integration::containers::Engine;
 use crate::integration::notifications::servers::{MailServer, Receiver};
+use crate::integration::operations::traces::Collector;
 use crate::integration::setup::site::finish;
-use crate::support::{number, print};
+use crate::integration::sign_in::provider::Provider;
+use crate::support::{lock, number, print};
 
 const SECONDS_PER_MOVE: u64 = 30;
 
@@ -35,8 +37,13 @@ def greet() -> str:
     return 'hello'
 ";
 
-/// A script that reads as a browser and Prometheus do, and abandons a stream: DESK ADDRESS
+/// A script that signs in, reads as a browser and Prometheus do, and abandons a stream: DESK ADDRESS
 const HTTP_CLIENTS: &str = r#"
+visit() { curl -fsS --cacert "$0/ca.pem" -b "$0/cookies" -c "$0/cookies" -D - -o /dev/null "$1"; }
+rm -f "$0/cookies"
+begun=$(visit "https://$1/login/sso") || exit
+field() { grep -oPm1 "[?&]$1=\K[\w-]+" <<< "$begun"; }
+visit "https://$1/login/callback?state=$(field state)&code=$(field nonce)" | grep -q '^set-cookie: [^;]*=stint_' || exit
 get() { curl -fsS --cacert "$0/ca.pem" --oauth2-bearer "$(cat "$0/admin.token")" "$@" > /dev/null; }
 get -H "Accept: text/html" "https://$1/" || exit
 get --fail-early "https://$1/"{metrics,api/v0/jobs,api/v0/crons,api/v0/workers,api/v0/statistics} || exit
@@ -48,6 +55,8 @@ struct Soak {
     operator: Operator,
     hook: Receiver,
     mail: MailServer,
+    collector: Collector,
+    _collector_runtime: tokio::runtime::Runtime,
     usage: Usage,
     rounds: u64,
 }
@@ -86,6 +95,15 @@ impl Soak {
     fn start(seed: u64, days: u64) -> Self {
         let mut operator = Operator::new(seed, &[]);
         operator.test = "soak";
+        let (provider, collector) = (Provider::start(), Collector::default());
+        *lock(&provider.answers) = json(r#"{"id": {"groups": ["platform"]}}"#);
+        let (runtime, endpoint) = collector.serve(([127, 0, 0, 1], 0).into());
+        operator.config = format!(
+            "[traces]\nendpoint = 'http://{endpoint}'\n\
+             [oidc]\nissuer = '{}'\nurl = 'https://{}'\nclient_id = 'stint'\ngroups.platform = 'viewer'\n",
+            provider.issuer,
+            operator.address(FOUNDER)
+        );
         operator.create_cluster(true);
         operator.run(&["settings", "set", "--job-history-to-keep=30000"]);
         operator.run(&["cron", "set", "onlinegc_joblogs", "@every 1m", "--yes"]);
@@ -99,7 +117,15 @@ impl Soak {
         operator.apply(&finish(declare).assert_code(0).out);
 
         let mail = MailServer::on(&operator.site.ip(DESK), Path::new(&desk), 2025, "none").start();
-        Self { operator, hook: Receiver::start(0), mail, usage: Usage::default(), rounds: 0 }
+        Self {
+            operator,
+            hook: Receiver::start(0),
+            mail,
+            collector,
+            _collector_runtime: runtime,
+            usage: Usage::default(),
+            rounds: 0,
+        }
     }
 
     fn round(&mut self) {
@@ -109,6 +135,7 @@ impl Soak {
             self.edit();
         }
         self.rounds += 1;
+        lock(&self.collector.0).clear();
         self.call_as_clients();
         for (name, host) in [("replica", FOUNDER), ("worker", WORKER)] {
             let data_dir = self.operator.site.path(host, "data");
@@ -172,6 +199,7 @@ impl Soak {
             });
         }
         self.hook.requests(self.hook.requests(0).len() + 1);
+        self.operator.until("a span", |_| lock(&self.collector.0).pop().ok_or("none".to_owned()));
         assert!(!self.mail.mails().is_empty(), "no mail has arrived");
     }
 }

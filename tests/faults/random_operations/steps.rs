@@ -107,6 +107,8 @@ impl Operator {
         let id = self.site.replica_id(host);
         self.note(&format!("  host {host} is replica {id}"));
         self.members.insert(host, Member { id, ..Member::default() });
+        let config = self.site.read(host, "stint.toml") + &self.config;
+        fs::write(self.site.path(host, "stint.toml"), config).expect("I/O error");
         self.site.serve(host);
     }
 

@@ -19,7 +19,7 @@ use crate::support::{Cluster, Options, lock, wait_for};
 
 /// A collector that stores all spans.
 #[derive(Debug, Clone, Default)]
-struct Collector(Arc<Mutex<Vec<Span>>>);
+pub(crate) struct Collector(pub(crate) Arc<Mutex<Vec<Span>>>);
 
 #[tonic::async_trait]
 impl TraceService for Collector {
@@ -37,7 +37,7 @@ impl TraceService for Collector {
 
 impl Collector {
     /// Serves on this address. Dropping the returned runtime closes the listener and all connections.
-    fn serve(&self, address: SocketAddr) -> (tokio::runtime::Runtime, SocketAddr) {
+    pub(crate) fn serve(&self, address: SocketAddr) -> (tokio::runtime::Runtime, SocketAddr) {
         let runtime = tokio::runtime::Runtime::new().expect("no runtime");
         let listener = wait_for("the collector's address to be free", || {
             runtime.block_on(tokio::net::TcpListener::bind(address))

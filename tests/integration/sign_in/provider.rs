@@ -12,16 +12,16 @@ use serde_json::{Value, json};
 use super::between;
 use crate::support::lock;
 
-pub(super) struct Provider {
-    pub(super) issuer: String,
+pub(crate) struct Provider {
+    pub(crate) issuer: String,
     key: KeyPair,
     /// The claims under `id`, `access` and `info`. If `info` is false, it fails. `post` requires the secret in the
     /// body, and `forged` signs the access token with another key.
-    pub(super) answers: Mutex<Value>,
+    pub(crate) answers: Mutex<Value>,
 }
 
 impl Provider {
-    pub(super) fn start() -> Arc<Self> {
+    pub(crate) fn start() -> Arc<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
         let issuer = format!("http://{}", listener.local_addr().expect("no address"));
         let provider = Arc::new(Self { issuer, key: new_key(), answers: Mutex::default() });
