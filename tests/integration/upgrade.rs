@@ -1,5 +1,6 @@
 //! Upgrades a cluster one replica at a time while clients keep working.
 
+mod callers;
 mod client_api;
 mod formats;
 mod history;
