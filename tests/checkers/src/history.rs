@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{
-    Backfill, CapacityMap, DeclaredRule, Epoch, Event, Job, JobId, LeaseId, State, Status, Storm,
-    Timestamp, Worker, WorkerId, WorkerStatus, Workflow,
+    Backfill, CapacityMap, DeclaredRule, Ending, Epoch, Event, Job, JobId, LeaseId, State, Status,
+    Storm, Timestamp, Worker, WorkerId, WorkerStatus, Workflow,
 };
 
 use crate::{SecretRead, SecretWrite};
@@ -234,13 +234,17 @@ pub struct JobSnapshot {
 
 impl JobSnapshot {
     pub fn of(job: &Job) -> Self {
+        // A run that has not started keeps its status until its steps have ended, which can take several entries.
+        let ends_as = |status| job.extra().ending == Some(Ending::Final(status));
         Self {
             job: job.id,
             status: job.status,
             updated: Some(job.last_updated),
             attempt: job.extra().attempt_count,
-            is_canceling: job.extra().cancel_requested,
-            is_deleting: job.extra().delete_requested || job.status == Status::Deleted,
+            is_canceling: job.extra().cancel_requested || ends_as(Status::Cancel),
+            is_deleting: job.extra().delete_requested
+                || ends_as(Status::Deleted)
+                || job.status == Status::Deleted,
         }
     }
 

@@ -177,7 +177,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 55] = [
+pub(crate) const KINDS: [&str; 56] = [
     "power cut",
     "kill",
     "cut",
@@ -203,6 +203,7 @@ pub(crate) const KINDS: [&str; 55] = [
     "remote worker cut off",
     "remote worker half open",
     "remote worker held",
+    "late proposal",
     "disconnected run",
     "drain",
     "limits declared",

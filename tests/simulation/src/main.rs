@@ -20,6 +20,7 @@ mod elections;
 mod fault;
 mod firewall;
 mod injector;
+mod late;
 mod net;
 mod observer;
 mod operator;

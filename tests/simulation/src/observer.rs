@@ -132,13 +132,14 @@ impl consensus::ApplyObserver for Observer {
         if command.is_some_and(has_plain_secret) {
             self.trace.violation(format!("secrets: entry {index} contains an unencrypted value"));
         }
-        let command = command.map(|bytes| {
+        let hash = command.map(|bytes| {
             let mut hasher = DefaultHasher::new();
             bytes.hash(&mut hasher);
             hasher.finish()
         });
         let after = Entry::after(state, &decompressed(events));
-        let observed = Entry { at: now(), term, command, state: digest, jobs, sizes, ..after };
+        let observed =
+            Entry { at: now(), term, command: hash, state: digest, jobs, sizes, ..after };
         let mut observations = self.trace.observations();
         observations.latest.insert(self.name.clone(), (index, sizes.live));
         let is_new = !observations.entries.contains_key(&index);
@@ -150,6 +151,7 @@ impl consensus::ApplyObserver for Observer {
             self.check_livelock(&observed);
             self.count_features(&observed, state);
             self.count_output(events);
+            self.trace.observations().repeatable.extend(command.and_then(crate::late::repeatable));
         }
         if let Some(mismatch) = mismatch {
             self.trace.violation(format!("{} at entry {index}: {mismatch}", self.name));
@@ -239,7 +241,8 @@ fn digest(
             Some((cached, hash, debug_bytes)) if Arc::ptr_eq(&cached, &job) => (hash, debug_bytes),
             _ => {
                 changed.push(JobSnapshot::of(&job));
-                HashWriter::of(&job)
+                // An empty `extra` may or may not be allocated, which only `Debug` shows.
+                HashWriter::of(&Job { extra: job.extra().clone().into(), ..Job::clone(&job) })
             }
         };
         hash.hash(&mut hasher);

@@ -61,6 +61,7 @@ pub(crate) struct Host {
     pub(crate) skew_ms: Arc<AtomicI64>,
     pub(crate) initial_members: BTreeMap<WorkerId, Member>,
     pub(crate) trace: Trace,
+    pub(crate) has_faults: bool,
     /// The log retention settings.
     pub(crate) retention: LogRetention,
     /// The highest entry applied across all restarts.
@@ -158,6 +159,9 @@ impl Host {
             Gateway::start(net::listener(CLIENT_PORT).await?, replica.clone(), gateway, None)?;
         let worker =
             Worker::start(dispatcher.link(), worker(&self.name, self.sim_disk.dir(), &self.trace))?;
+        if self.has_faults {
+            tokio::spawn(crate::late::propose(replica.clone(), self.trace.clone()));
+        }
         tokio::select! {
             error = replica.failed() => Ok(error.to_string()),
             error = worker.failed() => Ok(error.to_string()),

@@ -228,6 +228,7 @@ fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, retention: LogRetention) -> V
         skew_ms: Arc::new(AtomicI64::new(0)),
         initial_members: initial_members.clone(),
         trace: trace.clone(),
+        has_faults: plan.has_faults,
         retention,
         last: Arc::default(),
         last_copied: Arc::default(),

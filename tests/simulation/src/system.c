@@ -7,10 +7,10 @@
  * All other clocks are real.
  */
 #define _GNU_SOURCE
+#include <dlfcn.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
-#include <sys/syscall.h>
 #include <sys/types.h>
 #include <time.h>
 #include <unistd.h>
@@ -46,8 +46,13 @@ ssize_t getrandom(void *buffer, size_t length, unsigned int flags) {
 }
 
 int clock_gettime(clockid_t clock, struct timespec *now) {
-    if (clock != CLOCK_REALTIME)
-        return (int)syscall(SYS_clock_gettime, clock, now);
+    if (clock != CLOCK_REALTIME) {
+        /* The C library needs no system call, which would take a fifth of a seed's time. */
+        static int (*_Atomic real)(clockid_t, struct timespec *);
+        if (!real)
+            real = dlsym(RTLD_NEXT, "clock_gettime");
+        return real(clock, now);
+    }
     long long ns = atomic_load(&wall_ns);
     now->tv_sec = (time_t)(ns / 1000000000LL);
     now->tv_nsec = (long)(ns % 1000000000LL);

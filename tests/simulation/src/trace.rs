@@ -35,6 +35,8 @@ pub(crate) struct Observations {
     /// The hosts that are overloaded now.
     pub(crate) overloaded: BTreeSet<String>,
     pub(crate) firewall: Firewall,
+    /// The applied commands that may arrive again.
+    pub(crate) repeatable: Vec<stint_core::Command>,
     /// How many applied states were compared with the first one seen at their index.
     pub(crate) compared: u64,
     /// All violations found so far.
