@@ -263,7 +263,12 @@ impl From<Error> for ApiError {
             Error::Compacted { oldest, .. } => Self::Compacted { oldest, why: message },
             Error::DiskFull(_) => Self::InsufficientStorage(message),
             Error::MemoryFull(_) => Self::TooManyRequests(message),
-            Error::Failed(_) | Error::Invalid(_) | Error::Storage(_) => Self::internal(&message),
+            // Another replica can serve the request.
+            Error::Failed(_) => {
+                tracing::error!("{message}");
+                Self::NoLeader(message)
+            }
+            Error::Invalid(_) | Error::Storage(_) => Self::internal(&message),
         }
     }
 }

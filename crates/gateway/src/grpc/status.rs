@@ -111,7 +111,8 @@ mod tests {
                 false,
             ),
             (Error::MemoryFull(cause()).into(), Code::ResourceExhausted, "TOO_MANY_REQUESTS", true),
-            (Error::Failed(cause()).into(), Code::Internal, "INTERNAL_ERROR", false),
+            (Error::Failed(cause()).into(), Code::Unavailable, "NO_LEADER", true),
+            (ApiError::internal(&cause()), Code::Internal, "INTERNAL_ERROR", false),
             (
                 Refusal::QueueFull { limit: 5 }.into(),
                 Code::ResourceExhausted,

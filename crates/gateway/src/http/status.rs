@@ -95,7 +95,8 @@ mod tests {
             (Error::Unknown(reason()).into(), 503, "NO_LEADER", true),
             (Error::DiskFull(reason()).into(), 507, "INSUFFICIENT_STORAGE", false),
             (Error::MemoryFull(reason()).into(), 429, "TOO_MANY_REQUESTS", true),
-            (Error::Failed(reason()).into(), 500, "INTERNAL_ERROR", false),
+            (Error::Failed(reason()).into(), 503, "NO_LEADER", true),
+            (ApiError::internal(&reason()), 500, "INTERNAL_ERROR", false),
             (full(), 429, "TOO_MANY_REQUESTS", true),
         ] {
             let error: ApiError = error;

@@ -53,7 +53,7 @@ async fn disk_failure_fails_readiness_and_reads() {
     // The next write hits the failure. Its exact error depends on timing.
     let settings = r#"{"jobHistoryToKeep":7}"#;
     let refused = cluster.post("/api/v0/meta/settings", settings).await;
-    assert!(refused.status >= 500, "{refused:?}");
+    assert_eq!(refused.status, 503, "{refused:?}");
     until("the replica to say that it has failed", async || {
         let received = cluster.get("/readyz").await;
         received.status == 503
@@ -62,7 +62,9 @@ async fn disk_failure_fails_readiness_and_reads() {
     })
     .await;
     let read = cluster.get("/api/v0/crons").await;
-    assert_eq!(read.status, 500, "{read:?}");
+    assert_eq!(read.status, 503, "{read:?}");
+    let write = cluster.post("/api/v0/meta/settings", settings).await;
+    assert_eq!(write.status, 503, "{write:?}");
     assert!(read.body.contains("this replica has failed"), "{read:?}");
     assert_eq!(cluster.get("/healthz").await.status, 200, "the process is still alive");
 }
