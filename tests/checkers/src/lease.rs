@@ -98,14 +98,16 @@ fn check_runs(entry: &Entry, worker_state: &WorkerSnapshot, report: Reporter<'_>
     }
 }
 
-/// Checks that each output line came from the lease holder. Lines start with their run's lease ID.
+/// Checks that each output line came from the lease holder. Except for stint's own notes, lines start with their
+/// run's lease ID.
 fn check_lines(before: &mut BTreeMap<JobId, LeaseId>, entry: &Entry, report: Reporter<'_>) {
     for event in entry.events.iter() {
         let Event::LinesAppended { job, lines, .. } = event else { continue };
         let holder = before.get(&job.id).copied();
         for line in lines.as_plain().unwrap_or_default() {
             let line_lease = line.text.split_once(' ').and_then(|(lease, _)| lease.parse().ok());
-            if line_lease.map(LeaseId) != holder {
+            let is_note = line.stream == stint_core::Stream::Note && holder.is_some();
+            if !is_note && line_lease.map(LeaseId) != holder {
                 let id = job.id;
                 report(format!("job {id} accepted {:?}, but its lease is {holder:?}", line.text));
             }

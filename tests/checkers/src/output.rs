@@ -2,24 +2,31 @@
 //! at the end every member returns the lines in the log. If the log was not observed, all readers of a job
 //! must have received the same lines, numbered from 0. The recorder must decompress the lines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Event, JobId};
+use stint_core::{Event, JobId, Stream};
 
 use crate::History;
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     let mut logged = logged_lines(history, &mut violations);
+    let notes = notes(history);
     for (job, lines) in &logged {
         let mut next: BTreeMap<&str, u64> = BTreeMap::new();
-        for line in lines {
+        // A full disk may cost a run the lines before its last ones, and a note then says so.
+        let mut gaps = lines.iter().filter(|line| line.ends_with("last lines was dropped")).count();
+        for line in lines.iter().filter(|line| !notes.contains(*line)) {
             let Some((lease, number)) = line.split_once(' ') else {
                 violations.push(format!("job {job} has a malformed line {line:?}"));
                 continue;
             };
             let expected_number = next.entry(lease).or_default();
-            if number.parse() != Ok(*expected_number) {
+            if let Some(later) =
+                number.parse().ok().filter(|n: &u64| gaps > 0 && *n > *expected_number)
+            {
+                (*expected_number, gaps) = (later, gaps - 1);
+            } else if number.parse() != Ok(*expected_number) {
                 violations.push(format!(
                     "job {job} has {line:?}, expected line number {expected_number}"
                 ));
@@ -41,6 +48,15 @@ pub(crate) fn check(history: &History) -> Vec<String> {
         }
     }
     violations
+}
+
+/// Returns the lines that stint has added itself, which have no number.
+fn notes(history: &History) -> BTreeSet<&str> {
+    let batches = history.events().filter_map(|(_, _, event)| {
+        if let Event::LinesAppended { lines, .. } = event { lines.as_plain() } else { None }
+    });
+    let notes = batches.flatten().filter(|line| line.stream == Stream::Note);
+    notes.map(|line| line.text.as_str()).collect()
 }
 
 fn logged_lines<'a>(

@@ -23,6 +23,9 @@ pub(crate) async fn audit(trace: Trace) -> HostResult {
     while trace.observations().healed_at_index.is_none() || trace.observations().is_changing {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+    while !trace.observations().is_admin_done {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
     let hosts =
         |trace: &Trace| -> Vec<String> { trace.observations().members.iter().cloned().collect() };
     // A delayed request may still create a cron, so repeat until a pass finds none.

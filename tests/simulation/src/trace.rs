@@ -30,6 +30,8 @@ pub(crate) struct Observations {
     pub(crate) latest: BTreeMap<String, (u64, usize)>,
     /// Whether the operator has unfinished membership changes or drains.
     pub(crate) is_changing: bool,
+    /// Whether the client that creates crons for backfills has finished.
+    pub(crate) is_admin_done: bool,
     /// How often each fault or disruptive operation occurred.
     pub(crate) faults: BTreeMap<&'static str, u64>,
     /// The hosts that are overloaded now.

@@ -50,6 +50,7 @@ impl Client {
             let pause = self.rng.ms(200, 1_200);
             tokio::time::sleep(pause).await;
         }
+        self.trace.observations().is_admin_done = true;
     }
 
     /// Declares everything and starts the first backfill. Returns whether that definitely succeeded.
