@@ -6,17 +6,17 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{client, collect_until_ended, watch};
-use crate::support::{Cluster, Options, TIMEOUT, wait_for};
+use crate::support::{Cluster, Options, TIMEOUT};
 
-/// Slightly more entries than trigger a checkpoint.
-const ENTRIES: usize = 51_000;
+/// Enough entries for a stopping replica to write a checkpoint, and too few to fill an event buffer.
+const ENTRIES: usize = 13_000;
 
 /// Number of concurrent requests.
 const CONCURRENCY: usize = 128;
 
 const NOOP: &str = r#"{"action":"noop"}"#;
 
-/// Fills the log with entries that produce no watch events.
+/// Fills the log with entries that produce no job events.
 async fn fill(addresses: &[String]) {
     let mut changes = JoinSet::new();
     for i in 0..CONCURRENCY {
@@ -44,8 +44,16 @@ fn checkpoint(cluster: &Cluster, i: usize) -> u64 {
     number.trim_end_matches(".0").parse().unwrap_or_else(|error| panic!("{number}: {error}"))
 }
 
+/// Restarts a replica from a checkpoint that is well beyond the index `from`.
+fn restart_after_checkpoint(cluster: &mut Cluster, i: usize, from: u64) {
+    assert_eq!(cluster.stop(i), Some(0));
+    cluster.spawn(i);
+    cluster.wait_until_healthy();
+    assert!(checkpoint(cluster, i) > from + 100, "replica {i} wrote no checkpoint");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "writes 51,000 entries: takes 30 s, or two minutes without optimization"]
+#[ignore = "writes 13,000 entries, which takes half a minute"]
 async fn watch_resumes_on_a_replica_that_has_the_events() {
     let mut cluster = Cluster::start(&Options::default());
     let addresses = cluster.endpoints();
@@ -59,13 +67,7 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     drop(stream);
     fill(&addresses).await;
     let victim = (cluster.leader() + 1) % 3;
-    wait_for("a checkpoint", || {
-        let index = checkpoint(&cluster, victim);
-        if index > from + 100 { Ok(()) } else { Err(index) }
-    });
-    cluster.kill(victim);
-    cluster.spawn(victim);
-    cluster.wait_until_healthy();
+    restart_after_checkpoint(&mut cluster, victim, from);
 
     let path = format!("/api/v0/watch?from={from}&kinds=jobs");
     let response = cluster.get(victim, &path).expect("request failed");
@@ -93,12 +95,8 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     assert_eq!(received, collect_until_ended(&mut watch(other, 0), 25).await);
     // After all three restart, none has the events, and the error tells the client where it can resume.
     for i in 0..3 {
-        wait_for("a checkpoint", || {
-            let index = checkpoint(&cluster, i);
-            if index > from + 100 { Ok(()) } else { Err(index) }
-        });
+        restart_after_checkpoint(&mut cluster, i, from);
     }
-    cluster.restart_all();
     let error = loop {
         match timeout(TIMEOUT, watch(&order, from).next()).await.expect("request failed") {
             Ok(event) => panic!("{event:?}"),
