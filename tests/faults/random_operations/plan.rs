@@ -136,9 +136,18 @@ impl Plan {
         Self { steps, released: Vec::new() }
     }
 
-    /// Returns whether history can have an age limit, because no job will really get old.
+    /// Returns whether history can have an age limit, because no job will really get old, and no backup that may predate
+    /// the protection against wrong clocks is restored while they are wrong.
     pub(super) fn has_retention(&self) -> bool {
-        !self.steps.iter().any(|step| matches!(step.operation, Operation::SwitchOff { .. }))
+        let mut has_jumped = false;
+        !self.steps.iter().any(|Step { operation, .. }| {
+            if let Operation::Jump { seconds } = operation {
+                has_jumped = *seconds != 0;
+            }
+            let is_restore = matches!(operation, Operation::Restore { .. });
+            matches!(operation, Operation::SwitchOff { .. })
+                || (is_restore && has_jumped && !self.released.is_empty())
+        })
     }
 }
 
