@@ -99,9 +99,9 @@ fn failpoint_build_has_all_failpoints() {
     }
 }
 
-/// Actions in addition to the built-in ones.
+/// Actions in addition to the built-in ones. `say` pauses so that its first line is sent before its result.
 const ACTIONS: &str = "\
-    [actions.say]\ncommand = [\"sh\", \"-c\", \"echo one; echo two\"]\n\
+    [actions.say]\ncommand = [\"sh\", \"-c\", \"echo one; sleep 0.3; echo two\"]\n\
     [actions.tick]\ncommand = [\"true\"]\n";
 
 fn options() -> Options {
