@@ -52,6 +52,24 @@ fn work_continues_through_a_rotation() {
 }
 
 #[test]
+fn a_connected_worker_follows_many_quick_rotations() {
+    let mut site = Site::on_loopback();
+    let invitations = site.start_cluster(1, &[]);
+    site.join_worker(1, &invitations.worker);
+    site.run_job();
+    // One more than an old authority survives.
+    for _ in 0..5 {
+        site.admin(&["cluster", "rotate-authority", "--wait"]).succeeds();
+        fs::write(site.path(0, "first-ca.pem"), site.read(0, "data/ca.pem")).unwrap();
+    }
+
+    let new_ca = site.admin(&["cluster", "authority"]).succeeds().out;
+    wait_for("the worker to follow", || same(site.read(1, "data/cluster-ca.pem"), &new_ca));
+    site.restart(0);
+    site.run_job();
+}
+
+#[test]
 fn the_authoritys_keys_stay_in_their_file() {
     let mut site = Site::on_loopback();
     site.start_cluster(2, &["--set", "log.level=debug"]);

@@ -128,7 +128,7 @@ pub(crate) const PROBE_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The timeout for a new replica's enrollment, which includes a read barrier and those attempts.
 pub(crate) const ENROLL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The bounds of a worker's pause between two refreshes of the authorities. Each costs a handshake, and a
-/// worker trusts a replaced authority until its next one.
+/// The bounds of a worker's pause between two refreshes of the authorities. Each costs a handshake. Unless its
+/// replica announces changes, a worker trusts a replaced authority until the next one.
 pub(crate) const AUTHORITY_REFRESH_MIN: Duration = Duration::from_secs(10);
 pub(crate) const AUTHORITY_REFRESH_MAX: Duration = Duration::from_mins(10);

@@ -81,6 +81,9 @@ fn resources_stay_flat_with_all_features_in_use() {
     }
 
     let grown = soak.usage.report().join("; ");
+    // The worker may have used one connection through all rotations and changes of members.
+    soak.operator.site.kill(WORKER);
+    soak.operator.site.serve(WORKER);
     soak.check_features();
     let steps = soak.operator.finish_workflows(days).len();
     soak.operator.check_everything();

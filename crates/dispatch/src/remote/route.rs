@@ -8,6 +8,7 @@ use hyper_util::rt::TokioIo;
 use stint_proto::work::v1::work_client::WorkClient;
 use stint_tls::{Carrier, Files, Network, Outgoing};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
@@ -27,6 +28,8 @@ pub struct Route {
     pub may_learn: Option<fn(&str) -> bool>,
     /// The TLS settings; `None` means plaintext.
     pub tls: Option<Tls>,
+    /// The authorities that the connected replica has last announced, in PEM.
+    pub authorities: watch::Sender<Option<String>>,
     /// A simulated network, or `None` for TCP.
     pub network: Option<Arc<dyn Network>>,
 }

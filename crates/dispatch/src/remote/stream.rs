@@ -158,6 +158,9 @@ impl Connection {
                     Duration::from_millis(pulse.patience_ms).min(IDLE_TIMEOUT_MAX);
                 self.update_addresses(&stream.address, &pulse.addresses);
                 self.accepts_chunks.store(pulse.accepts_chunks, Ordering::Relaxed);
+                if !pulse.authorities.is_empty() {
+                    self.route.authorities.send_replace(Some(pulse.authorities));
+                }
                 self.compare_clocks(pulse.now_ms)
             }
             kind => kind.and_then(wire::update_of),

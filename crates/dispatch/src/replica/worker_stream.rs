@@ -73,6 +73,8 @@ pub(super) struct WorkerStream {
     calls: JoinSet<pb::ToWorker>,
     output: Arc<Semaphore>,
     addresses: watch::Receiver<Vec<String>>,
+    /// The authorities that were last sent, in PEM.
+    authorities: Option<String>,
     /// When the next keepalive may accompany an answer, and when it must be sent on its own.
     keepalive: Range<Instant>,
     has_answered: bool,
@@ -100,6 +102,7 @@ impl WorkerStream {
             calls,
             output,
             addresses,
+            authorities: None,
             keepalive,
             has_answered: false,
         });
@@ -144,6 +147,8 @@ impl WorkerStream {
         self.keepalive = now + idle_timeout / KEEPALIVE_PIGGYBACK_DIVISOR..now + interval;
         let accepts_chunks = hub.replica.with_state(State::level) >= Level::SEVENTH;
         let now_ms = hub.replica.now().as_ms();
+        let trusted = hub.replica.managed_tls().map(|tls| tls.keyring().client_authorities());
+        let has_changed = std::mem::replace(&mut self.authorities, trusted.clone()) != trusted;
         let addresses = self.addresses.borrow_and_update();
         let addresses = if addresses.has_changed() { addresses.clone() } else { Vec::new() };
         Kind::Pulse(pb::Pulse {
@@ -151,6 +156,7 @@ impl WorkerStream {
             patience_ms: wire::ms(idle_timeout),
             addresses,
             accepts_chunks,
+            authorities: trusted.filter(|_| has_changed).unwrap_or_default(),
         })
     }
 

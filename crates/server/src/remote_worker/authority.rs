@@ -6,6 +6,7 @@
 
 use std::convert::Infallible;
 use std::fs;
+use std::time::Duration;
 
 use anyhow::bail;
 use stint_console::usage::Usage;
@@ -46,12 +47,22 @@ pub(super) async fn refresh(
     cluster: &Cluster,
 ) -> Infallible {
     let Some(file) = config.pinned_ca() else { return std::future::pending().await };
+    let (mut announced, mut pause) = (route.authorities.subscribe(), Duration::ZERO);
+    announced.mark_changed();
     loop {
-        route.addresses = cluster.addresses();
-        let Some((current, pause)) = stint_dispatch::refresh_authorities(&route).await else {
-            tokio::time::sleep(AUTHORITY_RETRY_DELAY).await;
-            continue;
+        // Replicas of 0.1.0 announce nothing.
+        let poll = async {
+            tokio::time::sleep(pause).await;
+            route.addresses = cluster.addresses();
+            let (current, next) = stint_dispatch::refresh_authorities(&route).await.unzip();
+            pause = next.unwrap_or(AUTHORITY_RETRY_DELAY);
+            current
         };
+        let current = tokio::select! {
+            Ok(()) = announced.changed() => announced.borrow_and_update().clone(),
+            current = poll => current,
+        };
+        let Some(current) = current else { continue };
         // Blocking on the disk is acceptable here, because the worker runs on other threads.
         if !fs::read_to_string(&file).is_ok_and(|stored| stored == current) {
             let saved = Outgoing::trusting(&current)
@@ -61,6 +72,5 @@ pub(super) async fn refresh(
                 Err(error) => tracing::warn!(%error, "failed to save the cluster's authorities"),
             }
         }
-        tokio::time::sleep(pause).await;
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn route(config: &RemoteWorker, known: &[String]) -> Route {
         discovered: known.iter().filter(|it| !config.addresses.contains(it)).cloned().collect(),
         tls: tls.or_else(|| (is_tls_unset && !is_loopback_only).then(Tls::default)),
         may_learn: if is_loopback_only { Some(is_loopback) } else { None },
-        network: None,
+        ..Route::default()
     }
 }
 
