@@ -1,5 +1,8 @@
 //! The invariants after a power cut: accepted jobs exist, and finished jobs are unchanged.
 
+use std::time::SystemTime;
+
+use chrono::{DateTime, Utc};
 use serde_json::Value;
 use stint_checkers::{Call, DURABILITY, FinalJob, History, check_history};
 use stint_test_rng::Rng;
@@ -28,17 +31,17 @@ pub(super) struct Expectations {
     resubmissions: Vec<Call>,
     /// The response to each cron's creation.
     crons: Vec<Value>,
-    /// Number of accepted jobs when writes last resumed.
-    accepted: usize,
+    /// When the new cluster was first seen at the newest feature level.
+    newest_level_since: Option<DateTime<Utc>>,
 }
 
 impl Expectations {
     /// Waits until the clients get a job accepted after the last cut.
-    pub(super) fn wait_for_writes(&mut self, cluster: &Cluster, load: &Load) {
-        self.accepted = wait_for("writes to resume", || {
-            let now = load.accepted().len();
+    pub(super) fn wait_for_writes(cluster: &Cluster, load: &Load) {
+        let before = load.accepted().len();
+        wait_for("writes to resume", || {
             let logs = || (0..3).map(|i| cluster.log_tail(i)).collect::<Vec<_>>();
-            if now > self.accepted { Ok(now) } else { Err(logs()) }
+            if load.accepted().len() > before { Ok(()) } else { Err(logs()) }
         });
     }
 
@@ -58,12 +61,17 @@ impl Expectations {
         rng: &mut Rng,
         is_last: bool,
     ) {
+        let newest_level_since = *self.newest_level_since.get_or_insert_with(|| {
+            cluster.wait_for_newest_level();
+            SystemTime::now().into()
+        });
         let jobs = load.accepted().clone();
         let old = if is_last { 0 } else { self.checked.min(jobs.len()) };
         let older = if old > 0 { SAMPLE } else { 0 };
         let older: Vec<_> = (0..older).map(|_| &jobs[rng.index(old)]).collect();
         for accepted in jobs[old..].iter().chain(older) {
-            let job = cluster.job(rng.index(3), &accepted.id);
+            let mut job = cluster.job(rng.index(3), &accepted.id);
+            remove_derived_hosts(&mut job, newest_level_since);
             self.final_jobs.push(final_job("some replica", &job));
         }
         for _ in 0..RESUBMISSIONS {
@@ -97,4 +105,16 @@ fn resubmit(cluster: &Cluster, accepted: &Accepted, via: usize) -> String {
     });
     assert_eq!(response.status, 202, "{response:?}");
     response.json()["id"].as_str().expect("no ID").to_owned()
+}
+
+/// Below feature level 6, a job does not store its host. It shows that of its worker, which may be replaced.
+fn remove_derived_hosts(job: &mut Value, newest_level_since: DateTime<Utc>) {
+    let Some(started) = job["attempts"][0]["startedAt"].as_str() else { return };
+    let started: DateTime<Utc> = started.parse().expect("invalid time");
+    if started <= newest_level_since {
+        job["workerHost"] = Value::Null;
+        for attempt in job["attempts"].as_array_mut().into_iter().flatten() {
+            attempt["workerHost"] = Value::Null;
+        }
+    }
 }

@@ -160,7 +160,7 @@ impl PowerCluster {
     /// Checks that writes have resumed and that accepted jobs survived. The last check covers every job, not
     /// a sample.
     pub(super) fn check(&mut self, rng: &mut Rng, is_last: bool) {
-        self.expectations.wait_for_writes(&self.cluster, &self.load);
+        Expectations::wait_for_writes(&self.cluster, &self.load);
         self.expectations.put_crons(&self.cluster);
         if is_last {
             self.load.stop();
