@@ -9,7 +9,7 @@ const FOOT = 100;
 
 // A plot: its title, lines as {name, kind, of(sample)}, and how a value is written.
 export function plot(title, lines, write = (value) => number(Math.round(value * 10) / 10)) {
-  const svg = s("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", tabindex: "0" });
+  const svg = s("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", "aria-label": title, tabindex: "0" });
   const said = h("p.legend");
   const axis = h("p.axis-ends.faint");
   const top = h("span.peak.faint");
