@@ -17,5 +17,5 @@ pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// and its port one after another, so the first attempt can be too soon.
 pub(crate) const EARLY_ELECTION_RETRY_DELAY: Duration = Duration::from_millis(5);
 
-/// How long an early pre-vote that has a majority waits for the other voters, which may be better candidates.
+/// How long an early pre-vote that a majority has answered waits for the others, which may be better candidates.
 pub(crate) const EARLY_ELECTION_GRACE: Duration = Duration::from_millis(50);

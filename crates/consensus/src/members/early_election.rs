@@ -99,6 +99,7 @@ async fn pre_vote(node: &Node, leader: Vote) -> Option<u32> {
         })
         .collect();
     let (mut granted, mut better_candidates) = (BTreeSet::from([us]), 0);
+    let mut answered = granted.clone();
     let mut end = Instant::now() + node.timing.election_min;
     while let Ok(Some((id, answer))) = timeout_at(end, answers.next()).await {
         let Some(answer) = answer else { continue };
@@ -109,7 +110,9 @@ async fn pre_vote(node: &Node, leader: Vote) -> Option<u32> {
         better_candidates +=
             u32::from((answer.last_log_id.as_ref().map(log_id_of), id) > (last, us));
         granted.extend(answer.is_granted.then_some(id));
-        if is_quorum(&voter_sets, &granted) {
+        // A voter that refuses may notice the loss a moment later. Asking it again beats waiting for a silent one.
+        answered.insert(id);
+        if is_quorum(&voter_sets, &answered) {
             end = end.min(Instant::now() + EARLY_ELECTION_GRACE);
         }
     }
