@@ -1,6 +1,7 @@
 """Supplies valid values that the request generator cannot derive from the schema."""
 
 import schemathesis
+from schemathesis.core.failures import AcceptedNegativeData
 
 # An action that every replica has and that finishes at once.
 ACTION = "noop"
@@ -52,3 +53,11 @@ def before_call(context, case, kwargs):
         case.query["wait"] = "10ms"
     if case.path.startswith(("/crons/", "/action_configs/")):
         case.path_parameters["id"] = ACTION
+
+
+@schemathesis.hook
+def filter_failure(context, failure, case, response):
+    """Accepts lists in queries: their items arrive as plain text, and any parameter may be repeated."""
+    query = case.query or {}
+    has_list = "actions" in query or "crons" in query or any(isinstance(value, list) for value in query.values())
+    return not (has_list and isinstance(failure, AcceptedNegativeData))

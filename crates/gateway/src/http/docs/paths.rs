@@ -235,7 +235,9 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
             query["in"] = "query".into();
             query["allowEmptyValue"] = true.into();
             if query["type"] == "array" {
-                query["collectionFormat"] = "csv".into();
+                // The name of an action may contain commas.
+                let format = if field.json_name() == "actions" { "multi" } else { "csv" };
+                query["collectionFormat"] = format.into();
             }
             describe(&mut query, &describe_field(message, field, comment, Usage::Query));
             all.push(query);

@@ -40,6 +40,14 @@ fn documents_exactly_the_served_operations() {
 }
 
 #[test]
+fn names_of_actions_are_not_joined_with_commas() {
+    let document = document();
+    let parameters = document["paths"]["/stats"]["get"]["parameters"].as_array().unwrap();
+    let actions = parameters.iter().find(|it| it["name"] == "actions").unwrap();
+    assert_eq!(actions["collectionFormat"], "multi");
+}
+
+#[test]
 fn every_reference_resolves() {
     fn references(value: &Value, found: &mut Vec<String>) {
         match value {
