@@ -1,6 +1,6 @@
 """The injected bugs for the random sequences of operations. Each lets a routine operation end badly.
 
-The format is that of for_simulation.py. Bugs may share a patch if its replacement contains the original text.
+The format is that of for_simulation.py.
 """
 
 # Replicas check the dates in each other's certificates, which start at most two days before their authority was made.

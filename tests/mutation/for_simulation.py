@@ -1,7 +1,8 @@
 """The injected bugs. Each breaks one guarantee by changing a line or two.
 
 An entry has a name and a list of patches: a file, the original text (which must occur exactly once), and its
-replacement. `SABOTAGED` becomes an expression that is true when this bug is enabled.
+replacement. `SABOTAGED` becomes an expression that is true when this bug is enabled. The bugs of all files are
+built together, so a replacement must keep any text that a later patch looks for.
 """
 
 BUGS = [
