@@ -13,6 +13,9 @@ use crate::database::panic_text;
 use crate::error::is_full;
 use crate::limits::{LOCK_TRIES, LOCK_WAIT_MS, PERIOD_CACHE_BYTES};
 
+/// What sled says if another handle has the database open.
+const LOCKED: &str = "could not acquire lock";
+
 /// A failure of a period's database.
 #[derive(Debug)]
 pub(in crate::output) enum PeriodError {
@@ -34,21 +37,30 @@ impl PeriodError {
 
 impl From<sled::Error> for PeriodError {
     fn from(error: sled::Error) -> Self {
-        match error {
-            sled::Error::Io(error) if is_full(&error) => Self::Full,
-            // sled also reports undecodable bytes as I/O errors. Only real ones have an OS error code.
-            sled::Error::Io(error)
-                if error.raw_os_error().is_some() && error.kind() != io::ErrorKind::NotFound =>
-            {
-                Self::Broken(error.to_string())
-            }
-            damaged @ (sled::Error::Io(_)
-            | sled::Error::CollectionNotFound(_)
-            | sled::Error::Unsupported(_)
-            | sled::Error::ReportableBug(_)
-            | sled::Error::Corruption { .. }) => Self::Damaged(damaged.to_string()),
+        let sled::Error::Io(cause) = &error else { return Self::Damaged(error.to_string()) };
+        if is_full(cause) {
+            return Self::Full;
         }
+        let detail = error.to_string();
+        classify(cause.raw_os_error().or_else(|| quoted_code(&detail)), detail)
     }
+}
+
+/// Tells a failing disk from damage. sled also reports undecodable bytes as I/O errors, but without an OS error code.
+fn classify(code: Option<i32>, detail: String) -> PeriodError {
+    match code.map(io::Error::from_raw_os_error) {
+        _ if detail.contains(LOCKED) => PeriodError::Broken(detail),
+        Some(error) if is_full(&error) => PeriodError::Full,
+        Some(error) if error.kind() != io::ErrorKind::NotFound => {
+            PeriodError::Broken(error.to_string())
+        }
+        _ => PeriodError::Damaged(detail),
+    }
+}
+
+/// Returns the OS error code in a message. Only the `Debug` text remains of an error in one of sled's own threads.
+fn quoted_code(detail: &str) -> Option<i32> {
+    detail.split_once("Os { code: ")?.1.split_once(',')?.0.parse().ok()
 }
 
 /// Opens a database. Retries the lock, which a dropped handle's threads may hold for a while.
@@ -63,7 +75,7 @@ pub(super) fn open(dir: &Path) -> Result<Db, PeriodError> {
             Ok(config.open()?)
         });
         match opened {
-            Err(PeriodError::Damaged(detail)) if detail.contains("could not acquire lock") => {
+            Err(PeriodError::Broken(detail)) if detail.contains(LOCKED) => {
                 tries += 1;
                 if tries >= LOCK_TRIES {
                     return Err(PeriodError::Broken(detail));
@@ -107,11 +119,47 @@ pub(super) fn is_unfinished_snapshot(name: &str) -> bool {
     name.starts_with("snap.") && name.ends_with(".generating")
 }
 
-/// Runs `work`, and converts a panic to corruption. sled panics on some kinds of corruption.
+/// Runs `work`, and converts a panic to an error. sled panics on some kinds of corruption and on some I/O errors.
 pub(super) fn catch_panic<T>(
     work: impl FnOnce() -> Result<T, PeriodError>,
 ) -> Result<T, PeriodError> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-        Err(PeriodError::Damaged(format!("sled panicked: {}", panic_text(panic.as_ref()))))
+        let detail = format!("sled panicked: {}", panic_text(panic.as_ref()));
+        Err(classify(quoted_code(&detail), detail))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns what callers see of one I/O error: itself, sled's copies of it, and a panic that it causes.
+    fn reports(error: io::Error) -> [PeriodError; 4] {
+        let error = sled::Error::Io(error);
+        let copy = error.clone();
+        let panic = catch_panic::<()>(|| panic!("cannot write: {copy:?}")).expect_err("no panic");
+        [error.into(), copy.clone().into(), copy.into(), panic]
+    }
+
+    #[test]
+    fn a_failing_disk_is_not_mistaken_for_damage() {
+        // EIO, EMFILE and EROFS.
+        for code in [5, 24, 30] {
+            let expected = io::Error::from_raw_os_error(code).to_string();
+            for found in reports(io::Error::from_raw_os_error(code)) {
+                assert!(matches!(&found, PeriodError::Broken(it) if *it == expected), "{found:?}");
+            }
+        }
+        for found in reports(io::Error::from_raw_os_error(28)) {
+            assert!(matches!(found, PeriodError::Full), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn missing_and_truncated_files_are_damage() {
+        let errors = [io::Error::from_raw_os_error(2), io::ErrorKind::UnexpectedEof.into()];
+        for found in errors.into_iter().flat_map(reports) {
+            assert!(matches!(found, PeriodError::Damaged(_)), "{found:?}");
+        }
+    }
 }
