@@ -11,8 +11,6 @@ use super::Client;
 /// A fixed number of work slots. A request never waits while a slot that its client may use is free.
 #[derive(Debug)]
 pub(crate) struct FairSlots {
-    /// The maximum number of slots that one client may hold.
-    per_client: usize,
     queue: Mutex<WaitQueue>,
 }
 
@@ -23,9 +21,14 @@ pub(crate) struct Slot {
     owner: Option<(Arc<FairSlots>, Arc<Client>)>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct WaitQueue {
     free: usize,
+    /// The most slots that one client may hold while it is alone, and while others are active.
+    alone_max: usize,
+    shared_max: usize,
+    /// The grants left until a client counts as alone again. They bridge the gaps between another client's requests.
+    shared_grants: usize,
     /// The number of slots held, for each client that holds any.
     held: HashMap<Arc<Client>, usize>,
     /// The last sequence number issued.
@@ -51,22 +54,22 @@ struct Ticket {
 }
 
 impl FairSlots {
-    /// Creates slots that a single client may use up.
+    /// Creates slots that a single client may use up. While others are active it gets half, because their requests
+    /// also queue behind its work in progress, in the log and for the CPUs.
     pub(crate) fn new(slots: usize) -> Self {
-        Self::with(slots.max(1), slots.max(1))
+        Self::with(slots, slots, slots / 2)
     }
 
     /// Creates slots of which no single client may hold the last one. With slow work, even the next request
     /// in line would otherwise wait a long time.
     pub(crate) fn with_one_reserved(slots: usize) -> Self {
-        Self::with(slots.max(1), slots.saturating_sub(1).max(1))
+        Self::with(slots, slots.saturating_sub(1), slots.saturating_sub(1))
     }
 
-    fn with(slots: usize, per_client: usize) -> Self {
-        let (held, waiting, order) = (HashMap::new(), HashMap::new(), BTreeMap::new());
+    fn with(slots: usize, alone_max: usize, shared_max: usize) -> Self {
+        let [free, alone_max, shared_max] = [slots, alone_max, shared_max].map(|it| it.max(1));
         Self {
-            per_client,
-            queue: Mutex::new(WaitQueue { free: slots, held, last: 0, waiting, order }),
+            queue: Mutex::new(WaitQueue { free, alone_max, shared_max, ..WaitQueue::default() }),
         }
     }
 
@@ -74,9 +77,8 @@ impl FairSlots {
     pub(crate) async fn take(self: &Arc<Self>, client: &Client) -> Slot {
         let (ticket, granted) = {
             let mut queue = self.queue.lock();
-            if queue.free > 0 && queue.held_by(client) < self.per_client {
+            if queue.free > 0 && queue.is_eligible(client) {
                 let client = Arc::new(client.clone());
-                queue.free -= 1;
                 queue.hold(&client);
                 return Slot { owner: Some((Arc::clone(self), client)) };
             }
@@ -91,16 +93,21 @@ impl FairSlots {
 }
 
 impl WaitQueue {
-    fn held_by(&self, client: &Client) -> usize {
-        self.held.get(client).copied().unwrap_or(0)
+    fn is_eligible(&self, client: &Client) -> bool {
+        let max = if self.shared_grants > 0 { self.shared_max } else { self.alone_max };
+        self.held.get(client).is_none_or(|held| *held < max)
     }
 
     fn hold(&mut self, client: &Arc<Client>) {
         *self.held.entry(Arc::clone(client)).or_default() += 1;
+        self.free -= 1;
+        self.shared_grants =
+            if self.held.len() > 1 { self.alone_max } else { self.shared_grants.saturating_sub(1) };
     }
 
     fn release(&mut self, client: &Client) {
         let Some(count) = self.held.get_mut(client) else { return };
+        self.free += 1;
         *count -= 1;
         if *count == 0 {
             self.held.remove(client);
@@ -125,10 +132,12 @@ impl WaitQueue {
     }
 
     /// Pops the oldest request of the first waiting client and moves that client to the back. Clients at
-    /// their limit are skipped; there are few, because the limit is nearly all slots.
-    fn next(&mut self, per_client: usize) -> Option<(oneshot::Sender<Slot>, Arc<Client>)> {
-        let is_eligible = |client: &Arc<Client>| self.held_by(client) < per_client;
-        let (position, _) = self.order.iter().find(|(_, client)| is_eligible(client))?;
+    /// their limit are skipped; there are few, because the limit is at least half the slots.
+    fn next(&mut self) -> Option<(oneshot::Sender<Slot>, Arc<Client>)> {
+        if self.free == 0 {
+            return None;
+        }
+        let (position, _) = self.order.iter().find(|(_, client)| self.is_eligible(client))?;
         let position = *position;
         let client = self.order.remove(&position).expect("the key was just found");
         let waiting = self.waiting.get_mut(&client).expect("every client in `order` is waiting");
@@ -157,23 +166,22 @@ impl WaitQueue {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let Some((slots, mut client)) = self.owner.take() else { return };
+        let Some((slots, client)) = self.owner.take() else { return };
+        let mut released = Some(client);
+        // A client that is alone again may get several slots at once.
         loop {
             let next = {
                 let mut queue = slots.queue.lock();
-                queue.release(&client);
-                let next = queue.next(slots.per_client);
-                if next.is_none() {
-                    queue.free += 1;
+                if let Some(client) = released.take() {
+                    queue.release(&client);
                 }
-                next
+                queue.next()
             };
-            let Some((request, owner)) = next else { return };
-            client = owner;
-            match request.send(Slot { owner: Some((Arc::clone(&slots), Arc::clone(&client))) }) {
-                Ok(()) => return,
+            let Some((request, client)) = next else { return };
+            if let Err(mut slot) = request.send(Slot { owner: Some((Arc::clone(&slots), client)) })
+            {
                 // The request was just canceled, so offer the slot to the next one.
-                Err(mut slot) => slot.owner = None,
+                released = slot.owner.take().map(|(_, client)| client);
             }
         }
     }
@@ -262,7 +270,7 @@ mod tests {
         drop((waiting, second, third));
         assert!(is_empty(&slots, 3));
         assert_eq!(
-            FairSlots::with_one_reserved(1).per_client,
+            FairSlots::with_one_reserved(1).queue.lock().alone_max,
             1,
             "a single slot cannot be reserved"
         );
@@ -285,5 +293,23 @@ mod tests {
         drop(late);
         assert!(is_empty(&slots, 1));
         assert!(slots.take(&client(2)).now_or_never().is_some());
+    }
+
+    #[test]
+    fn a_client_holds_half_the_slots_until_it_is_alone_again() {
+        let slots = Arc::new(FairSlots::new(8));
+        let (busy, quiet) = (client(1), client(2));
+        let other = slots.take(&quiet).now_or_never().expect("a free slot");
+        let mut waiting: Vec<_> = (0..100).map(|_| Box::pin(slots.take(&busy))).collect();
+        let mut held = Vec::new();
+        // Ends one request, and returns how many slots the busy client then holds.
+        let mut step = || {
+            held.pop();
+            waiting.retain_mut(|it| it.now_or_never().map(|slot| held.push(slot)).is_none());
+            held.len()
+        };
+        assert_eq!([(); 20].map(|()| step()), [4; 20]);
+        drop(other);
+        assert_eq!([(); 10].map(|()| step()), [4, 4, 4, 4, 4, 4, 4, 8, 8, 8]);
     }
 }
