@@ -322,8 +322,11 @@ fn connect(
         }
         Err(Fault::Engine(error)) => {
             let (path, detail) = (path.to_owned(), error.to_string());
+            // A truncated file fails with an I/O error too, but without an OS error code.
+            let is_disk = matches!(&*error, redb::Error::Io(it) if it.raw_os_error().is_some());
             Err(match newer_format(&detail) {
                 Some((found, known)) => Error::NewerFormat { path, found, known },
+                None if is_disk => Error::Failed { path, detail },
                 None => Error::Damaged { path, detail },
             })
         }
@@ -365,4 +368,19 @@ pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
         .copied()
         .or_else(|| panic.downcast_ref::<String>().map(String::as_str))
         .unwrap_or("no message")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_write_while_opening_is_not_damage() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("state");
+        drop(Database::create(&path, 1 << 20, None).expect("a database"));
+        let read_only = File::open(&path).expect("a file");
+        let error = connect(&path, read_only, 1 << 20, None).err();
+        assert!(matches!(error, Some(Error::Failed { .. })), "{error:?}");
+    }
 }
