@@ -57,18 +57,19 @@ def scenarios() -> dict[str, Scenario]:
 
 def plain_rate(scenario: Scenario, work: Path) -> float:
     """Returns the commands completed per second without stint."""
-    end = time.monotonic() + SECONDS
-    environment = {**os.environ, "STINT_RESULT": str(work / "result")}
+    start = time.monotonic()
+    # Like a job, inherit no settings. With PYTHONDONTWRITEBYTECODE, Python would compile its imports every time.
+    environment = {"PATH": os.environ["PATH"], "STINT_RESULT": str(work / "result")}
 
-    def loop(_: int) -> int:
+    def loop(_: int) -> float:
         done = 0
-        while time.monotonic() < end:
+        while time.monotonic() < start + SECONDS:
             subprocess.run(scenario.shell, shell=True, check=True, cwd=work, env=environment, stdin=subprocess.DEVNULL)
-            done += time.monotonic() < end
-        return done
+            done += 1
+        return done / (time.monotonic() - start)
 
     with ThreadPoolExecutor(scenario.parallel) as pool:
-        return sum(pool.map(loop, range(scenario.parallel))) / SECONDS
+        return sum(pool.map(loop, range(scenario.parallel)))
 
 
 def call(path: str, body: object = None) -> Any:
@@ -105,7 +106,7 @@ def count_jobs(status: str) -> int:
 
 
 def finish_started_jobs() -> None:
-    """Lets the work in progress count. About a hundred first runs of different actions start and end together."""
+    """Lets the work in progress count, as it does without stint."""
     for worker in call("/workers")["workers"]:
         call(f"/workers/{worker['id']}/drain", {})
     for _ in range(SECONDS * 5):
@@ -139,8 +140,7 @@ def measure(stint: str, name: str, scenario: Scenario, work: Path) -> bool:
             call("/jobs?status=waiting&limit=1")
             slowest = max(slowest, time.monotonic() - began)
             time.sleep(0.5)
-        if scenario.actions > 1:
-            finish_started_jobs()
+        finish_started_jobs()
         seconds = SECONDS + time.monotonic() - end
         done, failed = count_jobs("done"), count_jobs("error")
         elections = call("/meta/cluster_status")["term"] - term
