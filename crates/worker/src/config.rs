@@ -1,6 +1,7 @@
 //! The worker's configuration.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,6 +68,8 @@ pub struct Config {
     pub ttl: Duration,
     /// The maximum number of jobs that run at once, regardless of capacity.
     pub runs_max: usize,
+    /// The number of cores that admission control plans with. `None` means all that the process may use.
+    pub cores: Option<NonZeroUsize>,
     /// How long running jobs get to exit at shutdown, even if their `stopTimeout` is longer.
     pub drain_limit: Duration,
     /// Replaces processes in simulations. `None` everywhere else.
@@ -93,6 +96,7 @@ impl Config {
             secrets_dir: None,
             ttl: limits::TTL_DEFAULT,
             runs_max: limits::RUNS_MAX_DEFAULT,
+            cores: None,
             drain_limit: limits::DRAIN_LIMIT_DEFAULT,
             runner: None,
         }

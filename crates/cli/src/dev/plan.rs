@@ -201,6 +201,9 @@ impl Plan {
         add(format_args!(
             "[worker]\nlease_ttl = \"{ttl}ms\"\ndrain_limit = \"2s\"\ndeclared_actions = true\n"
         ));
+        if let Ok(cores) = std::thread::available_parallelism() {
+            add(format_args!("cores = {}\n", cores.get().div_ceil(self.layouts.len())));
+        }
         if let Some(file) = &self.actions_file {
             add(format_args!("actions_file = {}\n", quoted(&file.to_string_lossy())));
         }
@@ -294,7 +297,8 @@ pub(super) mod tests {
             assert_eq!(config.client_address.port(), layout.client_port);
             assert!(config.client_address.ip().is_loopback());
             assert_eq!(config.initial_members.len(), 3);
-            assert!(config.worker.is_some());
+            let cores = std::thread::available_parallelism().unwrap().get();
+            assert_eq!(config.worker.unwrap().cores.unwrap().get(), cores.div_ceil(3));
         }
     }
 

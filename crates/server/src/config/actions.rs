@@ -41,6 +41,7 @@ pub(super) fn worker(
     }
     config.accepts =
         worker.declared_actions.map_or(Accepts::Nothing, |which| accepts(source, which));
+    config.cores = worker.cores;
     config.notifiers = worker.notifiers;
     if let Some(url) = &worker.page_url {
         let invalid = |why| source.error_at(&url.span(), &format!("worker.page_url: {why}"));

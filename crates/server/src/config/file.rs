@@ -1,6 +1,7 @@
 //! The configuration file format. Unknown keys are rejected by name.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use serde::Deserialize;
@@ -159,6 +160,7 @@ pub(super) struct Worker {
     pub(super) labels: BTreeMap<Spanned<String>, String>,
     pub(super) lease_ttl: Option<Spanned<Length>>,
     pub(super) runs_max: Option<Spanned<u32>>,
+    pub(super) cores: Option<NonZeroUsize>,
     pub(super) capacity: BTreeMap<Spanned<String>, Spanned<u64>>,
     pub(super) drain_limit: Option<Spanned<Length>>,
     pub(super) actions_file: Option<Spanned<PathBuf>>,

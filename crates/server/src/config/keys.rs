@@ -78,6 +78,7 @@ pub(super) const KEYS: &[Key] = &[
     toml("worker.labels"),
     text("worker.lease_ttl"),
     toml("worker.runs_max"),
+    toml("worker.cores"),
     toml("worker.capacity"),
     text("worker.drain_limit"),
     text("worker.actions_file"),

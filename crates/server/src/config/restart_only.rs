@@ -11,7 +11,7 @@ use super::layers::Layers;
 /// Returns whether SIGHUP reloads a key. Actions are also reloaded, but are not in the key table.
 fn is_reloadable(path: &str) -> bool {
     (path.starts_with("worker.") || path.starts_with("webhook."))
-        && !matches!(path, "worker.enabled" | "worker.lease_ttl")
+        && !matches!(path, "worker.enabled" | "worker.lease_ttl" | "worker.cores")
 }
 
 /// Returns the effective values of all keys that need a restart to change.

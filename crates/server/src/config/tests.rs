@@ -190,6 +190,7 @@ const INVALID_CASES: &[(&str, &str, &[&str])] = &[
     ("lease_ttl = \"2s\"", "lease_ttl = \"100ms\"", &["worker.lease_ttl", "500 ms"]),
     ("lease_ttl = \"2s\"", "lease_ttl = \"1h\"", &["worker.lease_ttl", "600000 ms"]),
     ("lease_ttl = \"2s\"", "runs_max = 0", &["worker.runs_max", "1 to"]),
+    ("lease_ttl = \"2s\"", "cores = 0", &["worker.cores", "0"]),
     ("lease_ttl = \"2s\"", "runs_max = -1", &["worker.runs_max", "-1"]),
     ("{ scan = 1 }", "{ scan = -1 }", &["worker.capacity.scan", "-1"]),
     ("{ scan = 1 }", "{ scan = 4294967297 }", &["worker.capacity.scan", "4294967296"]),

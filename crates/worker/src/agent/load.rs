@@ -62,7 +62,10 @@ impl Load {
         }
         let cores = sampler.as_ref().and_then(|_| std::thread::available_parallelism().ok());
         Self {
-            admission: Admission::new(cores.map_or(1, NonZeroUsize::get), Instant::now()),
+            admission: Admission::new(
+                config.cores.or(cores).map_or(1, NonZeroUsize::get),
+                Instant::now(),
+            ),
             sampler,
             tasks: JoinSet::new(),
             is_sampling: false,

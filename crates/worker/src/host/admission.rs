@@ -42,9 +42,9 @@ use sample::{Stalls, Usage};
 pub(crate) struct Admission {
     /// The runs that have processes.
     runs: BTreeMap<LeaseId, RunLoad>,
-    /// The limit on busy runs, from [`BUSY_MIN_IO`] to `busy_ceiling`.
+    /// The limit on busy runs, from [`BUSY_MIN_IO`] to [`BUSY_PER_CORE`] for each core.
     busy_max: usize,
-    busy_ceiling: usize,
+    cores: usize,
     /// Extra slots earned by light runs, and when the last one was earned.
     bonus: usize,
     bonus_at: Instant,
@@ -89,7 +89,7 @@ impl Admission {
         Self {
             runs: BTreeMap::new(),
             busy_max: BUSY_MIN,
-            busy_ceiling: (cores * BUSY_PER_CORE).max(BUSY_MIN),
+            cores,
             bonus: 0,
             bonus_at: now,
             instant_bonus: 0,
@@ -316,15 +316,19 @@ impl Admission {
         let pressure = previous.zip(stalls).and_then(|(from, to)| to.pressure_since(&from));
         self.pressure = pressure.or(self.is_renewal_slow.then_some(Bottleneck::Renewals));
         self.adjusted_at = now;
+        // Once every core is in use, more runs would only evict each other from the CPU's caches.
+        let is_full = self.busy_max >= self.cores
+            && previous.zip(stalls).is_some_and(|(from, to)| to.is_saturated_since(&from));
         let step = self.busy_max.div_ceil(4);
+        let is_reached = self.limited_runs().count() + step > self.busy_max;
         if self.pressure.is_some() {
             if self.pressure == Some(Bottleneck::Io) {
                 self.io_hold_until = now + IO_HOLD;
             }
             let floor = if now < self.io_hold_until { BUSY_MIN_IO } else { BUSY_MIN };
-            self.busy_max = (self.busy_max - step).max(floor);
-        } else if now >= self.io_hold_until && self.limited_runs().count() + step > self.busy_max {
-            self.busy_max = (self.busy_max + step).min(self.busy_ceiling);
+            self.busy_max = (self.busy_max - step).max(floor.min(self.cores));
+        } else if now >= self.io_hold_until && is_reached && !is_full {
+            self.busy_max = (self.busy_max + step).min(self.cores.saturating_mul(BUSY_PER_CORE));
         }
         if self.pressure == Some(Bottleneck::Memory) {
             self.bonus = 0;

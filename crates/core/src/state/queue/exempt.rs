@@ -39,7 +39,9 @@ impl<'a> ExemptSlots<'a> {
             return true;
         }
         let is_short = self.state.short_actions.contains(action) && !self.overrun.contains(action);
-        if is_short && self.short_runs < Exemption::SHORT_RUNS_MAX {
+        // A job that waits only for runs of its own action is part of a backlog.
+        let is_backlog = self.running.iter().eq([&action]);
+        if is_short && !is_backlog && self.short_runs < Exemption::SHORT_RUNS_MAX {
             self.short_runs += 1;
         } else if self.first_runs_left > 0 && !self.running.contains(action) {
             self.first_runs_left -= 1;

@@ -45,15 +45,24 @@ fn short_jobs_pass_long_ones() {
     for (ms, code, expected) in [(10_000, 0, "aaaa"), (10_001, 0, ""), (1, 1, "")] {
         let mut cluster = with_queue("abbbaaaaaa");
         run_first(&mut cluster, ms, code);
+        cluster.claim(1);
         assert_eq!(claim_exempt(&mut cluster, 0), expected, "{ms} ms, code {code}");
         assert_eq!(claim_exempt(&mut cluster, 0), "");
     }
 }
 
 #[test]
-fn an_action_is_long_once_a_run_takes_long() {
-    let mut cluster = with_queue("aaaa");
+fn a_backlog_of_one_short_action_is_not_exempt() {
+    let mut cluster = with_queue("aaaaaa");
     run_first(&mut cluster, 1, 0);
+    assert_eq!([9, 9].map(|max| claim_exempt(&mut cluster, max)), ["a", ""]);
+}
+
+#[test]
+fn an_action_is_long_once_a_run_takes_long() {
+    let mut cluster = with_queue("abaaa");
+    run_first(&mut cluster, 1, 0);
+    cluster.claim(1);
     let long = cluster.claim(1).remove(0);
     cluster.now_ms += 10_001;
     assert_eq!(claim_exempt(&mut cluster, 0), "");

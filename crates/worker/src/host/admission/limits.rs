@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The limit on busy runs at the start of a ramp-up, and under CPU or memory pressure.
+/// The limit on busy runs at the start of a ramp-up, and under CPU or memory pressure if the worker has two cores.
 pub(super) const BUSY_MIN: usize = 2;
 
 /// The limit on busy runs under I/O pressure. One writer can saturate a disk, and more writers only lengthen
@@ -23,6 +23,9 @@ pub(super) const FIRST_RUNS_MAX: usize = 32;
 /// CPU pressure is ignored while the worker's cores are idle for this percentage of a period. The kernel weights
 /// pressure by busy time and counts throttling, so one throttled container on an idle host shows almost 100.
 pub(super) const CPU_IDLE_PERCENT: u32 = 20;
+
+/// With less idle time than this percentage, the limit does not grow beyond one run per core.
+pub(super) const SATURATED_IDLE_PERCENT: u32 = 5;
 
 /// The period over which pressure is measured and the limit is adjusted.
 pub(super) const ADJUST_PERIOD: Duration = Duration::from_millis(250);

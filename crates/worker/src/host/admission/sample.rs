@@ -10,7 +10,7 @@ use stint_core::{Bottleneck, LeaseId};
 
 use super::limits::{
     CPU_IDLE_PERCENT, CPU_PRESSURE_PERCENT, EVICTION_BYTES_MAX, EVICTION_DIVISOR,
-    IO_PRESSURE_PERCENT, MEMORY_PRESSURE_PERCENT, SAMPLE_TASKS_MAX,
+    IO_PRESSURE_PERCENT, MEMORY_PRESSURE_PERCENT, SAMPLE_TASKS_MAX, SATURATED_IDLE_PERCENT,
 };
 use super::roots::Roots;
 use crate::host::cgroup::{MemoryCgroups, MemorySpace};
@@ -122,6 +122,12 @@ impl Stalls {
         };
         let (cpu, memory, io) = (total("cpu")?, total("memory")?, total("io")?);
         Some(Self { at: Instant::now(), cpu, memory, io, idle: idle_time().unwrap_or_default() })
+    }
+
+    /// Returns whether the cores have had almost no idle time since an earlier reading.
+    pub(super) fn is_saturated_since(&self, earlier: &Self) -> bool {
+        let period = self.at.saturating_duration_since(earlier.at);
+        self.idle.saturating_sub(earlier.idle) * 100 < period * SATURATED_IDLE_PERCENT
     }
 
     /// Returns the most critical resource that has been under pressure since an earlier reading.

@@ -35,7 +35,7 @@ impl Machine {
             stalls: Stalls { at: now.into_std(), cpu: zero, memory: zero, io: zero, idle: zero },
             pressure: None,
             other_bytes: 0,
-            idle: zero,
+            idle: TICK / 10,
         }
     }
 
@@ -86,6 +86,16 @@ fn busy_runs_ramp_up_to_a_limit_set_by_the_cores() {
     assert_eq!(machine.runs.len(), BUSY_MIN);
     machine.run("a", COMPUTING, Duration::from_secs(4));
     assert_eq!(machine.runs.len(), 8 * BUSY_PER_CORE);
+}
+
+#[test]
+fn a_saturated_host_gets_one_busy_run_per_core() {
+    for (cores, pressure) in [(2, None), (4, None), (1, Some(Bottleneck::Cpu))] {
+        let mut machine = Machine::new(cores);
+        (machine.pressure, machine.idle) = (pressure, Duration::ZERO);
+        machine.run("a", COMPUTING, Duration::from_secs(4));
+        assert_eq!(machine.admission.busy_max, cores);
+    }
 }
 
 #[test]
