@@ -57,7 +57,7 @@ def before_call(context, case, kwargs):
 
 @schemathesis.hook
 def filter_failure(context, failure, case, response):
-    """Accepts lists in queries: their items arrive as plain text, and any parameter may be repeated."""
+    """Accepts lists and objects in queries: their items or keys arrive as plain text, and any parameter may be repeated."""
     query = case.query or {}
-    has_list = "actions" in query or "crons" in query or any(isinstance(value, list) for value in query.values())
+    has_list = "actions" in query or "crons" in query or any(isinstance(it, list | dict) for it in query.values())
     return not (has_list and isinstance(failure, AcceptedNegativeData))
