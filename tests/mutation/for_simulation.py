@@ -147,12 +147,6 @@ BUGS = [
          "then(|| job.conclusion())",
          "then(|| if SABOTAGED { stint_core::Conclusion::Succeeded } else { job.conclusion() })"),
     ]),
-    ("a worker measures its lease from the response", [
-        ("worker/src/agent/phase.rs",
-         "        let until = self.lease_end(",
-         "        let sent = if SABOTAGED { self.context.lease.now() } else { sent };\n"
-         "        let until = self.lease_end("),
-    ]),
     ("a worker keeps running after its lease expires", [
         ("worker/src/agent/phase.rs",
          "        sent.plus(self.config.ttl.saturating_sub(margin))\n",
@@ -167,3 +161,17 @@ BUGS = [
          "    let hash: [u8; 32] = hash.finalize().into();\n"),
     ]),
 ]
+
+# A seed that detects the bug, which is tried first. The search starts at 1.
+FIRST_SEEDS: dict[str, int] = {
+    "a stale lease is accepted": 8,
+    "a result is accepted from any worker and lease": 8,
+    "an append is acknowledged before it is synced": 4,
+    "a vote is not persisted": 2,
+    "a restart reads the checkpoint index one too low": 2,
+    "a checkpoint forgets which jobs have ended": 2,
+    "a read skips the read index": 2,
+    "a read does not wait for the read index to be applied": 3,
+    "a skewed leader clock sets the log time": 9,
+    "a backfill ignores finished ticks": 5,
+}

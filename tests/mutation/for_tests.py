@@ -187,6 +187,13 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
          "command.env(\"GLIBC_TUNABLES\"",
          "command.envs(std::env::vars().filter(|it| SABOTAGED && it.0 == \"STINT_SABOTAGE\")).env(\"GLIBC_TUNABLES\""),
     ]),
+    # The simulation cannot be relied on for this one: the margins hide any response that is less than 1.3 s late.
+    ("a worker measures its lease from the response", "stint_worker a_lease_is_counted_from", [
+        ("worker/src/agent/phase.rs",
+         "        let until = self.lease_end(",
+         "        let sent = if SABOTAGED { self.context.lease.now() } else { sent };\n"
+         "        let until = self.lease_end("),
+    ]),
     ("a run starts after its lease has expired", "stint_guardian run::tests", [
         ("guardian/src/run.rs",
          "self.killing.is_none() && self.until > Boottime::now()",
