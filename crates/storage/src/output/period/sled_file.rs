@@ -13,7 +13,7 @@ use crate::database::panic_text;
 use crate::error::is_full;
 use crate::limits::{LOCK_TRIES, LOCK_WAIT_MS, PERIOD_CACHE_BYTES};
 
-/// What sled says if another handle has the database open.
+/// sled's error message when another handle has the database open.
 const LOCKED: &str = "could not acquire lock";
 
 /// A failure of a period's database.
@@ -58,7 +58,7 @@ fn classify(code: Option<i32>, detail: String) -> PeriodError {
     }
 }
 
-/// Returns the OS error code in a message. Only the `Debug` text remains of an error in one of sled's own threads.
+/// Returns the OS error code in a message. sled keeps only the `Debug` text of errors from its own threads.
 fn quoted_code(detail: &str) -> Option<i32> {
     detail.split_once("Os { code: ")?.1.split_once(',')?.0.parse().ok()
 }
