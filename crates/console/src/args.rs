@@ -287,7 +287,7 @@ pub struct Man {
 pub struct Layered {
     /// Configuration file. deploy/stint.example.toml describes every key.
     ///
-    /// Environment variables override the file (`STINT_RAFT__HEARTBEAT=50ms` sets `heartbeat` in [raft]), and
+    /// Environment variables override the file (`STINT_RAFT__HEARTBEAT=50ms` sets `heartbeat` in `[raft]`), and
     /// --set overrides both.
     #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = path_parser())]
     pub config: PathBuf,

@@ -93,7 +93,7 @@ impl CommandLine {
         Self { program: String::new(), arguments: Vec::new() }
     }
 
-    /// Checks whether this is the empty command line from [`image_default`](Self::of_image).
+    /// Checks whether this is the empty command line from [`image_default`](Self::image_default).
     pub const fn is_image_default(&self) -> bool {
         self.program.is_empty()
     }
