@@ -4,6 +4,7 @@
 
 mod catalog;
 mod driver;
+mod level;
 mod load;
 mod newcomer;
 mod offline;

@@ -17,7 +17,7 @@ const TRIGGER_INTERVAL: Duration = Duration::from_millis(300);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The failpoint actions, in the order in which they are tried.
-const FAIL_ACTIONS: [&str; 3] = ["pause", "error", "crash"];
+pub(super) const FAIL_ACTIONS: [&str; 3] = ["pause", "error", "crash"];
 
 /// Forces a checkpoint, however little was written.
 const CHECKPOINT: &str = "consensus::upkeep::checkpoint=return(error)\n";
@@ -33,6 +33,8 @@ pub(super) struct Driver {
     /// Whether SIGTERM was sent. A second one would end the replica immediately.
     is_stopping: bool,
     paused: Option<usize>,
+    /// The replica that needs a snapshot, and an index that it lacks.
+    behind: Option<(usize, f64)>,
     backup: Option<Child>,
     backups_taken: usize,
     pub(super) newcomer: Option<Newcomer>,
@@ -59,6 +61,7 @@ impl Driver {
             slow_trigger_at: None,
             is_stopping: false,
             paused: None,
+            behind: None,
             backup: None,
             backups_taken: 0,
             newcomer: None,
@@ -71,71 +74,6 @@ impl Driver {
         let mut driver = Self::prepare(options);
         driver.cluster.spawn_all();
         driver
-    }
-
-    /// Starts the cluster, which raises its feature level. That happens only once, so each replica gets a
-    /// different action.
-    pub(super) fn exercise_level_rise(mut self, [raised, proposed]: [&str; 2]) {
-        // Pause comes last, because after a pause the level rises and the failpoint is never reached again.
-        let first = format!("{proposed}=1*return(error)->1*return(crash)\n");
-        let proposes_last = format!("{proposed}=1*return(pause)\n");
-        for (i, action) in FAIL_ACTIONS.iter().enumerate() {
-            self.set_failpoints(i, &format!("{first}{raised}=1*return({action})\n"));
-            self.cluster.spawn(i);
-        }
-        let deadline = Instant::now() + TIMEOUT;
-        let has_hit = |log: &str, failpoint: &str, action: &str| {
-            log.contains(&format!("failpoint {failpoint}: {action}"))
-        };
-        let mut exits = [0; 3];
-        loop {
-            for (i, exits) in exits.iter_mut().enumerate() {
-                let Some(exit) = self.cluster.try_wait(i) else { continue };
-                *exits += 1;
-                let log = self.cluster.log(i);
-                let crashed = has_hit(&log, proposed, "crash") || has_hit(&log, raised, "crash");
-                let failed = has_hit(&log, raised, "error") && !exit.success();
-                assert!(crashed || failed, "replica {i} ended with {exit}: {log}");
-                // The replica may have crashed as the leader, before it applied the new level.
-                let was_hit = has_hit(&log, raised, FAIL_ACTIONS[i]);
-                let remaining = format!("{raised}=1*return({})\n", FAIL_ACTIONS[i]);
-                let remaining = if was_hit { "" } else { remaining.as_str() };
-                self.set_failpoints(i, &format!("{proposes_last}{remaining}"));
-                self.cluster.spawn(i);
-            }
-            let logs: Vec<_> = (0..3).map(|i| self.cluster.log(i)).collect();
-            let all_raised =
-                logs.iter().zip(FAIL_ACTIONS).all(|(log, action)| has_hit(log, raised, action));
-            let all_proposed = FAIL_ACTIONS
-                .iter()
-                .all(|action| logs.iter().any(|log| has_hit(log, proposed, action)));
-            if all_raised && all_proposed && exits[1] > 0 && exits[2] > 0 {
-                break;
-            }
-            assert!(Instant::now() < deadline, "{all_raised} {all_proposed} {exits:?}: {logs:#?}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        for i in 0..3 {
-            self.set_failpoints(i, "");
-            wait_for("the replica to be ready", || {
-                // A failed replica may take a moment to exit.
-                if self.cluster.try_wait(i).is_some() {
-                    self.cluster.spawn(i);
-                }
-                self.cluster.check_ready(i)
-            });
-        }
-        for i in 0..3 {
-            wait_for("the newest feature level", || {
-                let status = self.cluster.get(i, "/api/v0/meta/cluster_status")?;
-                if status.json()["featureLevel"] == status.json()["newestFeatureLevel"] {
-                    Ok(())
-                } else {
-                    Err(status.body)
-                }
-            });
-        }
-        self.assert_runs_jobs();
     }
 
     /// Makes a replica pause, fail and crash at the failpoint, in this order.
@@ -177,6 +115,7 @@ impl Driver {
     ) {
         let deadline = Instant::now() + TIMEOUT;
         (self.triggered_at, self.slow_trigger_at, self.is_stopping) = (None, None, false);
+        self.behind = None;
         let mut has_stopped = false;
         self.arm(target, failpoint, log_offset, expected_hits);
         loop {
@@ -314,6 +253,10 @@ impl Driver {
                 self.is_stopping = true;
                 self.cluster.send_sigterm(target);
             }
+            // Another kill would interrupt the snapshot, or hide one that is stuck.
+            Trigger::Snapshot if self.is_catching_up() => {
+                self.slow_trigger_at = Some(Instant::now());
+            }
             Trigger::Snapshot if is_due => {
                 self.force_snapshot(failpoint, target, log_offset, expected_hits);
                 self.slow_trigger_at = Some(Instant::now());
@@ -442,13 +385,8 @@ impl Driver {
             return;
         }
         self.cluster.kill(behind);
-        let index = |i: usize, name: &str| {
-            let page = self.cluster.get(i, "/metrics")?.body;
-            let value = page.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
-            value.ok_or(page)
-        };
         let missed: f64 = wait_for("an index that the follower lacks", || {
-            let last_indexes = others.iter().map(|i| index(*i, "stint_log_last_index "));
+            let last_indexes = others.iter().map(|i| self.log_index(*i, "last"));
             last_indexes
                 .collect::<Result<Vec<f64>, String>>()
                 .map(|last_indexes| last_indexes[0].max(last_indexes[1]) + 1.0)
@@ -457,7 +395,7 @@ impl Driver {
             self.set_failpoints(*i, &format!("{CHECKPOINT}{PURGE}"));
         }
         for i in &others {
-            wait_for("the log to be purged", || match index(*i, "stint_log_purged_index ") {
+            wait_for("the log to be purged", || match self.log_index(*i, "purged") {
                 Ok(purged) if purged >= missed => Ok(()),
                 other => Err(format!("{other:?} of {missed}")),
             });
@@ -465,6 +403,20 @@ impl Driver {
         }
         self.arm(target, failpoint, log_offset, expected_hits);
         self.cluster.spawn(behind);
+        self.behind = Some((behind, missed));
+    }
+
+    fn is_catching_up(&self) -> bool {
+        self.behind.is_some_and(|(i, missed)| {
+            !self.log_index(i, "applied").is_ok_and(|applied| applied >= missed)
+        })
+    }
+
+    fn log_index(&self, i: usize, kind: &str) -> Result<f64, String> {
+        let (page, name) =
+            (self.cluster.get(i, "/metrics")?.body, format!("stint_log_{kind}_index "));
+        let value = page.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());
+        value.ok_or(page)
     }
 
     /// Undoes the actions that led to the failpoint.
