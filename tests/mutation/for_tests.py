@@ -132,6 +132,11 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
          "&& group.missing_entries().await.is_none()",
          "&& (SABOTAGED || group.missing_entries().await.is_none())"),
     ]),
+    ("an applied request is reported as refused", "cluster an_applied_request", [
+        ("consensus/src/requests/propose.rs",
+         "origin.is_some() && is_final_refusal",
+         "!SABOTAGED && origin.is_some() && is_final_refusal"),
+    ]),
     ("messages from another cluster are accepted", "cluster foreign_peers::", [
         ("consensus/src/peer_service/checks.rs",
          "    if cluster == group.node().cluster.as_ref() {\n        return Ok(());",

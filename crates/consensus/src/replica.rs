@@ -201,7 +201,8 @@ impl Replica {
         self.requests().propose(command, None)
     }
 
-    /// Like [`Self::propose`], but records the client and the outcome in the audit log.
+    /// Like [`Self::propose`], but records the client and the outcome in the audit log. If a retry is refused
+    /// after an attempt that may have been applied, the outcome is [`Error::Unknown`].
     pub fn propose_for<'a>(
         &'a self,
         origin: &'a Origin,

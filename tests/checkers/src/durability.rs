@@ -174,13 +174,16 @@ fn check_causes(history: &History, violations: &mut Vec<String>) {
     }
 }
 
-/// Checks that a job failed only if failures are allowed, and was canceled or deleted only on request.
+/// Checks that a job failed only if failures are allowed, and was canceled or deleted only by a request that was
+/// not rejected.
 fn check_final_status(history: &History, final_job: &FinalJob, violations: &mut Vec<String>) {
     let is_requested = |call: &Call| {
         let is_cause = call.kind == CallKind::Delete
             || call.kind == CallKind::Cancel
                 && final_job.status.as_deref() != Some(Status::Deleted.name());
-        is_cause && call.job == Some(final_job.job)
+        is_cause
+            && call.job == Some(final_job.job)
+            && !matches!(call.result, CallResult::Rejected(_))
     };
     let is_explained = match final_job.status.as_deref() {
         Some("error") => history.may_fail,

@@ -178,9 +178,10 @@ impl Requests {
                 Proposed::Answered(index, answer) => {
                     let applied = self.node.wait_applied(index, end).await;
                     let reason = || Some(format!("entry {index} is committed"));
-                    return applied
-                        .map(|()| answer)
-                        .map_err(|error| with_uncertainty(reason(), error));
+                    applied.map_err(|error| with_uncertainty(reason(), error))?;
+                    // A refusal tells a client that nothing changed, but the earlier attempt may be its cause.
+                    let unknown = unknown.filter(|_| origin.is_some() && is_final_refusal(&answer));
+                    return unknown.map_or(Ok(answer), |reason| Err(Error::Unknown(reason)));
                 }
                 Proposed::NotLeader => "none is known".to_owned(),
                 Proposed::Refused(error) => return Err(with_uncertainty(unknown, error)),
@@ -370,6 +371,11 @@ impl Requests {
             Err(status) => vec![Proposed::Unknown(unanswered(leader, &address, &status)); count],
         }
     }
+}
+
+/// Returns whether the answer is a refusal for the client. After a stale plan, the gateway plans again instead.
+fn is_final_refusal(answer: &Result<Reply, Refusal>) -> bool {
+    !matches!(answer, Ok(_) | Err(Refusal::DeclarationsChanged { .. } | Refusal::TicksChanged(_)))
 }
 
 /// Returns the error to report. If an earlier attempt may be in the log, the outcome is unknown regardless of

@@ -309,6 +309,10 @@ impl Cluster {
         self.relays_to(number).map(Relay::passed).sum()
     }
 
+    pub(crate) fn relay(&self, from: usize, to: usize) -> &Relay {
+        &self.relays[&(from, to)]
+    }
+
     fn relays_to(&self, number: usize) -> impl Iterator<Item = &Relay> {
         let is_to = move |(_, to): &(usize, usize)| *to == number;
         self.relays.iter().filter(move |(route, _)| is_to(route)).map(|(_, relay)| relay)

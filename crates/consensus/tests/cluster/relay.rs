@@ -24,6 +24,8 @@ pub(crate) struct Relay {
 struct Route {
     target: SocketAddr,
     is_open: Arc<watch::Sender<bool>>,
+    /// Whether bytes pass from the target.
+    is_open_back: Arc<watch::Sender<bool>>,
     /// Incremented to close all connections.
     breaks: Arc<watch::Sender<u64>>,
     /// The delay of each chunk that is sent to the target.
@@ -39,6 +41,7 @@ impl Relay {
         let route = Route {
             target,
             is_open: Arc::new(watch::Sender::new(true)),
+            is_open_back: Arc::new(watch::Sender::new(true)),
             breaks: Arc::new(watch::Sender::new(0)),
             delay: Arc::default(),
             passed: Arc::default(),
@@ -50,10 +53,16 @@ impl Relay {
 
     pub(crate) fn cut(&self) {
         self.route.is_open.send_replace(false);
+        self.hold_responses();
+    }
+
+    pub(crate) fn hold_responses(&self) {
+        self.route.is_open_back.send_replace(false);
     }
 
     pub(crate) fn heal(&self) {
         self.route.is_open.send_replace(true);
+        self.route.is_open_back.send_replace(true);
     }
 
     pub(crate) fn set_delay(&self, delay: Duration) {
@@ -91,11 +100,12 @@ async fn connect(near: TcpStream, route: Route) {
     }
     let Ok(far) = TcpStream::connect(route.target).await else { return };
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-    let there = pass(near_in, far_out, is_open.clone(), Some(&route));
-    let back = pass(far_in, near_out, is_open, None);
+    let there = pass(near_in, far_out, is_open, Some(&route));
+    let back = pass(far_in, near_out, route.is_open_back.subscribe(), None);
     tokio::select! {
-        _ = async { tokio::join!(there, back) } => {}
+        biased;
         _ = breaks.changed() => {}
+        _ = async { tokio::join!(there, back) } => {}
     }
 }
 

@@ -1,11 +1,12 @@
-//! Tests that delays which are too short for an election fail no request. An overloaded host causes such delays.
+//! Tests requests under delays and losses that are too short for an election, as on an overloaded host.
 
 use std::time::Duration;
 
-use stint_consensus::{LogRetention, Timing};
+use stint_consensus::{Error, LogRetention, Origin, Timing};
+use stint_core::{Command, Refusal, Reply};
 
-use crate::fake_worker::{FakeWorker, LONG, read, submit};
-use crate::harness::{Cluster, timing};
+use crate::fake_worker::{FakeWorker, LONG, new_job, read, submit};
+use crate::harness::{Cluster, timing, until};
 
 /// Starts a cluster whose leader has a lease of four seconds.
 async fn start() -> Cluster {
@@ -44,4 +45,32 @@ async fn a_forwarded_claim_survives_a_short_stall() {
     let (lease, ()) = tokio::join!(fake.claim(replica, id), heal);
 
     assert_eq!(read(replica, id).await.lease(), Some(lease));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_applied_request_is_not_reported_as_refused() {
+    let cluster = start().await;
+    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    let (replica, relay) = (cluster.replica(follower), cluster.relay(follower, leader));
+    FakeWorker::register(replica, LONG).await;
+    let (origin, (job, submission)) = (Origin::default(), new_job(replica));
+    let is_unfinished = || replica.with_state(|state| state.job(job).is_some());
+    let lose_answer = async |command| {
+        let before = is_unfinished();
+        relay.hold_responses();
+        let lose = async {
+            until("the command to be applied", async || is_unfinished() != before).await;
+            relay.reset_connections();
+            relay.heal();
+        };
+        tokio::join!(replica.propose_for(&origin, command), lose).0
+    };
+
+    let submitted = lose_answer(submission).await;
+    let canceled = lose_answer(Command::Cancel { job }).await;
+    let again = replica.propose_for(&origin, Command::Cancel { job }).await;
+
+    assert!(matches!(submitted, Ok(Ok(Reply::Submitted(_)))), "{submitted:?}");
+    assert!(matches!(canceled, Err(Error::Unknown(_))), "{canceled:?}");
+    assert!(matches!(again, Ok(Err(Refusal::NoSuchJob(_)))), "{again:?}");
 }

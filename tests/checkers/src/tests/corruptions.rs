@@ -27,6 +27,7 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("a job has a different key", DURABILITY, change_key, "maps to a different job"),
     ("a finished job changes", DURABILITY, change_finished_record, "finished job differ"),
     ("a job fails unexpectedly", DURABILITY, fail_jobs, "unexpected final status"),
+    ("a rejected request cancels a job", DURABILITY, reject_all_calls, "unexpected final status"),
     (
         "a rejected submission creates a job",
         DURABILITY,
