@@ -87,6 +87,18 @@ impl FaultInjector {
         Ok(())
     }
 
+    /// Moves the clocks forward again if a jump reaches the log only after it was healed.
+    pub(crate) fn follow_late_jump(&self, now: Duration) {
+        /// The clocks catch up with a smaller jump by themselves.
+        const JUMP_MS_MIN: i64 = 5_000;
+        let ahead_ms = self.log_ahead_ms(now);
+        for host in &self.hosts {
+            if ahead_ms - host.skew_ms.load(Ordering::Relaxed) >= JUMP_MS_MIN {
+                host.skew_ms.store(ahead_ms, Ordering::Relaxed);
+            }
+        }
+    }
+
     /// Returns how far the log time is ahead of the true time. A majority of clocks may have jumped forward
     /// together, and timers would stall until the clocks caught up.
     fn log_ahead_ms(&self, now: Duration) -> i64 {

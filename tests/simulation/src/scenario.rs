@@ -40,6 +40,8 @@ pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 const FAULT_PHASE: Duration = Duration::from_secs(30);
 /// How long the cluster may take to become idle afterwards, while leases expire and backoffs pass.
 const RECOVERY_MAX: Duration = Duration::from_secs(90);
+/// How long a healed clock jump may take to reach the log, from polled clocks or an uncommitted entry.
+const LATE_JUMP_MAX: Duration = Duration::from_secs(10);
 
 /// Retention settings that compact the log early.
 const SHORT_RETENTION: LogRetention = LogRetention {
@@ -199,6 +201,8 @@ fn step_through(
             let mut observations = trace.observations();
             observations.healed_at_index =
                 observations.entries.last_key_value().map(|(index, _)| *index);
+        } else if now < FAULT_PHASE + LATE_JUMP_MAX {
+            injector.follow_late_jump(now);
         } else if now > FAULT_PHASE + RECOVERY_MAX && !trace.observations().is_idle() {
             let observations = trace.observations();
             let state = (

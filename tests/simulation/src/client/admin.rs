@@ -134,7 +134,10 @@ impl Client {
     async fn post(&mut self, path: &str, body: Value) -> bool {
         let (_, response) = self.send(Method::POST, path, Some(body), None).await;
         let Ok((status, answer)) = response else { return false };
-        if status == StatusCode::BAD_REQUEST {
+        // A team's default storage quota shrinks with the free disk space.
+        let is_out_of_space = answer.to_string().contains("quota storage_bytes")
+            && self.trace.observations().faults.contains_key("full disk");
+        if status == StatusCode::BAD_REQUEST && !is_out_of_space {
             self.trace.violation(format!("POST {path} was rejected as invalid: {answer}"));
         }
         status.is_success()
