@@ -165,7 +165,9 @@ def dev_is_reached_by_a_published_port() -> None:
     wait_for("the guide", lambda: "open on all addresses" in docker("logs", dev))
     page = urllib.request.Request("http://127.0.0.1:7401/", headers={"Accept": "text/html"})
     wait_for("the page", lambda: urllib.request.urlopen(page, timeout=30).read())
-    assert run("../bin/stint", "--address", "127.0.0.1:7401", "job", "submit", "count", "-p", "N=1", "--follow") == "1"
+    stint = ["../bin/stint", "--address", "127.0.0.1:7401"]
+    printed = run(*stint, "job", "submit", "count", "-p", "N=1", "--follow")
+    assert printed == "1", (printed, run(*stint, "job", "list", "--output", "json"))
     docker("stop", "-t", "60", dev)
     assert docker("wait", dev) == "0"
 
