@@ -5,7 +5,7 @@ await() {
   local end=$((SECONDS + 180)) said
   until said=$("${@:2}" 2>&1 || true) && grep -qE "$1" <<< "$said"; do
     [ "$SECONDS" -lt "$end" ] || { echo "timed out waiting for $1 from ${*:2}: $said" >&2; return 1; }
-    sleep 0.3
+    sleep "${POLL_SECONDS:-0.3}"
   done
 }
 
