@@ -137,6 +137,11 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
          "origin.is_some() && is_final_refusal",
          "!SABOTAGED && origin.is_some() && is_final_refusal"),
     ]),
+    ("a failed replica leaves its requests waiting", "cluster failure::", [
+        ("consensus/src/failure.rs",
+         "error = self.wait() =>",
+         "error = self.wait(), if !SABOTAGED =>"),
+    ]),
     ("messages from another cluster are accepted", "cluster foreign_peers::", [
         ("consensus/src/peer_service/checks.rs",
          "    if cluster == group.node().cluster.as_ref() {\n        return Ok(());",

@@ -107,6 +107,16 @@ impl Failure {
         let found = seen.wait_for(Option::is_some).await.ok().and_then(|current| current.clone());
         found.unwrap_or(Error::ShuttingDown)
     }
+
+    /// Awaits `work`, unless this replica fails first. A client's request must wait for Raft or a peer in this way:
+    /// Raft does not notice every failure, and the process exits long before the request times out.
+    pub(crate) async fn interrupt<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            done = work => Ok(done),
+            error = self.wait() => Err(error),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ impl Group {
     pub(crate) async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
         self.change(&WireChange::MayRemove(replica.get()), replica).await?;
         self.commit_change(origin, MembersChange::Remove { replica }).await?;
-        self.change(&WireChange::Remove(replica.get()), replica).await
+        self.finish_change(&WireChange::Remove(replica.get()), replica).await
     }
 
     /// Transfers leadership to a replica on behalf of a client.
@@ -59,7 +59,7 @@ impl Group {
             return Err(Error::NoSuchMember(replica));
         }
         self.commit_change(origin, MembersChange::Lead { replica }).await?;
-        self.change(&WireChange::Lead(replica.get()), replica).await
+        self.finish_change(&WireChange::Lead(replica.get()), replica).await
     }
 
     /// Commits a client's membership request to the log.
@@ -67,6 +67,20 @@ impl Group {
         let answer =
             self.requests.propose(Command::Members(Box::new(change)), Some(origin)).await?;
         answer.map(drop).map_err(|refusal| Error::MembershipRefused(refusal.to_string()))
+    }
+
+    /// Performs a change whose request is committed. It may take effect even if this replica stops meanwhile.
+    async fn finish_change(&self, change: &WireChange, replica: WorkerId) -> Result<(), Error> {
+        match self.change(change, replica).await {
+            Err(Error::Removed(id)) if *change == WireChange::Remove(id.get()) => Ok(()),
+            Err(
+                error @ (Error::Failed(_)
+                | Error::Removed(_)
+                | Error::TooOld { .. }
+                | Error::ShuttingDown),
+            ) => Err(Error::Unknown(format!("the request is committed, but {error}"))),
+            outcome => outcome,
+        }
     }
 
     /// Asks the current leader to perform a membership change, and retries until the timeout.
@@ -77,8 +91,8 @@ impl Group {
                 return Err(error);
             }
             let left = end.saturating_duration_since(Instant::now());
-            let outcome = tokio::time::timeout(left, self.change_once(change)).await;
-            let reason = match outcome {
+            let attempt = tokio::time::timeout(left, self.change_once(change));
+            let reason = match self.node().failure.interrupt(attempt).await? {
                 Ok(ChangeOutcome::Done) => return Ok(()),
                 Ok(ChangeOutcome::NoSuchMember) => return Err(Error::NoSuchMember(replica)),
                 Ok(ChangeOutcome::Refused(reason)) => return Err(Error::MembershipRefused(reason)),

@@ -146,7 +146,7 @@ impl Node {
                 return Err(error);
             }
             let left = end.saturating_duration_since(Instant::now());
-            match tokio::time::timeout(left, progress.changed()).await {
+            match self.failure.interrupt(tokio::time::timeout(left, progress.changed())).await? {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Err(Error::ShuttingDown),
                 Err(_) => {

@@ -168,10 +168,10 @@ impl Requests {
             if let Err(error) = ready {
                 return Err(with_uncertainty(unknown, error));
             }
-            let attempt = Self::propose_once(queue, command.clone());
+            let attempt = self.node.failure.interrupt(Self::propose_once(queue, command.clone()));
             let left = end.saturating_duration_since(Instant::now());
             let outcome = match tokio::time::timeout(left, attempt).await {
-                Ok(outcome) => outcome,
+                Ok(outcome) => outcome.map_err(|failure| Error::Unknown(failure.to_string()))?,
                 Err(_) => Proposed::Unknown("the request timed out".to_owned()),
             };
             let reason = match outcome {

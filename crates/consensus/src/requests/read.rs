@@ -29,10 +29,11 @@ impl Requests {
                 self.barriers.send(waiting).await.map_err(|_| Error::ShuttingDown)?;
                 answered.await.map_err(|_| Error::ShuttingDown)?
             };
+            let index = self.node.failure.interrupt(index);
             // This needs its own timeout, because the request may be queued behind a slow one.
             let index = tokio::time::timeout(self.node.timing.request, index).await;
             let index =
-                index.map_err(|_| Error::NoLeader("the request timed out".to_owned()))??;
+                index.map_err(|_| Error::NoLeader("the request timed out".to_owned()))???;
             let applied = self.node.wait_applied(index, end).await;
             // A read has no side effects, so report it as unavailable instead of unknown.
             let Err(Error::Unknown(reason)) = applied else { return applied };

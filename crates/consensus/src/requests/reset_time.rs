@@ -23,7 +23,8 @@ impl Requests {
     pub(crate) async fn plan_time_reset(&self) -> Result<Option<TimeReset>, Error> {
         self.barrier().await?;
         let unknown = "cluster time is unknown until a majority of replicas responds";
-        let to = self.node.clock.wait(self.node.timing.request).await;
+        let to =
+            self.node.failure.interrupt(self.node.clock.wait(self.node.timing.request)).await?;
         let to = to.ok_or_else(|| Error::Unavailable(unknown.to_owned()))?;
         let mut early = EarlyTicks { after: to, by_cron: BTreeMap::new() };
         let (from, crons) = {

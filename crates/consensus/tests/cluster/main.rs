@@ -6,6 +6,7 @@ mod checkpoints;
 mod clocks;
 mod compaction;
 mod declared;
+mod failure;
 mod fake_worker;
 mod foreign_peers;
 mod handover;
