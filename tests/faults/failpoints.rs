@@ -4,6 +4,7 @@
 
 mod catalog;
 mod driver;
+mod half_done;
 mod level;
 mod load;
 mod newcomer;

@@ -222,6 +222,14 @@ impl ApiError {
         }
     }
 
+    /// Converts an error that follows a committed change of the same request. It must not promise that nothing changed.
+    pub(crate) fn after_change(self) -> Self {
+        let (Self::NoLeader(why) | Self::TooManyRequests(why)) = &self else { return self };
+        Self::OutcomeUnknown(format!(
+            "outcome unknown: the request has taken effect at least in part, but then failed: {why}"
+        ))
+    }
+
     /// Converts the error of a submission. An unknown outcome includes the job's id.
     pub(crate) fn from_submit_error(error: Error, job: JobId) -> Self {
         if let Error::Unknown(_) = error {

@@ -101,37 +101,26 @@ impl Api {
             Some(cursor) => cursor,
             None => self.begin_bulk(caller, key).await?,
         };
-        let is_dry_run = request.dry_run;
         let mut view = v0::BulkJobsResponse {
             operation: request.operation,
-            dry_run: is_dry_run,
+            dry_run: request.dry_run,
             ..Default::default()
         };
         let Some(filter) = selection::read(filter)? else { return Ok(view) };
         let filter = self.within_view(caller, filter).await?;
         let filter = Filter { created_up_to: Some(cursor.up_to), ..filter };
         loop {
-            let (filter, from) = (filter.clone(), cursor.from);
-            let list = List { filter, from, limit: BULK_MAX, ..List::default() };
-            let (jobs, rest) = {
-                let _slot = self.acquire_page_slot(caller).await?;
-                self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?
-            };
-            let jobs = jobs.into_iter().filter(|job| operation.applies_to(job));
-            let jobs: Vec<_> = jobs.collect();
             let mut step = view.clone();
-            record(&mut step, &jobs);
-            if !is_dry_run
-                && let Err(error) =
-                    self.bulk_step(caller, operation, &cursor, &jobs, &mut step).await
-            {
-                // Earlier steps are committed and this one is safe to repeat, so report the progress so far.
-                if view.matched == 0 {
-                    return Err(error);
+            let rest = match self.bulk_page(caller, operation, &cursor, &filter, &mut step).await {
+                Ok(rest) => rest,
+                // Earlier pages are committed and this one is safe to repeat, so report the progress so far.
+                Err(_) if view.matched > 0 => {
+                    view.next = cursor.text();
+                    return Ok(view);
                 }
-                view.next = cursor.text();
-                return Ok(view);
-            }
+                Err(error) if step.changed > 0 => return Err(error.after_change()),
+                Err(error) => return Err(error),
+            };
             view = step;
             let Some(rest) = rest else { return Ok(view) };
             cursor.from = rest;
@@ -169,6 +158,29 @@ impl Api {
             |key: IdempotencyKey| Uuid::from_bytes(key.job_of(&caller.key_owner()).to_bytes());
         let id = key.map_or_else(Uuid::now_v7, key_hash);
         Ok(Cursor { id, up_to, from: PageStart::default() })
+    }
+
+    /// Processes the page at the cursor and counts it in `view`. Returns the start of the next page, if any.
+    async fn bulk_page(
+        &self,
+        caller: &Caller,
+        operation: BulkOperation,
+        cursor: &Cursor,
+        filter: &Filter,
+        view: &mut v0::BulkJobsResponse,
+    ) -> Result<Option<PageStart>, ApiError> {
+        let list =
+            List { filter: filter.clone(), from: cursor.from, limit: BULK_MAX, ..List::default() };
+        let (mut jobs, rest) = {
+            let _slot = self.acquire_page_slot(caller).await?;
+            self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?
+        };
+        jobs.retain(|job| operation.applies_to(job));
+        record(view, &jobs);
+        if !view.dry_run {
+            self.bulk_step(caller, operation, cursor, &jobs, view).await?;
+        }
+        Ok(rest)
     }
 
     /// Proposes the changes for one page of jobs, split over several entries if it is large.

@@ -119,7 +119,7 @@ impl Api {
         self.remove_cron(caller, &key, put).await?;
         match self.cron_with_runs(&key).await {
             Err(ApiError::NoSuchCron(_)) => Ok(CronRuns::deleted(desired)),
-            runs => runs,
+            runs => runs.map_err(ApiError::after_change),
         }
     }
 
@@ -176,7 +176,7 @@ impl Api {
         let command =
             if is_paused { Command::PauseCron { cron } } else { Command::ResumeCron { cron } };
         self.execute(caller, command).await?;
-        self.cron_with_runs(&key).await
+        self.cron_with_runs(&key).await.map_err(ApiError::after_change)
     }
 
     /// Computes the next ticks of the cron `key` or, if its action is empty, of a schedule that starts now.

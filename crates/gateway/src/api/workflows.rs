@@ -136,7 +136,7 @@ impl Api {
             Err(Refusal::NoSuchJob(_)) => return Err(Refusal::NotAwaitingApproval(job).into()),
             reply => expect_done(&reply?)?,
         }
-        self.get_job(caller, job).await
+        self.get_job(caller, job).await.map_err(ApiError::after_change)
     }
 
     /// Returns a job and, if it is a run, the jobs of its steps.
