@@ -104,11 +104,14 @@ class Replica(Daemon):
         self.port = free_port()
         self.address = f"{HOST}:{self.port}"
         self.peer_address = f"{HOST}:{free_port()}"
+        self.token = ""
 
     def call(self, path: str, body: object = None, *, method: str | None = None) -> Any:
         """Calls a route below /api/v0, by default with GET, or with POST if there is a body."""
         data = None if body is None else json.dumps(body).encode()
         url, headers = f"http://{self.address}/api/v0{path}", {"content-type": "application/json"}
+        if self.token:
+            headers["authorization"] = f"Bearer {self.token}"
         try:
             with HTTP.open(urllib.request.Request(url, data, headers, method=method), timeout=TIMEOUT_SECONDS) as reply:
                 return json.loads(reply.read() or "{}")
@@ -137,14 +140,21 @@ class Cluster:
     """Three replicas, which run inside a `with` block. `settings` are KEY=VALUE, as for `stint serve --set`.
 
     With `round_trip_ms`, the replicas advertise proxies, because a remote worker discovers the advertised addresses.
-    `address`, `call` and `cli` bypass the proxies.
+    `address`, `call` and `cli` bypass the proxies. With `requires_tokens`, they use an administrator's token.
     """
 
     def __init__(
-        self, program: str, *, local_workers: bool = True, round_trip_ms: float = 0, settings: Sequence[str] = ()
+        self,
+        program: str,
+        *,
+        local_workers: bool = True,
+        requires_tokens: bool = False,
+        round_trip_ms: float = 0,
+        settings: Sequence[str] = (),
     ) -> None:
         self.program = program
         self._local_workers = local_workers
+        self._requires_tokens = requires_tokens
         self._round_trip_ms = round_trip_ms
         self._stack = ExitStack()
         self.directory = Path(self._stack.enter_context(tempfile.TemporaryDirectory(prefix="stint-benchmark-")))
@@ -168,8 +178,9 @@ class Cluster:
         """Calls the first running replica."""
         return next(replica for replica in self.replicas if replica.is_running).call(path, body, method=method)
 
-    def command(self, *arguments: str) -> list[str]:
-        return [self.program, f"--address={self.address}", *arguments]
+    def command(self, *arguments: str, token: str = "") -> list[str]:
+        token = token or self.replicas[0].token
+        return [self.program, f"--address={self.address}", *([f"--token={token}"] if token else []), *arguments]
 
     def cli(self, *arguments: str) -> str:
         """Runs a command that must succeed, and returns its standard output."""
@@ -185,9 +196,10 @@ class Cluster:
         running = {replica.id: replica for replica in self.replicas if replica.is_running}
         return wait_until("a leader", lambda: running.get(self.call("/meta/cluster_status").get("leaderID")))
 
-    def add_remote_worker(self, settings: Sequence[str] = ()) -> Daemon:
+    def add_remote_worker(self, settings: Sequence[str] = (), *, labels: Sequence[str] = ()) -> Daemon:
         """Starts a worker that runs all declared actions, and waits until it has joined."""
-        invitation = json.loads(self.cli("--output=json", "worker", "invite"))["invitation"]
+        invite = ["--output=json", "worker", "invite", *(f"--labels={label}" for label in labels)]
+        invitation = json.loads(self.cli(*invite))["invitation"]
         directory = self.directory / f"worker-{len(self.remote_workers) + 1}"
         options = [f"--data-dir={directory}/data", f"--invitation={invitation}", *(f"--set={it}" for it in settings)]
         worker, before = Daemon([self.program, "worker", "run", *options], directory), self._count_workers()
@@ -204,10 +216,14 @@ class Cluster:
             for it, advertised in zip(self.replicas, self.advertised, strict=True)
         )
         self._stack.callback(self._stop_replicas)
+        token_file = self.directory / "admin.token"
         for replica in self.replicas:
             has_worker = json.dumps(self._local_workers)
             replica.config.write_text(REPLICA_CONFIG.format(**vars(replica), members=members, has_worker=has_worker))
-            run([self.program, "init", f"--config={replica.config}"])
+            creates_token = self._requires_tokens and not token_file.exists()
+            options = [f"--admin-token-file={token_file}"] if creates_token else []
+            run([self.program, "init", f"--config={replica.config}", *options])
+            replica.token = token_file.read_text().strip() if self._requires_tokens else ""
             replica.start()
         for replica in self.replicas:
             replica.wait_until_ready()
