@@ -44,9 +44,10 @@ fn begin<T>(request: &mut BoxFuture<'_, T>) {
     assert!(request.now_or_never().is_none(), "the request must wait");
 }
 
-/// Returns the error of a request that must no longer wait.
-fn error_of<T: std::fmt::Debug>(request: BoxFuture<'_, Result<T, Error>>) -> Error {
-    request.now_or_never().expect("the request still waits").expect_err("the request must fail")
+/// Returns the error of a request that a failure ends. The failure wakes its waiters one after another, so the
+/// test can see it before the request does.
+async fn error_of<T: std::fmt::Debug>(request: BoxFuture<'_, Result<T, Error>>) -> Error {
+    with_timeout("the request to end", request).await.expect_err("the request must fail")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,7 +66,7 @@ async fn a_failure_ends_the_wait_for_the_leader() {
 
     let failure = break_output(&cluster, worker, leader, follower).await;
 
-    let (write, read, removal) = (error_of(write), error_of(read), error_of(removal));
+    let (write, read, removal) = tokio::join!(error_of(write), error_of(read), error_of(removal));
     assert!(matches!(&write, Error::Unknown(reason) if reason.contains(&failure)), "{write}");
     assert_eq!(read.to_string(), failure);
     assert_eq!(removal.to_string(), failure, "nothing was proposed yet");
@@ -111,7 +112,7 @@ async fn a_half_done_transfer_has_an_unknown_outcome() {
     // The transfer's entry is committed meanwhile, but its second step does not start.
     let failure = break_output(&cluster, worker, leader, follower).await;
 
-    let error = error_of(transfer);
+    let error = error_of(transfer).await;
     assert!(matches!(&error, Error::Unknown(reason) if reason.contains(&failure)), "{error}");
 }
 
