@@ -170,8 +170,8 @@ impl Replica {
         let (listener, tls) = (listen(config.peer_listener)?, config.peer_tls);
         let mut running =
             spawn(&group, listener, tls, config.retention, forward_queue, barrier_queue);
-        let initial_members = bootstraps.then_some(config.initial_members);
-        running.running.spawn(rollback::run(Arc::clone(&group), initial_members));
+        let admission = rollback::run(Arc::clone(&group), config.initial_members, bootstraps);
+        running.running.spawn(admission);
         let tasks = Mutex::new(Some(running));
         Ok(Self(Arc::new(Handle { group, tasks, retention: config.retention })))
     }

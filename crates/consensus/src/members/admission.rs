@@ -14,11 +14,10 @@ use crate::limits::{
 use crate::members::group::Group;
 use crate::members::poll;
 use crate::peers::{Lane, Peers};
-use crate::raft::bootstrap;
 
-/// Admits a replica with an empty log. Checks its disk ID with a majority of the initial members, then
-/// bootstraps the cluster with them.
-pub(crate) async fn admit(group: &Arc<Group>, initial_members: InitialMembers) {
+/// Checks the disk ID of a replica with an empty log with a majority of the initial members. Returns whether it
+/// passed and the cluster is new, which means that none of them knows a committed entry.
+pub(crate) async fn check(group: &Arc<Group>, initial_members: &InitialMembers) -> bool {
     let node = group.node();
     let others: Vec<_> = initial_members.iter().filter(|(id, _)| **id != node.id).collect();
     let mut tries: u32 = 0;
@@ -31,11 +30,13 @@ pub(crate) async fn admit(group: &Arc<Group>, initial_members: InitialMembers) {
             .iter()
             .find(|answer| answer.your_disk.is_some_and(|disk| disk != group.disks.own));
         if let Some(answer) = other_disk {
-            return node.failure.record(Error::Failed(wiped_disk_error(node.id, answer.peer)));
+            node.failure.record(Error::Failed(wiped_disk_error(node.id, answer.peer)));
+            return false;
         }
         // This replica counts towards the majority.
         if 2 * (answers.len() + 1) > initial_members.len() {
-            break;
+            let mut records = answers.iter().filter_map(|answer| answer.record_of_us.as_ref());
+            return records.all(|record| record.committed.is_none());
         }
         if tries.is_multiple_of(ADMISSION_ATTEMPTS_PER_LOG) {
             let (answers, initial_members) = (answers.len() + 1, initial_members.len());
@@ -47,12 +48,6 @@ pub(crate) async fn admit(group: &Arc<Group>, initial_members: InitialMembers) {
         }
         tries += 1;
         tokio::time::sleep(ADMISSION_RETRY_DELAY).await;
-    }
-    group.rollback.admitted.send_replace(true);
-    // A new replica cannot have lost entries, so it may campaign immediately.
-    node.raft.runtime_config().elect(true);
-    if let Err(error) = bootstrap(&node.raft, &initial_members).await {
-        node.failure.record(error);
     }
 }
 

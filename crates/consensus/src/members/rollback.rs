@@ -13,6 +13,8 @@
 //! elect a candidate that lacks a committed entry, so the floor costs them nothing, even when all start at
 //! once. The replica's acknowledgements still count, because each one covers all entries up to its index.
 //!
+//! A copy from before the first entry has no membership, so it polls the initial members.
+//!
 //! A sole voter has no peers to poll. With managed certificates, it waits as long for a newer member to call it.
 //!
 //! The same poll detects a copy that runs on another machine next to the original: no other process may
@@ -33,19 +35,27 @@ use crate::members::group::Group;
 use crate::members::poll::{self, PeerStatus};
 use crate::members::vote_floor::{PeerRecord, RequiredLog};
 use crate::members::{admission, certificates};
+use crate::raft::bootstrap;
 use crate::raft_types::{LeaderId, LogId, Types, Vote};
 
 /// Admits this replica after polling its peers, then lets it campaign whenever it has no vote floor. Runs
-/// until shutdown. The initial members are given if this replica bootstraps the cluster.
-pub(crate) async fn run(group: Arc<Group>, initial_members: Option<InitialMembers>) {
-    match initial_members {
-        Some(initial_members) => admission::admit(&group, initial_members).await,
-        None => check_at_startup(&group).await,
+/// until shutdown.
+pub(crate) async fn run(group: Arc<Group>, initial_members: InitialMembers, bootstraps: bool) {
+    let is_new_cluster = bootstraps && admission::check(&group, &initial_members).await;
+    if !is_new_cluster && group.node().failure.current_error().is_none() {
+        check_at_startup(&group, &initial_members).await;
     }
     if group.node().failure.current_error().is_some() {
         return;
     }
     group.rollback.admitted.send_replace(true);
+    if is_new_cluster {
+        // Nothing is committed, so this replica cannot have lost entries and may campaign immediately.
+        group.node().raft.runtime_config().elect(true);
+        if let Err(error) = bootstrap(&group.node().raft, &initial_members).await {
+            return group.node().failure.record(error);
+        }
+    }
     let mut required = group.rollback.vote_floor.required.subscribe();
     loop {
         let last = required.borrow_and_update().as_ref().map(|RequiredLog { last, .. }| *last);
@@ -72,8 +82,8 @@ pub(crate) async fn run(group: Arc<Group>, initial_members: Option<InitialMember
 }
 
 /// Checks that this replica is neither rolled back nor a clone.
-async fn check_at_startup(group: &Arc<Group>) {
-    poll_voters(group).await;
+async fn check_at_startup(group: &Arc<Group>, initial_members: &InitialMembers) {
+    poll_voters(group, initial_members).await;
     let Some(addresses) = &group.addresses else { return };
     // Peers that call but cannot be reached may have moved. Their next status poll has their new address.
     let end = Instant::now() + 2 * PEER_POLL_INTERVAL;
@@ -83,7 +93,7 @@ async fn check_at_startup(group: &Arc<Group>) {
         while is_lost() && Instant::now() < end {
             tokio::time::sleep(ADMISSION_RETRY_DELAY).await;
         }
-        poll_voters(group).await;
+        poll_voters(group, initial_members).await;
     }
     // A copy of this replica may have moved on, to an address that this log does not have.
     let dialed_at = group.dialed_at.lock().clone();
@@ -93,9 +103,12 @@ async fn check_at_startup(group: &Arc<Group>) {
 }
 
 /// Polls all other voters, and waits about one election for those that do not respond.
-async fn poll_voters(group: &Arc<Group>) {
+async fn poll_voters(group: &Arc<Group>, initial_members: &InitialMembers) {
     let end = Instant::now() + 2 * group.node().timing.election_max;
-    let others = poll::other_voters(group).unwrap_or_default();
+    let others = poll::other_voters(group).unwrap_or_else(|| {
+        let others = initial_members.iter().filter(|(id, _)| **id != group.node().id);
+        others.map(|(id, member)| (id.get(), member.peer_address.clone())).collect()
+    });
     let polls = others.iter().map(|(id, address)| async move {
         let answer = async {
             loop {

@@ -139,7 +139,8 @@ impl Cluster {
         is_written.recv().expect("an outcome").expect("storage works");
     }
 
-    fn prepare(timing: Timing, retention: LogRetention) -> Self {
+    /// Prepares three replicas without starting them.
+    pub(crate) fn prepare(timing: Timing, retention: LogRetention) -> Self {
         let listeners: Vec<_> = (0..3).map(|_| listen()).collect();
         let initial_members: BTreeMap<_, _> = listeners
             .iter()

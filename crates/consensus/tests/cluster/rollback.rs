@@ -3,8 +3,11 @@
 use std::fs;
 use std::path::Path;
 
+use prost::Message as _;
 use stint_consensus::Timing;
 use stint_core::Command;
+use stint_proto::log::v1 as pb;
+use stint_storage::Durable;
 
 use crate::fake_worker::{FakeWorker, LONG, new_job, propose, read};
 use crate::harness::{Cluster, SHORT, timing, until};
@@ -13,6 +16,8 @@ use crate::harness::{Cluster, SHORT, timing, until};
 const JOB_BYTES: usize = 100 * 1024;
 const JOBS: usize = 80;
 const BYTES_PER_SECOND: u64 = 512 * 1024;
+
+const LAST: usize = 2;
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
@@ -27,15 +32,53 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The two replicas that lack the committed entries form a majority, and one of them had acknowledged those
-/// entries.
+fn slow_timing() -> Timing {
+    Timing { snapshot_bytes_per_second: BYTES_PER_SECOND, ..timing() }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolled_back_replica_elects_no_stale_leader() {
-    let timing = Timing { snapshot_bytes_per_second: BYTES_PER_SECOND, ..timing() };
-    let mut cluster = Cluster::start(timing, SHORT).await;
+    let mut cluster = Cluster::start(slow_timing(), SHORT).await;
     let leader = cluster.leader().await;
     let (victim, absent) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.stop(victim).await;
+    assert_rollback_is_safe(cluster, victim, absent).await;
+}
+
+/// Such a copy looks like a new replica, but has the disk ID that its peers know.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_to_an_empty_log_elects_no_stale_leader() {
+    let (cluster, follower) = start_without_the_last().await;
+    assert_rollback_is_safe(cluster, LAST, follower).await;
+}
+
+/// Such a copy does not bootstrap, but its log names no peers either.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_to_the_first_vote_elects_no_stale_leader() {
+    let (cluster, follower) = start_without_the_last().await;
+    let leader = Some(pb::LeaderId { term: 1, ..Default::default() });
+    let vote = pb::Vote { leader, is_committed: false }.encode_to_vec();
+    let store = cluster.open(LAST).expect("a store");
+    store.log.put("vote", &vote, Durable::Now).expect("storage works");
+    drop(store);
+    assert_rollback_is_safe(cluster, LAST, follower).await;
+}
+
+/// Starts a cluster whose last replica is stopped, and has only its disk ID. Also returns the follower.
+async fn start_without_the_last() -> (Cluster, usize) {
+    let mut cluster = Cluster::prepare(slow_timing(), SHORT);
+    cluster.start_one(LAST).await;
+    cluster.stop(LAST).await;
+    cluster.start_one(0).await;
+    cluster.start_one(1).await;
+    let leader = cluster.leader_among(&[0, 1]).await;
+    (cluster, 1 - leader)
+}
+
+/// Copies the disk of the stopped `victim`, and restores it after commits that `absent` has missed. These two then
+/// form a majority that lacks the entries, although `victim` had acknowledged them.
+async fn assert_rollback_is_safe(mut cluster: Cluster, victim: usize, absent: usize) {
+    let leader = 3 - victim - absent;
     let old_copy = tempfile::tempdir().expect("a directory");
     copy(cluster.dir(victim), old_copy.path());
     cluster.start_one(victim).await;
