@@ -26,15 +26,26 @@ const OOM_SCORE: &str = "1000";
 
 /// Forks the job's process into its own process group. The returned socket delivers the reason if the start
 /// fails, and closes without a message once `exec` succeeds.
-pub(crate) fn spawn(launch: &Launch, cgroup: &OpenGroup) -> io::Result<(OwnedFd, Pid)> {
+///
+/// The child holds `control` open until then and reports its start on it. So if the worker sees that socket close
+/// without the report, the program has not run.
+pub(crate) fn spawn(
+    launch: &Launch,
+    cgroup: &OpenGroup,
+    control: &OwnedFd,
+) -> io::Result<(OwnedFd, Pid)> {
     let (ours, theirs) = wire::pair()?;
-    let guardian = getpid();
+    let (guardian, started) = (getpid(), Report::Started(None).encode());
     // The child does as little as possible, because each page that it touches costs a fault.
     let mut command = Command::new(&launch.program);
     command.arg0(&launch.name).args(&launch.arguments).env_clear().envs(&launch.environment);
     let Fork::Parent(child_pid) = fork()? else {
         drop(ours);
-        let reason = match prepare(launch, cgroup, guardian) {
+        let report_start = |()| {
+            wire::send_packet(control, &started, true)
+                .map_err(|error| format!("cannot report the start: {error}"))
+        };
+        let reason = match prepare(launch, cgroup, guardian).and_then(report_start) {
             Ok(()) => format!("cannot start \"{}\": {}", launch.name, command.exec()),
             Err(reason) => reason,
         };

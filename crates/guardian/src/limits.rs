@@ -9,8 +9,8 @@ pub(crate) const PACKET_BYTES_MAX: usize = 32 * 1024;
 /// How long an otherwise idle guardian may take to read its launch.
 pub const LAUNCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The kill timer fires this long after the lease deadline, which only happens if the guardian is stopped. It
-/// is half the safety margin of the shortest lease.
+/// The kill timer fires this long after the lease deadline, which only happens if the guardian is stopped or blocked.
+/// It is half the safety margin of the shortest lease.
 pub(crate) const KILL_TIMER_DELAY: Duration = Duration::from_millis(25);
 
 /// The maximum number of leftover processes that a job's note lists by name.

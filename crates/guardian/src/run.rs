@@ -120,7 +120,7 @@ impl GuardedRun {
     fn start(&mut self) -> bool {
         // The worker may have died by now, or its lease may have expired.
         if self.may_start() {
-            match exec::spawn(&self.launch, &self.resources.cgroup) {
+            match exec::spawn(&self.launch, &self.resources.cgroup, &self.control) {
                 Ok((exec_socket, leader)) => {
                     (self.exec_socket, self.leader) = (Some(exec_socket), Some(leader));
                     return self.watch();
@@ -160,6 +160,9 @@ impl GuardedRun {
             self.wait();
         }
         self.report_usage();
+        if self.killing.is_none() {
+            self.report(&Report::Empty);
+        }
         let is_reusable = self.killing.is_none() && self.resources.reset(self.meter.has_written());
         if !is_reusable {
             self.resources.cgroup.remove();
@@ -388,7 +391,7 @@ impl GuardedRun {
             sources.push(PollFd::new(&self.control, PollFlags::IN));
             sources.push(PollFd::new(&self.resources.timer, PollFlags::IN));
         }
-        // In a namespace only a failed start is reported, and SIGCHLD follows that.
+        // In a namespace the guardian reports only a failed start, and SIGCHLD follows that.
         let exec_socket = self.exec_socket.as_ref().filter(|_| !self.has_pid_namespace());
         sources.extend(exec_socket.map(|exec_socket| PollFd::new(exec_socket, PollFlags::IN)));
         poll(&mut sources, pause.as_ref()).ok();

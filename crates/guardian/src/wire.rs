@@ -43,7 +43,8 @@ pub enum Order {
 /// A message from a guardian to the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Report {
-    /// The job's program has started. Holds its PID, unless it is a fork or a container. Not sent from a PID namespace.
+    /// The job's program may run from now on. A process sends this itself, without a PID, before it executes the
+    /// program. Outside a PID namespace, the guardian then repeats it with the PID.
     Started(Option<Pid>),
     /// The program could not start, for this reason.
     Failed(String),
@@ -51,6 +52,8 @@ pub enum Report {
     Ended(ProcessExit),
     /// The processes that were still running when the worker ordered the kill.
     Leftovers(String),
+    /// All processes of the run have exited without being killed. The cleanup that follows can block.
+    Empty,
     /// All processes of the run are gone, and the guardian exits.
     Gone,
     /// All processes of the run are gone, and the guardian can be reused.
@@ -226,6 +229,7 @@ impl Report {
                 [b"E".as_slice(), &flags, &number.to_le_bytes()].concat()
             }
             Self::Leftovers(names) => [b"L", names.as_bytes()].concat(),
+            Self::Empty => b"0".to_vec(),
             Self::Gone => b"G".to_vec(),
             Self::Reusable => b"S".to_vec(),
             Self::Paused(is_paused) => vec![b'Z', u8::from(*is_paused)],
@@ -256,6 +260,7 @@ impl Report {
                 Some(Self::Ended(ProcessExit { termination, was_signaled, is_expired }))
             }
             b'L' => Some(Self::Leftovers(String::from_utf8_lossy(rest).into_owned())),
+            b'0' => Some(Self::Empty),
             b'G' => Some(Self::Gone),
             b'S' => Some(Self::Reusable),
             b'Z' => Some(Self::Paused(rest == [1])),
@@ -320,6 +325,7 @@ mod tests {
             end(Termination::Signal(9), true, false),
             end(Termination::Signal(9), false, true),
             Report::Leftovers("sleep (4711)".to_owned()),
+            Report::Empty,
             Report::Gone,
             Report::Reusable,
             Report::Paused(true),

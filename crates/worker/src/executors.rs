@@ -152,6 +152,7 @@ pub(crate) async fn adopt(
                     background,
                     ticket: None,
                     loading: None,
+                    may_hand_back: false,
                 }
                 .follow(Generation::PAST, Generation::PAST, &mut orders)
                 .await

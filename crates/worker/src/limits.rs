@@ -371,7 +371,7 @@ pub(crate) const PROGRESS_RUN_INTERVAL: Duration = Duration::from_secs(2);
 /// The least time between two progress reports of one worker, however many runs it has.
 pub(crate) const PROGRESS_WORKER_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A worker with a broken disk hands a job back only before this attempt. After that the job fails with the reason,
+/// A worker that cannot start a job hands it back only before this attempt. After that the job fails with the reason,
 /// so that a cluster without a working worker reports the problem.
 pub(crate) const HAND_BACK_ATTEMPTS_MAX: u32 = 4;
 

@@ -1,12 +1,14 @@
-//! Fencing when the disk that holds a worker's data and executables hangs.
+//! Fencing when a disk hangs: the one that holds a worker's data and executables, or one that a job has mounted.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::support::disk::Disk;
+use crate::support::guardians::guardians;
 use crate::support::program::STINT;
 use crate::support::stall::Stall;
-use crate::support::{Cluster, Options};
+use crate::support::{Cluster, Options, wait_for};
 
 use super::heartbeats::Heartbeats;
 
@@ -64,4 +66,33 @@ fn worker_with_a_hung_disk_is_fenced() {
         drop(stalled);
         cluster.wait_until_healthy();
     }
+}
+
+/// Leaving the run's mount namespace blocks the guardian, so that its kill timer fires.
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_finished_job_survives_its_blocked_guardian() {
+    let mut disk = Disk::new();
+    let (image, gate) = (disk.mount.join("image"), tempfile::NamedTempFile::new().unwrap());
+    assert!(Command::new("mkfs.ext4").arg("-q").arg(&image).arg("16M").status().unwrap().success());
+    // Mounts below `/proc` are private to the run.
+    let actions = format!(
+        "[actions.mount]\nwait_for_background = true\nshell = '''mount -o loop {} /proc/fs && echo > /proc/fs/dirty \
+         && echo > {gate} && while [ -s {gate} ]; do sleep 0.01; done'''\n",
+        image.display(),
+        gate = gate.path().display()
+    );
+    let actions = Box::leak(actions.into_boxed_str());
+    let cluster = Cluster::start(&Options { actions, lease_ttl: "6s", ..Options::one_replica() });
+    let id = cluster.submit(0, r#"{"action":"mount"}"#);
+    wait_for("the job to mount", || fs::read(&gate).unwrap().pop().ok_or("not yet"));
+    let outer = guardians(cluster.pid(0))[0];
+
+    disk.freeze();
+    fs::write(&gate, "").unwrap();
+    wait_for("the kill timer", || fs::read_link(format!("/proc/{outer}/exe")).err().ok_or("alive"));
+    disk.thaw();
+
+    let job = cluster.wait_for_status(0, &id, "done");
+    assert_eq!(job["attempt"], 1, "{job}");
 }

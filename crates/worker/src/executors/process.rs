@@ -21,7 +21,8 @@ use crate::run::stop::Stop;
 use crate::run::supply::{Source, Ticket};
 use crate::run::warm::{self, Warm};
 use crate::run::{
-    Context, Lines, NotStarted, RunInputs, Running, deadline, guard, launch, preload, stop_timeout,
+    Context, Lines, NotStarted, RunInputs, Running, deadline, guard, hand_back, launch, preload,
+    stop_timeout,
 };
 
 mod follow;
@@ -78,7 +79,8 @@ pub(super) async fn run(
     } else {
         Background::Kill
     };
-    Ok(ProcessRun { context, running, warm, stop, background, ticket, loading }
+    let may_hand_back = hand_back::is_allowed(job, &run.attempt);
+    Ok(ProcessRun { context, running, warm, stop, background, ticket, loading, may_hand_back }
         .follow(spare_generation, warm_generation, orders)
         .await)
 }

@@ -41,6 +41,7 @@ fn packets_of_adopted_guardians_do_not_change() {
         (b"E\0\x01\0\x03\0\0\0", end(Termination::Code(3), true, false)),
         (b"E\x01\0\x01\x09\0\0\0", end(Termination::Signal(9), false, true)),
         (b"Lsleep", Report::Leftovers("sleep".to_owned())),
+        (b"0", Report::Empty),
         (b"G", Report::Gone),
         (b"S", Report::Reusable),
         (&[b"R".as_slice(), &[0; 32]].concat(), Report::Used(Usage::default())),

@@ -1,7 +1,8 @@
-//! Returns a job to the queue if it could not start because the worker's disk is broken or full.
+//! Returns a job to the queue if it could not start because the worker's disk is broken or full, or its guardian died.
 //!
 //! The job is not at fault and has not run, so it must not fail or use up a retry. The worker reports it as it
-//! does a job that arrives during a shutdown, and then claims nothing for a while, so that another worker gets it.
+//! does a job that arrives during a shutdown. After a disk error it claims nothing for a while, so that another
+//! worker gets the job.
 
 use std::sync::Arc;
 
@@ -13,6 +14,26 @@ use super::{Context, could_not_start};
 use crate::host::wait::blocking;
 use crate::limits::HAND_BACK_ATTEMPTS_MAX;
 use crate::output::pump::{OutputSink, append_lines};
+
+const HANDED_BACK: Exit = Exit { cause: ExitCause::Shutdown, code: 0, signal: None };
+
+/// Returns whether this attempt may be handed back. The cluster would not requeue an `abandon` job, and a failure at
+/// least allows its retries.
+pub(crate) fn is_allowed(job: &Job, attempt: &Attempt) -> bool {
+    attempt.traits.on_worker_loss != OnWorkerLoss::Abandon
+        && job.extra().attempt_count < HAND_BACK_ATTEMPTS_MAX
+}
+
+/// Returns the exit and the note for a run whose guardian died before it executed the job's program. The kill timer
+/// does that to a guardian that is blocked on a mount or cgroup, even while the worker keeps its lease.
+pub(crate) fn after_lost_guardian(is_allowed: bool) -> (Exit, Option<String>) {
+    let reason = "its guardian was killed before the job started";
+    if is_allowed {
+        (HANDED_BACK, Some(format!("the job waits again: {reason}")))
+    } else {
+        (could_not_start(reason.to_owned()), None)
+    }
+}
 
 /// Returns the exit for a run that failed to start for `reason`, or `None` if the lease was lost.
 pub(crate) async fn after_failed_start(
@@ -29,10 +50,7 @@ pub(crate) async fn after_failed_start(
     };
     let dir = context.records.dir.display();
     tracing::error!(job = %job.id, %dir, %error, "cannot write to the worker's disk; pausing claims");
-    // The cluster would not requeue an `abandon` job, and a failure at least allows its retries.
-    if attempt.traits.on_worker_loss == OnWorkerLoss::Abandon
-        || job.extra().attempt_count >= HAND_BACK_ATTEMPTS_MAX
-    {
+    if !is_allowed(job, attempt) {
         return Some(could_not_start(reason));
     }
     let text = format!("the worker cannot write to its disk, so the job waits again: {reason}");
@@ -40,5 +58,5 @@ pub(crate) async fn after_failed_start(
     let note =
         append_lines(sink, job.extra().line_count, vec![Line { stream: Stream::Note, text }]);
     orders::unless_lease_lost(note, orders).await.ok()?.ok()?;
-    Some(Exit { cause: ExitCause::Shutdown, code: 0, signal: None })
+    Some(HANDED_BACK)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::process::Stdio;
 use std::sync::Arc;
@@ -66,7 +67,20 @@ pub(crate) struct Process {
     is_owned: bool,
     /// Whether the guardian has reported an OOM kill that has not been attributed to a job yet.
     is_out_of_memory: AtomicBool,
+    stage: Mutex<Stage>,
     measured: Measured,
+}
+
+/// The progress of a guardian's latest run, according to the reports that have been read. It shows whether the death
+/// of that guardian has affected the job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// The job's program has not been executed.
+    Launched,
+    /// The job's program may be running. This is assumed for adopted and forked guardians.
+    Started,
+    /// All processes have exited.
+    Empty,
 }
 
 /// The resource use of a guardian's current job. Clones share it, so that it can be read after the guardian is gone.
@@ -122,6 +136,7 @@ impl Process {
             is_forked: false,
             is_owned: true,
             is_out_of_memory: false.into(),
+            stage: Mutex::new(Stage::Started),
             measured: Measured::default(),
         }
     }
@@ -148,7 +163,18 @@ impl Process {
 
     /// Sends the launch to the guardian, with `files` as stdout, stderr and stdin.
     pub(crate) fn launch(&self, launch: &Launch, files: &[OwnedFd]) -> io::Result<()> {
-        wire::launch(&self.link.0, &launch.encode(), files)
+        if !self.is_forked {
+            *self.stage.lock() = Stage::Launched;
+        }
+        match wire::launch(&self.link.0, &launch.encode(), files) {
+            // The reader of the reports handles a dead guardian.
+            Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => Ok(()),
+            sent => sent,
+        }
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        *self.stage.lock()
     }
 
     /// Returns whether the guardian is alive and has no pending report.
@@ -179,11 +205,7 @@ impl Process {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => ready.clear_ready(),
                 Ok(Some(packet)) => {
                     if let Some(report) = Report::decode(&packet) {
-                        self.is_out_of_memory
-                            .fetch_or(report == Report::OutOfMemory, Ordering::Relaxed);
-                        if let Report::Used(usage) = report {
-                            self.measured.add(usage);
-                        }
+                        self.record(&report);
                         return if self.is_forked { of_forked(report) } else { Some(report) };
                     } else if self.is_forked {
                         return None;
@@ -191,6 +213,23 @@ impl Process {
                 }
                 Ok(None) | Err(_) => return None,
             }
+        }
+    }
+
+    /// Keeps the facts that outlast a report.
+    fn record(&self, report: &Report) {
+        match report {
+            Report::Started(_) => *self.stage.lock() = Stage::Started,
+            Report::Empty => *self.stage.lock() = Stage::Empty,
+            Report::OutOfMemory => self.is_out_of_memory.store(true, Ordering::Relaxed),
+            Report::Used(usage) => self.measured.add(*usage),
+            Report::Failed(_)
+            | Report::Ended(_)
+            | Report::Leftovers(_)
+            | Report::Gone
+            | Report::Reusable
+            | Report::Paused(_)
+            | Report::Unfenced(_) => {}
         }
     }
 
@@ -309,6 +348,7 @@ pub(crate) async fn wait_until_gone(
                     Report::Started(_)
                     | Report::Failed(_)
                     | Report::Ended(_)
+                    | Report::Empty
                     | Report::Paused(_)
                     | Report::OutOfMemory
                     | Report::Unfenced(_)

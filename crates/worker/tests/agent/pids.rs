@@ -76,6 +76,52 @@ async fn killing_the_guardian_kills_its_namespace() {
     stop(worker).await;
 }
 
+/// The kill timer kills a guardian that stalls while it prepares a run, although the worker keeps its lease.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_survives_a_guardian_that_dies_before_it_starts() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let cluster = TestCluster::new().await;
+    let (gate, runs) = (cluster.node.dir.path().join("gate"), cluster.node.dir.path().join("runs"));
+    let wait = format!("echo started; until rm {}; do sleep 0.01; done 2>&-", gate.display());
+    let count = format!("echo $STINT_JOB_ID >> {}", runs.display());
+    let mut config = cluster.node.config(&[("wait", &wait), ("count", &count)]);
+    config.actions.values_mut().for_each(|action| action.confinement.private_pids = Some(true));
+    let worker = cluster.start_worker(config);
+    let signal = |name: &str, pid: &str| {
+        std::process::Command::new("kill").args([name, pid.trim()]).output().expect("kill");
+    };
+
+    // A guardian is idle for only a second, so a slow host may start another one.
+    let job = eventually("a job for the stopped guardian", || async {
+        let first = submit(&cluster.replica, spec("wait"), 0).await;
+        wait_for_job(&cluster.replica, first, |job| job.extra().line_count == 1).await;
+        let outer = guardian(&cluster).expect("cannot access the run record");
+        let inner = std::fs::read_to_string(format!("/proc/{outer}/task/{outer}/children"));
+        std::fs::write(&gate, "").expect("cannot open the gate");
+        finished(&cluster.replica, first).await;
+        signal("-STOP", &inner.expect("cannot find the inner guardian"));
+        let id = submit(&cluster.replica, spec("count"), 0).await;
+        let is_stalled = eventually("the job to get a guardian", || async {
+            let job = wait_for_job(&cluster.replica, id, |_| true).await;
+            let is_stalled = guardian(&cluster).as_ref() == Some(&outer);
+            (is_stalled || job.status == Status::Done).then_some(is_stalled)
+        })
+        .await;
+        signal("-KILL", &outer);
+        is_stalled.then_some(id)
+    })
+    .await;
+
+    let job = finished(&cluster.replica, job).await;
+    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
+    assert_eq!(job.extra().attempt_count, 2);
+    let runs = std::fs::read_to_string(runs).expect("the job did not run");
+    assert_eq!(runs.matches(&job.id.to_string()).count(), 1);
+    stop(worker).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reused_guardian_leaks_no_mounts_or_output() {
     if !rustix::process::geteuid().is_root() {

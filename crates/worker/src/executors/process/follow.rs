@@ -12,7 +12,8 @@ use crate::handover::Files;
 use crate::handover::format::{self, Background};
 use crate::host::service;
 use crate::output::progress;
-use crate::run::handle::{Descendants, clean_up, release_background};
+use crate::run::hand_back;
+use crate::run::handle::{Descendants, Process, Stage, clean_up, release_background};
 use crate::run::orders::Orders;
 use crate::run::parking::ParkPermit;
 use crate::run::pool::Generation;
@@ -38,6 +39,8 @@ pub(crate) struct ProcessRun<'a> {
     pub(crate) ticket: Option<Ticket>,
     /// Set while the first process may still offer forks.
     pub(crate) loading: Option<Box<Loading>>,
+    /// Whether the job may return to the queue if it does not start.
+    pub(crate) may_hand_back: bool,
 }
 
 /// The state of a run after its first process has exited, or a warm process has replied.
@@ -51,6 +54,15 @@ struct Finished {
     descendants: Option<Descendants>,
     /// Whether the first process ended without any order from the worker.
     ended_by_itself: bool,
+}
+
+impl Finished {
+    /// Returns whether the guardian died before the job's program was executed, and not on the worker's order.
+    fn is_lost_before_start(&self, process: &Process) -> bool {
+        self.outcome == RunOutcome::Lost
+            && self.ended_by_itself
+            && process.stage() == Stage::Launched
+    }
 }
 
 impl ProcessRun<'_> {
@@ -67,7 +79,8 @@ impl ProcessRun<'_> {
             return None;
         };
         let out_of_memory = self.take_out_of_memory(&mut finished.outcome).then_some(OUT_OF_MEMORY);
-        let Self { context, running, warm, stop, ticket, .. } = self;
+        let is_unstarted = finished.is_lost_before_start(&self.running.guardian.process);
+        let Self { context, running, warm, stop, ticket, may_hand_back, .. } = self;
         let Running { run_id: job_run_id, guardian, mut lines, result_file, input_files } = running;
         let (records, run_id) = (&context.records, guardian.run_id);
         let (mut leftovers, mut reusable, mut staying) = (None, None, None);
@@ -100,6 +113,10 @@ impl ProcessRun<'_> {
         // A kill at lease expiry is not the job's result.
         if !finished.has_lease || finished.is_expired {
             return None;
+        }
+        if is_unstarted {
+            let (exit, note) = hand_back::after_lost_guardian(may_hand_back);
+            return conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         }
         let mut exit = exit(finished.outcome, &stop);
         context.put_usage(job_run_id.lease, usage);

@@ -12,7 +12,7 @@ use crate::limits::{
 };
 use crate::output::Activity;
 use crate::output::pump::LeaseLost;
-use crate::run::handle::{Descendants, OrderSink as _, Process};
+use crate::run::handle::{Descendants, OrderSink as _, Process, Stage};
 use crate::run::orders::{self, Orders};
 use crate::run::parking::{ParkPermit, Parking};
 use crate::run::start::Guardian;
@@ -174,7 +174,7 @@ impl<'a> Supervisor<'a> {
             };
             let Ok(waited) = waited else { break false };
             if let Some(descendants) = waited {
-                if descendants == Descendants::Unknown {
+                if descendants == Descendants::Unknown && self.process.stage() != Stage::Empty {
                     *outcome = RunOutcome::Lost;
                 }
                 return (true, descendants);
@@ -256,6 +256,7 @@ impl<'a> Supervisor<'a> {
             Some(Report::Ended(end)) => Some(RunOutcome::Ended(end)),
             Some(
                 Report::Leftovers(_)
+                | Report::Empty
                 | Report::Paused(_)
                 | Report::OutOfMemory
                 | Report::Unfenced(_)
