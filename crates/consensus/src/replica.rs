@@ -139,7 +139,7 @@ impl Replica {
         .map_err(|error| failure.current_error().unwrap_or_else(|| Error::failed(error)))?;
         let is_new = !raft.is_initialized().await.map_err(Error::failed)?;
         let has_joined = disks::has_joined(&store_log)?;
-        let bootstraps = is_new && !has_joined;
+        let (bootstraps, inviters) = (is_new && !has_joined, disks::inviters(&store_log)?);
         if bootstraps && !config.initial_members.contains_key(&config.id) {
             return Err(raft::not_invited(config.id));
         }
@@ -170,7 +170,8 @@ impl Replica {
         let (listener, tls) = (listen(config.peer_listener)?, config.peer_tls);
         let mut running =
             spawn(&group, listener, tls, config.retention, forward_queue, barrier_queue);
-        let admission = rollback::run(Arc::clone(&group), config.initial_members, bootstraps);
+        let admission =
+            rollback::run(Arc::clone(&group), config.initial_members, inviters, bootstraps);
         running.running.spawn(admission);
         let tasks = Mutex::new(Some(running));
         Ok(Self(Arc::new(Handle { group, tasks, retention: config.retention })))

@@ -1,7 +1,7 @@
 //! An old copy of a replica's disk replaces the current one, or runs alongside it.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::options;
@@ -21,27 +21,86 @@ fn copy_disk(cluster: &mut Cluster, i: usize) -> PathBuf {
     old_copy
 }
 
-/// Jobs accepted while one replica was down are on two disks. One of those is rolled back, then the other
-/// one's machine is lost. The remaining replicas must still have the jobs.
+/// Joins a new replica, copies its data directory before its first start, and waits until it is a voter.
+fn join_and_copy(cluster: &mut Cluster, invitation: &str, options: &Options) -> (usize, PathBuf) {
+    let i = cluster.new_replica(cluster.replicas.len() + 1, options);
+    cluster.join(i, invitation).assert_code(0);
+    let data = &cluster.replicas[i].data_dir;
+    let old_copy = data.with_extension("joined");
+    copy(data, &old_copy);
+    cluster.start_as_voter(0, i);
+    (i, old_copy)
+}
+
 #[test]
 fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
     let mut cluster = Cluster::start(&options());
     let leader = cluster.leader();
-    let (victim, lagging) = ((leader + 1) % 3, (leader + 2) % 3);
+    let victim = (leader + 1) % 3;
     let old_copy = copy_disk(&mut cluster, victim);
     assert_eq!(cluster.leader(), leader, "the leader should not have changed");
+    assert_jobs_survive(cluster, victim, &old_copy);
+}
+
+/// The log of such a copy names no peers.
+#[test]
+fn jobs_survive_a_rollback_to_the_join() {
+    let options = Options { replicas: 2, tls: true, ..options() };
+    let mut cluster = Cluster::start(&options);
+    let invitation = cluster.invite(0, "10m");
+    let (victim, old_copy) = join_and_copy(&mut cluster, &invitation, &options);
+    assert_jobs_survive(cluster, victim, &old_copy);
+}
+
+/// Only a leader knows what a replica has acknowledged.
+#[test]
+fn a_rolled_back_replica_asks_a_leader_that_joined_later() {
+    let options = Options { replicas: 1, ..options() };
+    let mut cluster = Cluster::start(&options);
+    let invitation = cluster.invite(0, "10m");
+    let (victim, old_copy) = join_and_copy(&mut cluster, &invitation, &options);
+    for number in 3..=5 {
+        cluster.add_replica(0, number, &options);
+    }
+    // A replica that is stopped cannot become the leader.
+    for i in [victim, 0] {
+        assert_eq!(cluster.stop(i), Some(0));
+    }
+    cluster.run_job(2, r#"{"action":"say"}"#);
+    for i in [0, victim] {
+        cluster.spawn(i);
+    }
+    cluster.wait_until_healthy();
+    let job = cluster.submit(victim, r#"{"action":"say"}"#);
+    cluster.wait_for_status(victim, &job, "done");
+
+    roll_back(&mut cluster, victim, &old_copy);
+
+    cluster.wait_for_status(victim, &job, "done");
+}
+
+/// Restarts a replica from a copy, and asserts that it detects the rollback.
+fn roll_back(cluster: &mut Cluster, victim: usize, old_copy: &Path) {
+    cluster.kill(victim);
+    copy(old_copy, &cluster.replicas[victim].data_dir);
+    cluster.spawn(victim);
+    cluster.wait_until_ready(victim);
+    let log = cluster.log(victim);
+    assert!(log.contains("the disk of this replica was rolled back"), "{log}");
+}
+
+/// Jobs accepted while one replica was down are on two disks. One of those is rolled back, then the other
+/// one's machine is lost. The remaining replicas must still have the jobs.
+fn assert_jobs_survive(mut cluster: Cluster, victim: usize, old_copy: &Path) {
+    let leader = cluster.leader();
+    let lagging = 3 - leader - victim;
     cluster.kill(lagging);
     let jobs: Vec<_> = (0..20).map(|_| cluster.submit(leader, r#"{"action":"say"}"#)).collect();
     for job in &jobs {
         cluster.wait_for_status(victim, job, "done");
     }
 
-    cluster.kill(victim);
-    copy(&old_copy, &cluster.replicas[victim].data_dir);
-    cluster.spawn(victim);
-    cluster.wait_until_ready(victim);
-    let log = cluster.log(victim);
-    assert!(log.contains("the disk of this replica was rolled back"), "{log}");
+    roll_back(&mut cluster, victim, old_copy);
     assert!(
         !cluster.reap_if_exited(leader),
         "the leader should keep running: {}",

@@ -180,7 +180,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Saves a copy of the data directory. The replica must be down.
+    /// Saves a copy of the data directory. The replica must be down, or not started yet.
     pub(crate) fn copy(&self) -> io::Result<()> {
         let saved = self.0.dir.join("copy");
         remove(&saved)?;
@@ -190,7 +190,7 @@ impl SimDisk {
     /// Replaces the data directory with the saved copy.
     pub(crate) fn roll_back(&self) -> io::Result<()> {
         remove(&self.dir())?;
-        fs::rename(self.0.dir.join("copy"), self.dir())
+        copy(&self.0.dir.join("copy"), &self.dir())
     }
 
     fn check(&self) -> io::Result<()> {

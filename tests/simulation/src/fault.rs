@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use stint_test_rng::Rng;
 
-use crate::scenario::INITIAL_MEMBERS;
-
 /// The maximum message latency and sync time of a healthy, fast cluster.
 pub(crate) const LATENCY_MS: u64 = 8;
 pub(crate) const SYNC_MS: u64 = 3;
@@ -49,7 +47,8 @@ pub(crate) enum Fault {
     FullDisk(usize, u64),
     /// The disk accepts `bytes` more bytes and then cuts `failures` writes short.
     ShortWrite { host: usize, bytes: u64, failures: u64 },
-    /// Copies the disk, and restores the stale copy when the fault ends.
+    /// Copies the disk, and restores the stale copy when the fault ends. For the fourth replica, the copy is that of
+    /// its join, with an empty log.
     Rollback(usize),
 }
 
@@ -136,8 +135,7 @@ impl Fault {
                 let (bytes, failures) = (rng.below(1 << 12), rng.between(1, 4));
                 Self::ShortWrite { host: first, bytes, failures }
             }
-            // Only initial members: the fourth replica may not have joined when its disk is copied.
-            14 => Self::Rollback(first % INITIAL_MEMBERS),
+            14 => Self::Rollback(first),
             15 => Self::HungDisk(first),
             16 if rng.one_in(3) => Self::Reject { host: first, peers: vec![second] },
             16 => Self::Reject {

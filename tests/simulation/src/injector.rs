@@ -8,8 +8,8 @@ use stint_test_rng::Rng;
 use turmoil::Sim;
 
 use crate::fault::{Fault, FaultProfile, LATENCY_MS, SYNC_MS, kind};
-use crate::replica::Host;
-use crate::scenario::EPOCH_MS;
+use crate::replica::{Host, JOINED};
+use crate::scenario::{EPOCH_MS, INITIAL_MEMBERS};
 use crate::trace::Trace;
 
 /// Injects and heals the faults of replicas.
@@ -137,7 +137,11 @@ impl FaultInjector {
             }
             Fault::Rollback(target) => {
                 let is_rollback = |fault: &Fault| matches!(fault, Fault::Rollback(_));
-                self.is_down(*target) || self.active.iter().any(|(_, fault)| is_rollback(fault))
+                let has_no_copy = *target >= INITIAL_MEMBERS
+                    && !self.trace.observations().faults.contains_key(JOINED);
+                has_no_copy
+                    || self.is_down(*target)
+                    || self.active.iter().any(|(_, fault)| is_rollback(fault))
             }
             _ => false,
         };
@@ -181,6 +185,7 @@ impl FaultInjector {
             | Fault::FailedSync(_) => {
                 self.inject_disk_fault(&fault);
             }
+            Fault::Rollback(target) if *target >= INITIAL_MEMBERS => {}
             Fault::Rollback(target) => {
                 self.crash(sim, *target, false)?;
                 self.host(*target).map_or(Ok(()), Host::copy_disk)?;

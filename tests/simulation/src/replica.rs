@@ -47,7 +47,7 @@ pub(crate) const CLUSTER: [u8; 16] = [7; 16];
 /// A short lease TTL, so that many leases expire in each seed.
 const TTL: Duration = Duration::from_secs(3);
 /// The counter name for a successful join.
-const JOINED: &str = "member joined";
+pub(crate) const JOINED: &str = "member joined";
 /// How often a joining replica checks for its invitation or retries the join.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -114,7 +114,7 @@ impl Host {
         Ok(())
     }
 
-    /// Copies the disk. The replica must be down.
+    /// Copies the disk. The replica must be down, or not started yet.
     pub(crate) fn copy_disk(&self) -> io::Result<()> {
         *lock(&self.last_copied) = *lock(&self.last);
         self.sim_disk.copy()
@@ -211,6 +211,7 @@ impl Host {
             self.trace.log(now(), &self.name, &format!("failed to join: {error}"));
             tokio::time::sleep(PAUSE).await;
         }
+        self.copy_disk()?;
         self.trace.log(now(), &self.name, "has joined");
         self.trace.count(JOINED);
         // Only after the first join: a removed replica that restarts must not count as a member again.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use stint_core::WorkerId;
 use stint_storage::{Durable, Log};
 
 use crate::error::Error;
@@ -16,11 +17,12 @@ use crate::error::Error;
 /// The random ID of a data directory.
 pub(crate) type DiskId = [u8; 16];
 
-/// The log metadata keys for the local disk ID, the peers' disk IDs, and the flag that this replica has
-/// joined with an invitation.
+/// The log metadata keys for the local disk ID, the peers' disk IDs, the flag that this replica has
+/// joined with an invitation, and the members that the invitation named.
 const OWN_DISK_KEY: &str = "disk";
 const PEER_DISKS_KEY: &str = "disks of others";
 const JOINED_KEY: &str = "joined";
+const INVITERS_KEY: &str = "inviters";
 
 /// The size of one stored peer entry: a replica ID followed by a disk ID.
 const ENTRY_BYTES: usize = 8 + 16;
@@ -43,7 +45,24 @@ pub(crate) fn has_joined(log: &Log) -> Result<bool, Error> {
     Ok(joined.is_some())
 }
 
-pub(crate) fn mark_joined(log: &Log) -> Result<(), stint_storage::Error> {
+/// Returns the peer addresses of the members that this replica's invitation named, by ID.
+pub(crate) fn inviters(log: &Log) -> Result<BTreeMap<u64, String>, Error> {
+    let stored = log.get(INVITERS_KEY).map_err(Error::log_failed)?.unwrap_or_default();
+    let parse = |line: &str| {
+        let (id, address) = line.split_once(' ')?;
+        Some((id.parse().ok()?, address.to_owned()))
+    };
+    Ok(String::from_utf8_lossy(&stored).lines().filter_map(parse).collect())
+}
+
+/// Records that this replica has joined, with the IDs and peer addresses in its invitation.
+pub(crate) fn mark_joined(
+    log: &Log,
+    inviters: &[(WorkerId, String)],
+) -> Result<(), stint_storage::Error> {
+    let lines: Vec<_> =
+        inviters.iter().map(|(id, address)| format!("{} {address}", id.get())).collect();
+    log.put(INVITERS_KEY, lines.join("\n").as_bytes(), Durable::Now)?;
     log.put(JOINED_KEY, b"yes", Durable::Now)
 }
 

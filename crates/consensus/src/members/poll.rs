@@ -1,5 +1,6 @@
 //! Polls a peer for its status: its clock, its health, and what it knows about this replica.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stint_core::{Level, Timestamp};
@@ -28,6 +29,8 @@ pub(crate) struct PeerStatus {
     /// The members according to the peer, as of `membership_index`.
     pub(crate) members: Vec<u64>,
     pub(crate) membership_index: u64,
+    /// The addresses at which the peer currently reaches other members.
+    pub(crate) routes: BTreeMap<u64, String>,
     /// The version that the peer runs.
     pub(crate) build: Build,
     /// The peer's health, if it reports any.
@@ -129,5 +132,6 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
         is_removed: answer.is_removed,
         members: answer.members,
         membership_index: answer.membership_index,
+        routes: answer.routes,
     })
 }

@@ -13,17 +13,22 @@
 //! elect a candidate that lacks a committed entry, so the floor costs them nothing, even when all start at
 //! once. The replica's acknowledgements still count, because each one covers all entries up to its index.
 //!
-//! A copy from before the first entry has no membership, so it polls the initial members.
+//! A copy may be older than the membership. If its log does not list this replica yet, it polls the initial
+//! members, or those that its invitation named. It also polls every member that a peer reaches, because the
+//! leader may have joined since.
 //!
 //! A sole voter has no peers to poll. With managed certificates, it waits as long for a newer member to call it.
 //!
 //! The same poll detects a copy that runs on another machine next to the original: no other process may
 //! answer at this replica's registered peer address, or at the one that its peers dial.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use futures_util::future::{join, join_all};
+use futures_util::StreamExt as _;
+use futures_util::future::join;
+use futures_util::stream::FuturesUnordered;
 use openraft::raft::{VoteRequest, VoteResponse};
 use tokio::time::{Instant, timeout_at};
 
@@ -40,10 +45,16 @@ use crate::raft_types::{LeaderId, LogId, Types, Vote};
 
 /// Admits this replica after polling its peers, then lets it campaign whenever it has no vote floor. Runs
 /// until shutdown.
-pub(crate) async fn run(group: Arc<Group>, initial_members: InitialMembers, bootstraps: bool) {
+pub(crate) async fn run(
+    group: Arc<Group>,
+    initial_members: InitialMembers,
+    inviters: BTreeMap<u64, String>,
+    bootstraps: bool,
+) {
     let is_new_cluster = bootstraps && admission::check(&group, &initial_members).await;
     if !is_new_cluster && group.node().failure.current_error().is_none() {
-        check_at_startup(&group, &initial_members).await;
+        let initial = initial_members.iter().map(|(id, it)| (id.get(), it.peer_address.clone()));
+        check_at_startup(&group, &initial.chain(inviters).collect()).await;
     }
     if group.node().failure.current_error().is_some() {
         return;
@@ -81,9 +92,10 @@ pub(crate) async fn run(group: Arc<Group>, initial_members: InitialMembers, boot
     }
 }
 
-/// Checks that this replica is neither rolled back nor a clone.
-async fn check_at_startup(group: &Arc<Group>, initial_members: &InitialMembers) {
-    poll_voters(group, initial_members).await;
+/// Checks that this replica is neither rolled back nor a clone. `first_peers` are the peer addresses that it knows
+/// without a log.
+async fn check_at_startup(group: &Arc<Group>, first_peers: &BTreeMap<u64, String>) {
+    poll_voters(group, first_peers).await;
     let Some(addresses) = &group.addresses else { return };
     // Peers that call but cannot be reached may have moved. Their next status poll has their new address.
     let end = Instant::now() + 2 * PEER_POLL_INTERVAL;
@@ -93,7 +105,7 @@ async fn check_at_startup(group: &Arc<Group>, initial_members: &InitialMembers) 
         while is_lost() && Instant::now() < end {
             tokio::time::sleep(ADMISSION_RETRY_DELAY).await;
         }
-        poll_voters(group, initial_members).await;
+        poll_voters(group, first_peers).await;
     }
     // A copy of this replica may have moved on, to an address that this log does not have.
     let dialed_at = group.dialed_at.lock().clone();
@@ -103,31 +115,46 @@ async fn check_at_startup(group: &Arc<Group>, initial_members: &InitialMembers) 
 }
 
 /// Polls all other voters, and waits about one election for those that do not respond.
-async fn poll_voters(group: &Arc<Group>, initial_members: &InitialMembers) {
-    let end = Instant::now() + 2 * group.node().timing.election_max;
-    let others = poll::other_voters(group).unwrap_or_else(|| {
-        let others = initial_members.iter().filter(|(id, _)| **id != group.node().id);
-        others.map(|(id, member)| (id.get(), member.peer_address.clone())).collect()
-    });
-    let polls = others.iter().map(|(id, address)| async move {
-        let answer = async {
-            loop {
-                if let Some(answer) = poll::poll_peer(group, *id, address).await {
-                    return answer;
-                }
-                tokio::time::sleep(ADMISSION_RETRY_DELAY).await;
-            }
-        };
-        if let Ok(answer) = timeout_at(end, answer).await {
-            handle_status(group, &answer, true).await;
-        }
-    });
-    let duplicate_check = timeout_at(end, check_for_duplicate(group));
-    drop(join(join_all(polls), duplicate_check).await);
+async fn poll_voters(group: &Arc<Group>, first_peers: &BTreeMap<u64, String>) {
     let node = group.node();
+    let end = Instant::now() + 2 * node.timing.election_max;
+    let mut others: BTreeMap<_, _> = poll::other_voters(group).into_iter().flatten().collect();
+    if !node.members().0.contains(&node.id.get()) {
+        others.extend(first_peers.clone());
+    }
+    let duplicate_check = timeout_at(end, check_for_duplicate(group));
+    let (answers, _) = join(poll_transitively(group, others, end), duplicate_check).await;
+    for answer in &answers {
+        handle_status(group, answer, true).await;
+    }
     if let Some(managed) = node.peers.managed().filter(|_| certificates::is_sole_voter(node)) {
         tokio::time::sleep_until(end).await;
         certificates::check_callers(node, managed);
+    }
+}
+
+/// Polls `peers`, and the members that their answers name, until each has answered or `end` has passed.
+async fn poll_transitively(
+    group: &Arc<Group>,
+    mut peers: BTreeMap<u64, String>,
+    end: Instant,
+) -> Vec<PeerStatus> {
+    let poll_until_answered = async |id: u64, address: String| loop {
+        if let Some(answer) = poll::poll_peer(group, id, &address).await {
+            return answer;
+        }
+        tokio::time::sleep(ADMISSION_RETRY_DELAY).await;
+    };
+    let (mut polled, mut polls) =
+        (BTreeSet::from([group.node().id.get()]), FuturesUnordered::new());
+    let mut answers = Vec::new();
+    loop {
+        for (id, address) in peers.into_iter().filter(|(id, _)| polled.insert(*id)) {
+            polls.push(timeout_at(end, poll_until_answered(id, address)));
+        }
+        let Some(answer) = polls.next().await else { return answers };
+        peers = answer.as_ref().map(|answer| answer.routes.clone()).unwrap_or_default();
+        answers.extend(answer);
     }
 }
 

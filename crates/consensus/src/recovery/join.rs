@@ -83,7 +83,7 @@ pub async fn join_via(
                         store.begin_lineage(lineage)?;
                     }
                     failpoint!("consensus::join::note").map_err(stint_storage::Error::from)?;
-                    let marked = disks::mark_joined(&store.log);
+                    let marked = disks::mark_joined(&store.log, &config.peers);
                     marked.map_err(Error::log_failed)?;
                     return Ok(members);
                 }
