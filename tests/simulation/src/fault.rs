@@ -47,9 +47,10 @@ pub(crate) enum Fault {
     FullDisk(usize, u64),
     /// The disk accepts `bytes` more bytes and then cuts `failures` writes short.
     ShortWrite { host: usize, bytes: u64, failures: u64 },
-    /// Copies the disk, and restores the stale copy when the fault ends. For the fourth replica, the copy is that of
-    /// its join, with an empty log.
+    /// Copies the disk, and restores the stale copy when the fault ends.
     Rollback(usize),
+    /// When the fault ends, restores the copy from this replica's join, which has an empty log.
+    RollbackToJoin(usize),
 }
 
 /// The base weight of each fault, indexed like the match arms of [`Fault::generate`].
@@ -155,6 +156,10 @@ impl Fault {
         }
     }
 
+    pub(crate) fn is_rollback(&self) -> bool {
+        matches!(self, Self::Rollback(_) | Self::RollbackToJoin(_))
+    }
+
     /// Picks the duration of this fault.
     pub(crate) fn length(&self, rng: &mut Rng) -> Duration {
         match self {
@@ -175,7 +180,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 56] = [
+pub(crate) const KINDS: [&str; 57] = [
     "power cut",
     "kill",
     "cut",
@@ -196,6 +201,7 @@ pub(crate) const KINDS: [&str; 56] = [
     "full disk",
     "short write",
     "disk rollback",
+    "rollback to the join",
     "remote worker joined",
     "remote worker killed",
     "remote worker cut off",
@@ -257,5 +263,6 @@ pub(crate) fn kind(fault: &Fault) -> &'static str {
         Fault::FullDisk(..) => "full disk",
         Fault::ShortWrite { .. } => "short write",
         Fault::Rollback(_) => "disk rollback",
+        Fault::RollbackToJoin(_) => "rollback to the join",
     }
 }

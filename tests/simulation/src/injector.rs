@@ -64,10 +64,22 @@ impl FaultInjector {
             let (min_ms, max_ms) = self.profile.pause_ms;
             self.next = now + self.rng.ms(min_ms, max_ms);
             let hosts = u64::try_from(self.hosts.len()).unwrap_or(3);
-            let fault = Fault::generate(&mut self.rng, &self.profile, hosts);
+            let fault = match Fault::generate(&mut self.rng, &self.profile, hosts) {
+                Fault::Rollback(_) if self.is_join_rollback_due() => {
+                    Fault::RollbackToJoin(INITIAL_MEMBERS)
+                }
+                fault => fault,
+            };
             self.inject(sim, now, fault)?;
         }
         Ok(())
+    }
+
+    /// The first rollback after a join restores the copy from that join. Left to chance, this would almost never happen.
+    fn is_join_rollback_due(&self) -> bool {
+        let counts = &self.trace.observations().faults;
+        counts.contains_key(JOINED)
+            && !counts.contains_key(kind(&Fault::RollbackToJoin(INITIAL_MEMBERS)))
     }
 
     /// Heals all active faults.
@@ -75,7 +87,7 @@ impl FaultInjector {
         (self.profile.latency_ms, self.profile.sync_ms) = (LATENCY_MS, SYNC_MS);
         for (_, fault) in std::mem::take(&mut self.active) {
             // Healing this fault would roll the disk back, so skip it.
-            if !matches!(fault, Fault::Rollback(_)) {
+            if !fault.is_rollback() {
                 self.heal(sim, now, &fault)?;
             }
         }
@@ -135,13 +147,12 @@ impl FaultInjector {
             Fault::FailedSync(target) | Fault::ShortWrite { host: target, .. } => {
                 self.is_down(*target)
             }
-            Fault::Rollback(target) => {
-                let is_rollback = |fault: &Fault| matches!(fault, Fault::Rollback(_));
-                let has_no_copy = *target >= INITIAL_MEMBERS
+            Fault::Rollback(target) | Fault::RollbackToJoin(target) => {
+                let has_not_joined = *target >= INITIAL_MEMBERS
                     && !self.trace.observations().faults.contains_key(JOINED);
-                has_no_copy
+                has_not_joined
                     || self.is_down(*target)
-                    || self.active.iter().any(|(_, fault)| is_rollback(fault))
+                    || self.active.iter().any(|(_, fault)| fault.is_rollback())
             }
             _ => false,
         };
@@ -149,7 +160,7 @@ impl FaultInjector {
             return Ok(());
         }
         // A rollback is counted when it happens, which may be never.
-        if !matches!(fault, Fault::Rollback(_)) {
+        if !fault.is_rollback() {
             self.trace.count(kind(&fault));
         }
         self.trace.log(now, "FAULT", &format!("{fault:?} for {} ms", length.as_millis()));
@@ -185,7 +196,7 @@ impl FaultInjector {
             | Fault::FailedSync(_) => {
                 self.inject_disk_fault(&fault);
             }
-            Fault::Rollback(target) if *target >= INITIAL_MEMBERS => {}
+            Fault::RollbackToJoin(_) => {}
             Fault::Rollback(target) => {
                 self.crash(sim, *target, false)?;
                 self.host(*target).map_or(Ok(()), Host::copy_disk)?;
@@ -323,8 +334,12 @@ impl FaultInjector {
                     sim.bounce(self.name(*host));
                 }
             }
-            Fault::Rollback(target) => {
+            Fault::Rollback(target) | Fault::RollbackToJoin(target) => {
                 if !self.active.is_empty() {
+                    // Let the other faults end, or this one would rarely get its turn.
+                    if matches!(fault, Fault::RollbackToJoin(_)) {
+                        self.next = self.next.max(now + 2 * ROLLBACK_RETRY);
+                    }
                     self.active.push((now + ROLLBACK_RETRY, fault.clone()));
                     return Ok(());
                 }
