@@ -1,6 +1,8 @@
 //! Runs that have a PID namespace of their own.
 
-use stint_core::{AttemptEnd, Status};
+use std::sync::Arc;
+
+use stint_core::{AttemptEnd, Job, OnWorkerLoss, Status};
 
 use crate::harness::{
     TestCluster, attempt_end, eventually, finished, output_lines, run_records, shell, spec, stop,
@@ -82,12 +84,33 @@ async fn a_job_survives_a_guardian_that_dies_before_it_starts() {
     if !rustix::process::geteuid().is_root() {
         return;
     }
+    let (job, runs) = lose_guardian_before_start(OnWorkerLoss::Reclaim).await;
+    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
+    assert_eq!((job.extra().attempt_count, runs), (2, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_abandon_job_fails_if_its_guardian_dies_before_it_starts() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let (job, runs) = lose_guardian_before_start(OnWorkerLoss::Abandon).await;
+    let reason = "its guardian was killed before the job started".to_owned();
+    assert_eq!(attempt_end(&job), AttemptEnd::CouldNotStart(reason));
+    assert_eq!((job.extra().attempt_count, runs), (1, 0));
+}
+
+/// Kills a job's guardian before it starts the program. Returns the finished job, and how often its program ran.
+async fn lose_guardian_before_start(on_worker_loss: OnWorkerLoss) -> (Arc<Job>, usize) {
     let cluster = TestCluster::new().await;
     let (gate, runs) = (cluster.node.dir.path().join("gate"), cluster.node.dir.path().join("runs"));
     let wait = format!("echo started; until rm {}; do sleep 0.01; done 2>&-", gate.display());
     let count = format!("echo $STINT_JOB_ID >> {}", runs.display());
     let mut config = cluster.node.config(&[("wait", &wait), ("count", &count)]);
-    config.actions.values_mut().for_each(|action| action.confinement.private_pids = Some(true));
+    for action in config.actions.values_mut() {
+        action.confinement.private_pids = Some(true);
+        action.traits.on_worker_loss = on_worker_loss;
+    }
     let worker = cluster.start_worker(config);
     let signal = |name: &str, pid: &str| {
         std::process::Command::new("kill").args([name, pid.trim()]).output().expect("kill");
@@ -115,11 +138,10 @@ async fn a_job_survives_a_guardian_that_dies_before_it_starts() {
     .await;
 
     let job = finished(&cluster.replica, job).await;
-    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
-    assert_eq!(job.extra().attempt_count, 2);
-    let runs = std::fs::read_to_string(runs).expect("the job did not run");
-    assert_eq!(runs.matches(&job.id.to_string()).count(), 1);
     stop(worker).await;
+    let runs =
+        std::fs::read_to_string(runs).unwrap_or_default().matches(&job.id.to_string()).count();
+    (job, runs)
 }
 
 #[tokio::test(flavor = "multi_thread")]
