@@ -31,8 +31,8 @@ pub(super) struct Expectations {
     resubmissions: Vec<Call>,
     /// The response to each cron's creation.
     crons: Vec<Value>,
-    /// When the new cluster was first seen at the newest feature level.
-    newest_level_since: Option<DateTime<Utc>>,
+    /// When the new cluster was first seen to store the host of each attempt.
+    stores_hosts_since: Option<DateTime<Utc>>,
 }
 
 impl Expectations {
@@ -61,8 +61,9 @@ impl Expectations {
         rng: &mut Rng,
         is_last: bool,
     ) {
-        let newest_level_since = *self.newest_level_since.get_or_insert_with(|| {
+        let stores_hosts_since = *self.stores_hosts_since.get_or_insert_with(|| {
             cluster.wait_for_newest_level();
+            wait_for_host_labels(cluster);
             SystemTime::now().into()
         });
         let jobs = load.accepted().clone();
@@ -71,7 +72,7 @@ impl Expectations {
         let older: Vec<_> = (0..older).map(|_| &jobs[rng.index(old)]).collect();
         for accepted in jobs[old..].iter().chain(older) {
             let mut job = cluster.job(rng.index(3), &accepted.id);
-            remove_derived_hosts(&mut job, newest_level_since);
+            remove_derived_hosts(&mut job, stores_hosts_since);
             self.final_jobs.push(final_job("some replica", &job));
         }
         for _ in 0..RESUBMISSIONS {
@@ -107,11 +108,22 @@ fn resubmit(cluster: &Cluster, accepted: &Accepted, via: usize) -> String {
     response.json()["id"].as_str().expect("no ID").to_owned()
 }
 
-/// Below feature level 6, a job does not store its host. It shows that of its worker, which may be replaced.
-fn remove_derived_hosts(job: &mut Value, newest_level_since: DateTime<Utc>) {
+/// A worker that registered at a low feature level reports its labels a moment after the level has risen.
+fn wait_for_host_labels(cluster: &Cluster) {
+    wait_for("the labels of all workers", || {
+        let answer = cluster.get_with_retry(0, "/api/v0/workers");
+        let workers = answer["workers"].as_array().into_iter().flatten();
+        let labeled = workers.filter(|worker| worker["labels"]["host"].is_string()).count();
+        if labeled >= cluster.replicas.len() { Ok(()) } else { Err(answer) }
+    });
+}
+
+/// Below feature level 6, or before its worker has reported its labels, a job does not store its host. It shows that of
+/// its worker, which may be replaced.
+fn remove_derived_hosts(job: &mut Value, stores_hosts_since: DateTime<Utc>) {
     let Some(started) = job["attempts"][0]["startedAt"].as_str() else { return };
     let started: DateTime<Utc> = started.parse().expect("invalid time");
-    if started <= newest_level_since {
+    if started <= stores_hosts_since {
         job["workerHost"] = Value::Null;
         for attempt in job["attempts"].as_array_mut().into_iter().flatten() {
             attempt["workerHost"] = Value::Null;
