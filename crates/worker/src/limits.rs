@@ -83,6 +83,12 @@ pub(crate) const PIPE_BYTES_MAX: usize = 1024 * 1024;
 /// The minimum pause between compaction steps.
 pub(crate) const COMPACTION_PAUSE_MIN: Duration = Duration::from_millis(5);
 
+/// On a busy cluster no compaction step is empty, so a compaction also ends after this many steps that were not full,
+/// if they took this long in all. One is not enough: removing a workflow run releases its steps, and the run that it
+/// resumed, for the next step.
+pub(crate) const COMPACTION_TAIL_STEPS: u32 = 3;
+pub(crate) const COMPACTION_TAIL_TIME: Duration = Duration::from_secs(2);
+
 /// How long a full disk may refuse the output of a finished run before the job ends with only its last lines. A
 /// leader with a full disk hands over sooner if another replica has free space.
 pub(crate) const FULL_DISK_GRACE: Duration = Duration::from_secs(5);

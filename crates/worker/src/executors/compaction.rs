@@ -6,12 +6,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use stint_core::limits::COMPACTED_PER_ENTRY_MAX;
 use stint_core::{Exit, Job, Line, Retention, Stream};
 use stint_worker_api::{Compacted, Removed};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::limits::{APPEND_RETRY_PAUSE, COMPACTION_PAUSE_MIN, STOP_TIMEOUT_DEFAULT};
+use crate::limits::{
+    APPEND_RETRY_PAUSE, COMPACTION_PAUSE_MIN, COMPACTION_TAIL_STEPS, COMPACTION_TAIL_TIME,
+    STOP_TIMEOUT_DEFAULT,
+};
 use crate::output::pump::{LeaseLost, OutputSink, append_lines};
 use crate::run;
 use crate::run::orders::{self, Orders};
@@ -48,6 +52,7 @@ pub(crate) async fn compact(
 impl CompactionRun {
     async fn run(&mut self) -> Result<Exit, LeaseLost> {
         let (mut pause, mut has_logged_rule) = (Duration::ZERO, false);
+        let (mut tail_steps, mut tail_time) = (0, Duration::ZERO);
         while self.continues_after(pause).await? {
             let start = Instant::now();
             let Some(Compacted { rule, removed }) = self.step().await? else {
@@ -68,6 +73,14 @@ impl CompactionRun {
             self.removed.tombstones += removed.tombstones;
             self.removed.lines += removed.lines;
             self.removed.bytes += removed.bytes;
+            let count = usize::try_from(removed.jobs + removed.tombstones).unwrap_or(usize::MAX);
+            if count < COMPACTED_PER_ENTRY_MAX {
+                tail_steps += 1;
+                tail_time += start.elapsed() + pause;
+                if tail_steps >= COMPACTION_TAIL_STEPS && tail_time >= COMPACTION_TAIL_TIME {
+                    break;
+                }
+            }
         }
         let seconds = self.started.elapsed().as_secs_f64();
         let text = format!("{}, in {seconds:.1} s", summary(self.removed));

@@ -8,21 +8,24 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 use stint_consensus::{Origin, Replica};
 use stint_core::{
-    ActionOffer, COMPACTION_ACTION, CapacityMap, Change, Command, Declare, DeclaredChange, Epoch,
-    Exit, ExitCause, Finished, Incarnation, Labels, LeaseId, Level, Line, Placement, Profile,
-    Registration, RemoteWorkersChange, Reply, SecretId, SettingsChange, Span, State, Status,
-    Stream, TokenHash,
+    ActionOffer, AttemptEnd, COMPACTION_ACTION, CapacityMap, Change, Command, Declare,
+    DeclaredChange, Epoch, Exit, ExitCause, Finished, Incarnation, Labels, LeaseId, Level, Line,
+    Placement, Profile, Registration, RemoteWorkersChange, Reply, SecretId, SettingsChange, Span,
+    State, Status, Stream, TokenHash,
 };
 use stint_dispatch::{Dispatcher, Identity, Route, connect, join};
 use stint_proto::work::v1::{JoinRequest, work_client::WorkClient};
 use stint_worker::Worker;
 use stint_worker_api::{Error, Link, Update, Want};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use crate::harness::{
-    TIMEOUT, TestCluster, eventually, finished, id, output_lines, spec, submit, wait_for_job,
+    TIMEOUT, TestCluster, attempt_end, eventually, finished, id, output_lines, spec, submit,
+    wait_for_job,
 };
 
 const INVITATION: &str = "test-invitation";
@@ -283,17 +286,63 @@ async fn history_is_compacted_where_no_replica_has_a_worker() {
     let _worker = remote.worker(10, &[]).await;
     let old = finished(replica, submit(replica, spec("noop"), 0).await).await;
     let new = finished(replica, submit(replica, spec("noop"), 0).await).await;
-    let change = SettingsChange {
-        job_history_compaction_enabled: Change::To(true),
-        job_history_to_keep: Change::To(Some(1)),
-        ..SettingsChange::default()
-    };
-    replica.propose(Command::PutSettings(change)).await.unwrap().unwrap();
+    keep_one_job(replica).await;
     let compaction = finished(replica, submit(replica, spec(COMPACTION_ACTION), 0).await).await;
     let output = output_lines(replica, &compaction).await.join("; ");
     assert!(output.starts_with("the settings keep at most 1 jobs; removed 1 jobs"), "{output}");
     assert_eq!(replica.job(old.id).await.unwrap(), None);
     assert!(replica.job(new.id).await.unwrap().is_some());
+}
+
+/// A compaction that never ends would block every upgrade in place.
+#[tokio::test]
+async fn a_compaction_ends_although_jobs_keep_finishing() {
+    let mut remote = RemoteCluster::new().await;
+    let replica = remote.cluster.replica.clone();
+    let _passive = remote.passive_worker(11).await;
+    let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let target = remote.route.addresses.pop().unwrap();
+    remote.route.addresses.push(relay.local_addr().unwrap().to_string());
+    let busy = replica.clone();
+    tokio::spawn(async move {
+        while let Ok((worker, _)) = relay.accept().await {
+            tokio::spawn(finish_a_job_per_request(worker, target.clone(), busy.clone()));
+        }
+    });
+    let _worker = remote.worker(10, &[]).await;
+    keep_one_job(&replica).await;
+
+    let compaction = submit(&replica, spec(COMPACTION_ACTION), 0).await;
+
+    assert_eq!(attempt_end(&*finished(&replica, compaction).await), AttemptEnd::Exited(0));
+}
+
+/// Forwards a worker's connection, and submits and cancels a job before it passes on anything that the worker sends.
+async fn finish_a_job_per_request(worker: TcpStream, target: String, replica: Replica) {
+    let (mut requests, mut to_worker) = worker.into_split();
+    let target = TcpStream::connect(target).await.expect("cannot connect");
+    let (mut responses, mut to_replica) = target.into_split();
+    tokio::spawn(async move { tokio::io::copy(&mut responses, &mut to_worker).await });
+    let mut buffer = Vec::with_capacity(1 << 16);
+    while let Ok(1..) = requests.read_buf(&mut buffer).await {
+        let job = submit(&replica, spec("dump"), 0).await;
+        let answer = replica.propose(Command::Cancel { job }).await;
+        answer.expect("the cluster is unavailable").expect("the command was refused");
+        if to_replica.write_all(&buffer).await.is_err() {
+            return;
+        }
+        buffer.clear();
+    }
+}
+
+async fn keep_one_job(replica: &Replica) {
+    let change = SettingsChange {
+        job_history_compaction_enabled: Change::To(true),
+        job_history_to_keep: Change::To(Some(1)),
+        ..SettingsChange::default()
+    };
+    let answer = replica.propose(Command::PutSettings(change)).await;
+    answer.expect("the cluster is unavailable").expect("the command was refused");
 }
 
 /// Declares the action `dump`, which names the secret `db`.
