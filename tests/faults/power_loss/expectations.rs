@@ -108,7 +108,7 @@ fn resubmit(cluster: &Cluster, accepted: &Accepted, via: usize) -> String {
     response.json()["id"].as_str().expect("no ID").to_owned()
 }
 
-/// A worker that registered at a low feature level reports its labels a moment after the level has risen.
+/// A claim that was sent at a low feature level can commit after the level has risen, and before the worker's labels.
 fn wait_for_host_labels(cluster: &Cluster) {
     wait_for("the labels of all workers", || {
         let answer = cluster.get_with_retry(0, "/api/v0/workers");

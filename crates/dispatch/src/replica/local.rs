@@ -15,6 +15,7 @@ use stint_worker_api::{
 };
 use tokio::sync::Semaphore;
 
+use super::sessions::lacks_labels;
 use super::{SessionHandle, compaction, downgrade, failed, queries};
 use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX};
 
@@ -32,6 +33,14 @@ impl Local {
     fn replica(&self) -> &Replica {
         &self.session.hub().replica
     }
+
+    /// Returns whether this is a claim that would be matched against labels that the worker has yet to send. The
+    /// dispatcher makes no offer then, but a claim that accompanies results needs none.
+    fn is_early_claim(&self, command: &Command) -> bool {
+        let is_early =
+            |state: &State| state.worker(self.me()).is_some_and(|it| lacks_labels(state, it));
+        matches!(command, Command::Claim { .. }) && self.replica().with_state(is_early)
+    }
 }
 
 impl ClusterClient for Local {
@@ -40,6 +49,9 @@ impl ClusterClient for Local {
     }
 
     fn propose(&self, mut command: Command) -> Call<'_, Result<Reply, Refusal>> {
+        if self.is_early_claim(&command) {
+            return Box::pin(async { Ok(Ok(Reply::Claimed { count: 0 })) });
+        }
         let level = self.replica().with_state(State::level);
         downgrade::strip_newer_fields(level, &mut command);
         if level < Level::FIFTH {

@@ -158,8 +158,8 @@ impl Sessions {
         let is_ready = |session: SessionId| {
             let both = self.listeners.get(&session).zip(state.worker(session.worker));
             both.is_some_and(|(listener, worker)| {
-                let has_labels = worker.profile.is_some() || state.level() < Level::FIFTH;
-                has_labels && worker.runs.values().all(|lease| *lease <= listener.last_notified)
+                !lacks_labels(state, worker)
+                    && worker.runs.values().all(|lease| *lease <= listener.last_notified)
             })
         };
         for (session, offer) in self.queue.offer(state, now, is_ready) {
@@ -249,6 +249,11 @@ fn worker_state(worker: &Worker, time: Timestamp) -> Update {
     let stops_in =
         stops_at.map(|at| Duration::from_millis(at.as_ms().saturating_sub(time.as_ms())));
     Update::WorkerState(WorkerState { epoch: worker.epoch, status: worker.status, stops_in })
+}
+
+/// Returns whether the worker registered before the log could hold its labels, and has not sent them since.
+pub(super) fn lacks_labels(state: &State, worker: &Worker) -> bool {
+    worker.profile.is_none() && state.level() >= Level::FIFTH
 }
 
 /// Returns whether the worker's offer may have been downgraded for a lower level. An older worker ignores the

@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use stint_core::{JobSpec, Status};
+use stint_core::{
+    ActionOffer, CapacityMap, Command, Epoch, Incarnation, JobId, JobSpec, Level, NewJob, Offer,
+    Placement, Previous, Profile, Registration, Reply, Span, State, Status,
+};
 use stint_worker::Worker;
 use stint_worker_api::Update;
 use tokio::sync::{mpsc, watch};
 
-use crate::harness::{TestCluster, capacity, finished, spec, stop, submit};
+use crate::harness::{TestCluster, capacity, eventually, finished, spec, stop, submit};
 
 /// Runs queued jobs of a script one at a time, and returns how many offers the worker received.
 async fn offers_for(jobs: usize, script: &str) -> usize {
@@ -56,4 +59,52 @@ async fn short_jobs_of_a_backlog_need_no_offer() {
 async fn each_long_job_of_a_backlog_is_offered() {
     let offers = offers_for(3, "sleep 1.1").await;
     assert!(offers >= 3, "{offers} offers");
+}
+
+/// A worker that registered below feature level 5 sends its labels after the level has risen. A claim that accompanies
+/// its results can come first.
+#[tokio::test]
+async fn a_worker_claims_nothing_until_the_cluster_has_its_labels() {
+    let TestCluster { replica, node: _node } = TestCluster::new().await;
+    let stores_labels =
+        || async { (replica.with_state(State::level) >= Level::FIFTH).then_some(()) };
+    eventually("the required feature level", stores_labels).await;
+    let link = stint_dispatch::Dispatcher::start(replica.clone()).link();
+    let propose = async |command| link.cluster.propose(command).await.unwrap().unwrap();
+    let (worker, epoch) = (replica.id(), Epoch(1));
+    let actions = || [("step".into(), ActionOffer::default())].into();
+    propose(Command::Register(Registration {
+        previous: Previous::default(),
+        worker,
+        incarnation: Incarnation(1),
+        capacity: CapacityMap::default(),
+        actions: actions(),
+        ttl: Span::from_ms(300_000),
+        profile: None,
+    }))
+    .await;
+    propose(Command::Confirm { worker, epoch }).await;
+    let mut elsewhere =
+        NewJob::new(JobId::from_bytes([9; 16]), replica.with_state(State::sequence), spec("step"));
+    let selector = Some("zone != eu".parse().unwrap());
+    elsewhere.policy.placement = Some(Arc::new(Placement { selector, ..Placement::default() }));
+    replica.propose(Command::Submit(elsewhere)).await.unwrap().unwrap();
+    let anywhere = submit(&replica, spec("step"), 0).await;
+    let claim = || Command::Claim { worker, epoch, max: 2 };
+
+    assert_eq!(propose(claim()).await, Reply::Claimed { count: 0 });
+
+    let labels = [("zone".into(), "eu".into())].into();
+    propose(Command::Offer(Box::new(Offer {
+        worker,
+        epoch,
+        number: 1,
+        capacity: CapacityMap::default(),
+        actions: actions(),
+        declared: None,
+        profile: Some(Arc::new(Profile { labels, runs_max: 8, place: 1, ..Profile::default() })),
+    })))
+    .await;
+    assert_eq!(propose(claim()).await, Reply::Claimed { count: 1 });
+    assert_eq!(replica.job(anywhere).await.unwrap().unwrap().status, Status::Running);
 }
