@@ -78,6 +78,8 @@ impl CompactionRun {
                 tail_steps += 1;
                 tail_time += start.elapsed() + pause;
                 if tail_steps >= COMPACTION_TAIL_STEPS && tail_time >= COMPACTION_TAIL_TIME {
+                    let text = "jobs keep finishing, so the next compaction removes the rest";
+                    self.write_line(text.to_owned()).await?;
                     break;
                 }
             }
