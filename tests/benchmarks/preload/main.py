@@ -23,7 +23,7 @@ import celery_tasks
 import stint_jobs
 
 EMPTY_CALLS = 50
-START_SECONDS_MAX = 3
+START_IMPORTS_MAX = 8
 JOB_MIB_MAX = 10
 EMPTY_IMPORTS_MAX = 2
 TIMEOUT = 180
@@ -68,7 +68,7 @@ def main() -> int:
     with redis():
         measure("Celery, prefork", on_celery, args.jobs)
     targets = {
-        f"all running within {START_SECONDS_MAX} s of one import": burst.seconds <= one_import + START_SECONDS_MAX,
+        f"all running in less than {START_IMPORTS_MAX} imports": burst.seconds < START_IMPORTS_MAX * one_import,
         f"under {JOB_MIB_MAX} MiB each": burst.job_mib < JOB_MIB_MAX,
         f"empty calls in less than {EMPTY_IMPORTS_MAX} imports": empty < EMPTY_IMPORTS_MAX * one_import,
     }
