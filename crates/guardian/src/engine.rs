@@ -36,10 +36,37 @@ pub fn send_request(socket: &Path, request: &str) -> io::Result<(u16, String)> {
     let head = format!("{request} HTTP/1.0\r\nHost: engine\r\nContent-Length: 0\r\n\r\n");
     stream.write_all(head.as_bytes())?;
     let mut response = Vec::new();
-    stream.take(ENGINE_QUICK_BYTES_MAX).read_to_end(&mut response)?;
+    stream.take(ENGINE_QUICK_BYTES_MAX).read_to_end(&mut response).map_err(name_timeout)?;
     let response = String::from_utf8_lossy(&response);
     let read = response.split_once("\r\n\r\n").and_then(|(head, body)| {
         Some((head.split(' ').nth(1)?.parse().ok()?, body.trim().to_owned()))
     });
     read.ok_or_else(|| io::Error::other("the response is not HTTP"))
+}
+
+/// Replaces the "Resource temporarily unavailable" with which a socket reports a read timeout.
+fn name_timeout(error: io::Error) -> io::Error {
+    if error.kind() != io::ErrorKind::WouldBlock {
+        return error;
+    }
+    let seconds = ENGINE_QUICK_TIMEOUT.as_secs();
+    io::Error::new(io::ErrorKind::TimedOut, format!("no response within {seconds} s"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn a_silent_engine_is_reported_as_a_timeout() {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("engine.sock");
+        let _silent = UnixListener::bind(&socket).unwrap();
+
+        let error = send_request(&socket, "GET /_ping").unwrap_err();
+
+        assert_eq!(error.to_string(), "no response within 10 s");
+    }
 }
