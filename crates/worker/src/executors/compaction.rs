@@ -78,7 +78,7 @@ impl CompactionRun {
                 tail_steps += 1;
                 tail_time += start.elapsed() + pause;
                 if tail_steps >= COMPACTION_TAIL_STEPS && tail_time >= COMPACTION_TAIL_TIME {
-                    let text = "jobs keep finishing, so the next compaction removes the rest";
+                    let text = "stopping early: the next compaction removes any jobs that are left";
                     self.write_line(text.to_owned()).await?;
                     break;
                 }

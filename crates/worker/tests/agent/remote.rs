@@ -317,7 +317,7 @@ async fn a_compaction_ends_although_jobs_keep_finishing() {
     let compaction = finished(&replica, compaction).await;
     assert_eq!(attempt_end(&compaction), AttemptEnd::Exited(0));
     let output = output_lines(&replica, &compaction).await.join("; ");
-    assert!(output.contains("the next compaction removes the rest"), "{output}");
+    assert!(output.contains("the next compaction removes any jobs that are left"), "{output}");
 }
 
 /// Forwards a worker's connection, and submits and cancels a job before it passes on anything that the worker sends.
