@@ -1,7 +1,10 @@
 """Supplies valid values that the request generator cannot derive from the schema."""
 
+from urllib.parse import parse_qs, urlsplit
+
 import schemathesis
 from schemathesis.core.failures import AcceptedNegativeData
+from schemathesis.core.parameters import ParameterLocation
 
 # An action that every replica has and that finishes at once.
 ACTION = "noop"
@@ -25,6 +28,9 @@ TEXTS = {
 
 # POST /jobs ignores a value of the wrong type in these fields, because releases did.
 LENIENT = {"delay", "only", "traceparent", "tracestate", "uniqueUntil"}
+
+BOOLEANS = dict.fromkeys(["1", "t", "T", "true", "TRUE", "True"], True)
+BOOLEANS |= dict.fromkeys(["0", "f", "F", "false", "FALSE", "False"], False)
 
 
 @schemathesis.hook
@@ -57,7 +63,30 @@ def before_call(context, case, kwargs):
 
 @schemathesis.hook
 def filter_failure(context, failure, case, response):
-    """Accepts lists and objects in queries: their items or keys arrive as plain text, and any parameter may be repeated."""
-    query = case.query or {}
-    has_list = "actions" in query or "crons" in query or any(isinstance(it, list | dict) for it in query.values())
-    return not (has_list and isinstance(failure, AcceptedNegativeData))
+    """Drops the report of an accepted invalid request if only its query was invalid, and was valid as sent.
+
+    A query has no types: the items of a list and the keys of an object arrive as a repeated parameter.
+    """
+    if not isinstance(failure, AcceptedNegativeData):
+        return True
+    invalid = {location for location in ParameterLocation if case.meta.is_negative_at(location)}
+    if all(header.name == "Authorization" for header in case.operation.headers):
+        invalid.discard(ParameterLocation.HEADER)  # an open cluster ignores a malformed token
+    return invalid != {ParameterLocation.QUERY} or not is_valid_query(case.operation.query, response.request.url)
+
+
+def is_valid_query(parameters, url):
+    sent = parse_qs(urlsplit(url).query, keep_blank_values=True)
+    values = {it.name: query_value(it.definition, sent[it.name]) for it in parameters if it.name in sent}
+    return parameters.get_strict_validator().is_valid({name: it for name, it in values.items() if it != ""})
+
+
+def query_value(definition, texts):
+    """Reads a parameter by the rules in docs/reference/api.md. Text that does not fit its type stays text."""
+    kind, first = definition["type"], texts[0]
+    if kind == "array":
+        items = texts if definition["collectionFormat"] == "multi" else ",".join(texts).split(",")
+        return [item for item in items if item]
+    if kind == "integer" and first.isascii() and first.isdigit():
+        return int(first)
+    return BOOLEANS.get(first, first) if kind == "boolean" else first
