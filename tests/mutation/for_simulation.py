@@ -164,8 +164,6 @@ BUGS = [
 
 # A seed that detects the bug, which is tried first. The search starts at 1.
 FIRST_SEEDS: dict[str, int] = {
-    "a stale lease is accepted": 8,
-    "a result is accepted from any worker and lease": 8,
     "an append is acknowledged before it is synced": 4,
     "a vote is not persisted": 2,
     "a restart reads the checkpoint index one too low": 2,
@@ -173,5 +171,6 @@ FIRST_SEEDS: dict[str, int] = {
     "a read skips the read index": 2,
     "a read does not wait for the read index to be applied": 3,
     "a skewed leader clock sets the log time": 9,
-    "a backfill ignores finished ticks": 5,
+    "a backfill ignores finished ticks": 4,
+    "a worker keeps running after its lease expires": 10,
 }

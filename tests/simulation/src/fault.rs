@@ -180,7 +180,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 57] = [
+pub(crate) const KINDS: [&str; 58] = [
     "power cut",
     "kill",
     "cut",
@@ -208,6 +208,7 @@ pub(crate) const KINDS: [&str; 57] = [
     "remote worker half open",
     "remote worker held",
     "late proposal",
+    "result under an old lease",
     "disconnected run",
     "drain",
     "limits declared",

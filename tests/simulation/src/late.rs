@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{Command, State};
+use stint_core::{Command, Exit, ExitCause, Finished, State};
 use stint_test_rng::Rng;
 
 use crate::trace::{Trace, now};
@@ -40,7 +40,11 @@ pub(crate) async fn propose(replica: Replica, trace: Trace) {
             let commands = &trace.observations().repeatable;
             pick(&mut rng, commands.rchunks(RECENT).next().unwrap_or_default())
         };
-        if let Some(command) = command {
+        let result = pick(&mut rng, &replica.with_state(overtaken_results));
+        if result.is_some() {
+            trace.count("result under an old lease");
+        }
+        for command in result.into_iter().chain(command) {
             trace.count("late proposal");
             trace.log(now(), "FAULT", &format!("late: {:.200}", format!("{command:?}")));
             // The sender no longer waits for the answer.
@@ -57,6 +61,29 @@ fn overtaken_expiries(state: &State) -> Vec<Command> {
         Some(Command::Expire { worker: worker.id, epoch: worker.epoch, renewal })
     });
     expiries.collect()
+}
+
+/// Returns a success for each earlier attempt of a running job. Each comes in the attempt's epoch, and in its worker's
+/// current epoch, where only the lease shows that it is stale.
+fn overtaken_results(state: &State) -> Vec<Command> {
+    let mut results = Vec::new();
+    for job in state.jobs().filter(|job| job.running_attempt().is_some()) {
+        for attempt in job.extra().attempts.iter().filter(|attempt| attempt.end.is_some()) {
+            let run = Finished {
+                job: job.id,
+                lease: attempt.lease,
+                exit: Exit { cause: ExitCause::Own, code: 0, signal: None },
+                result: None,
+                usage: None,
+                output: None,
+            };
+            let worker = attempt.worker;
+            let epochs = state.worker(worker).map(|it| it.epoch).into_iter().chain([attempt.epoch]);
+            let finish = |epoch| Command::Finish { worker, epoch, runs: vec![run.clone()] };
+            results.extend(epochs.map(finish));
+        }
+    }
+    results
 }
 
 fn pick(rng: &mut Rng, commands: &[Command]) -> Option<Command> {
