@@ -150,7 +150,8 @@ impl Keyring {
         Ok(Self { signing: next.id(), generations: vec![next] })
     }
 
-    pub(crate) fn peer_authorities(&self) -> String {
+    /// Returns the public certificates of the authorities between replicas, in PEM, oldest first.
+    pub fn peer_authorities(&self) -> String {
         self.generations.iter().map(|one| &*one.peers.certificate).collect()
     }
 

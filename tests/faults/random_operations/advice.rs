@@ -50,6 +50,16 @@ impl Operator {
         self.join(host);
     }
 
+    /// Discards a join that cannot be resumed, as its error says.
+    pub(super) fn discard_join(&mut self, host: usize, error: &str) {
+        self.note(&format!("  as advised, discarding the join of host {host}"));
+        if let Some(id) = error.split('`').find_map(|it| it.strip_prefix("stint cluster remove ")) {
+            self.run(&["cluster", "remove", id]);
+        }
+        fs::remove_dir_all(self.site.path(host, "data")).expect("I/O error");
+        fs::remove_file(self.site.path(host, "stint.toml.setup")).expect("I/O error");
+    }
+
     fn correct_skew(&mut self) {
         let skewed = self.members.iter().find(|(_, member)| member.skew != 0);
         if let Some(host) = skewed.map(|(host, _)| *host) {

@@ -95,9 +95,14 @@ impl Operator {
 
     pub(super) fn join(&mut self, host: usize) {
         self.prepare_host(host);
-        let invitation = self.run(&["cluster", "invite"]);
+        let mut invitation = self.run(&["cluster", "invite"]);
         self.until("the replica to join", |operator| {
-            output(operator.site.set_up(host, &["cluster", "join", invitation.trim()]))
+            let joined = operator.site.set_up(host, &["cluster", "join", invitation.trim()]);
+            if joined.err.contains("join with a new invitation") {
+                operator.discard_join(host, &joined.err);
+                invitation = operator.run(&["cluster", "invite"]);
+            }
+            output(joined)
         });
         self.start_member(host);
         self.wait_until_serving(host);

@@ -4,6 +4,8 @@ use std::fs;
 use std::net::TcpListener;
 use std::process::Command;
 
+use serde_json::{Value, json};
+
 use super::site::{Site, finish};
 use crate::support::wait_for;
 
@@ -151,7 +153,58 @@ fn roll_back_to_being_alone(meanwhile: fn(&Site)) {
     site.run_job();
 }
 
+#[test]
+fn a_join_resumes_after_the_signing_authority_changed() {
+    let mut site = Site::on_loopback();
+    let invitation = site.start_cluster(1, &[]).replicas.remove(0);
+    site.interrupt_join(1, &invitation);
+    site.admin(&["cluster", "rotate-authority"]).succeeds();
+    // A member can take this step of a rotation between a new replica's request and its commit.
+    site.kill(0);
+    let mut keyring: Value = serde_json::from_str(&site.read(0, "data/authority.json")).unwrap();
+    let certificate = &keyring["generations"][1]["peers"]["certificate"];
+    keyring["signing"] = json!({ "number": 2, "certificate": certificate });
+    fs::write(site.path(0, "data/authority.json"), keyring.to_string()).unwrap();
+    site.serve(0);
+    site.wait_until_ready(0);
+
+    site.set_up(1, &["cluster", "join", &invitation]).succeeds();
+
+    site.serve(1);
+    site.wait_for_voters(2);
+    site.wait_for_rotation(&[0, 1]);
+}
+
+#[test]
+fn a_join_that_missed_a_rotation_names_the_remedy() {
+    let mut site = Site::on_loopback();
+    let invitation = site.start_cluster(1, &[]).replicas.remove(0);
+    site.interrupt_join(1, &invitation);
+    let progress: Value = serde_json::from_str(&site.read(1, "stint.toml.setup")).unwrap();
+    site.admin(&["cluster", "remove", progress["replica"].as_str().unwrap()]).succeeds();
+    site.wait_for_rotation(&[0]);
+
+    let failed = site.set_up(1, &["cluster", "join", &invitation]);
+
+    let (data, progress) = (site.path(1, "data"), site.path(1, "stint.toml.setup"));
+    let remedy = format!("; empty {data}, delete {progress}, and join with a new invitation");
+    assert!(failed.code == Some(1) && failed.err.contains(&remedy), "{failed:?}");
+    fs::remove_dir_all(data).unwrap();
+    fs::remove_file(progress).unwrap();
+    site.add(1);
+    site.wait_for_voters(2);
+}
+
 impl Site {
+    /// Makes a join fail at its last step, after it has used the invitation.
+    fn interrupt_join(&self, host: usize, invitation: &str) {
+        let obstacle = self.path(host, "stint.new");
+        fs::create_dir_all(&obstacle).expect("I/O error");
+        let failed = self.set_up(host, &["cluster", "join", invitation]);
+        assert!(failed.err.contains("stint.toml: cannot be written"), "{failed:?}");
+        fs::remove_dir(obstacle).expect("I/O error");
+    }
+
     fn add(&mut self, host: usize) {
         let invitation = self.admin(&["cluster", "invite"]).succeeds().out;
         self.set_up(host, &["cluster", "join", invitation.trim()]).succeeds();

@@ -50,9 +50,10 @@ pub struct Application {
 /// The cluster's answer to an [`Application`].
 #[derive(Debug)]
 pub struct Enrolled {
-    /// The certificate for joining and the peer authorities, in PEM. `None` if this replica has already
-    /// redeemed the invitation.
-    pub certificates: Option<(String, String)>,
+    /// The new replica's certificate, in PEM. `None` if it has already used the invitation.
+    pub certificate: Option<String>,
+    /// The authorities between replicas, in PEM. Older releases send them only with a certificate.
+    pub authorities: String,
     /// The ID and peer address of each member.
     pub peers: Vec<(u64, String)>,
     /// The lifetime of the answering replica's certificates.
@@ -136,7 +137,8 @@ impl Discovered {
         };
         let is_signed = !answer.certificate.is_empty();
         Ok(Enrolled {
-            certificates: is_signed.then_some((answer.certificate, answer.authorities)),
+            certificate: is_signed.then_some(answer.certificate),
+            authorities: answer.authorities,
             peers: answer.peers.into_iter().collect(),
             lifetime: Duration::from_millis(answer.lifetime_ms),
         })

@@ -46,6 +46,7 @@ pub(super) async fn enroll(
     };
     // A used invitation must not yield a member's certificate. An interrupted join has kept its own.
     if is_redeemed {
+        response.authorities = managed.keyring().peer_authorities();
         return Ok(response);
     }
     if response.peers.contains_key(&id.get())

@@ -46,31 +46,33 @@ pub(super) fn run(
     let listeners = host::check(host, &config, &progress)?;
     let applicant = progress.applicant.clone().map_or_else(Applicant::generate, Ok)?;
     let enrolled = block_on(enroll(invitation, authority, &config, &applicant))??;
-    if enrolled.certificates.is_some() {
+    if let Some(certificate) = &enrolled.certificate {
         check_probes_arrived(&config, &listeners)?;
+        progress.certificates = Some((certificate.clone(), enrolled.authorities.clone()));
     }
     if enrolled.lifetime != CERTIFICATE_LIFETIME {
         generated.put("tls", "certificate_lifetime", format!("{}s", enrolled.lifetime.as_secs()));
         generated.apply(&host.set);
     }
-    progress.certificates = enrolled.certificates.or(progress.certificates);
     let Some((certificate, authorities)) = &progress.certificates else {
         bail!(Usage(
             "the invitation has been used; make a new one with: stint cluster invite".to_owned()
         ));
     };
+    let remedy = start_over_advice(host, &config, &enrolled);
+    let authorities = merge_authorities(authorities, &enrolled.authorities).with_context(|| {
+        format!("cannot resume the join, because the cluster has rotated its authority; {remedy}")
+    })?;
     let me = PeerName { replica: config.id.get(), cluster: config.cluster };
     let peers = enrolled.peers.into_iter().filter(|(id, _)| *id != me.replica);
+    let peer_tls = applicant.peers(me, certificate, &authorities);
     let joining = JoinConfig {
         id: config.id,
         cluster: config.cluster,
         member: config.member.clone(),
         secret: invitation.secret.reveal(),
         peers: peers.filter_map(|(id, address)| Some((WorkerId::new(id)?, address))).collect(),
-        peer_tls: Some(applicant.peers(me, certificate, authorities).with_context(|| {
-            format!("cannot continue; run `stint cluster remove {}`, then empty the data directory and remove {}",
-                config.id, host::progress_file(host).display())
-        })?),
+        peer_tls: Some(peer_tls.with_context(|| format!("cannot continue; {remedy}"))?),
     };
     progress.applicant = Some(applicant);
 
@@ -87,6 +89,26 @@ pub(super) fn run(
     ));
     print::note(&super::login::advice(&host.config, &config));
     Ok(Exit::Done)
+}
+
+/// Adds the cluster's current peer authorities to those that came with this host's certificate. Returns `None` if the
+/// cluster has replaced all of those, and so rejects the certificate.
+fn merge_authorities(saved: &str, current: &str) -> Option<String> {
+    let (kept, added): (Vec<_>, Vec<_>) =
+        current.split_inclusive("-----END CERTIFICATE-----\n").partition(|one| saved.contains(one));
+    (current.is_empty() || !kept.is_empty()).then(|| saved.to_owned() + &added.concat())
+}
+
+/// Returns the steps that replace a join which cannot be resumed.
+fn start_over_advice(host: &Host, config: &Config, enrolled: &Enrolled) -> String {
+    let is_member = enrolled.peers.iter().any(|(id, _)| *id == config.id.get());
+    let removal = is_member.then(|| format!("run `stint cluster remove {}`, ", config.id));
+    format!(
+        "{}empty {}, delete {}, and join with a new invitation from `stint cluster invite`",
+        removal.unwrap_or_default(),
+        config.data_dir.display(),
+        host::progress_file(host).display()
+    )
 }
 
 /// Connects to the invitation's cluster, waiting for it to start, and checks this host's clock against it.
