@@ -1,4 +1,4 @@
-//! Links `src/system.c` into the simulator, where it overrides the C library's randomness and wall clock.
+//! Links `src/system.c` into the simulator, where it overrides the C library's randomness and clocks.
 
 fn main() {
     println!("cargo::rerun-if-changed=src/system.c");

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_settime};
@@ -242,9 +242,11 @@ fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, retention: LogRetention) -> V
     hosts.collect()
 }
 
-/// Sets the simulated wall clock for the whole process.
+/// Sets the simulated wall clock for the whole process, and stops the monotonic clock for this thread.
 pub(crate) fn set_clock(elapsed: Duration) -> io::Result<()> {
     let nanoseconds = i64::from(elapsed.subsec_nanos());
     let seconds = i64::try_from(EPOCH_MS / 1_000 + elapsed.as_secs()).unwrap_or(0);
-    Ok(clock_settime(ClockId::CLOCK_REALTIME, TimeSpec::new(seconds, nanoseconds))?)
+    clock_settime(ClockId::CLOCK_REALTIME, TimeSpec::new(seconds, nanoseconds))?;
+    assert!(Instant::now().elapsed().is_zero(), "real time must not reach the simulation");
+    Ok(())
 }

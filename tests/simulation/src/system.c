@@ -1,10 +1,11 @@
 /*
- * Replaces the two sources of nondeterminism in the operating system: random bytes and the wall
- * clock. These definitions override the C library's for all code in the program, including hash
+ * Replaces the two sources of nondeterminism in the operating system: random bytes and the
+ * clocks. These definitions override the C library's for all code in the program, including hash
  * maps, ID generation, and the random numbers of the runtime and of Raft.
  *
  * The seed comes from STINT_SIM_SEED. The wall clock changes only when clock_settime is called.
- * All other clocks are real.
+ * That call also stops the monotonic clock for its thread, which runs the simulation, because h2
+ * reads it without tokio. Other threads need the real one for their timed waits.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -17,6 +18,8 @@
 
 static atomic_ullong calls;
 static atomic_llong wall_ns = 1800000000000000000LL;
+static _Thread_local int is_stopped;
+static _Thread_local struct timespec stopped_at;
 
 /* splitmix64 */
 static uint64_t next_random(void) {
@@ -46,6 +49,10 @@ ssize_t getrandom(void *buffer, size_t length, unsigned int flags) {
 }
 
 int clock_gettime(clockid_t clock, struct timespec *now) {
+    if (clock == CLOCK_MONOTONIC && is_stopped) {
+        *now = stopped_at;
+        return 0;
+    }
     if (clock != CLOCK_REALTIME) {
         /* The C library needs no system call, which would take a fifth of a seed's time. */
         static int (*_Atomic real)(clockid_t, struct timespec *);
@@ -61,6 +68,8 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 
 int clock_settime(clockid_t clock, const struct timespec *now) {
     (void)clock;
+    if (!is_stopped)
+        is_stopped = clock_gettime(CLOCK_MONOTONIC, &stopped_at) == 0;
     atomic_store(&wall_ns, (long long)now->tv_sec * 1000000000LL + now->tv_nsec);
     return 0;
 }
