@@ -98,7 +98,7 @@ impl Operator {
         let mut invitation = self.run(&["cluster", "invite"]);
         self.until("the replica to join", |operator| {
             let joined = operator.site.set_up(host, &["cluster", "join", invitation.trim()]);
-            if joined.err.contains("join with a new invitation") {
+            if joined.err.contains("cannot resume the join") {
                 operator.discard_join(host, &joined.err);
                 invitation = operator.run(&["cluster", "invite"]);
             }
