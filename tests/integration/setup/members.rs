@@ -158,15 +158,8 @@ fn a_join_resumes_after_the_signing_authority_changed() {
     let mut site = Site::on_loopback();
     let invitation = site.start_cluster(1, &[]).replicas.remove(0);
     site.interrupt_join(1, &invitation);
-    site.admin(&["cluster", "rotate-authority"]).succeeds();
     // A member can take this step of a rotation between a new replica's request and its commit.
-    site.kill(0);
-    let mut keyring: Value = serde_json::from_str(&site.read(0, "data/authority.json")).unwrap();
-    let certificate = &keyring["generations"][1]["peers"]["certificate"];
-    keyring["signing"] = json!({ "number": 2, "certificate": certificate });
-    fs::write(site.path(0, "data/authority.json"), keyring.to_string()).unwrap();
-    site.serve(0);
-    site.wait_until_ready(0);
+    site.force_rotation(&[0, 1]);
 
     site.set_up(1, &["cluster", "join", &invitation]).succeeds();
 
@@ -179,9 +172,8 @@ fn a_join_resumes_after_the_signing_authority_changed() {
 fn a_join_that_missed_a_rotation_names_the_remedy() {
     let mut site = Site::on_loopback();
     let invitation = site.start_cluster(1, &[]).replicas.remove(0);
-    site.interrupt_join(1, &invitation);
-    let progress: Value = serde_json::from_str(&site.read(1, "stint.toml.setup")).unwrap();
-    site.admin(&["cluster", "remove", progress["replica"].as_str().unwrap()]).succeeds();
+    let id = site.interrupt_join(1, &invitation);
+    site.admin(&["cluster", "remove", &id]).succeeds();
     site.wait_for_rotation(&[0]);
 
     let failed = site.set_up(1, &["cluster", "join", &invitation]);
@@ -195,14 +187,54 @@ fn a_join_that_missed_a_rotation_names_the_remedy() {
     site.wait_for_voters(2);
 }
 
+#[test]
+fn a_member_that_cannot_resume_its_join_is_replaced() {
+    let mut site = Site::on_loopback();
+    let invitation = site.start_cluster(1, &[]).replicas.remove(0);
+    let id = site.interrupt_join(1, &invitation);
+    site.force_rotation(&[1]);
+
+    let failed = site.set_up(1, &["cluster", "join", &invitation]);
+
+    let remedy = format!("rotated its authority; run `stint cluster remove {id}`, empty ");
+    assert!(failed.code == Some(1) && failed.err.contains(&remedy), "{failed:?}");
+    site.admin(&["cluster", "remove", &id]).succeeds();
+    site.wait_for_rotation(&[0]);
+    fs::remove_dir_all(site.path(1, "data")).unwrap();
+    fs::remove_file(site.path(1, "stint.toml.setup")).unwrap();
+    site.add(1);
+    site.wait_for_voters(2);
+}
+
 impl Site {
-    /// Makes a join fail at its last step, after it has used the invitation.
-    fn interrupt_join(&self, host: usize, invitation: &str) {
+    /// Makes host 0 sign with a new authority, without waiting for the other members. It then trusts only the
+    /// authorities in `trusted`, where 0 is the old one and 1 the new one.
+    fn force_rotation(&mut self, trusted: &[usize]) {
+        self.admin(&["cluster", "rotate-authority"]).succeeds();
+        self.kill(0);
+        let mut keyring = self.read_json(0, "data/authority.json");
+        let generations = keyring["generations"].take();
+        let certificate = &generations[1]["peers"]["certificate"];
+        keyring["signing"] = json!({ "number": 2, "certificate": certificate });
+        keyring["generations"] = trusted.iter().map(|index| generations[index].clone()).collect();
+        fs::write(self.path(0, "data/authority.json"), keyring.to_string()).expect("I/O error");
+        self.serve(0);
+        self.wait_until_ready(0);
+    }
+
+    fn read_json(&self, host: usize, name: &str) -> Value {
+        serde_json::from_str(&self.read(host, name)).expect("stint writes this file as JSON")
+    }
+
+    /// Makes a join fail at its last step, after it has used the invitation. Returns the new replica's id.
+    fn interrupt_join(&self, host: usize, invitation: &str) -> String {
         let obstacle = self.path(host, "stint.new");
         fs::create_dir_all(&obstacle).expect("I/O error");
         let failed = self.set_up(host, &["cluster", "join", invitation]);
         assert!(failed.err.contains("stint.toml: cannot be written"), "{failed:?}");
         fs::remove_dir(obstacle).expect("I/O error");
+        let progress = self.read_json(host, "stint.toml.setup");
+        progress["replica"].as_str().expect("a join saves its id first").to_owned()
     }
 
     fn add(&mut self, host: usize) {
