@@ -68,6 +68,11 @@ fn missed_ticks_cancel_each_replaced_run_once() {
 }
 
 #[test]
+fn jobs_of_a_worker_revoked_before_it_confirms_finish() {
+    search([1_798_783_948_014].into_iter(), Level::NEWEST);
+}
+
+#[test]
 fn large_inputs_stay_within_all_limits() {
     // In the last seeds, one entry causes thousands of notifications with many parameters.
     search([7, 8, 17, 18, 19, 27, 1_798_505_660_059, 1_798_509_863_269].into_iter(), Level::NEWEST);

@@ -36,6 +36,7 @@ impl Generator<'_> {
             let ended = self.cluster.ended.len();
             self.serve();
             if self.cluster.ended.len() == ended {
+                self.expire_revoked();
                 self.cancel_stuck();
             }
         }
@@ -66,6 +67,17 @@ impl Generator<'_> {
         self.end_waits();
         for _ in 0..self.state().jobs().filter(|job| job.awaits_approval()).count().min(20) {
             self.decide();
+        }
+    }
+
+    /// Expires the workers that were revoked before they confirmed, as the leader would. Their earlier jobs wait for that.
+    fn expire_revoked(&mut self) {
+        let revoked = self.state().workers().filter(|worker| {
+            worker.is_revoked() && worker.status == WorkerStatus::Running && !worker.is_confirmed
+        });
+        let leases: Vec<_> = revoked.map(|it| (it.id, it.epoch, it.renewal)).collect();
+        for (worker, epoch, renewal) in leases {
+            self.propose(Command::Expire { worker, epoch, renewal });
         }
     }
 

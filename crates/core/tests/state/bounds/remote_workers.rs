@@ -81,6 +81,24 @@ fn a_revoked_worker_keeps_jobs_until_its_lease_expires() {
 }
 
 #[test]
+fn expiry_frees_the_jobs_of_a_revoked_unconfirmed_worker() {
+    let mut cluster = Cluster::fleet(&["", ""]);
+    cluster.submit(new_job(1));
+    cluster.claim_for(1, 1);
+    cluster.ok(cluster.expiry(1));
+    cluster.ok(Command::Register(cluster.registration_of(1, "", 1)));
+    cluster.ok(revoke(1));
+    let confirm = Command::Confirm { worker: worker(1), epoch: Epoch(2) };
+    assert_eq!(cluster.apply(confirm).reply, Err(Revoked(worker(1)).into()));
+    assert_eq!(cluster.claim_for(2, 1), []);
+
+    cluster.ok(cluster.expiry(1));
+
+    assert_eq!(cluster.claim_for(2, 1), [job(1)]);
+    cluster.check();
+}
+
+#[test]
 fn a_copied_identity_waits_for_the_original_lease() {
     let mut cluster = Cluster::fleet(&[""]);
     cluster.boot(1, "");
