@@ -1,7 +1,9 @@
 //! Job placement with `where` and `prefer`.
 
 use stint_core::Prefer::{Pack, Same, Spread};
-use stint_core::{ActionLimits, Command, Event, Overlap, PerKey, Refusal, Rule, Selector, limits};
+use stint_core::{
+    ActionLimits, Command, Event, Level, Overlap, PerKey, Refusal, Rule, Selector, limits,
+};
 use stint_test_rng::Rng;
 
 use super::cluster::{ACTION, Cluster, job, new_job, number, worker};
@@ -52,6 +54,18 @@ fn a_job_must_match_its_own_and_its_action_selector() {
     assert!(cluster.why(job(1)).ends_with("matches where: tape || ssd"));
     cluster.place_action("zone", None);
     assert_eq!(cluster.claim_for(2, 3), [job(1)]);
+}
+
+/// The worker registered and sent its claim before the level rose, so its labels come later. Level 6 is frozen.
+#[test]
+fn no_selector_matches_before_a_worker_sends_its_labels() {
+    for (level, claimed) in [(Level::SIXTH, vec![job(1), job(2)]), (Level::SEVENTH, vec![job(2)])] {
+        let mut cluster = Cluster::with_worker(&[]);
+        cluster.ok(Command::RaiseLevel { to: level });
+        cluster.submit(placed(1, "zone != eu", None));
+        cluster.submit(new_job(2));
+        assert_eq!(cluster.claim_for(1, 2), claimed, "at level {level}");
+    }
 }
 
 #[test]
