@@ -5,7 +5,7 @@
 #![expect(clippy::print_stdout, reason = "the trace is printed when a single seed is requested")]
 
 use std::collections::{BTreeSet, VecDeque};
-use std::io::Read as _;
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -149,6 +149,10 @@ fn promises_hold_in_reproducible_simulations() {
                 while let Some(seed) = next(&queue) {
                     let SeedResult { passed, output } = simulate(seed, flags);
                     let output = String::from_utf8_lossy(&output).into_owned();
+                    if !passed {
+                        // A long run takes an hour, and the harness holds back what `eprintln!` prints until then.
+                        writeln!(io::stderr(), "seed {seed} failed").unwrap();
+                    }
                     let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
                     results.push((seed, passed, output));
                 }
