@@ -51,6 +51,11 @@ pub enum Error {
     /// A stored secret cannot be decrypted, and a retry will not change that.
     #[error("{0}")]
     SecretUnreadable(String),
+    /// Only a member that does not answer may have the key of the stored secrets. A retry can succeed.
+    #[error(
+        "no reachable replica has the key of the stored secrets; start or remove replica {0:012x}"
+    )]
+    SecretKeyUnreachable(u64),
     /// The command needs a feature level that the cluster has not reached. Nothing was proposed.
     #[error(
         "this needs feature level {needs}, but the cluster has {has}; the level rises automatically once \

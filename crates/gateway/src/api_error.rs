@@ -266,7 +266,9 @@ impl From<Error> for ApiError {
             | Error::TooOld { .. }
             | Error::Removed(_) => Self::NoLeader(message),
             Error::NoSuchMember(id) => Self::NoSuchMember(id.to_string()),
-            Error::MembershipRefused(_) | Error::SecretUnreadable(_) => Self::Conflict(message),
+            Error::MembershipRefused(_)
+            | Error::SecretUnreadable(_)
+            | Error::SecretKeyUnreachable(_) => Self::Conflict(message),
             Error::Unknown(_) => Self::OutcomeUnknown(message),
             Error::Compacted { oldest, .. } => Self::Compacted { oldest, why: message },
             Error::DiskFull(_) => Self::InsufficientStorage(message),

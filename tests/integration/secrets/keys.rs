@@ -66,6 +66,55 @@ fn a_lost_key_is_given_up_only_on_request() {
     assert_is_lost_until_set(&cluster);
 }
 
+/// Starts a job that needs a secret, while only the stopped third replica has the key.
+fn job_with_unreachable_key() -> (Cluster, String) {
+    let mut cluster = start(&Options { replicas: 3, ..options() });
+    set(&cluster, "", "db", VALUE);
+    cluster.apply(SHOW);
+    (0..3).for_each(|i| drop(wait_for_one_key(&cluster, i)));
+    (0..3).rev().for_each(|i| assert_eq!(cluster.stop(i), Some(0)));
+    for i in 0..2 {
+        fs::remove_file(cluster.replicas[i].data_dir.join("secret-keys")).expect("I/O error");
+        cluster.spawn(i);
+    }
+    (0..2).for_each(|i| cluster.wait_until_ready(i));
+    let id = submit(&cluster, "show");
+    wait_for("the job to be claimed", || {
+        let job = cluster.job(0, &id);
+        if job["status"] == "waiting" { Err(job) } else { Ok(()) }
+    });
+    let advice = format!("start or remove replica {}", cluster.replicas[2].id);
+    wait_for("the status to name the replica", || {
+        let status = cluster.stint(&["cluster", "status"]);
+        if status.out.contains(&advice) { Ok(()) } else { Err(status) }
+    });
+    cluster.post_until(0, "/api/v0/secrets", r#"{"name": "other", "value": "text"}"#, 409);
+    let job = cluster.job(0, &id);
+    assert_eq!(job["status"], "running", "{job}");
+    (cluster, id)
+}
+
+#[test]
+fn a_job_waits_for_the_replica_that_has_the_key() {
+    let (mut cluster, job) = job_with_unreachable_key();
+    cluster.spawn(2);
+    assert_shows(&cluster, &job, VALUE);
+}
+
+#[test]
+fn a_job_fails_once_the_last_holder_of_the_key_is_removed() {
+    let (cluster, job) = job_with_unreachable_key();
+    cluster.remove_with_retry(0, 2);
+    super::wait_for_finish(&cluster, &job).assert_failed("no replica has the key");
+}
+
+#[test]
+fn a_job_that_waits_for_the_key_can_be_canceled() {
+    let (cluster, job) = job_with_unreachable_key();
+    cluster.stint_with_retry(&["job", "cancel", &job]);
+    cluster.wait_for_status(0, &job, "cancel");
+}
+
 /// Makes a backup of a cluster with one secret, and saves its recovery key as `key` beside it.
 fn backed_up() -> Cluster {
     let cluster = start(&options());

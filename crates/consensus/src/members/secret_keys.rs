@@ -33,17 +33,16 @@ pub(crate) enum Search {
 
 impl Search {
     pub(crate) fn key(self) -> Result<Key, Error> {
-        let why = match self {
-            Self::Found(key) => return Ok(key),
-            Self::Lost => "no replica has the key of the stored secrets; put the file `secret-keys` back into a \
-                replica's data directory and restart it, or give up their values with \
-                `stint secret rotate-key --discard-lost`"
-                .to_owned(),
-            Self::Unreachable(id) => format!(
-                "no reachable replica has the key of the stored secrets; start or remove replica {id:012x}"
-            ),
-        };
-        Err(Error::SecretUnreadable(why))
+        match self {
+            Self::Found(key) => Ok(key),
+            Self::Lost => Err(Error::SecretUnreadable(
+                "no replica has the key of the stored secrets; put the file `secret-keys` back into a \
+                 replica's data directory and restart it, or give up their values with \
+                 `stint secret rotate-key --discard-lost`"
+                    .to_owned(),
+            )),
+            Self::Unreachable(id) => Err(Error::SecretKeyUnreachable(id)),
+        }
     }
 }
 
