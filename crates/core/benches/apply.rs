@@ -94,6 +94,13 @@ impl Bench {
         self.apply(Command::Declare(Box::new(declare)));
     }
 
+    fn limit_per_customer(&mut self, max_running: u32) {
+        let key = vec![KeyPart::Parameter("customer".to_owned())];
+        let per_key = NonZeroU32::new(max_running).map(|max_running| PerKey { key, max_running });
+        let rule = Rule::Limits("noop".into(), ActionLimits { per_key, ..Default::default() });
+        self.declare("", vec![DeclaredChange::PutRule(Box::new(rule))]);
+    }
+
     fn submit_for(&mut self, team: u64) -> JobId {
         let new = NewJob { spec: JobSpec::of(team.to_string()), ..self.draw() };
         let id = new.id;
@@ -232,11 +239,7 @@ fn keys(_: &mut Criterion) {
     let mut both = [false, true].map(|has_keys| {
         let mut bench = Bench { customers: 10_000, ..Bench::new(0, 1) };
         if has_keys {
-            let key = vec![KeyPart::Parameter("customer".to_owned())];
-            let per_key = Some(PerKey { key, max_running: NonZeroU32::MIN });
-            let rule = Rule::Limits("noop".into(), ActionLimits { per_key, ..Default::default() });
-            let changes = vec![DeclaredChange::PutRule(Box::new(rule))];
-            bench.declare("", changes);
+            bench.limit_per_customer(1);
         }
         (0..100_000).for_each(|_| drop(bench.submit()));
         (bench, Vec::new(), Vec::new())
@@ -263,5 +266,31 @@ fn keys(_: &mut Criterion) {
     }
 }
 
-criterion_group!(benches, keys, apply, batch, queues, teams);
+/// Compares jobs of one customer that have 1,000 capacity maps, without a limit and with a limit for that customer.
+fn shapes_of_one_key(_: &mut Criterion) {
+    let [plain, keyed] = [false, true].map(|has_keys| {
+        let mut bench = Bench { customers: 1, ..Bench::new(0, 1_000) };
+        if has_keys {
+            bench.limit_per_customer(1_000);
+        }
+        let jobs: Vec<_> = (0..QUEUED).map(|_| bench.draw()).collect();
+        let ids: Vec<_> = jobs.iter().map(|job| job.id).collect();
+        let began = Instant::now();
+        bench.apply(Command::SubmitAll(jobs));
+        let submitted = Instant::now();
+        let runs = bench.claim(BATCH);
+        let waiting = ids.into_iter().skip(runs.len());
+        bench.finish(runs);
+        let finished = Instant::now();
+        waiting.for_each(|job| drop(bench.apply(Command::Cancel { job })));
+        [submitted - began, finished - submitted, finished.elapsed()]
+    });
+    let phases = ["a batch of 10,000", "claiming and finishing 64", "canceling the rest"];
+    for (what, (plain, keyed)) in phases.iter().zip(plain.into_iter().zip(keyed)) {
+        let ratio = keyed.div_duration_f64(plain);
+        println!("{what}: {plain:?} without a key, {keyed:?} with one: {ratio:.2} times");
+    }
+}
+
+criterion_group!(benches, shapes_of_one_key, keys, apply, batch, queues, teams);
 criterion_main!(benches);

@@ -2,6 +2,9 @@
 //!
 //! A subqueue holds only as many jobs of a key as the key has free slots. The others are parked here, where a
 //! claim never scans them, and are promoted when a run with their key ends.
+//!
+//! A key can have a thousand shapes, and one entry can queue or remove thousands of jobs. So only the start and the
+//! end of a run, which change the key's free slots, visit its other shapes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -60,16 +63,16 @@ impl Keyed {
     }
 
     pub(super) fn insert(&mut self, lines: &mut WaitingLines, job: &Job) {
-        let ((key, shape), place) = (self.kind_of(job), job.place());
-        let line = lines.entry(shape.clone()).or_default();
-        let of_key = self.lanes.entry((key, shape)).or_default();
+        let (kind, place) = (self.kind_of(job), job.place());
+        let line = lines.entry(kind.1.clone()).or_default();
+        let of_key = self.lanes.entry(kind.clone()).or_default();
         if of_key.parked.first_key_value().is_some_and(|(first, _)| *first < place) {
             of_key.parked.insert(place, job.id);
             line.parked += 1;
         } else {
             of_key.admit(place);
-            line.open.insert(place, (job.id, key));
-            self.balance(lines, key);
+            line.open.insert(place, (job.id, kind.0));
+            self.balance_lane(lines, &kind);
         }
     }
 
@@ -98,6 +101,7 @@ impl Keyed {
             self.running.remove(&kind);
         }
         self.remove(lines, job);
+        self.balance(lines, kind.0);
     }
 
     /// Removes a job that is neither running nor in a subqueue. Returns whether it was tracked.
@@ -114,7 +118,7 @@ impl Keyed {
         if lane.admitted.is_empty() && lane.parked.is_empty() {
             self.lanes.remove(&kind);
         }
-        self.balance(lines, kind.0);
+        self.balance_lane(lines, &kind);
         true
     }
 
@@ -123,9 +127,20 @@ impl Keyed {
         let room = self.free_slots(key);
         let from = self.lanes.range_mut((key, Shape::default())..);
         for (kind, lane) in from.take_while(|(kind, _)| kind.0 == key) {
-            if let Some(line) = lines.get_mut(&kind.1) {
+            let may_change = !lane.parked.is_empty() || lane.admitted.len() > room;
+            if may_change && let Some(line) = lines.get_mut(&kind.1) {
                 lane.admit_up_to(room + self.running.get(kind).unwrap_or(&0), key, line);
             }
+        }
+    }
+
+    /// Like [`Self::balance`], for one shape.
+    fn balance_lane(&mut self, lines: &mut WaitingLines, kind: &Kind) {
+        let count = self.free_slots(kind.0) + self.running.get(kind).unwrap_or(&0);
+        if let Some(lane) = self.lanes.get_mut(kind)
+            && let Some(line) = lines.get_mut(&kind.1)
+        {
+            lane.admit_up_to(count, kind.0, line);
         }
     }
 }
