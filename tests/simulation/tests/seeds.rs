@@ -1,11 +1,13 @@
 //! Runs the cluster simulation, with one process per seed.
 //!
-//! `STINT_SIM_SEEDS=1000` runs that many seeds. `STINT_SIM_SEED=17` runs one seed and prints its trace.
+//! `STINT_SIM_SEEDS=1000` runs that many seeds. `STINT_SIM_SEED=17` runs one seed and prints its trace. With both, the
+//! seeds start at `STINT_SIM_SEED`, so that a long run can be done in parts.
 
 #![expect(clippy::print_stdout, reason = "the trace is printed when a single seed is requested")]
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Read as _, Write as _};
+use std::ops::Range;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -108,7 +110,14 @@ fn wait(simulation: &mut Child, timeout: Duration) -> Option<ExitStatus> {
 }
 
 fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|_| panic!("{name}: {text} is not a number")))
+}
+
+/// Returns the seeds that the environment selects, or else the first `count` seeds.
+fn chosen_seeds(count: u64) -> Range<u64> {
+    let (first, count) = number("STINT_SIM_SEED").map_or((1, count), |seed| (seed, 1));
+    first..first + number("STINT_SIM_SEEDS").unwrap_or(count)
 }
 
 #[test]
@@ -126,8 +135,7 @@ fn stuck_seed_is_reported() {
 
 #[test]
 fn only_a_leader_that_is_gone_is_replaced_early() {
-    let first = number("STINT_SIM_SEED").unwrap_or(1);
-    for seed in first..first + number("STINT_SIM_SEEDS").unwrap_or(1) {
+    for seed in chosen_seeds(1) {
         let SeedResult { passed, output } = simulate(seed, &["--elections"]);
         assert!(passed, "STINT_SIM_SEED={seed}: {}", String::from_utf8_lossy(&output));
     }
@@ -135,10 +143,7 @@ fn only_a_leader_that_is_gone_is_replaced_early() {
 
 #[test]
 fn promises_hold_in_reproducible_simulations() {
-    let mut seeds: VecDeque<u64> = match number("STINT_SIM_SEED") {
-        Some(seed) => [seed].into(),
-        None => (1..=number("STINT_SIM_SEEDS").unwrap_or(SEEDS)).collect(),
-    };
+    let mut seeds: VecDeque<u64> = chosen_seeds(SEEDS).collect();
     let (count, repeated_seed) = (seeds.len(), seeds.front().copied().expect("a seed"));
     seeds.push_back(repeated_seed);
     let flags: &[&str] = if count == 1 { &["--trace"] } else { &[] };
