@@ -486,3 +486,7 @@ pub(crate) const WAITS_PER_ROUND_MAX: usize = 64;
 
 /// The most ticks that one such check looks up at once, and the most other jobs that it reads.
 pub(crate) const WAIT_JOBS_MAX: usize = 256;
+
+/// The longest time that a compaction step waits for other steps. It is well below the timeout of a remote worker's
+/// call, so that the steps which wait still have a caller.
+pub(crate) const COMPACTION_WAIT_MAX: Duration = Duration::from_secs(5);

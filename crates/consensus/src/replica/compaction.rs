@@ -6,6 +6,9 @@
 //!
 //! The limit on the count passes over the jobs of a team that is within its reserve. Those collect at the start of
 //! history, so a batch remembers where they end.
+//!
+//! One batch is selected at a time. Other callers wait without a thread, and only briefly: a remote worker retries a
+//! slow step, and its abandoned calls would otherwise pile up faster than the replica can answer them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +18,7 @@ use stint_storage::{Oldest, StateStore};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
+use crate::limits::COMPACTION_WAIT_MAX;
 use crate::replica::Replica;
 use crate::replica::quotas::history_beyond_reserve;
 use crate::replica::runs::find_job;
@@ -37,16 +41,20 @@ pub struct CompactionBatch {
 impl Replica {
     /// Returns up to `limit` jobs that the policy removes, oldest first. Reads local data, which may be
     /// stale. The cost is proportional to the result, plus the older steps that their runs keep.
+    /// Fails with [`Error::Unavailable`] if other callers take too long.
     pub async fn outdated(&self, by: Retention, limit: usize) -> Result<CompactionBatch, Error> {
         let requests = self.requests();
+        let prefix = Arc::clone(&requests.reserved_prefix).lock_owned();
+        let mut prefix = tokio::time::timeout(COMPACTION_WAIT_MAX, prefix).await.map_err(|_| {
+            Error::Unavailable("the replica is busy with another compaction step".to_owned())
+        })?;
         requests.node.flush_history().await?;
         let now = requests.node.applied.read().state.cleanup_time();
         // While log time is ahead of the clocks, ages count by the clocks.
         let now = now.min(requests.node.clock.now().unwrap_or(now));
         let state = requests.node.applied.store().state.clone();
-        let prefix = Arc::clone(&requests.reserved_prefix);
         let found = self.read_local(move |applied| {
-            let mut ids = select_jobs(applied, &by, now, limit, &mut prefix.lock())?;
+            let mut ids = select_jobs(applied, &by, now, limit, &mut prefix)?;
             let jobs = ids.len();
             ids.extend(select(&state.oldest_tombstones(limit - jobs)?, &by, now));
             let records = records(&state, &ids)?;

@@ -31,8 +31,8 @@ pub(crate) struct Requests {
     pub(crate) memory: Gauge,
     /// The bytes that each team stores, and when they were measured.
     pub(super) storage: Mutex<BTreeMap<TeamName, (u64, Instant)>>,
-    /// The start of history that compaction need not read again.
-    pub(crate) reserved_prefix: Arc<Mutex<Option<ReservedPrefix>>>,
+    /// The start of history that compaction need not read again. A step holds the lock while it selects its jobs.
+    pub(crate) reserved_prefix: Arc<tokio::sync::Mutex<Option<ReservedPrefix>>>,
     /// The latency of proposals that got a reply or a refusal.
     pub(crate) proposals: LatencyHistogram,
     /// The number of proposals that ended in an error.

@@ -1,10 +1,16 @@
 //! Tests that compacted history stays identical on all replicas across restarts and snapshots.
 
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
-use stint_consensus::{List, LogRetention, Replica};
-use stint_core::{Change, Command, Compaction, Job, JobId, LeaseId, SettingsChange, State, limits};
+use futures_util::FutureExt as _;
+use stint_consensus::{Error, List, LogRetention, Replica};
+use stint_core::{
+    Change, Command, Compaction, Job, JobId, LeaseId, Retention, SettingsChange, State, limits,
+};
 use stint_storage::StateStore;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, propose, read, submit};
 use crate::harness::{Cluster, SHORT, timing, until};
@@ -179,4 +185,30 @@ async fn a_restart_during_compaction_replays_the_same_history() {
             assert_all_lines(cluster.replica(2), job).await;
         }
     }
+}
+
+/// A remote worker retries a step that takes too long. If the abandoned steps kept waiting, they would pile up.
+#[test]
+fn steps_do_not_pile_up_behind_a_stalled_one() {
+    let replicas = Runtime::new().expect("a runtime");
+    let mut cluster = replicas.block_on(Cluster::start(timing(), LogRetention::default()));
+    let replica = cluster.replica(0);
+    replicas.block_on(async { run(replica, FakeWorker::register(replica, LONG).await, 3).await });
+    // Reads from this runtime stall for as long as its only blocking thread is busy.
+    let callers = Builder::new_multi_thread().max_blocking_threads(1).enable_time().build();
+    let callers = callers.expect("a runtime");
+    let (resume, stall) = mpsc::channel::<()>();
+    callers.spawn_blocking(move || stall.recv());
+
+    callers.block_on(async {
+        let step = || replica.outdated(Retention { to_keep: Some(1), max_age: None }, 10);
+        let mut stalled = pin!(step());
+        assert!(stalled.as_mut().now_or_never().is_none());
+        let second = tokio::time::timeout(Duration::from_secs(15), step()).await;
+        drop(resume);
+        assert!(matches!(second, Ok(Err(Error::Unavailable(_)))), "{second:?}");
+        assert_eq!(stalled.await.expect("storage works").ids.len(), 2);
+        assert_eq!(step().await.expect("storage works").ids.len(), 2);
+    });
+    replicas.block_on(cluster.stop_all());
 }
