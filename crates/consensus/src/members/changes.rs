@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Instant as _};
@@ -73,6 +74,10 @@ impl Group {
     async fn finish_change(&self, change: &WireChange, replica: WorkerId) -> Result<(), Error> {
         match self.change(change, replica).await {
             Err(Error::Removed(id)) if *change == WireChange::Remove(id.get()) => Ok(()),
+            // The leader completes the removal once enough replicas answer.
+            Err(Error::MembershipRefused(reason)) if matches!(change, WireChange::Remove(_)) => {
+                Err(Error::Unknown(format!("the request is committed, but {reason}")))
+            }
             Err(
                 error @ (Error::Failed(_)
                 | Error::Removed(_)
@@ -218,7 +223,7 @@ impl Group {
             return None;
         }
         let unresponsive: Vec<_> = unresponsive.iter().map(|id| format!("{id:012x}")).collect();
-        Some(ChangeOutcome::Refused(format!(
+        Some(self.refuse_unreachable(format!(
             "removing replica {replica:012x} would lose the quorum: it leaves {} voters, of which {} \
              cannot be reached. Remove or restart those first",
             left.len(),
@@ -266,7 +271,7 @@ impl Group {
             return ChangeOutcome::Refused(reason);
         }
         if !self.is_responsive(replica) {
-            return ChangeOutcome::Refused(format!("replica {replica:012x} cannot be reached"));
+            return self.refuse_unreachable(format!("replica {replica:012x} cannot be reached"));
         }
         if self.node().hand_over_to(replica).await == Some(replica) {
             return ChangeOutcome::Done;
@@ -304,9 +309,23 @@ impl Group {
         }
         let metrics = self.node().metrics();
         let last_ack = metrics.heartbeat.as_ref().and_then(|known| known.get(&replica));
-        last_ack.is_some_and(|at| {
-            at.as_ref().is_some_and(|at| at.elapsed() < 2 * self.node().timing.election_max)
-        })
+        last_ack.is_some_and(|at| at.as_ref().is_some_and(|at| at.elapsed() < self.silence_max()))
+    }
+
+    /// Returns how long a replica may be silent before it counts as unreachable.
+    fn silence_max(&self) -> Duration {
+        2 * self.node().timing.election_max
+    }
+
+    /// Refuses a change because a replica does not answer. A new leader has not waited long enough to know that,
+    /// and lets the caller retry.
+    fn refuse_unreachable(&self, reason: String) -> ChangeOutcome {
+        let (role, term) = (*self.node().role.borrow(), self.node().metrics().current_term);
+        // The election counts as the last contact, and is recorded before the role changes.
+        let has_waited = role.is_leader
+            && role.term == term
+            && self.node().leader_contact.elapsed().is_none_or(|led| led >= self.silence_max());
+        if has_waited { ChangeOutcome::Refused(reason) } else { ChangeOutcome::Unknown(reason) }
     }
 
     /// Returns a learner that has caught up, according to this leader.

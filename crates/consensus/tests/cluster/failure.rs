@@ -125,7 +125,8 @@ async fn a_slow_removal_of_the_called_replica_succeeds() {
     // Stop polling the request once its entry is committed. The leader does the rest by itself.
     until("the removal to be committed", async || {
         let state = |state: &State| state.is_removed(replica.id());
-        cluster.replica(leader).with_state(state) || removal.clone().now_or_never().is_some()
+        let is_committed = cluster.replica(leader).with_state(state);
+        is_committed || removal.clone().now_or_never().transpose().expect("a removal").is_some()
     })
     .await;
 

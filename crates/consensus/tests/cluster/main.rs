@@ -23,6 +23,7 @@ mod relay;
 mod restart;
 mod rollback;
 mod run_stats;
+mod silent_members;
 mod slow_peers;
 mod snapshot_resume;
 mod stalled_follower;
