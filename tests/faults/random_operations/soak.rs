@@ -15,7 +15,7 @@ use crate::integration::notifications::servers::{MailServer, Receiver};
 use crate::integration::operations::traces::Collector;
 use crate::integration::setup::site::finish;
 use crate::integration::sign_in::provider::Provider;
-use crate::support::{lock, number, print};
+use crate::support::{lock, number, print, text};
 
 const SECONDS_PER_MOVE: u64 = 30;
 
@@ -140,9 +140,13 @@ impl Soak {
         self.rounds += 1;
         lock(&self.collector.0).clear();
         self.call_as_clients();
+        let list = ["job", "list", "--action=review", "--limit=1000", "--output=json"];
+        let listed = json(&self.operator.run(&list));
+        let runs = listed["jobs"].as_array().into_iter().flatten();
+        let runs: Vec<_> = runs.map(|run| text(&run["id"])).collect();
         for (name, host) in [("replica", FOUNDER), ("worker", WORKER)] {
             let data_dir = self.operator.site.path(host, "data");
-            self.usage.sample(name, self.operator.pid(host), Path::new(&data_dir));
+            self.usage.sample(name, self.operator.pid(host), Path::new(&data_dir), &runs);
         }
         std::thread::sleep(ROUND.saturating_sub(began.elapsed()));
     }

@@ -22,17 +22,22 @@ struct Series {
 }
 
 impl Usage {
-    pub(super) fn sample(&mut self, name: &str, pid: u32, data_dir: &Path) {
+    /// Samples one process. `runs` has the IDs of the workflow runs that are still in history.
+    pub(super) fn sample(&mut self, name: &str, pid: u32, data_dir: &Path, runs: &[&str]) {
         let in_proc = |dir| count(entries(Path::new(&format!("/proc/{pid}/{dir}"))));
         let files = descendants(data_dir);
         let blocks: u64 =
             files.iter().filter_map(|file| Some(file.metadata().ok()?.blocks())).sum();
+        // A worker's share of the runs depends on the number of members. So a workspace counts once its run is gone.
+        let workspaces = data_dir.join("workspaces");
+        let is_stale = |workspace: &PathBuf| !runs.iter().any(|run| workspace.ends_with(run));
         for (resource, margin, value) in [
             ("memory, KiB", 4_096, anonymous_kib(pid).expect("the process has exited")),
             ("threads", 4, in_proc("task")),
             ("file descriptors", 20, in_proc("fd")),
             ("cgroups", 20, cgroups(pid, data_dir)),
-            ("files", 20, count(files.iter())),
+            ("files", 20, count(files.iter().filter(|file| !file.starts_with(&workspaces)))),
+            ("stale workspaces", 20, count(entries(&workspaces).filter(is_stale))),
             ("disk, KiB", 4_096, blocks / 2),
         ] {
             let series = self.0.entry(format!("{name}: {resource}"));
