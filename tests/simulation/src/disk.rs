@@ -18,6 +18,8 @@ use stint_test_rng::Rng;
 const SECTOR: usize = 512;
 /// The free space in bytes of a disk that is not full.
 const DEFAULT_FREE_BYTES: u64 = 1 << 40;
+/// The longest sync of a healthy disk.
+pub(crate) const DEFAULT_MAX_DELAY_MS: u64 = 3;
 /// How often a blocked write checks whether the disk is still frozen.
 const FROZEN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -83,7 +85,7 @@ impl SimDisk {
             has_io_error: AtomicBool::new(false),
             short: Mutex::default(),
             is_frozen: AtomicBool::new(false),
-            max_delay_ms: AtomicU64::new(3),
+            max_delay_ms: AtomicU64::new(DEFAULT_MAX_DELAY_MS),
             rng: Mutex::new(rng),
             files: Mutex::default(),
         }))

@@ -14,6 +14,8 @@ const EARLY: Duration = Duration::from_millis(300);
 const BRIEF: Duration = Duration::from_millis(350);
 /// Long enough for an election by timeout.
 const LONG: Duration = Duration::from_millis(1_500);
+/// The longest sync of an overloaded disk. A write waits for up to two, which is not yet a hung disk.
+const SLOW_SYNC_MS: u64 = 2_800;
 
 /// Runs all scripts, and panics at the first failure.
 pub(crate) fn run(seed: u64) {
@@ -27,6 +29,9 @@ pub(crate) fn run(seed: u64) {
     a_rejected_leader_serves_no_stale_read(&mut three);
     reads_outlast_slow_disks_but_not_hung_ones(&mut three);
     a_rolled_back_replica_does_not_campaign(&mut three);
+    equally_slow_disks_cause_no_election(&mut three);
+    a_hung_leader_yields_even_to_slow_followers(&mut three);
+    a_slow_leader_yields_to_fast_followers(&mut three);
     drop(three);
 
     let mut five = Cluster::start(seed, 5);
@@ -120,6 +125,35 @@ fn reads_outlast_slow_disks_but_not_hung_ones(cluster: &mut Cluster) {
     assert!(!cluster.serves_reads_within(BRIEF), "followers with hung disks answer heartbeats");
 }
 
+fn equally_slow_disks_cause_no_election(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    for name in followers.into_iter().chain([leader]) {
+        cluster.disk(name).set_max_delay(SLOW_SYNC_MS);
+        cluster.disk(name).set_frozen(true);
+    }
+    // Without a common stall, a follower's first random syncs could all be fast.
+    cluster.run_for(LONG);
+    cluster.thaw_disks();
+    assert_no_election(cluster, 12 * LONG);
+}
+
+fn a_hung_leader_yields_even_to_slow_followers(cluster: &mut Cluster) {
+    let (leader, followers) = cluster.settle();
+    for follower in followers {
+        cluster.disk(follower).set_max_delay(SLOW_SYNC_MS);
+    }
+    cluster.disk(leader).set_frozen(true);
+    assert_election(cluster, 8 * LONG);
+}
+
+fn a_slow_leader_yields_to_fast_followers(cluster: &mut Cluster) {
+    let (leader, _) = cluster.settle();
+    // The leader remembers earlier slow syncs and transfers for this long.
+    assert_no_election(cluster, 7 * LONG);
+    cluster.disk(leader).set_frozen(true);
+    assert_election(cluster, 2 * LONG);
+}
+
 /// Both followers lack committed entries, and the one with the longer log had acknowledged them.
 fn a_rolled_back_replica_does_not_campaign(cluster: &mut Cluster) {
     let (leader, followers) = cluster.settle();
@@ -157,4 +191,11 @@ fn assert_no_election(cluster: &mut Cluster, length: Duration) {
     let term = cluster.term();
     cluster.run_for(length);
     assert_eq!(cluster.term(), term, "an election has started");
+}
+
+#[track_caller]
+fn assert_election(cluster: &mut Cluster, length: Duration) {
+    let term = cluster.term();
+    cluster.run_for(length);
+    assert!(cluster.term() > term, "no election has started");
 }

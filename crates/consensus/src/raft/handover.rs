@@ -52,11 +52,11 @@ impl Node {
     }
 
     /// Returns whether the voter that would lead next has synced the log up to this index.
-    pub(crate) fn next_leader_has(&self, index: Option<u64>) -> bool {
+    pub(crate) fn next_leader_has(&self, index: u64) -> bool {
         let Some(next) = self.next_leader() else { return false };
         let metrics = self.metrics();
         let matched = metrics.replication.as_ref().and_then(|all| all.get(&next)?.as_ref());
-        matched.map(|id| id.index) >= index
+        matched.is_some_and(|id| id.index >= index)
     }
 
     /// Returns the other voter with the highest matched index.

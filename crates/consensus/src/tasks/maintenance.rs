@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use crate::config::LogRetention;
 use crate::error::Error;
 use crate::limits::{
-    DISK_LOW_BYTES, DISK_LOW_PERCENT, DISK_SLOW, FULL_HANDOVER_INTERVAL, MAINTENANCE_INTERVAL,
+    APPEND_TIMEOUT_FACTOR, DISK_LOW_BYTES, DISK_LOW_PERCENT, DISK_SLOW, FULL_HANDOVER_INTERVAL,
+    MAINTENANCE_INTERVAL,
 };
 use crate::raft::node::Node;
 use crate::requests::handle::Requests;
@@ -22,25 +23,19 @@ pub(crate) async fn run(requests: Arc<Requests>, retention: LogRetention) {
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut purge = Purge::new(retention);
     let mut handed_over: Option<Instant> = None;
-    // The end of the log when the disk was first found to be slow.
-    let mut slow_at: Option<Option<u64>> = None;
+    let mut disks = DiskComparison::default();
     loop {
         interval.tick().await;
         requests.node.peers.outgoing.expire();
         requests.node.peers.incoming.expire();
         let is_recent = handed_over.is_some_and(|at| at.elapsed() < FULL_HANDOVER_INTERVAL);
         let is_full = matches!(requests.check_disk_space(), Err(Error::DiskFull(_)));
-        let is_slow = slow_disk_warning(&requests.node);
-        if let Some(slow) = &is_slow
+        if let Some(slow) = slow_disk_warning(&requests.node)
             && !is_recent
         {
             tracing::warn!(slow, "log writes are stalled");
         }
-        // A transfer helps only if the next leader's disk is faster. Replicas may share a disk or be under
-        // the same load.
-        slow_at =
-            is_slow.map(|_| slow_at.unwrap_or_else(|| requests.node.metrics().last_log_index));
-        let is_slowest = slow_at.is_some_and(|index| requests.node.next_leader_has(index));
+        let is_slowest = disks.is_next_leader_faster(&requests.node);
         if !is_recent && requests.node.raft.is_leader() && (is_full || is_slowest) {
             tracing::warn!(is_full, "transferring leadership: the disk is full or slow");
             requests.node.hand_over().await;
@@ -56,6 +51,36 @@ pub(crate) async fn run(requests: Arc<Requests>, retention: LogRetention) {
             tracing::debug!(%error, "cannot trigger a checkpoint: Raft has stopped");
         }
         purge.run_once(&requests.node).await;
+    }
+}
+
+/// Compares the leader's disk with the next leader's. Replicas may share a disk or be under the same load. A transfer
+/// then does harm, because the election needs syncs too.
+#[derive(Default)]
+struct DiskComparison {
+    /// The end of the log at the previous check, if this replica was the leader.
+    previous_end: Option<u64>,
+    /// When the next leader last lacked an entry of the previous check.
+    lagged_at: Option<Instant>,
+    /// The end of the log when this disk was first found to be slow.
+    slow_at: Option<u64>,
+}
+
+impl DiskComparison {
+    /// Returns whether this disk is slow and the next leader's is not, or this one hangs and the other still writes.
+    /// Call it every [`MAINTENANCE_INTERVAL`].
+    fn is_next_leader_faster(&mut self, node: &Node) -> bool {
+        let end = node.metrics().last_log_index.filter(|_| node.raft.is_leader());
+        let previous_end = std::mem::replace(&mut self.previous_end, end);
+        if end.and(previous_end).is_some_and(|index| !node.next_leader_has(index)) {
+            self.lagged_at = Some(Instant::now());
+        }
+        let wait = node.log.longest_wait();
+        let hung_after = node.timing.election_max * APPEND_TIMEOUT_FACTOR;
+        self.slow_at = self.slow_at.or(end).filter(|_| wait >= DISK_SLOW);
+        let has_kept_up = self.lagged_at.is_none_or(|at| at.elapsed() >= hung_after);
+        (has_kept_up || wait >= hung_after)
+            && self.slow_at.is_some_and(|index| node.next_leader_has(index))
     }
 }
 
