@@ -88,7 +88,7 @@ impl Admission {
     pub(crate) fn new(cores: usize, now: Instant) -> Self {
         Self {
             runs: BTreeMap::new(),
-            busy_max: BUSY_MIN,
+            busy_max: BUSY_MIN.min(cores),
             cores,
             bonus: 0,
             bonus_at: now,
@@ -171,7 +171,7 @@ impl Admission {
     pub(crate) fn started(&mut self, lease: LeaseId, action: &str, now: Instant) {
         if self.runs.is_empty() && now >= self.sampled_at + SAMPLE_INTERVAL_MAX {
             // No samples were taken while the worker was idle, so ramp up again.
-            (self.busy_max, self.pressure, self.stalls) = (BUSY_MIN, None, None);
+            (self.busy_max, self.pressure, self.stalls) = (BUSY_MIN.min(self.cores), None, None);
             (self.sampled_at, self.adjusted_at) = (now, now);
         }
         let run = RunLoad {
@@ -228,7 +228,8 @@ impl Admission {
     /// Records a lost lease. Overload may have been the cause, so the number of runs is capped for a while.
     pub(crate) fn lost_lease(&mut self) {
         if !self.runs.is_empty() {
-            (self.busy_max, self.bonus, self.recovery_max) = (BUSY_MIN, 0, Some(2 * BUSY_MIN));
+            (self.busy_max, self.bonus) = (self.busy_max.min(BUSY_MIN), 0);
+            self.recovery_max = Some(2 * BUSY_MIN);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The limit on busy runs at the start of a ramp-up. With two or more cores, it also applies under CPU or memory pressure.
+/// The limit on busy runs at the start of a ramp-up, and under CPU or memory pressure. With one core it is 1.
 pub(super) const BUSY_MIN: usize = 2;
 
 /// The limit on busy runs under I/O pressure. One writer can saturate a disk, and more writers only lengthen

@@ -89,6 +89,22 @@ fn busy_runs_ramp_up_to_a_limit_set_by_the_cores() {
 }
 
 #[test]
+fn a_worker_with_one_core_starts_with_one_busy_run() {
+    let mut machine = Machine::new(1);
+    machine.run("a", COMPUTING, ADJUST_PERIOD);
+    assert_eq!(machine.runs.len(), 1);
+}
+
+#[test]
+fn a_lost_lease_does_not_raise_the_limit() {
+    let mut machine = Machine::new(8);
+    machine.pressure = Some(Bottleneck::Io);
+    machine.run("a", COMPUTING, Duration::from_secs(1));
+    machine.admission.lost_lease();
+    assert_eq!(machine.admission.busy_max, BUSY_MIN_IO);
+}
+
+#[test]
 fn a_saturated_host_gets_one_busy_run_per_core() {
     for (cores, pressure) in [(2, None), (4, None), (1, Some(Bottleneck::Cpu))] {
         let mut machine = Machine::new(cores);
