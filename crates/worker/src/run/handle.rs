@@ -278,9 +278,11 @@ async fn remove_forked_cgroup(records: &RunRecords, run_id: RunId) -> bool {
 pub(super) fn kill_without_guardian(records: &RunRecords, run_id: RunId) {
     let give_up_at = Instant::now() + EXIT_TIMEOUT;
     let run_ids = BTreeSet::from([run_id]);
+    let mut is_logged = false;
     loop {
         match records.kill_runs(&run_ids) {
             Ok(0) => return,
+            _ if std::mem::replace(&mut is_logged, true) => {}
             Ok(count) => {
                 tracing::info!(job = %run_id.job, count, "killed processes without their guardian");
             }
