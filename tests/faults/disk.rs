@@ -53,7 +53,8 @@ impl DiskCluster {
     fn prepare(count: usize, lease_ttl: &'static str) -> Self {
         let options = Options {
             actions: "[actions.say]\ncommand = [\"seq\", \"1\", \"100\"]\n\
-                      [actions.long]\ncommand = [\"sleep\", \"3600\"]\n",
+                      [actions.long]\ncommand = [\"sleep\", \"3600\"]\n\
+                      [actions.gated]\nshell = 'echo >> $STINT_PARAM_GATE; flock -s $STINT_PARAM_GATE true'\n",
             lease_ttl,
             ..Options::default()
         };

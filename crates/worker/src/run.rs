@@ -162,16 +162,16 @@ pub(crate) async fn conclude(
     if has_failed && result_file.no_retry_exit_codes.contains(&exit.code) {
         exit.cause = ExitCause::NoRetry;
     }
-    if result_file.is_used() {
-        let (results_dir, is_read) = (context.results_dir.clone(), result_file.is_read);
-        let (team, shares) =
-            (context.secrets.scope.team.clone(), Arc::clone(&context.result_shares));
-        let read = blocking(move || {
+    let (results_dir, is_read) = (context.results_dir.clone(), result_file.is_read);
+    let (team, shares) = (context.secrets.scope.team.clone(), Arc::clone(&context.result_shares));
+    let read = blocking(move || {
+        result_file.is_used().then(|| {
             let directive =
                 has_failed.then(|| directive::parse(&result_file.first_line()?)).flatten();
             (directive, result_file.read(results_dir.as_deref(), run_id, team.as_deref(), &shares))
-        });
-        let (directive, mut result) = orders::unless_lease_lost(read, orders).await.ok()?;
+        })
+    });
+    if let Some((directive, mut result)) = orders::unless_lease_lost(read, orders).await.ok()? {
         match directive {
             Some(Ok(cause)) => {
                 exit.cause = cause;

@@ -1,6 +1,9 @@
 //! When a disk hangs, its replica waits for it, but the cluster does not wait for the replica.
 
+use std::fs;
 use std::time::{Duration, Instant};
+
+use serde_json::json;
 
 use super::DiskCluster;
 use crate::support::disk::Disk;
@@ -79,8 +82,36 @@ fn a_stall_of_all_disks_causes_no_election() {
     let mut setup = DiskCluster::with_lease_ttl(3, "10s");
     setup.cluster.make_leader(0, 0);
     setup.assert_runs_job(1);
+    assert_stall_causes_no_election(&mut setup, || ());
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn jobs_that_end_during_a_stall_cause_no_election() {
+    let mut setup = DiskCluster::with_lease_ttl(3, "60s");
+    setup.cluster.make_leader(0, 0);
+    // Twice as many as the replicas have runtime threads.
+    let count = 6 * std::thread::available_parallelism().expect("no CPU count").get().min(32);
+    let gate = setup.cluster.dir().join("gate");
+    let lock = fs::File::create(&gate).expect("I/O error");
+    lock.lock().expect("I/O error");
+    let body = json!({"action": "gated", "parameters": {"gate": gate}}).to_string();
+    let jobs: Vec<_> = (0..count).map(|_| setup.cluster.submit(0, &body)).collect();
+    wait_for("all jobs to start", || {
+        let started = fs::read_to_string(&gate).expect("I/O error").lines().count();
+        if started == count { Ok(()) } else { Err(format!("{started} of {count}")) }
+    });
+    assert_stall_causes_no_election(&mut setup, || drop(lock));
+    for job in jobs {
+        setup.cluster.wait_for_status(0, &job, "done");
+    }
+}
+
+/// Stalls all disks until replica 0, the leader, warns of it.
+fn assert_stall_causes_no_election(setup: &mut DiskCluster, meanwhile: impl FnOnce()) {
     let term = setup.status(0).expect("no status")["term"].clone();
     setup.disks.iter_mut().for_each(Disk::freeze);
+    meanwhile();
     let address = setup.cluster.replicas[0].address.clone();
     // This write leaves a sync pending on every replica.
     let write = std::thread::spawn(move || {

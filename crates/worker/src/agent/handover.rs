@@ -236,7 +236,7 @@ impl Agent {
         self.series.adopted_up_to = self.last_lease;
         self.pending_offer.number = worker.offer_number;
         self.renewed(worker.renewed_at.into());
-        self.runs_to_sweep = self.context.records.run_ids()?;
+        self.runs_to_sweep = self.context.records.adopt()?;
         let (mut guardians, mut all_preloaded) = (BTreeSet::new(), BTreeMap::new());
         for saved in worker.runs {
             let run_id = saved.id.parse()?;

@@ -20,6 +20,7 @@ use stint_guardian::engine::ContainerRef;
 use crate::error::Error;
 use crate::host::cgroup::{self, Cgroups};
 use crate::host::proc::{self, RunId, Stat};
+use crate::host::wait::in_place;
 
 /// The run records of one worker: one file per run, named after its lease.
 #[derive(Debug)]
@@ -27,8 +28,8 @@ pub(crate) struct RunRecords {
     pub(crate) dir: PathBuf,
     /// Distinguishes this worker from others on the host.
     pub(crate) key: String,
-    /// The records of warm processes, which outlive their runs on purpose.
-    kept: Mutex<BTreeSet<LeaseId>>,
+    /// The records that should end with their runs. Those of warm processes outlive them on purpose.
+    active: Mutex<BTreeSet<LeaseId>>,
     /// Whether a probe of the disk has failed since the agent last asked.
     has_disk_failed: AtomicBool,
     boot_id: String,
@@ -67,8 +68,8 @@ impl RunRecords {
         let boot_id = proc::boot_id()
             .map_err(io_error("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
         let key = cgroup::key(&dir).map_err(io_error("access", &dir))?;
-        let (cgroups, kept) = (Cgroups::prepare(&key), Mutex::default());
-        Ok(Self { dir, boot_id, cgroups, key, kept, has_disk_failed: AtomicBool::new(false) })
+        let (cgroups, active) = (Cgroups::prepare(&key), Mutex::default());
+        Ok(Self { dir, boot_id, cgroups, key, active, has_disk_failed: AtomicBool::new(false) })
     }
 
     /// Checks that the directory accepts a new file.
@@ -88,7 +89,7 @@ impl RunRecords {
     /// Creates a run's record, before any of its processes starts.
     pub(crate) fn begin(&self, run_id: RunId) -> io::Result<()> {
         let text = format!("job {}\nboot {}\n", run_id.job, self.boot_id);
-        fs::write(self.path(run_id.lease), text)
+        self.create(run_id.lease, &text)
     }
 
     /// Creates the record of a run that follows another under the same guardian and in the same cgroup.
@@ -100,7 +101,12 @@ impl RunRecords {
     ) -> io::Result<()> {
         let (job, boot) = (run_id.job, &self.boot_id);
         let text = format!("job {job}\nboot {boot}\nguardian {pid} {started}\ncgroup {cgroup}\n");
-        fs::write(self.path(run_id.lease), text)
+        self.create(run_id.lease, &text)
+    }
+
+    fn create(&self, lease: LeaseId, text: &str) -> io::Result<()> {
+        self.active.lock().insert(lease);
+        fs::write(self.path(lease), text)
     }
 
     /// Records the container that is about to start.
@@ -114,7 +120,7 @@ impl RunRecords {
 
     /// Marks a run's processes as kept for later jobs, so that they are not leftovers.
     pub(crate) fn keep(&self, lease: LeaseId) {
-        self.kept.lock().insert(lease);
+        self.active.lock().remove(&lease);
     }
 
     /// Records the run's guardian.
@@ -133,20 +139,24 @@ impl RunRecords {
     }
 
     fn append(&self, run_id: RunId, line: &str) -> io::Result<()> {
-        OpenOptions::new().append(true).open(self.path(run_id.lease))?.write_all(line.as_bytes())
+        let path = self.path(run_id.lease);
+        in_place(|| OpenOptions::new().append(true).open(path)?.write_all(line.as_bytes()))
     }
 
     /// Removes the record and the cgroup of a run whose processes are all gone.
     pub(crate) fn end(&self, lease: LeaseId) {
-        let record = fs::read_to_string(self.path(lease)).ok().and_then(|text| parse(lease, &text));
-        self.cgroups.remove(record.and_then(|record| record.cgroup).unwrap_or(lease));
-        self.remove_record(lease);
+        in_place(|| {
+            let record =
+                fs::read_to_string(self.path(lease)).ok().and_then(|text| parse(lease, &text));
+            self.cgroups.remove(record.and_then(|record| record.cgroup).unwrap_or(lease));
+            self.remove_record(lease);
+        });
     }
 
     /// Like `end`, but leaves the cgroup to the run's guardian, which waits for another run.
     pub(crate) fn remove_record(&self, lease: LeaseId) {
-        self.kept.lock().remove(&lease);
-        if let Err(error) = fs::remove_file(self.path(lease))
+        self.active.lock().remove(&lease);
+        if let Err(error) = in_place(|| fs::remove_file(self.path(lease)))
             && error.kind() != io::ErrorKind::NotFound
         {
             // Harmless: the next start reads the record and finds no processes.
@@ -230,15 +240,16 @@ impl RunRecords {
         }
     }
 
-    /// Returns the run IDs of all records.
-    pub(crate) fn run_ids(&self) -> io::Result<BTreeSet<RunId>> {
-        Ok(self.read()?.0.into_values().map(|record| record.run_id).collect())
+    /// Takes over the records of the previous executable, and returns their run IDs.
+    pub(crate) fn adopt(&self) -> io::Result<BTreeSet<RunId>> {
+        let (records, _) = self.read()?;
+        self.active.lock().extend(records.keys());
+        Ok(records.into_values().map(|record| record.run_id).collect())
     }
 
-    /// Returns whether this run may have left processes.
+    /// Returns whether this run may have left processes. It never waits for the disk.
     pub(crate) fn has(&self, lease: LeaseId) -> bool {
-        let is_kept = self.kept.lock().contains(&lease);
-        !is_kept && self.path(lease).exists()
+        self.active.lock().contains(&lease)
     }
 
     fn path(&self, lease: LeaseId) -> PathBuf {
@@ -276,7 +287,7 @@ pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
     let records = RunRecords {
         dir: data_dir.join("runs"),
         key: String::new(),
-        kept: Mutex::default(),
+        active: Mutex::default(),
         has_disk_failed: AtomicBool::new(false),
         boot_id: proc::boot_id()?,
         cgroups: Cgroups::default(),

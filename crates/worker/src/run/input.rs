@@ -17,7 +17,7 @@ use stint_worker_api::{Cluster, Error, InputPage};
 use super::Context;
 use super::result::{LINK_EXTENSION, LOCAL_EXTENSION, create};
 use crate::host::account;
-use crate::host::wait::blocking;
+use crate::host::wait::{blocking, in_place};
 use crate::limits::{BACKOFF_MAX, BACKOFF_MIN};
 
 /// The directory of the input files inside a container.
@@ -202,7 +202,7 @@ async fn download(
 impl Drop for InputFiles {
     fn drop(&mut self) {
         for path in self.0.iter().rev() {
-            fs::remove_file(path).ok();
+            in_place(|| fs::remove_file(path)).ok();
         }
     }
 }

@@ -21,6 +21,7 @@ use super::RunInputs;
 use super::disk_share::{DiskShares, Space, entries};
 use crate::handover::format::{self, PrivateResult};
 use crate::host::proc::RunId;
+use crate::host::wait::in_place;
 use crate::limits::{DIRECTIVE_BYTES_MAX, RESULT_FILE_BYTES_MAX};
 
 /// The environment variable with the file's path.
@@ -216,10 +217,12 @@ impl ResultFile {
 
 impl Drop for ResultFile {
     fn drop(&mut self) {
-        fs::remove_file(&self.path).ok();
-        if let Some((_, link)) = &self.other_user {
-            fs::remove_file(link).ok();
-        }
+        in_place(|| {
+            fs::remove_file(&self.path).ok();
+            if let Some((_, link)) = &self.other_user {
+                fs::remove_file(link).ok();
+            }
+        });
     }
 }
 
