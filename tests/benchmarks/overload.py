@@ -154,6 +154,13 @@ def measure(stint: str, name: str, scenario: Scenario, work: Path) -> bool:
     return ratio >= RATE_MIN and slowest < READ_SECONDS_MAX and failed == lost == elections == 0
 
 
+def print_warnings(work: Path) -> None:
+    for log in sorted([*work.glob("*.log"), *work.glob("data/*.log")]):
+        for line in log.read_text(errors="replace").splitlines():
+            if " WARN " in line or " ERROR " in line:
+                print(f"{log.name}: {line}", flush=True)
+
+
 def main() -> int:
     known = scenarios()
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
@@ -163,6 +170,7 @@ def main() -> int:
         with tempfile.TemporaryDirectory() as work:
             if not measure(sys.argv[1], name, known[name], Path(work)):
                 missed.append(name)
+                print_warnings(Path(work))
     if missed:
         print(f"missed the target: {', '.join(missed)}")
     return 1 if missed else 0
