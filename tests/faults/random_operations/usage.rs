@@ -37,7 +37,7 @@ impl Usage {
             ("file descriptors", 20, in_proc("fd")),
             ("cgroups", 20, cgroups(pid, data_dir)),
             ("files", 20, count(files.iter().filter(|file| !file.starts_with(&workspaces)))),
-            ("stale workspaces", 20, count(entries(&workspaces).filter(is_stale))),
+            ("stale workspaces", 5, count(entries(&workspaces).filter(is_stale))),
             ("disk, KiB", 4_096, blocks / 2),
         ] {
             let series = self.0.entry(format!("{name}: {resource}"));
