@@ -117,6 +117,9 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
          "return self.read_index_as_leader().await;",
          "if SABOTAGED { return Ok(self.node.applied.read().applied.as_ref().map_or(0, |id| id.index)); }\nreturn self.read_index_as_leader().await;"),
     ]),
+    ("a slow leader yields to equally slow followers", ELECTIONS, [
+        ("consensus/src/tasks/maintenance.rs", "(has_kept_up || wait", "(SABOTAGED || has_kept_up || wait"),
+    ]),
     ("a leader reads under its lease", ELECTIONS, [
         ("consensus/src/requests/read.rs",
          "ReadPolicy::ReadIndex",

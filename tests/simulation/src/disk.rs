@@ -19,7 +19,9 @@ const SECTOR: usize = 512;
 /// The free space in bytes of a disk that is not full.
 const DEFAULT_FREE_BYTES: u64 = 1 << 40;
 /// The longest sync of a healthy disk.
-pub(crate) const DEFAULT_MAX_DELAY_MS: u64 = 3;
+const DEFAULT_MAX_DELAY_MS: u64 = 3;
+/// The shortest sync of an overloaded disk. The longest takes twice as long, which a replica warns of.
+const OVERLOADED_DELAY_MS: u64 = 1_500;
 /// How often a blocked write checks whether the disk is still frozen.
 const FROZEN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -44,6 +46,8 @@ struct Inner {
     is_frozen: AtomicBool,
     /// The maximum delay of a log write.
     max_delay_ms: AtomicU64,
+    /// A time that is added to every sync.
+    base_delay_ms: AtomicU64,
     rng: Mutex<Rng>,
     files: Mutex<Vec<Arc<TrackedFile>>>,
 }
@@ -86,6 +90,7 @@ impl SimDisk {
             short: Mutex::default(),
             is_frozen: AtomicBool::new(false),
             max_delay_ms: AtomicU64::new(DEFAULT_MAX_DELAY_MS),
+            base_delay_ms: AtomicU64::new(0),
             rng: Mutex::new(rng),
             files: Mutex::default(),
         }))
@@ -106,6 +111,13 @@ impl SimDisk {
     /// Sets the maximum delay of each log sync.
     pub(crate) fn set_max_delay(&self, max_delay_ms: u64) {
         self.0.max_delay_ms.store(max_delay_ms, Ordering::Relaxed);
+    }
+
+    /// Makes every sync slow, or fast again.
+    pub(crate) fn set_overloaded(&self, is_overloaded: bool) {
+        let base_delay_ms = if is_overloaded { OVERLOADED_DELAY_MS } else { 0 };
+        self.0.base_delay_ms.store(base_delay_ms, Ordering::Relaxed);
+        self.set_max_delay(base_delay_ms.max(DEFAULT_MAX_DELAY_MS));
     }
 
     /// Sets the reported free space. `None` restores the default.
@@ -240,6 +252,7 @@ impl Scheduler for DiskHooks {
     fn queued(&self, permit: WritePermit) {
         let max_delay_ms = self.0.0.max_delay_ms.load(Ordering::Relaxed);
         let delay = Duration::from_micros(lock(&self.0.0.rng).below(max_delay_ms * 1_000 + 1));
+        let delay = delay + Duration::from_millis(self.0.0.base_delay_ms.load(Ordering::Relaxed));
         let sim_disk = self.0.clone();
         tokio::spawn(async move {
             tokio::time::sleep(delay).await;

@@ -14,8 +14,6 @@ const EARLY: Duration = Duration::from_millis(300);
 const BRIEF: Duration = Duration::from_millis(350);
 /// Long enough for an election by timeout.
 const LONG: Duration = Duration::from_millis(1_500);
-/// The longest sync of an overloaded disk. A write waits for up to two, which is not yet a hung disk.
-const SLOW_SYNC_MS: u64 = 2_800;
 
 /// Runs all scripts, and panics at the first failure.
 pub(crate) fn run(seed: u64) {
@@ -128,19 +126,15 @@ fn reads_outlast_slow_disks_but_not_hung_ones(cluster: &mut Cluster) {
 fn equally_slow_disks_cause_no_election(cluster: &mut Cluster) {
     let (leader, followers) = cluster.settle();
     for name in followers.into_iter().chain([leader]) {
-        cluster.disk(name).set_max_delay(SLOW_SYNC_MS);
-        cluster.disk(name).set_frozen(true);
+        cluster.disk(name).set_overloaded(true);
     }
-    // Without a common stall, a follower's first random syncs could all be fast.
-    cluster.run_for(LONG);
-    cluster.thaw_disks();
     assert_no_election(cluster, 12 * LONG);
 }
 
 fn a_hung_leader_yields_even_to_slow_followers(cluster: &mut Cluster) {
     let (leader, followers) = cluster.settle();
     for follower in followers {
-        cluster.disk(follower).set_max_delay(SLOW_SYNC_MS);
+        cluster.disk(follower).set_overloaded(true);
     }
     cluster.disk(leader).set_frozen(true);
     assert_election(cluster, 8 * LONG);

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 use turmoil::Sim;
 
-use crate::disk::{DEFAULT_MAX_DELAY_MS, SimDisk};
+use crate::disk::SimDisk;
 use crate::net;
 use crate::replica::{CLUSTER, HostResult, PEER_PORT, member};
 use crate::scenario::{data_dir, new_sim, set_clock};
@@ -73,7 +73,7 @@ impl Cluster {
         for (name, disk) in &self.disks {
             disk.set_free(None);
             disk.set_frozen(false);
-            disk.set_max_delay(DEFAULT_MAX_DELAY_MS);
+            disk.set_overloaded(false);
             for other in self.disks.keys().filter(|other| *other != name) {
                 self.sim.release(*name, *other);
             }
@@ -98,10 +98,6 @@ impl Cluster {
 
     pub(super) fn disk(&self, name: &str) -> &SimDisk {
         self.disks.get(name).expect("the host exists")
-    }
-
-    pub(super) fn thaw_disks(&self) {
-        self.disks.values().for_each(|disk| disk.set_frozen(false));
     }
 
     pub(super) fn kill(&mut self, name: &str) {
