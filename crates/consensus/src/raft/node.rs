@@ -76,7 +76,7 @@ pub(crate) struct Node {
 
 impl Node {
     /// Borrows the Raft metrics. Raft cannot publish new metrics while the guard is held, so borrowing them a
-    /// second time while holding it can deadlock.
+    /// second time while holding it can deadlock. [`Raft::is_leader`] borrows them too.
     pub(crate) fn metrics(&self) -> impl Deref<Target = RaftMetrics<Types>> {
         self.raft_metrics.borrow_watched()
     }

@@ -70,7 +70,7 @@ impl DiskComparison {
     /// Returns whether this disk is slow and the next leader's is not, or this one hangs and the other still writes.
     /// Call it every [`MAINTENANCE_INTERVAL`].
     fn is_next_leader_faster(&mut self, node: &Node) -> bool {
-        let end = node.metrics().last_log_index.filter(|_| node.raft.is_leader());
+        let end = if node.raft.is_leader() { node.metrics().last_log_index } else { None };
         let previous_end = std::mem::replace(&mut self.previous_end, end);
         if end.and(previous_end).is_some_and(|index| !node.next_leader_has(index)) {
             self.lagged_at = Some(Instant::now());
