@@ -278,17 +278,19 @@ async fn remove_forked_cgroup(records: &RunRecords, run_id: RunId) -> bool {
 pub(super) fn kill_without_guardian(records: &RunRecords, run_id: RunId) {
     let give_up_at = Instant::now() + EXIT_TIMEOUT;
     let run_ids = BTreeSet::from([run_id]);
-    let mut is_logged = false;
+    let (mut is_kill_logged, mut is_error_logged) = (false, false);
     loop {
         match records.kill_runs(&run_ids) {
             Ok(0) => return,
-            _ if std::mem::replace(&mut is_logged, true) => {}
-            Ok(count) => {
+            Ok(count) if !is_kill_logged => {
+                is_kill_logged = true;
                 tracing::info!(job = %run_id.job, count, "killed processes without their guardian");
             }
-            Err(error) => {
+            Err(error) if !is_error_logged => {
+                is_error_logged = true;
                 tracing::error!(job = %run_id.job, %error, "cannot list processes");
             }
+            Ok(_) | Err(_) => {}
         }
         if Instant::now() >= give_up_at {
             return;
