@@ -120,6 +120,11 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
     ("a slow leader yields to equally slow followers", ELECTIONS, [
         ("consensus/src/tasks/maintenance.rs", "(has_kept_up || wait", "(SABOTAGED || has_kept_up || wait"),
     ]),
+    ("the Raft metrics are borrowed twice", ELECTIONS, [
+        ("consensus/src/tasks/maintenance.rs",
+         "{ node.metrics().last_log_index }",
+         "{ node.metrics().last_log_index.filter(|_| !SABOTAGED || node.is_leader()) }"),
+    ]),
     ("a leader reads under its lease", ELECTIONS, [
         ("consensus/src/requests/read.rs",
          "ReadPolicy::ReadIndex",

@@ -1,6 +1,7 @@
 //! Configures, bootstraps and monitors openraft.
 
 pub(crate) mod appends;
+mod borrowed;
 pub(crate) mod handover;
 pub(crate) mod heartbeat;
 pub(crate) mod leader_contact;

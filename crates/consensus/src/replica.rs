@@ -350,7 +350,7 @@ impl Replica {
 
     /// Returns whether this replica believes that it is the leader.
     pub fn is_leader(&self) -> bool {
-        self.node().raft.is_leader()
+        self.node().is_leader()
     }
 
     /// Waits for a fatal error, such as a disk failure, a Raft failure or a corrupt state.

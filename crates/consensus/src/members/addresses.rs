@@ -94,7 +94,7 @@ async fn update_membership(group: &Arc<Group>, own: &Member) {
     let mut matched_at = Instant::now();
     loop {
         sleep(ADDRESS_CHECK_INTERVAL).await;
-        if node.raft.is_leader() {
+        if node.is_leader() {
             timeout(CHANGE_TIMEOUT, record_changes(group, own)).await.ok();
         }
         let mut members = node.nodes();

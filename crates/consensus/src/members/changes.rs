@@ -113,7 +113,7 @@ impl Group {
     }
 
     async fn change_once(&self, change: &WireChange) -> ChangeOutcome {
-        if self.node().raft.is_leader() {
+        if self.node().is_leader() {
             return self.change_as_leader(change).await;
         }
         let Some((leader, address)) = self.node().leader() else { return ChangeOutcome::NotLeader };
@@ -135,7 +135,7 @@ impl Group {
 
     /// Performs a membership change if this replica is the leader.
     pub(crate) async fn change_as_leader(&self, change: &WireChange) -> ChangeOutcome {
-        if !self.node().raft.is_leader() {
+        if !self.node().is_leader() {
             return ChangeOutcome::NotLeader;
         }
         match change {
@@ -340,7 +340,7 @@ impl Group {
     /// Records when this leader first saw each learner, and returns whether there are any. Followers track
     /// none.
     fn track_learners(&self) -> bool {
-        let is_leader = self.node().raft.is_leader();
+        let is_leader = self.node().is_leader();
         let nodes = if is_leader { self.node().nodes() } else { BTreeMap::new() };
         let mut since = self.learners.lock();
         let is_learner = |id: &u64| nodes.get(id).is_some_and(|(_, is_voter)| !is_voter);
@@ -389,7 +389,7 @@ pub(crate) async fn run(group: Arc<Group>) {
             stop_as_removed(&group).await;
         }
         is_busy = group.track_learners();
-        if !node.raft.is_leader() {
+        if !node.is_leader() {
             continue;
         }
         if let Some(replica) = group.next_to_promote(&mut rounds)

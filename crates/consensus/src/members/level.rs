@@ -127,7 +127,7 @@ impl Group {
 
     /// Proposes feature level `to` if this replica is the leader and the cluster's level is lower.
     async fn raise_level(&self, to: Level) {
-        if !self.node().raft.is_leader()
+        if !self.node().is_leader()
             || to <= self.requests.level()
             || failpoint!("consensus::level::raise").is_err()
         {
@@ -153,7 +153,7 @@ pub(crate) async fn run(group: Arc<Group>) {
     group.requests.awaits_level.store(false, Ordering::Relaxed);
     loop {
         tokio::time::sleep(LEVEL_CHECK_INTERVAL).await;
-        if group.node().raft.is_leader()
+        if group.node().is_leader()
             && group.requests.level() < Level::NEWEST
             && let Some(to) = group.shared_level().await
         {

@@ -11,7 +11,7 @@ impl Node {
     /// Transfers leadership to the most up-to-date voter, and waits for it with a timeout. Does nothing on a
     /// follower.
     pub(crate) async fn hand_over(&self) {
-        if !self.raft.is_leader() {
+        if !self.is_leader() {
             return;
         }
         if let Some(next) = self.next_leader() {

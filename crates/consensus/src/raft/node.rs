@@ -28,6 +28,7 @@ use crate::failure::Failure;
 use crate::peers::Peers;
 use crate::peers::table::PeerTable;
 use crate::peers::warning::Notices;
+use crate::raft::borrowed::Borrowed;
 use crate::raft::leader_contact::{LeaderContact, LeaderOutage};
 use crate::raft::leader_streams::LeaderStreams;
 use crate::raft::log_store::LogStore;
@@ -76,9 +77,13 @@ pub(crate) struct Node {
 
 impl Node {
     /// Borrows the Raft metrics. Raft cannot publish new metrics while the guard is held, so borrowing them a
-    /// second time while holding it can deadlock. [`Raft::is_leader`] borrows them too.
+    /// second time while holding it can deadlock. A debug build panics instead.
     pub(crate) fn metrics(&self) -> impl Deref<Target = RaftMetrics<Types>> {
-        self.raft_metrics.borrow_watched()
+        Borrowed::new(|| self.raft_metrics.borrow_watched())
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.metrics().state.is_leader()
     }
 
     /// Returns the current vote, or `None` if Raft has stopped. The metrics have only the last durable one.

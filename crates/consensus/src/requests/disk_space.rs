@@ -148,7 +148,7 @@ impl Requests {
     /// Checks a local proposal. Only the leader rejects output on a full disk: a follower stores all other
     /// workers' output anyway, and rejecting its own would only stall its runs.
     pub(crate) fn check_space_to_propose(&self, command: &Command) -> Result<(), Error> {
-        if matches!(command, Command::AppendLines { .. }) && !self.node.raft.is_leader() {
+        if matches!(command, Command::AppendLines { .. }) && !self.node.is_leader() {
             return self.check_space(SpaceClass::Essential);
         }
         let class = SpaceClass::of(command, &self.node.applied.read().state);

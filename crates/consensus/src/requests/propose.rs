@@ -341,7 +341,7 @@ impl Requests {
     async fn send_to_leader(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         let count = commands.len();
         let timeout = self.timeout_for(commands.iter().map(Bytes::len).sum());
-        if self.node.raft.is_leader() {
+        if self.node.is_leader() {
             // The callers time out after the same duration.
             let answers = self.propose_as_leader(commands);
             let reason = "the request timed out".to_owned();

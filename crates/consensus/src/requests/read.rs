@@ -77,7 +77,7 @@ impl Requests {
         if self.is_bootstrapping() {
             return Err(self.bootstrap_status());
         }
-        if self.node.raft.is_leader() {
+        if self.node.is_leader() {
             return self.read_index_as_leader().await;
         }
         failpoint!("consensus::read::ask").map_err(|reason| reason.to_string())?;

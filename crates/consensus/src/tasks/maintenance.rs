@@ -36,7 +36,7 @@ pub(crate) async fn run(requests: Arc<Requests>, retention: LogRetention) {
             tracing::warn!(slow, "log writes are stalled");
         }
         let is_slowest = disks.is_next_leader_faster(&requests.node);
-        if !is_recent && requests.node.raft.is_leader() && (is_full || is_slowest) {
+        if !is_recent && requests.node.is_leader() && (is_full || is_slowest) {
             tracing::warn!(is_full, "transferring leadership: the disk is full or slow");
             requests.node.hand_over().await;
             handed_over = Some(Instant::now());
@@ -70,7 +70,7 @@ impl DiskComparison {
     /// Returns whether this disk is slow and the next leader's is not, or this one hangs and the other still writes.
     /// Call it every [`MAINTENANCE_INTERVAL`].
     fn is_next_leader_faster(&mut self, node: &Node) -> bool {
-        let end = if node.raft.is_leader() { node.metrics().last_log_index } else { None };
+        let end = if node.is_leader() { node.metrics().last_log_index } else { None };
         let previous_end = std::mem::replace(&mut self.previous_end, end);
         if end.and(previous_end).is_some_and(|index| !node.next_leader_has(index)) {
             self.lagged_at = Some(Instant::now());
