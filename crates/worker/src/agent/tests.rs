@@ -159,6 +159,18 @@ async fn an_old_expiry_event_does_not_end_the_epoch() {
 #[tokio::test]
 async fn a_lease_is_counted_from_before_its_renewal_was_sent() {
     let Fixture { agent, .. } = &mut fixture().await;
+    let sent = Boottime::now();
+    // The answer takes a while.
+    tokio::time::sleep(Duration::from_millis(10)).await;
+    agent.renewed(sent);
+    let (link, _guardian) = link();
+    let (_guarded, until) = agent.context.lease.guard(RUN_ID, &link, Duration::ZERO).unwrap();
+    assert_eq!(until.since(sent), LONG * 9 / 10);
+}
+
+#[tokio::test]
+async fn a_lease_ends_at_its_safety_margin() {
+    let Fixture { agent, .. } = &mut fixture().await;
     agent.config.ttl = Duration::from_secs(1);
     let sent = Boottime::now();
     agent.renewed(sent);
