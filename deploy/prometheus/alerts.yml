@@ -11,6 +11,17 @@ groups:
           summary: "{{ $labels.instance }} cannot be scraped"
           action: "Check the process and its log. A cluster of three tolerates only one failed replica."
 
+      - alert: StintReplicaMissing
+        # With service discovery, a replica that is gone is no target, so only the leader can report it.
+        expr: >
+          min by (member) (stint_raft_member_reachable{job="stint"}
+            and ignoring (member) stint_raft_is_leader{job="stint"} == 1) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader cannot reach replica {{ $labels.member }}"
+          action: "Start it, or replace or remove it. `stint cluster status` shows its address."
+
       - alert: StintNoLeader
         # A leader without a quorum reports 0 within seconds. The alert also fires if no replica can be scraped.
         expr: (sum(stint_raft_is_leader{job="stint"}) or vector(0)) < 1

@@ -16,6 +16,19 @@ tests:
         exp_alerts: [{ exp_labels: { severity: critical }, exp_annotations: &no_leader {
           summary: "The cluster has no leader: requests fail and no jobs start",
           action: "A majority of replicas must be up and connected. Run `stint cluster status` against each one, and check their logs for unreachable peers." } }]
+  - name: one replica vanishes from service discovery, and another only restarts
+    interval: 1m
+    input_series:
+      - { series: 'stint_raft_is_leader{job="stint",instance="a"}', values: "1x20" }
+      - { series: 'stint_raft_member_reachable{job="stint",instance="a",member="b"}', values: "0x2 1x17" }
+      - { series: 'stint_raft_member_reachable{job="stint",instance="a",member="c"}', values: "1x4 0x15" }
+    alert_rule_test:
+      - { eval_time: 6m, alertname: StintReplicaMissing }
+      - eval_time: 11m
+        alertname: StintReplicaMissing
+        exp_alerts: [{ exp_labels: { severity: warning, member: c }, exp_annotations: {
+          summary: "The leader cannot reach replica c",
+          action: "Start it, or replace or remove it. `stint cluster status` shows its address." } }]
   - name: no replica can be scraped
     interval: 10s
     input_series:
