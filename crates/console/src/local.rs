@@ -90,7 +90,7 @@ fn parse_time(
     let Some(wall_clock) = wall_clock(text, direction, now.with_timezone(zone).naive_local())
     else {
         // A time with an offset or `Z` does not depend on the local zone.
-        return text.parse().map_err(|_| {
+        return stint_text::normalize_offset(text).parse().map_err(|_| {
             "expected a local time like 2030-01-31 12:00, an RFC 3339 time like \
              2030-01-31T12:00:00Z, or a duration like 10m or 2d"
                 .to_owned()
@@ -151,6 +151,9 @@ mod tests {
             ("2026-12-24", "2026-12-23T23:00:00Z"),
             ("2026-12-24T09:00:00Z", "2026-12-24T09:00:00Z"),
             ("2026-12-24T09:00:00+02:00", "2026-12-24T07:00:00Z"),
+            ("2026-12-24T09:00:00+0100", "2026-12-24T08:00:00Z"),
+            ("2026-12-24 09:00 -0330", "2026-12-24T12:30:00Z"),
+            ("2026-12-24 09:00:00+02", "2026-12-24T07:00:00Z"),
             // This time occurs twice, and the first is used.
             ("2026-10-25 02:30", "2026-10-25T00:30:00Z"),
         ] {

@@ -90,21 +90,30 @@ impl TryFrom<String> for Size {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+        let digits = text.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.')).count();
         let (number, unit) = text.split_at(digits);
-        let unit: Option<u64> = match unit.trim_start() {
-            "B" => Some(1),
+        let unit: Option<u128> = match unit.trim_start() {
+            "B" if !number.contains('.') => Some(1),
             "KiB" => Some(1 << 10),
             "MiB" => Some(1 << 20),
             "GiB" => Some(1 << 30),
             "TiB" => Some(1 << 40),
             _ => None,
         };
-        let bytes = number.parse::<u64>().ok().zip(unit).and_then(|(n, unit)| n.checked_mul(unit));
-        bytes.map(Self).ok_or_else(|| {
-            format!("\"{text}\" is not a size: write it like 512MiB (B, KiB, MiB, GiB, TiB)")
+        unit.and_then(|unit| scale(number, unit)).map(Self).ok_or_else(|| {
+            format!(
+                "\"{text}\" is not a size: write it like 512MiB or 2.5GiB (B, KiB, MiB, GiB, TiB)"
+            )
         })
     }
+}
+
+/// Multiplies a decimal number by `unit`, rounding up to a whole byte.
+fn scale(number: &str, unit: u128) -> Option<u64> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits: u128 = [whole, fraction].concat().parse().ok()?;
+    let divisor = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    u64::try_from(digits.checked_mul(unit)?.div_ceil(divisor)).ok()
 }
 
 /// A file mode creation mask, written in octal as in a shell.
@@ -166,10 +175,29 @@ mod tests {
 
     #[test]
     fn a_memory_size_needs_a_unit() {
-        for (text, bytes) in [("512MiB", 512 << 20), ("1 GiB", 1 << 30), ("7B", 7), ("0KiB", 0)] {
+        for (text, bytes) in [
+            ("512MiB", 512 << 20),
+            ("1 GiB", 1 << 30),
+            ("2.3GiB", 2_469_606_196),
+            ("0.5 MiB", 512 << 10),
+            ("7B", 7),
+            ("0KiB", 0),
+        ] {
             assert_eq!(Size::try_from(text.to_owned()), Ok(Size(bytes)), "{text}");
         }
-        for text in ["", "512", "MiB", "1.5GiB", "-1B", "1MB", "99999999999TiB", "1GiB "] {
+        for text in [
+            "",
+            "512",
+            "MiB",
+            "1.5B",
+            "1,5GiB",
+            "1.2.3GiB",
+            ".GiB",
+            "-1B",
+            "1MB",
+            "99999999999TiB",
+            "1GiB ",
+        ] {
             assert!(Size::try_from(text.to_owned()).is_err(), "{text}");
         }
     }

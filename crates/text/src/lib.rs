@@ -13,6 +13,7 @@ mod limits;
 mod pem;
 mod secret;
 mod spaces;
+mod time;
 
 use std::fs::File;
 use std::io::Read;
@@ -22,8 +23,9 @@ pub use decode::decode;
 pub use display::{counted, in_one_unit, in_two_units, plain};
 pub use error::Error;
 pub use pem::pem;
-pub use secret::secret;
+pub use secret::{secret, secret_warning};
 pub use spaces::{find_lookalike_space, line, normalize_spaces, pasted_key, pasted_value, word};
+pub use time::normalize_offset;
 
 /// Reads a text file, and converts its line endings to `\n`.
 ///

@@ -10,6 +10,22 @@ pub fn secret(bytes: &[u8]) -> Vec<u8> {
     secret.strip_suffix(b"\n").unwrap_or(secret).to_vec()
 }
 
+/// Describes a likely mistake in a value that [`secret`] has returned. The text continues "the secret ...".
+pub fn secret_warning(value: &[u8]) -> Option<&'static str> {
+    let text = std::str::from_utf8(value).ok()?;
+    let mut lines = text.split('\n');
+    let outer_lines = [lines.next(), lines.next_back()];
+    if text.trim().is_empty() {
+        Some("is empty or blank")
+    } else if outer_lines.into_iter().flatten().any(|line| line.trim().is_empty()) {
+        Some("starts or ends with a blank line, which is part of its value")
+    } else if text.trim() != text {
+        Some("starts or ends with whitespace, which is part of its value")
+    } else {
+        None
+    }
+}
+
 /// Checks whether the bytes are really text. Random bytes may also start with a UTF-16 byte-order mark, but
 /// then do not decode to ASCII.
 fn is_text(bytes: &[u8], text: &str) -> bool {
@@ -32,6 +48,22 @@ mod tests {
             utf16.collect(),
         ] {
             assert_eq!(secret(&saved), meant, "{saved:?}");
+        }
+    }
+
+    #[test]
+    fn stray_whitespace_gets_a_warning() {
+        for (saved, expected) in [
+            ("", "empty"),
+            ("\u{feff}\r\n", "empty"),
+            ("key\r\n\r\n", "blank line"),
+            (" \nkey", "blank line"),
+            ("key\u{a0}\n", "whitespace"),
+            ("two words\n", "none"),
+            ("header\n\nbody\n", "none"),
+        ] {
+            let warning = secret_warning(&secret(saved.as_bytes())).unwrap_or("none");
+            assert!(warning.contains(expected), "{saved:?}: {warning}");
         }
     }
 

@@ -13,6 +13,7 @@ use stint_core::Role;
 use stint_core::limits::SECRET_BYTES_MAX;
 
 use super::Caller;
+use crate::print;
 
 /// The most bytes to read. It leaves room for UTF-16, and for the cluster to refuse and audit a larger value.
 const INPUT_BYTES_MAX: usize = 3 * SECRET_BYTES_MAX;
@@ -24,8 +25,12 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             check_not_qualified(&name)?;
             let team = owner(caller, team).await?;
             let value = read_value(&name, file.as_deref())?;
+            let warning = stint_text::secret_warning(value.as_bytes());
             let new = SetSecretRequest { name, team, value };
             printer.stored_secret(&client.set_secret(new).await?)?;
+            if let Some(warning) = warning {
+                print::note(&format!("warning: the secret {warning}"));
+            }
         }
         Command::List { team } => {
             printer.secrets(&client.list_secrets(&team.unwrap_or_default()).await?)?;

@@ -39,7 +39,7 @@ pub(crate) enum ProcessKind {
 impl Reload {
     /// Reloads the configuration on every SIGHUP.
     pub(crate) async fn run(mut self, mut sighups: Signal) -> Infallible {
-        (self, ()) = self.run_blocking(Self::warn_of_unrunnable_actions).await;
+        (self, ()) = self.run_blocking(Self::log_preflight).await;
         loop {
             if sighups.recv().await.is_none() {
                 // The signal stream has closed.
@@ -93,7 +93,7 @@ impl Reload {
         if let ProcessKind::Replica(_, process_info) = &self.process {
             process_info.configured(redacted);
         }
-        self.warn_of_unrunnable_actions();
+        self.log_preflight();
         Ok(())
     }
 
@@ -108,10 +108,14 @@ impl Reload {
         }
     }
 
-    /// Warns about actions that cannot run on this host. May block on the system's user database.
-    fn warn_of_unrunnable_actions(&self) {
+    /// Warns about actions that cannot run on this host, and about likely mistakes. May block.
+    fn log_preflight(&self) {
         // Errors in reading the configuration have already been reported.
-        for error in config::preflight(&self.layers).unwrap_or_default().missing {
+        let report = config::preflight(&self.layers).unwrap_or_default();
+        for warning in report.warnings {
+            tracing::warn!(%warning, "the configuration has a likely mistake");
+        }
+        for error in report.missing {
             tracing::warn!(%error, "this action cannot run on this host");
         }
     }

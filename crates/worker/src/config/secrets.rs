@@ -1,11 +1,13 @@
 //! The secrets that actions reference as `{secret:NAME}`: the host's files, which take precedence, and the values
 //! that the cluster stores. They are read when a job starts, and passed only to its process.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::config::webhooks::{Secret, Webhooks};
 
@@ -94,10 +96,39 @@ impl Secrets {
         let bytes = fs::read(&file).map_err(|error| {
             missing(&format!("cannot be read from {}: {error}", file.display()))
         })?;
-        let read = text(bytes)?;
-        // Most editors, and `echo`, add a final newline.
-        let line = read.strip_suffix('\n').unwrap_or(&read);
-        Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
+        let value = match String::from_utf8(bytes) {
+            // Editors add a byte-order mark and a final newline. Line endings within the value are kept.
+            Ok(read) => {
+                let read = read.strip_prefix('\u{feff}').unwrap_or(&read);
+                let line = read.strip_suffix('\n').unwrap_or(read);
+                line.strip_suffix('\r').unwrap_or(line).to_owned()
+            }
+            Err(error) => {
+                let decoded = text(stint_text::secret(error.as_bytes()))?;
+                if decoded.is_empty() {
+                    return Err(describe("is not UTF-8 text"));
+                }
+                decoded
+            }
+        };
+        warn_once(file, &value);
+        Ok(value)
+    }
+}
+
+/// Logs a likely mistake in a secret file, once until it is corrected. Every job reads the file again.
+fn warn_once(file: PathBuf, value: &str) {
+    static REPORTED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+    let mut reported = REPORTED.lock();
+    match stint_text::secret_warning(value.as_bytes()) {
+        Some(_) if reported.contains(&file) => {}
+        Some(warning) => {
+            tracing::warn!(file = %file.display(), "the secret {warning}");
+            reported.insert(file);
+        }
+        None => {
+            reported.remove(&file);
+        }
     }
 }
 
@@ -131,7 +162,7 @@ mod tests {
     #[test]
     fn secrets_are_looked_up_by_name() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("smtp"), "pass word\r\n").unwrap();
+        fs::write(dir.path().join("smtp"), "\u{feff}pass word\r\n").unwrap();
         fs::write(dir.path().join("bytes"), [0xff, 0xfe]).unwrap();
         let named = [("key".to_owned(), Secret::new(b"0123456789abcdef".to_vec()))].into();
         let files = Arc::new(Webhooks::new(Vec::new(), named, None));

@@ -280,7 +280,9 @@ impl RunAt {
             return Ok(Self::Now);
         }
         let time = || {
-            let ms = DateTime::parse_from_rfc3339(text).ok()?.timestamp_millis();
+            let ms = DateTime::parse_from_rfc3339(&stint_text::normalize_offset(text))
+                .ok()?
+                .timestamp_millis();
             u64::try_from(ms).ok().map(|ms| Self::Time(Timestamp::from_ms(ms)))
         };
         let expected =

@@ -114,3 +114,24 @@ fn unrunnable_actions_are_reported_with_their_line() {
     let off = VALID.replace("[worker]\n", "[worker]\nenabled = false\n");
     assert_eq!(found(&format!("{off}{actions}")), Default::default(), "the worker is disabled");
 }
+
+#[test]
+fn suspicious_secret_files_get_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir_all(dir.path().join("secrets/team")).unwrap();
+    for (name, text) in [
+        (
+            "worker.toml",
+            "[machine]\n[worker]\nsecrets_dir = 'secrets'\n[webhook.secret_files]\na = 'key'",
+        ),
+        ("key", "0123456789abcdef\n\n"),
+        ("secrets/fine", "value\n"),
+        ("secrets/team/db", ""),
+    ] {
+        fs::write(dir.path().join(name), text).unwrap();
+    }
+    let report = preflight(&Layers::file(&dir.path().join("worker.toml"))).unwrap();
+    let [key, db] = report.warnings.try_into().unwrap();
+    assert!(key.to_string().contains("key starts or ends with a blank line"), "{key}");
+    assert!(db.to_string().contains("team/db is empty"), "{db}");
+}
