@@ -20,6 +20,7 @@ mod peers;
 mod plain_text;
 mod reloadable;
 mod server;
+mod trust;
 mod trusted;
 mod unverified;
 
@@ -40,6 +41,7 @@ pub use peers::announcement::KeyringMismatch;
 pub use peers::applicant::Applicant;
 pub use peers::managed::{CA_FILE, Managed, ManagedConfig};
 pub use server::Server;
+pub use trust::Trust;
 pub use trusted::Encrypted;
 pub use unverified::connect_unverified;
 

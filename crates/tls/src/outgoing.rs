@@ -7,7 +7,8 @@ use std::sync::Arc;
 use rustls::client::WantsClientCert;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
+use rustls::{ClientConfig, ConfigBuilder};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -15,6 +16,7 @@ use tokio_util::either::Either;
 
 use crate::error::Error;
 use crate::files::{Files, Pem};
+use crate::trust::Trust;
 
 /// An outbound plaintext or TLS connection.
 pub type ClientStream = Either<TcpStream, TlsStream<TcpStream>>;
@@ -30,11 +32,7 @@ impl Outgoing {
     /// # Errors
     /// If `ca` is not a valid certificate file.
     pub fn load(ca: Option<&Path>) -> Result<Self, Error> {
-        let mut roots = system_roots();
-        if let Some(ca) = ca {
-            roots.roots.extend(Pem::read(ca)?.roots()?.roots);
-        }
-        Ok(Self(Arc::new(client_builder(roots).with_no_client_auth())))
+        Ok(Self(Arc::new(client_builder(Trust::load(ca)?).with_no_client_auth())))
     }
 
     /// Creates a worker's client for replicas. It trusts only `ca` if given, and presents the certificate
@@ -43,8 +41,9 @@ impl Outgoing {
     /// # Errors
     /// If a file is unreadable or invalid.
     pub fn to_replicas(ca: Option<&Path>, own: Option<&Files>) -> Result<Self, Error> {
-        let builder =
-            client_builder(ca.map_or_else(|| Ok(system_roots()), |ca| Pem::read(ca)?.roots())?);
+        let builder = client_builder(
+            ca.map_or_else(|| Trust::load(None), |ca| Trust::only(&Pem::read(ca)?))?,
+        );
         let config = match own {
             Some(own) => {
                 let (chain, key) = (Pem::read(&own.certificate)?, Pem::read(&own.key)?);
@@ -64,13 +63,19 @@ impl Outgoing {
     /// If there is no valid certificate among them.
     pub fn trusting(authorities: &str) -> Result<Self, Error> {
         let pem = Pem::in_memory("the cluster's authority".into(), authorities.to_owned());
-        Ok(Self::for_grpc(client_builder(pem.roots()?).with_no_client_auth()))
+        Ok(Self::for_grpc(client_builder(Trust::only(&pem)?).with_no_client_auth()))
     }
 
     /// Creates a client that accepts any server. Use it only to fetch an authority that is then compared with
     /// its [`crate::Fingerprint`], and send nothing secret.
     pub fn unverified() -> Self {
         Self::for_grpc(crate::unverified::config())
+    }
+
+    /// Returns the same client, negotiating HTTP/2.
+    #[must_use]
+    pub fn with_http2(self) -> Self {
+        Self::for_grpc(Arc::unwrap_or_clone(self.0))
     }
 
     fn for_grpc(mut config: ClientConfig) -> Self {
@@ -83,10 +88,17 @@ impl Outgoing {
     /// # Errors
     /// If the server's certificate is not valid for `host`.
     pub async fn connect(&self, stream: TcpStream, host: &str) -> io::Result<ClientStream> {
+        self.handshake(stream, host).await.map(ClientStream::Right)
+    }
+
+    /// Like [`Self::connect`], over any stream.
+    pub async fn handshake<S>(&self, stream: S, host: &str) -> io::Result<TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| io::Error::other("the host is not a valid TLS server name"))?;
-        let stream = TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await?;
-        Ok(ClientStream::Right(stream))
+        TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await
     }
 
     /// Returns whether an error of [`Self::connect`] means that the server's certificate failed verification.
@@ -96,15 +108,10 @@ impl Outgoing {
     }
 }
 
-fn system_roots() -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    roots
-}
-
-fn client_builder(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+fn client_builder(trust: Trust) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring has the ciphers of TLS 1.2 and 1.3")
-        .with_root_certificates(roots)
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(trust))
 }

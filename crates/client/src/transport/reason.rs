@@ -105,6 +105,12 @@ fn advice(text: &str) -> Option<&'static str> {
              STINT_CA, which replaces the system's",
         );
     }
+    if mentions(&["CaUsedAsEndEntity"]) {
+        return Some(
+            "the server's certificate is marked as a CA; create it again with \
+             `-addext basicConstraints=CA:FALSE`",
+        );
+    }
     if mentions(&["not valid for name", "NotValidForName"]) {
         return Some("use a host name or IP address that is in the server's certificate");
     }
