@@ -28,7 +28,7 @@ const CRATES: &[Crate] = &[
     Crate { dir: "storage", internal: &["core", "failpoint"], exclusive: &["redb", "sled"] },
     Crate {
         dir: "trace",
-        internal: &["core"],
+        internal: &["core", "outbound", "tls"],
         exclusive: &["opentelemetry", "opentelemetry_sdk", "opentelemetry-otlp"],
     },
     Crate { dir: "text", internal: &[], exclusive: &["encoding_rs"] },
@@ -38,7 +38,8 @@ const CRATES: &[Crate] = &[
         exclusive: &["saphyr-parser"],
     },
     Crate { dir: "tls", internal: &["text"], exclusive: &["rustls", "tokio-rustls", "webpki"] },
-    Crate { dir: "oidc", internal: &["tls"], exclusive: &["openidconnect"] },
+    Crate { dir: "outbound", internal: &["tls"], exclusive: &[] },
+    Crate { dir: "oidc", internal: &["outbound", "tls"], exclusive: &["openidconnect"] },
     Crate { dir: "codec", internal: &["core", "proto"], exclusive: &["zlib-rs"] },
     Crate {
         dir: "consensus",
@@ -54,7 +55,16 @@ const CRATES: &[Crate] = &[
     },
     Crate {
         dir: "worker",
-        internal: &["core", "declare", "failpoint", "guardian", "text", "tls", "worker-api"],
+        internal: &[
+            "core",
+            "declare",
+            "failpoint",
+            "guardian",
+            "outbound",
+            "text",
+            "tls",
+            "worker-api",
+        ],
         exclusive: &["lettre", "mail-builder"],
     },
     Crate {
@@ -93,6 +103,7 @@ const CRATES: &[Crate] = &[
             "failpoint",
             "gateway",
             "oidc",
+            "outbound",
             "storage",
             "text",
             "tls",

@@ -10,6 +10,7 @@ use crate::support::{Cluster, Options, text, wait_for};
 mod checks;
 mod conditions;
 mod delivery;
+mod destinations;
 mod killed;
 mod limits;
 mod mail;

@@ -17,6 +17,7 @@ use openidconnect::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use stint_outbound::Outbound;
 use stint_tls::Outgoing;
 use tokio::sync::Semaphore;
 
@@ -59,6 +60,8 @@ pub struct Config {
     pub rules: ClaimRules,
     /// The TLS client for the provider.
     pub tls: Outgoing,
+    /// The proxy settings.
+    pub outbound: Outbound,
 }
 
 /// An identity provider.
@@ -105,7 +108,7 @@ impl Provider {
             scopes: scopes.map(Scope::new).collect(),
             trusted_audiences: config.trusted_audiences,
             rules: config.rules,
-            transport: Transport { tls: config.tls },
+            transport: Transport { tls: config.tls, outbound: config.outbound },
             steps: Semaphore::new(CONCURRENT_STEPS_MAX),
         })
     }
@@ -196,7 +199,10 @@ impl Provider {
             };
             tokio::time::timeout(PROVIDER_TIMEOUT, step).await.unwrap_or_else(|_| {
                 let (issuer, seconds) = (self.issuer.as_str(), PROVIDER_TIMEOUT.as_secs());
-                Err(Error::Unavailable(format!("{issuer} did not respond within {seconds} s")))
+                let hint = self.transport.outbound.hint();
+                Err(Error::Unavailable(format!(
+                    "{issuer} did not respond within {seconds} s{hint}"
+                )))
             })
         })
     }

@@ -1,7 +1,6 @@
-//! The HTTP client for requests to the provider. It uses no proxy and follows no redirect.
+//! The HTTP client for requests to the provider. It follows no redirect.
 
 use std::io;
-use std::net::IpAddr;
 use std::pin::Pin;
 
 use http::{HeaderValue, Uri, header};
@@ -10,8 +9,8 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse};
-use stint_tls::{ClientStream, Outgoing};
-use tokio::net::TcpStream;
+use stint_outbound::{Connection, Origin, Outbound};
+use stint_tls::Outgoing;
 
 use crate::limits::RESPONSE_BYTES_MAX;
 
@@ -19,6 +18,7 @@ use crate::limits::RESPONSE_BYTES_MAX;
 #[derive(Debug)]
 pub(crate) struct Transport {
     pub(crate) tls: Outgoing,
+    pub(crate) outbound: Outbound,
 }
 
 impl<'c> AsyncHttpClient<'c> for Transport {
@@ -60,18 +60,11 @@ impl Transport {
         }
     }
 
-    async fn connect(&self, uri: &Uri) -> io::Result<ClientStream> {
+    async fn connect(&self, uri: &Uri) -> io::Result<Connection> {
         if !is_https_or_loopback(uri) {
             return Err(io::Error::other("only https is allowed, except on loopback"));
         }
-        let is_encrypted = uri.scheme_str() == Some("https");
-        let port = uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
-        let stream = TcpStream::connect((host(uri), port)).await?;
-        if is_encrypted {
-            self.tls.connect(stream, host(uri)).await
-        } else {
-            Ok(ClientStream::Left(stream))
-        }
+        self.outbound.connect(&Origin::of(uri), &self.tls).await
     }
 }
 
@@ -82,15 +75,8 @@ async fn read_body(body: hyper::body::Incoming) -> io::Result<Vec<u8>> {
 
 /// Returns whether `uri` uses HTTPS or loopback HTTP, so that requests cannot be read or changed in transit.
 pub(crate) fn is_https_or_loopback(uri: &Uri) -> bool {
-    let host = host(uri);
-    let is_loopback =
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_loopback
-}
-
-/// Returns the host without the brackets of an IPv6 address.
-fn host(uri: &Uri) -> &str {
-    uri.host().unwrap_or_default().trim_matches(['[', ']'])
+    let origin = Origin::of(uri);
+    origin.is_encrypted || uri.scheme_str() == Some("http") && origin.is_loopback()
 }
 
 #[cfg(test)]

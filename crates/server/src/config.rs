@@ -16,6 +16,7 @@ mod layers;
 mod levels;
 mod new_addresses;
 mod oidc;
+mod outbound;
 mod preflight;
 pub(crate) mod recovery_key;
 mod remote_worker;

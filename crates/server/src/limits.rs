@@ -90,6 +90,12 @@ pub(crate) const UPGRADE_GATEWAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// as from a crash.
 pub(crate) const UPGRADE_REPLICA_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long the warning about lost spans outlasts the last loss, so that it does not flap with each batch.
+pub(crate) const LOST_SPANS_WARNING_MIN: Duration = Duration::from_secs(10);
+
+/// How long that warning stays if no export follows. An idle follower cannot see that the collector is back.
+pub(crate) const LOST_SPANS_WARNING_MAX: Duration = Duration::from_hours(1);
+
 /// Timeout for flushing traces during an upgrade.
 pub(crate) const UPGRADE_TRACES_TIMEOUT: Duration = Duration::from_millis(200);
 

@@ -4,27 +4,30 @@
 //! A job's trace ID is its job ID, and its span IDs are derived from that. Whichever replica leads can
 //! therefore emit a span without any handover, and users can search traces by job ID. Spans are emitted as
 //! the log is applied, with the times from the job record. Nothing waits for the collector; spans that it
-//! does not accept in time are dropped.
+//! does not accept in time are dropped and counted.
 
+mod collector;
 mod identity;
 mod job;
 mod limits;
 mod request;
+mod resource;
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use opentelemetry::trace::{Link, SpanContext, SpanId, SpanKind, Status};
 use opentelemetry::{InstrumentationScope, KeyValue};
-use opentelemetry_otlp::{SpanExporter, WithExportConfig as _, WithTonicConfig as _, tonic_types};
-use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{
     BatchConfigBuilder, BatchSpanProcessor, SpanData, SpanLinks, SpanProcessor as _,
 };
 use stint_core::{Event, WorkerId};
+use stint_outbound::Outbound;
+use stint_tls::Outgoing;
 use thiserror::Error;
-use tonic_types::transport::{Certificate, ClientTlsConfig};
 
+pub use collector::ExportTotals;
+use collector::{Collector, ExportCounters};
 pub use request::{Request, TraceParent};
 
 /// The trace export settings.
@@ -32,8 +35,10 @@ pub use request::{Request, TraceParent};
 pub struct Config {
     /// The OTLP/gRPC collector, as `http://host:port` or `https://host:port`.
     pub endpoint: String,
-    /// Extra CA certificates in PEM for an `https` collector, in addition to the system's.
-    pub authorities: Option<Vec<u8>>,
+    /// The TLS client for an `https` collector.
+    pub tls: Outgoing,
+    /// The proxy settings.
+    pub outbound: Outbound,
     /// The sampled fraction, from 0 to 1, of jobs and of requests without a parent trace. A job is sampled
     /// completely or not at all.
     pub share: f64,
@@ -57,6 +62,7 @@ pub struct Traces(Option<Arc<Exporter>>);
 /// The exporter for one collector.
 struct Exporter {
     processor: BatchSpanProcessor,
+    counters: Arc<ExportCounters>,
     scope: InstrumentationScope,
     share: f64,
 }
@@ -66,36 +72,22 @@ impl Traces {
     /// called within the Tokio runtime that will run the connection.
     ///
     /// # Errors
-    /// [`struct@Error`] if the endpoint or the CA certificates are invalid.
+    /// [`struct@Error`] if the endpoint is invalid.
     pub fn start(config: &Config) -> Result<Self, Error> {
         let failed = |reason: String| Error { endpoint: config.endpoint.clone(), reason };
-        let mut exporter = SpanExporter::builder()
-            .with_tonic()
-            .with_endpoint(config.endpoint.clone())
-            .with_timeout(limits::EXPORT_TIMEOUT);
-        if config.endpoint.starts_with("https:") {
-            let mut tls = ClientTlsConfig::new().with_enabled_roots();
-            if let Some(authorities) = &config.authorities {
-                tls = tls.ca_certificate(Certificate::from_pem(authorities));
-            }
-            exporter = exporter.with_tls_config(tls);
-        }
-        let exporter = exporter.build().map_err(|error| failed(error.to_string()))?;
+        let exporter =
+            Collector::new(&config.endpoint, config.outbound.clone(), config.tls.clone())
+                .map_err(failed)?;
+        let counters = Arc::clone(&exporter.counters);
         let batches = BatchConfigBuilder::default()
             .with_max_queue_size(limits::SPANS_QUEUED_MAX)
             .with_max_export_batch_size(limits::EXPORT_BATCH_MAX)
             .with_scheduled_delay(limits::EXPORT_INTERVAL)
             .build();
         let mut processor = BatchSpanProcessor::new(exporter, batches);
-        let instance = KeyValue::new("service.instance.id", config.replica.to_string());
-        let version = KeyValue::new("service.version", env!("CARGO_PKG_VERSION"));
-        let resource = Resource::builder_empty()
-            .with_service_name("stint")
-            .with_attributes([instance, version])
-            .build();
-        processor.set_resource(&resource);
+        processor.set_resource(&resource::from_environment(config.replica));
         let scope = InstrumentationScope::builder("stint").build();
-        Ok(Self(Some(Arc::new(Exporter { processor, scope, share: config.share }))))
+        Ok(Self(Some(Arc::new(Exporter { processor, counters, scope, share: config.share }))))
     }
 
     /// Returns whether tracing is enabled.
@@ -115,6 +107,20 @@ impl Traces {
         if let Some(exporter) = &self.0 {
             request::export(exporter, request);
         }
+    }
+
+    /// Records that job events were skipped. The number of their spans is unknown, and counts as one.
+    pub fn record_gap(&self) {
+        if let Some(exporter) = &self.0 {
+            exporter
+                .counters
+                .lose(1, "jobs ended faster than they were traced; lower traces.share");
+        }
+    }
+
+    /// Returns how many spans were sent and lost.
+    pub fn totals(&self) -> ExportTotals {
+        self.0.as_ref().map(|exporter| exporter.counters.totals.lock().clone()).unwrap_or_default()
     }
 
     /// Flushes pending spans and stops. Blocks up to a timeout.
@@ -142,6 +148,9 @@ struct Span {
 
 impl Exporter {
     fn export(&self, span: Span) {
+        if !self.counters.admit() {
+            return;
+        }
         let mut links = SpanLinks::default();
         links.links.extend(span.link.map(Link::with_context));
         self.processor.on_end(SpanData {

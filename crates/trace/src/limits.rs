@@ -11,6 +11,9 @@ pub(crate) const EXPORT_BATCH_MAX: usize = 512;
 /// How long spans wait to be batched.
 pub(crate) const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The timeout for connecting, including the tunnel and the TLS handshake.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+
 /// The timeout of one export request.
 pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 

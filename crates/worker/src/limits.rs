@@ -113,6 +113,9 @@ pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 4_096;
 /// retransmits a lost SYN after this time.
 pub(crate) const WEBHOOK_NEXT_ADDRESS_AFTER: Duration = Duration::from_secs(1);
 
+/// How long the worker tries to resolve a host that it reaches through a proxy. A closed network may drop the query.
+pub(crate) const PROXIED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// The maximum number of custom headers of a webhook.
 pub(crate) const WEBHOOK_HEADERS_MAX: usize = 32;
 
@@ -229,6 +232,29 @@ pub(crate) const EMBEDDED_SECRET_BYTES_MAX: usize = 4 * 1024;
 
 /// The length of the longest escape sequence that masking decodes, which is a surrogate pair in JSON.
 pub(crate) const ESCAPE_SEQUENCE_BYTES_MAX: usize = 12;
+
+/// The amounts of output to try after a message was refused. They fit limits of 4,096 (Telegram), 2,000 (Discord) and
+/// 1,024 characters.
+pub(crate) const SHORTER_OUTPUT_BYTES: [usize; 4] = [2_800, 1_200, 400, 0];
+
+/// The length of the reason that even the shortest message keeps.
+pub(crate) const SHORTER_DETAIL_BYTES_MIN: usize = 100;
+
+/// The shortest pause after a destination has reported a rate limit, which is the resolution of `Retry-After`.
+pub(crate) const RATE_LIMIT_PAUSE_MIN: Duration = Duration::from_secs(1);
+
+/// How long an attempt waits for its turn at a limited destination, and then for acceptance. Longer waits happen in
+/// the queue, where they do not delay an upgrade.
+pub(crate) const RATE_LIMIT_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How long an idle destination's limit is remembered, and the longest pause without a `Retry-After`.
+pub(crate) const RATE_LIMIT_MEMORY: Duration = Duration::from_mins(1);
+
+/// After this many requests in a row without a pause, a destination gets concurrent requests again.
+pub(crate) const PACED_ROUND_REQUESTS_MAX: u32 = 16;
+
+/// The most rounds of requests before a worker checks whether a destination now allows more.
+pub(crate) const UNPROBED_ROUNDS_MAX: u32 = 16;
 
 /// How long a stopping worker keeps sending a message.
 pub(crate) const SENDING_GRACE: Duration = Duration::from_secs(5);

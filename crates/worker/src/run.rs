@@ -30,6 +30,7 @@ pub(crate) mod orders;
 pub(crate) mod parking;
 pub(crate) mod pool;
 pub(crate) mod preload;
+pub(crate) mod rate_limits;
 pub(crate) mod reserves;
 pub(crate) mod result;
 pub(crate) mod retire;

@@ -32,6 +32,7 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
         ),
         ("stranger", &strict, ca(&implicit), "error", "UnknownIssuer"),
         ("implicit", &implicit, ca(&implicit) + ", tls = 'implicit'", "done", "250 OK"),
+        ("unknown", &implicit, format!("{TO}, tls = 'implicit'"), "error", "UnknownIssuer"),
         ("stripped", &plain, TO.to_owned(), "error", "does not offer STARTTLS"),
         (
             "some",
@@ -84,4 +85,18 @@ fn mail_is_retried_until_its_retries_run_out() {
     assert_eq!(mail["message-id"], format!("<{first}@example.org>"));
     let status = cluster.stint(&["status"]);
     assert!(status.code == Some(1) && status.out.contains("hasty"), "{status:?}");
+}
+
+#[test]
+#[ignore = "needs python3-aiosmtpd"]
+fn mail_adapts_to_a_restrictive_self_signed_server() {
+    let cluster = cluster(&["declared_actions = true"]);
+    let server = MailServer::new(&cluster, 2465, "implicit").self_signed().start();
+    let to = "to = ['busy@example.org', 'small@example.org']";
+    let keys = format!("{to}, tls = 'implicit', ca = '{}'", path(&server.ca));
+    apply(&cluster, &server.notifier("ops", &keys));
+    cluster.stint(&["notifier", "test", "ops", "--timeout", "60s"]).assert_code(0);
+    let [mail] = server.mails().try_into().expect("expected one mail");
+    let body = text(&mail["text"]);
+    assert!(body.contains("line 50:") && !body.contains("line 1:"), "{body}");
 }

@@ -128,6 +128,18 @@ impl MailServer {
         Self { host: host.to_owned(), port, tls, stem, ca: authority.certificate, child: None }
     }
 
+    /// Replaces the server's certificate with a self-signed one that is marked as a CA.
+    pub(super) fn self_signed(mut self) -> Self {
+        let key = rcgen::KeyPair::generate().expect("no key");
+        let mut params = rcgen::CertificateParams::new([self.host.clone()]).expect("invalid host");
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        self.ca = self.stem.with_extension("pem");
+        fs::write(&self.ca, params.self_signed(&key).expect("no certificate").pem())
+            .expect("I/O error");
+        fs::write(self.stem.with_extension("key"), key.serialize_pem()).expect("I/O error");
+        self
+    }
+
     pub(crate) fn start(mut self) -> Self {
         let child = Command::new("/usr/bin/python3")
             .args(["-c", include_str!("smtp.py"), &self.host, &self.port.to_string()])

@@ -17,6 +17,7 @@ host, port, tls, stem, password = sys.argv[1:]
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain(f"{stem}.pem", f"{stem}.key")
 logging.disable()
+throttled: set[str] = set()
 
 
 class Handler:
@@ -25,10 +26,15 @@ class Handler:
             return "550 no such user"
         if address.startswith("full@"):
             return "452 mailbox full"
+        if address.startswith("busy@") and address not in throttled:
+            throttled.add(address)
+            return "421 too many messages"
         envelope.rcpt_tos.append(address)
         return "250 OK"
 
     async def handle_DATA(self, server, session, envelope):
+        if "small@example.org" in envelope.rcpt_tos and len(envelope.content) > 3000:
+            return "552 message too large"
         mail = email.message_from_bytes(envelope.content, policy=email.policy.strict)
         kept = {name: mail[name] for name in ["message-id", "subject", "from"]}
         kept.update(to=envelope.rcpt_tos, text=mail.get_content().replace("\r\n", "\n"))

@@ -177,3 +177,23 @@ fn traces_continue_after_worker_and_collector_failures() {
         if traces.into_iter().any(|spans| is_complete(&spans)) { Ok(()) } else { Err(sent.len()) }
     });
 }
+
+#[test]
+fn lost_spans_are_a_warning_until_the_collector_is_back() {
+    let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
+    let mut address: SocketAddr = cluster.replicas[0].address.parse().expect("invalid address");
+    address.set_port(4317);
+    cluster.append_config(0, &format!("\n[traces]\nendpoint = 'http://{address}'\n"));
+    cluster.spawn_all();
+    let wait_for_warning = |is_expected: bool| {
+        wait_for("the warning to change", || {
+            // This request has a span of its own.
+            let status = cluster.get(0, "/api/v0/meta/cluster_status")?.body;
+            if status.contains("spans were lost") == is_expected { Ok(()) } else { Err(status) }
+        });
+    };
+    wait_for_warning(true);
+    assert!(cluster.log(0).contains("trace spans are being lost"));
+    let _collector = Collector::default().serve(address);
+    wait_for_warning(false);
+}

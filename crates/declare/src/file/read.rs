@@ -107,7 +107,7 @@ const KEYS: &[&str] = &[
 
 /// The top-level keys of a replica's configuration, which may also contain actions.
 const REPLICA_KEYS: &[&str] =
-    &["replica", "machine", "tls", "raft", "worker", "webhook", "log", "traces"];
+    &["replica", "machine", "tls", "raft", "worker", "outbound", "webhook", "log", "traces"];
 
 impl Reader {
     fn source(&mut self, source: &SourceFile) {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use stint_core::{BUILT_IN_ACTIONS, check_labels};
 use stint_declare::{RawAction, capacity, is_name, page_url};
+use stint_outbound::Outbound;
 use stint_worker::{Accepts, Action, Config, Containers, Rule, Webhooks};
 use toml::Spanned;
 
@@ -22,6 +23,7 @@ pub(super) type Actions = BTreeMap<Spanned<String>, Spanned<RawAction>>;
 pub(super) fn worker(
     source: ConfigText<'_>,
     data_dir: &Path,
+    outbound: &Outbound,
     worker: file::Worker,
     webhook: file::Webhook,
     actions: Actions,
@@ -63,7 +65,7 @@ pub(super) fn worker(
         capacity("worker.capacity", worker.capacity).map_err(|invalid| source.at(&invalid))?;
     let separate = actions_file::read(source, worker.actions_file.as_ref())?;
     let (actions, webhooks) = all(source, separate.as_ref(), webhook, actions)?;
-    (config.actions, config.webhooks) = (actions, Arc::new(webhooks));
+    (config.actions, config.webhooks) = (actions, Arc::new(webhooks.through(outbound)));
     if let Some(user) = default_user(source, worker.default_user)? {
         config.set_default_user(user);
     }

@@ -15,7 +15,7 @@ use toml::Spanned;
 use super::file::{self, File};
 use super::source::ConfigText;
 use super::text::{Address, AllowedOrigin};
-use super::{Config, Error, Log, actions, levels, oidc, tls, traces};
+use super::{Config, Error, Log, actions, levels, oidc, outbound, tls, traces};
 use crate::limits;
 
 /// The default log filter. Openraft repeats what stint logs itself, many times a second while a peer is down.
@@ -23,8 +23,20 @@ pub(super) const DEFAULT_LOG_FILTER: &str = "info,openraft=error";
 
 /// Parses and validates a replica's configuration.
 pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
-    let File { replica, cluster, tls, limits, raft, worker, log, traces, oidc, webhook, actions } =
-        source.parse()?;
+    let File {
+        replica,
+        cluster,
+        tls,
+        limits,
+        raft,
+        worker,
+        log,
+        traces,
+        oidc,
+        outbound,
+        webhook,
+        actions,
+    } = source.parse()?;
     let id = replica.id.get_ref().0;
     let mut initial_members = members(source, &cluster.members)?;
     let member = member(source, &replica, &initial_members)?;
@@ -36,7 +48,8 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
     let own_url = format!("{scheme}://{}", member.client_address);
     let public_url = public_url(source, &replica)?;
     let own_url = public_url.as_ref().map_or(own_url, |url| url.as_str().to_owned());
-    let single_sign_on = oidc::single_sign_on(source, &own_url, oidc)?;
+    let outbound = outbound::outbound(source, outbound)?;
+    let single_sign_on = oidc::single_sign_on(source, &own_url, &outbound, oidc)?;
     let gateway = stint_gateway::Config {
         is_open,
         public_url,
@@ -45,7 +58,7 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
         ..gateway(source, &limits)?
     };
     let data_dir = relative_to(source.file, replica.data_dir.get_ref());
-    let mut worker = actions::worker(source, &data_dir, worker, webhook, actions)?;
+    let mut worker = actions::worker(source, &data_dir, &outbound, worker, webhook, actions)?;
     if let Some(worker) = &mut worker {
         worker.ca.clone_from(&tls.client_ca);
         worker.page_url.take_if(|_| gateway.public_url.is_some());
@@ -66,7 +79,7 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
         timing: timing(source, &raft)?,
         worker,
         log: self::log(source, log)?,
-        traces: traces::traces(source, id, traces)?,
+        traces: traces::traces(source, id, outbound, traces)?,
     })
 }
 

@@ -31,6 +31,8 @@ pub(super) struct File {
     pub(super) traces: Traces,
     pub(super) oidc: Option<Spanned<Oidc>>,
     #[serde(default)]
+    pub(super) outbound: Outbound,
+    #[serde(default)]
     pub(super) webhook: Webhook,
     #[serde(default)]
     pub(super) actions: BTreeMap<Spanned<String>, Spanned<RawAction>>,
@@ -44,6 +46,7 @@ pub(super) struct RemoteWorker {
     pub(super) tls: Option<Spanned<MachineTls>>,
     pub(super) worker: Worker,
     pub(super) log: Log,
+    pub(super) outbound: Outbound,
     pub(super) webhook: Webhook,
     pub(super) actions: BTreeMap<Spanned<String>, Spanned<RawAction>>,
 }
@@ -197,6 +200,14 @@ pub(super) enum DeclaredActions {
 pub(super) struct DeclaredRule {
     pub(super) users: Option<Vec<String>>,
     pub(super) directories: Option<Vec<PathBuf>>,
+}
+
+/// The proxy for requests that leave the cluster.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Outbound {
+    pub(super) proxy: Option<Spanned<String>>,
+    pub(super) no_proxy: Vec<Spanned<String>>,
 }
 
 /// Settings of the built-in `webhook` action.

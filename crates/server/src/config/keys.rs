@@ -89,6 +89,8 @@ pub(super) const KEYS: &[Key] = &[
     text("worker.secrets_dir"),
     text("worker.results_dir"),
     toml("worker.containers"),
+    text("outbound.proxy"),
+    toml("outbound.no_proxy"),
     toml("webhook.allow"),
     text("webhook.ca"),
     toml("webhook.secret_files"),

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use stint_core::Role;
 use stint_gateway::{PublicUrl, SingleSignOn};
 use stint_oidc::{ClaimRules, Profile, Provider};
+use stint_outbound::Outbound;
 use stint_tls::Outgoing;
 use toml::Spanned;
 
@@ -41,6 +42,7 @@ pub(super) struct Oidc {
 pub(super) fn single_sign_on(
     source: ConfigText<'_>,
     own_url: &str,
+    outbound: &Outbound,
     table: Option<Spanned<Oidc>>,
 ) -> Result<Option<Arc<SingleSignOn>>, Error> {
     let Some(table) = table.filter(|table| *table.get_ref() != Oidc::default()) else {
@@ -77,6 +79,7 @@ pub(super) fn single_sign_on(
             skips_user_info: raw.skip_user_info.unwrap_or(!profile.has_user_info()),
         },
         tls,
+        outbound: outbound.clone(),
     };
     let provider = Provider::new(config)
         .map_err(|why| source.error_at(&issuer.span(), &format!("oidc.issuer: {why}")))?;

@@ -11,7 +11,7 @@ use toml::Spanned;
 
 use super::check::{self, relative_to};
 use super::source::ConfigText;
-use super::{Error, Layers, Log, actions, file};
+use super::{Error, Layers, Log, actions, file, outbound};
 
 /// The file in the data directory with the CA certificates of a cluster that manages its own certificates.
 pub(crate) const PINNED_CA_FILE: &str = "cluster-ca.pem";
@@ -43,14 +43,18 @@ impl RemoteWorker {
                 "[replica] is for `stint serve`; a remote worker's configuration uses [machine]";
             return Err(source.error_at(&replica.span(), message));
         }
-        let file::RemoteWorker { machine, tls, worker, log, webhook, actions } = source.parse()?;
+        let file::RemoteWorker { machine, tls, worker, log, outbound, webhook, actions } =
+            source.parse()?;
+        let outbound = outbound::outbound(source, outbound)?;
         let data_dir =
             machine.data_dir.map_or_else(default_data_dir, |dir| relative_to(source.file, &dir));
         // Without a configuration file the worker has no actions of its own, so it accepts all declared ones
         // by default.
         let accepts_all = !has_file && worker.declared_actions.is_none();
         let enabled = worker.enabled.as_ref().map_or(0..0, Spanned::span);
-        let Some(mut worker) = actions::worker(source, &data_dir, worker, webhook, actions)? else {
+        let Some(mut worker) =
+            actions::worker(source, &data_dir, &outbound, worker, webhook, actions)?
+        else {
             let message = "worker.enabled = false leaves a remote worker nothing to do; remove it";
             return Err(source.error_at(&enabled, message));
         };

@@ -1,6 +1,8 @@
 //! The configuration keys that only change with a restart.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::LazyLock;
 
 use toml::{Table, Value};
 
@@ -22,7 +24,19 @@ pub(crate) fn restart_only_values(
     text.add_defaults()?;
     let table: Table = text.source().parse()?;
     let keys = KEYS.iter().map(|key| key.path).filter(|path| !is_reloadable(path));
-    Ok(keys.map(|path| (path, value_at(&table, path))).collect())
+    let mut values: BTreeMap<_, _> = keys.map(|path| (path, value_at(&table, path))).collect();
+    // The worker reloads its proxy, but single sign-on and traces do not.
+    if ["oidc.issuer", "traces.endpoint"].iter().all(|path| value_at(&table, path).is_empty()) {
+        values.retain(|path, _| !path.starts_with("outbound."));
+    }
+    // Changed values are logged, so a keyed hash replaces the proxy's credentials.
+    if let Some(proxy) = values.get_mut("outbound.proxy")
+        && let Some((login, server)) = proxy.rsplit_once('@')
+    {
+        static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        *proxy = format!("\"(hidden {:x})@{server}", KEY.hash_one(login));
+    }
+    Ok(values)
 }
 
 fn value_at(table: &Table, path: &str) -> String {

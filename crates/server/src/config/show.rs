@@ -88,9 +88,9 @@ impl<'a> Renderer<'a> {
         let value = format_value(value);
         let is_hidden = match self.redaction {
             Redaction::Disabled => false,
-            Redaction::Secrets => is_secret(path, key),
+            Redaction::Secrets => is_secret(path, key, &value),
             Redaction::SecretsAndCommands => {
-                is_secret(path, key) || is_hidden_in_bundles(path, key, &value)
+                is_secret(path, key, &value) || is_hidden_in_bundles(path, key, &value)
             }
         };
         let value = if is_hidden { format!("{HIDDEN:?}") } else { value };
@@ -131,10 +131,13 @@ fn sort_key<'k>(path: &[&str], key: &'k str) -> (usize, &'k str) {
 }
 
 /// Returns whether a key is likely to hold a secret.
-fn is_secret(path: &[&str], key: &str) -> bool {
+fn is_secret(path: &[&str], key: &str, value: &str) -> bool {
+    let is_proxy_login = path == ["outbound"] && value.contains('@');
     let is_environment = matches!(path, ["actions", _, "environment"]);
     let looks_secret = |name: &&str| name.contains("secret") || name.contains("password");
-    is_environment || path.iter().copied().chain([key]).any(|name| looks_secret(&name))
+    is_proxy_login
+        || is_environment
+        || path.iter().copied().chain([key]).any(|name| looks_secret(&name))
 }
 
 /// Returns whether a value is private to the operator: a command, the admin token hash, or a URL with

@@ -1,6 +1,7 @@
 //! Tests of valid and invalid configuration files.
 
 mod oidc;
+mod outbound;
 mod saved;
 
 use std::path::Path;

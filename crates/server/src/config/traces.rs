@@ -1,6 +1,8 @@
 //! Validates the `[traces]` table.
 
 use stint_core::WorkerId;
+use stint_outbound::Outbound;
+use stint_tls::Outgoing;
 
 use super::Error;
 use super::check::relative_to;
@@ -14,6 +16,7 @@ pub(super) const DEFAULT_SAMPLING_RATIO: f64 = 1.0;
 pub(super) fn traces(
     source: ConfigText<'_>,
     replica: WorkerId,
+    outbound: Outbound,
     raw: file::Traces,
 ) -> Result<Option<stint_trace::Config>, Error> {
     let file::Traces { endpoint, ca, share } = raw;
@@ -40,16 +43,10 @@ pub(super) fn traces(
              an OTLP/gRPC collector";
         return Err(source.error_at(&place, message));
     }
-    let authorities = match &ca {
-        Some(ca) => {
-            let path = relative_to(source.file, ca.get_ref());
-            let invalid = |why: String| source.error_at(&ca.span(), &format!("traces.ca: {why}"));
-            stint_tls::Outgoing::load(Some(&path)).map_err(|error| invalid(error.to_string()))?;
-            let bytes = std::fs::read(&path).map_err(|error| invalid(error.to_string()))?;
-            Some(stint_text::pem(&bytes).map_err(|error| invalid(error.to_string()))?.into_bytes())
-        }
-        None => None,
-    };
+    let path = ca.as_ref().map(|ca| relative_to(source.file, ca.get_ref()));
+    let tls = Outgoing::load(path.as_deref()).map_err(|error| {
+        source.error_at(&ca.map_or(place, |ca| ca.span()), &format!("traces.ca: {error}"))
+    })?;
     let share = share.map_or(DEFAULT_SAMPLING_RATIO, toml::Spanned::into_inner);
-    Ok(Some(stint_trace::Config { endpoint, authorities, share, replica }))
+    Ok(Some(stint_trace::Config { endpoint, tls, outbound, share, replica }))
 }

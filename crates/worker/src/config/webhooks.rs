@@ -5,7 +5,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
+use stint_outbound::{Origin, Outbound};
 use stint_tls::Outgoing;
+use tokio::net::lookup_host;
+
+use crate::limits::PROXIED_LOOKUP_TIMEOUT;
 
 mod target;
 
@@ -20,6 +24,7 @@ pub struct Webhooks {
     pub secrets: BTreeMap<String, Secret>,
     /// A PEM file with CA certificates to trust in addition to the system's.
     pub ca: Option<PathBuf>,
+    pub(crate) outbound: Outbound,
     /// The TLS connector, created on first use.
     connector: OnceLock<Result<Outgoing, String>>,
 }
@@ -47,7 +52,13 @@ impl Webhooks {
         secrets: BTreeMap<String, Secret>,
         ca: Option<PathBuf>,
     ) -> Self {
-        Self { allow, secrets, ca, connector: OnceLock::new() }
+        Self { allow, secrets, ca, ..Self::default() }
+    }
+
+    /// Sets the proxy.
+    #[must_use]
+    pub fn through(self, outbound: &Outbound) -> Self {
+        Self { outbound: outbound.clone(), ..self }
     }
 
     pub(crate) fn connector(&self) -> Result<Outgoing, String> {
@@ -62,17 +73,42 @@ pub(crate) async fn reachable(
     port: u16,
     allow: &[Allowed],
 ) -> Result<Vec<SocketAddr>, String> {
-    let resolved = tokio::net::lookup_host((host, port)).await;
+    let resolved = lookup_host((host, port)).await;
     let resolved = resolved.map_err(|error| format!("{host}: {error}"))?;
     let is_allowed = |address: &SocketAddr| target::may_reach(allow, host, *address);
     let (reachable, internal): (Vec<_>, Vec<_>) = resolved.partition(is_allowed);
     match internal.first() {
         _ if !reachable.is_empty() => Ok(reachable),
-        Some(address) => Err(format!(
-            "{host} resolves to the internal address {}; to use it for webhooks or mail, add it to \
-             `allow` in the worker's [webhook] section",
-            address.ip()
-        )),
+        Some(address) => Err(refusal(host, *address)),
         None => Err(format!("{host} has no address")),
     }
+}
+
+/// Checks a host that a proxy will resolve. All its addresses must be allowed, because the proxy may choose any.
+///
+/// A network with a proxy often has no DNS for public names, so a host that does not resolve is judged by its name.
+pub(crate) async fn check_proxied(to: &Origin, allow: &[Allowed]) -> Result<(), String> {
+    let Origin { host, port, .. } = to;
+    let is_named = allow.contains(&Allowed::Host(host.clone(), *port));
+    if is_named || Allowed::EVERYTHING.iter().all(|network| allow.contains(network)) {
+        return Ok(());
+    }
+    match tokio::time::timeout(PROXIED_LOOKUP_TIMEOUT, lookup_host((host.as_str(), *port))).await {
+        Ok(Ok(mut addresses)) => addresses
+            .find(|address| !target::may_reach(allow, host, *address))
+            .map_or(Ok(()), |address| Err(refusal(host, address))),
+        _ if target::is_public_name(host) => Ok(()),
+        _ => Err(format!(
+            "{host} is an internal name that this worker cannot resolve; to reach it through the proxy, add \
+             \"{host}:{port}\" to `allow` in the worker's [webhook] section"
+        )),
+    }
+}
+
+fn refusal(host: &str, address: SocketAddr) -> String {
+    format!(
+        "{host} resolves to the internal address {}; to use it for webhooks or mail, add it to \
+         `allow` in the worker's [webhook] section",
+        address.ip()
+    )
 }

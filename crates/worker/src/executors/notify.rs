@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use stint_core::{Exit, ExitCause, Job, Line, Notification, Stream};
+use stint_core::{Exit, ExitCause, Job, Line, Notification, Occasion, Stream};
 use stint_declare::{Action, Destination, Form, Sender};
 use stint_worker_api::{Cluster, NotificationContext};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::executors::webhook::{Outcome, RequestIds};
+use crate::executors::webhook::{Objection, Outcome, RequestIds};
 use crate::limits::{
     APPEND_RETRY_PAUSE, DEFERRED_MAIL_ATTEMPTS_MAX, MESSAGE_BYTES_MAX, OUTPUT_FETCH_TIMEOUT,
     SENDING_GRACE, STOP_TIMEOUT_DEFAULT,
@@ -22,6 +22,7 @@ use crate::run::orders::{self, Orders, unless_stopped};
 use crate::run::stop::Stop;
 use crate::run::{self, ClaimedJob, Context, secrets};
 
+mod attempt;
 mod direct;
 mod form;
 mod mail;
@@ -32,6 +33,7 @@ mod sanitize;
 #[cfg(test)]
 mod tests;
 
+use attempt::SendAttempt;
 pub use direct::{DirectSender, NotSent};
 use message::Message;
 pub(crate) use policy::SendPolicy;
@@ -70,30 +72,36 @@ pub(crate) async fn send(
     if !context.lease.may_start(attempt.lease) {
         return None;
     }
+    let is_test = message.notification.occasion == Occasion::Test;
+    if is_test {
+        message.add_sample_output();
+    }
     message.keep_output(sender.output_bytes_max.unwrap_or(MESSAGE_BYTES_MAX));
     let mut stop = Stop::new(Instant::now(), run::deadline(&job), STOP_TIMEOUT_DEFAULT);
     let ids = RequestIds::of(&job, &attempt);
     let can_retry = job.retries_left > 0 && ids.attempt < DEFERRED_MAIL_ATTEMPTS_MAX;
+    let hint = policy.proxy_hint(&sender);
+    let current = orders.clone();
+    let may_continue =
+        &|| current.borrow().end_by.is_none() && context.lease.may_start(attempt.lease);
+    let limits = (!is_test).then_some(&*context.rate_limits);
     let sending = Box::pin(async {
-        let is_pagerduty = matches!(&sender.destination, Destination::Webhook(to) if matches!(to.form, Form::PagerDuty { .. }));
-        if is_pagerduty && details.is_none() {
-            return Err(
-                "no replica responded with the cluster ID, which the incident key needs".to_owned()
-            );
-        }
+        check_incident_key(&sender, details.as_ref())?;
         fetched?;
-        deliver(policy, sender, &message, ids, can_retry).await
+        let attempt = SendAttempt { sender, ids, can_retry, limits, may_continue };
+        attempt.deliver(policy, message.clone()).await
     });
     let mut outcome = match send_with_grace_period(sending, &mut stop, &mut orders).await.ok()? {
         Some(result) => result.unwrap_or_else(Outcome::failure),
-        None if stop.cause() == ExitCause::Deadline => {
-            Outcome::failure("the server did not respond within the notifier's deadline".to_owned())
-        }
+        None if stop.cause() == ExitCause::Deadline => Outcome::failure(format!(
+            "the server did not respond within the notifier's deadline{hint}"
+        )),
         None => return Some(Exit { cause: stop.cause(), code: 0, signal: None }),
     };
+    let is_last = job.retries_left == 0 && outcome.objection != Some(Objection::Postponed);
     if outcome.is_success {
         outcome.lines.push(note(SENT));
-    } else if job.retries_left == 0 || outcome.is_refused {
+    } else if is_last || outcome.is_refused {
         let (notifier, why) = (&message.notification.notifier, reason(&outcome));
         tracing::warn!(notifier, job = %job.id, why, "a notification could not be sent");
     }
@@ -124,20 +132,17 @@ pub(crate) async fn command(
     Box::pin(super::command(context, claimed, Arc::new(action), orders)).await
 }
 
-async fn deliver(
-    policy: SendPolicy,
-    sender: Arc<Sender>,
-    message: &Message,
-    ids: RequestIds,
-    can_retry: bool,
-) -> Result<Outcome, String> {
-    let owned_sender = Arc::clone(&sender);
-    let permit = tokio::task::spawn_blocking(move || policy.permit(&owned_sender)).await;
-    let permit = permit.map_err(|error| error.to_string())??;
-    match &sender.destination {
-        Destination::Mail(mail) => Ok(mail::send(mail, &permit, message, can_retry).await),
-        Destination::Webhook(webhook) => post::send(webhook, &permit, message, ids).await,
+fn check_incident_key(
+    sender: &Sender,
+    details: Option<&NotificationContext>,
+) -> Result<(), String> {
+    let is_pagerduty = matches!(&sender.destination, Destination::Webhook(to) if matches!(to.form, Form::PagerDuty { .. }));
+    if is_pagerduty && details.is_none() {
+        return Err(
+            "no replica responded with the cluster ID, which the incident key needs".to_owned()
+        );
     }
+    Ok(())
 }
 
 /// Sends until the run is stopped. At shutdown the send gets a grace period, because otherwise the next
@@ -194,8 +199,8 @@ async fn build_message(
         Ok(output) => output,
         Err(_) => "(stint could not read the output in time)".to_owned(),
     };
-    // The subject's state may have changed while this retry waited.
-    if job.extra().retry_chain.is_some() {
+    // The subject's state may have changed while this message waited.
+    if job.extra().retry_chain.is_some() || job.extra().attempt_count > 1 {
         notification.is_failing = details
             .as_ref()
             .and_then(|details| details.is_failing)

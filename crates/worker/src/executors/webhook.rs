@@ -1,11 +1,12 @@
 //! The built-in action `webhook`, where each job is one POST from the worker itself.
 //!
-//! The job succeeds on a 2xx response. Redirects and proxies are not used, so the worker connects only to the
-//! address that it has checked. A deadline, a cancellation or a lost lease aborts the request.
+//! The job succeeds on a 2xx response. Redirects are not followed, so the worker reaches only the
+//! host that it has checked. A deadline, a cancellation or a lost lease aborts the request.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::StatusCode;
 use http_body_util::{BodyExt as _, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -13,11 +14,10 @@ use stint_core::{
     Exit, ExitCause, Job, LeaseId, Line, SENDER_EXIT_REFUSED, Span, Stream, WEBHOOK_SECRET_PREFIX,
 };
 use stint_declare::OutputLimits;
-use stint_tls::ClientStream;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::config::webhooks::{Webhooks, reachable};
+use crate::config::webhooks::Webhooks;
 use crate::handover::format::HeldBytes;
 use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX};
 use crate::output::lines_of;
@@ -76,24 +76,44 @@ async fn stored_key(
 }
 
 /// The outcome of a delivery attempt.
+#[derive(Default)]
 pub(crate) struct Outcome {
     pub(crate) is_success: bool,
     /// Whether a notifier's server has refused the message permanently, so that a retry is pointless.
     pub(crate) is_refused: bool,
     /// The delay before a retry that a failed response asks for.
     pub(crate) wait: Option<Duration>,
+    pub(crate) objection: Option<Objection>,
     pub(crate) lines: Vec<Line>,
+}
+
+/// A cause of failure that the sender of a notification can work around.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Objection {
+    /// The request exceeded a rate limit.
+    Rate,
+    /// The message may be too large.
+    Size,
+    /// The message did not get its turn under a rate limit.
+    Postponed,
 }
 
 impl Outcome {
     /// Returns the outcome of an attempt that got no response.
     pub(crate) fn failure(why: String) -> Self {
-        Self {
-            is_success: false,
-            is_refused: false,
-            wait: None,
-            lines: vec![Line { stream: Stream::Err, text: why }],
-        }
+        Self { lines: vec![Line { stream: Stream::Err, text: why }], ..Self::default() }
+    }
+
+    /// Returns the outcome that an HTTP status stands for.
+    pub(crate) fn of_status(status: u16, wait: Option<Duration>, lines: Vec<Line>) -> Self {
+        let objection = match status {
+            429 => Some(Objection::Rate),
+            // Most chat services report an oversized message as an invalid one, each in its own words.
+            400 | 413 | 422 => Some(Objection::Size),
+            _ => None,
+        };
+        let is_refused = (400..500).contains(&status) && ![408, 429].contains(&status);
+        Self { is_success: (200..300).contains(&status), is_refused, wait, objection, lines }
     }
 
     /// Appends the lines to the run's output from line `first`, and returns the exit. Returns `None` if the
@@ -104,7 +124,11 @@ impl Outcome {
         first: u64,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
-        let cause = self.wait.map(Span::from).map_or(ExitCause::Own, ExitCause::AskedToWait);
+        let cause = match self.wait.map(Span::from) {
+            Some(wait) if self.objection == Some(Objection::Postponed) => ExitCause::Snooze(wait),
+            Some(wait) => ExitCause::AskedToWait(wait),
+            None => ExitCause::Own,
+        };
         // The request was sent, so record it even if the job is canceled.
         orders::unless_lease_lost(append_lines(sink, first, self.lines), orders)
             .await
@@ -117,8 +141,9 @@ impl Outcome {
 
 async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Outcome, String> {
     let (timeout, shown) = (delivery.timeout, delivery.shown.clone());
-    let outcome = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
-    let timed_out = |_| Err(format!("no complete response within {timeout:?}"));
+    let outcome = tokio::time::timeout(timeout, exchange(delivery, Arc::clone(&webhooks))).await;
+    let timed_out =
+        |_| Err(format!("no complete response within {timeout:?}{}", webhooks.outbound.hint()));
     let outcome =
         outcome.unwrap_or_else(timed_out).map_err(|why| format!("POST {shown}: {why}"))?;
     // The submitter controls a webhook job's retries, so a response is never treated as a permanent refusal.
@@ -127,20 +152,11 @@ async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Outcome, St
 
 /// Sends the request, without a timeout.
 pub(crate) async fn exchange(
-    delivery: Delivery,
+    mut delivery: Delivery,
     webhooks: Arc<Webhooks>,
 ) -> Result<Outcome, String> {
-    let addresses = reachable(&delivery.host, delivery.port, &webhooks.allow).await?;
-    let stream = connect::connect_any(addresses).await?;
-    let stream = if delivery.is_encrypted {
-        // Loading the system's CA certificates reads the disk.
-        let loading = tokio::task::spawn_blocking(move || webhooks.connector()).await;
-        let connector = loading.map_err(|error| error.to_string())??;
-        let secured = connector.connect(stream, &delivery.host).await;
-        secured.map_err(|error| format!("TLS handshake failed: {error}"))?
-    } else {
-        ClientStream::Left(stream)
-    };
+    let proxy = webhooks.outbound.proxy_for(&delivery.origin);
+    let stream = connect::open(&mut delivery, proxy.as_ref(), webhooks).await?;
     let (mut sender, connection) = http1::Builder::new()
         .max_buf_size(WEBHOOK_RESPONSE_BYTES_MAX)
         .handshake(TokioIo::new(stream))
@@ -150,7 +166,15 @@ pub(crate) async fn exchange(
         let response = sender.send_request(delivery.request).await;
         let response = response.map_err(|error| format!("no response: {error}"))?;
         let status = response.status();
+        if let Some(proxy) = &proxy
+            && status == StatusCode::PROXY_AUTHENTICATION_REQUIRED
+        {
+            return Err(proxy.refusal(&delivery.origin, status).to_string());
+        }
         let wait = if status.is_success() { None } else { retry_after::of(response.headers()) };
+        let is_forwarded = proxy.is_some() && !delivery.origin.is_encrypted;
+        let kind = response.headers().get(http::header::CONTENT_TYPE);
+        let is_page = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
         // An oversized body is skipped. The status decides the outcome.
         let body = Limited::new(response.into_body(), WEBHOOK_RESPONSE_BYTES_MAX).collect().await;
         let mut lines =
@@ -160,6 +184,11 @@ pub(crate) async fn exchange(
             lines.push(Line { stream: Stream::Note, text });
         }
         match body {
+            // Squid's error pages quote the request's headers, which include the proxy's password.
+            Ok(_) if is_forwarded && is_page && !status.is_success() => {
+                let text = "the error page was skipped; it may be from the proxy".to_owned();
+                lines.push(Line { stream: Stream::Note, text });
+            }
             Ok(body) => {
                 let body = delivery.mask.finish(HeldBytes::default(), &body.to_bytes());
                 lines.extend(lines_of(&body, OutputLimits::default().line_bytes_max));
@@ -169,8 +198,7 @@ pub(crate) async fn exchange(
                 lines.push(Line { stream: Stream::Note, text });
             }
         }
-        let is_refused = is_permanent(status.as_u16());
-        Ok(Outcome { is_success: status.is_success(), is_refused, wait, lines })
+        Ok(Outcome::of_status(status.as_u16(), wait, lines))
     };
     tokio::pin!(send_request);
     tokio::select! {
@@ -178,9 +206,4 @@ pub(crate) async fn exchange(
         // The server may close right after responding, so finish reading what has arrived.
         _ = connection => send_request.await,
     }
-}
-
-/// Returns whether an HTTP status refuses the request itself: a 4xx other than a timeout or a rate limit.
-pub(crate) fn is_permanent(status: u16) -> bool {
-    (400..500).contains(&status) && ![408, 429].contains(&status)
 }

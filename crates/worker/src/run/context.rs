@@ -12,6 +12,7 @@ use super::disk_share::DiskShares;
 use super::disk_watch::WatchedRuns;
 use super::pool::Pool;
 use super::preload::Preloaded;
+use super::rate_limits::RateLimits;
 use super::retire::Retiring;
 use super::start::Guardian;
 use super::supply::Supply;
@@ -71,6 +72,7 @@ pub(crate) struct Context {
     pub(crate) retiring: Arc<Retiring>,
     supplies: Arc<Mutex<Supplies>>,
     pub(crate) progress_pacer: Arc<ProgressPacer>,
+    pub(crate) rate_limits: Arc<RateLimits>,
     pub(crate) output_shares: Arc<OutputShares>,
     results: Arc<Mutex<BTreeMap<LeaseId, JobResult>>>,
     usages: Arc<Mutex<BTreeMap<LeaseId, Usage>>>,
@@ -111,6 +113,7 @@ impl Context {
             usages: Arc::default(),
             last_lines: Arc::default(),
             progress_pacer: Arc::default(),
+            rate_limits: Arc::default(),
             output_shares: Arc::default(),
         }
     }

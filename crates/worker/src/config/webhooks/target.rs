@@ -2,7 +2,7 @@
 //!
 //! Clients choose the URL, so without this check they could reach the worker's loopback, its private network
 //! or a cloud metadata service. The check applies to the resolved address that is then connected to, which
-//! defeats DNS rebinding.
+//! defeats DNS rebinding. A proxy resolves the name again, so only its own rules can prevent that.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
@@ -48,6 +48,12 @@ impl FromStr for Allowed {
 }
 
 impl Allowed {
+    /// The networks that contain all addresses.
+    pub(crate) const EVERYTHING: [Self; 2] = [
+        Self::Network(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
+        Self::Network(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 0),
+    ];
+
     fn matches_target(&self, host: &str, address: SocketAddr) -> bool {
         match self {
             Self::Host(name, port) => *name == host && *port == address.port(),
@@ -74,6 +80,16 @@ fn address_bits(address: IpAddr) -> u8 {
 /// Returns whether a webhook to `host`, in lowercase, may connect to `address`.
 pub(super) fn may_reach(allowed: &[Allowed], host: &str, address: SocketAddr) -> bool {
     is_public(address.ip()) || allowed.iter().any(|entry| entry.matches_target(host, address))
+}
+
+/// Returns whether a name, in lowercase, could be in the public DNS. A proxy may read other text as an address.
+pub(super) fn is_public_name(host: &str) -> bool {
+    const PRIVATE: [&str; 9] =
+        ["arpa", "corp", "home", "internal", "lan", "local", "localdomain", "localhost", "svc"];
+    let Some((_, top)) = host.trim_end_matches('.').rsplit_once('.') else { return false };
+    host.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        && top.starts_with(|c: char| c.is_ascii_alphabetic())
+        && !PRIVATE.contains(&top)
 }
 
 /// Returns whether an address is public, according to the IANA special-purpose registries (RFC 6890 and its
@@ -139,6 +155,16 @@ mod tests {
                       2002:7f00:1::1 2002:a9fe:a9fe::1 4000::1";
         for address in internal.split(' ') {
             assert!(!may_reach(&[], "host", at(address)), "{address}");
+        }
+    }
+
+    #[test]
+    fn internal_names_are_recognized() {
+        assert!(is_public_name("hooks.example.org."));
+        for host in
+            ["wiki", "localhost.", "a.localhost", "db.internal.", "10.0.0.1.", "10.0x1", "::1%a.b"]
+        {
+            assert!(!is_public_name(host), "{host}");
         }
     }
 

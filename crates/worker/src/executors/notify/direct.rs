@@ -9,7 +9,7 @@ use stint_declare::Sender;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{Message, SendPolicy, deliver, reason};
+use super::{Message, SendAttempt, SendPolicy, reason};
 use crate::config::Config;
 use crate::executors::webhook::RequestIds;
 use crate::host::wait::blocking;
@@ -61,8 +61,11 @@ impl DirectSender {
         let message = Message { cluster, ..Message::new(id, notification, "", page_url) };
         let deadline = Duration::from(sender.deadline());
         let ids = RequestIds { job: id, first: id, attempt };
-        let sending = Box::pin(deliver(policy, sender, &message, ids, false));
-        let timed_out = |_| Err(format!("the server did not respond within {deadline:?}"));
+        let hint = policy.proxy_hint(&sender);
+        let attempt =
+            SendAttempt { sender, ids, can_retry: false, limits: None, may_continue: &|| true };
+        let sending = Box::pin(attempt.deliver(policy, message));
+        let timed_out = |_| Err(format!("the server did not respond within {deadline:?}{hint}"));
         match timeout(deadline, sending).await.unwrap_or_else(timed_out) {
             Ok(outcome) if outcome.is_success => Ok(()),
             Ok(outcome) => Err(NotSent { why: reason(&outcome), is_permanent: outcome.is_refused }),

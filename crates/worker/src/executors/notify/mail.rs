@@ -3,13 +3,15 @@
 //! This module drives the SMTP session instead of using lettre's transport, so that it connects to exactly
 //! the address that was checked, and one rejected recipient does not block the others.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use lettre::Address;
 use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
-use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParameters};
+use lettre::transport::smtp::client::{
+    AsyncSmtpConnection, Certificate, CertificateStore, TlsParameters,
+};
 use lettre::transport::smtp::extension::ClientId;
 use lettre::transport::smtp::response::Response;
 use lettre::transport::smtp::{Error, commands};
@@ -18,12 +20,14 @@ use mail_builder::headers::address::Address as HeaderAddress;
 use mail_builder::headers::raw::Raw;
 use stint_core::{Line, Occasion, Stream};
 use stint_declare::{Mail, MailTls, Mailbox};
+use stint_tls::Trust;
 
 use super::message::Message;
 use super::note;
 use super::policy::Permit;
 use crate::config::webhooks::reachable;
-use crate::executors::webhook::Outcome;
+use crate::executors::webhook::{Objection, Outcome};
+use crate::host::wait::blocking;
 use crate::limits::{MAIL_CONNECT_TIMEOUT, MAIL_QUIT_TIMEOUT, MESSAGE_BYTES_MAX};
 
 /// Why a mail was not sent.
@@ -31,11 +35,26 @@ struct Failure {
     why: String,
     /// Whether the server has answered with a 5xx, which a retry would not change.
     is_permanent: bool,
+    objection: Option<Objection>,
+}
+
+impl Failure {
+    /// Classifies the server's reply. `about` is the limit that a refusal of this command can mean.
+    fn of(why: String, error: &Error, about: Option<Objection>) -> Self {
+        let objection = match (error.status().map(u16::from), about) {
+            (Some(421 | 432 | 454), _) | (Some(400..500), Some(Objection::Rate)) => {
+                Some(Objection::Rate)
+            }
+            (Some(552), Some(Objection::Size)) => about,
+            _ => None,
+        };
+        Self { why, is_permanent: error.is_permanent(), objection }
+    }
 }
 
 impl From<String> for Failure {
     fn from(why: String) -> Self {
-        Self { why, is_permanent: false }
+        Self { why, is_permanent: false, objection: None }
     }
 }
 
@@ -47,7 +66,8 @@ pub(super) async fn send(
     can_retry: bool,
 ) -> Outcome {
     let with_server = |text: String| format!("mail server {}: {text}", mail.server());
-    let failed = |Failure { why, is_permanent }| Outcome {
+    let failed = |Failure { why, is_permanent, objection }| Outcome {
+        objection,
         is_refused: is_permanent,
         ..Outcome::failure(with_server(why))
     };
@@ -74,7 +94,7 @@ pub(super) async fn send(
         lines.push(Line { stream: Stream::Err, text: with_server(why) });
     }
     lines.push(note(with_server(reply)));
-    Outcome { is_success, is_refused: false, wait: None, lines }
+    Outcome { is_success, lines, ..Outcome::default() }
 }
 
 /// A connection to a mail server.
@@ -89,8 +109,14 @@ impl<'a> Session<'a> {
     async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, Failure> {
         let describe = |error: Error| permit.redact(&error.to_string(), &[]);
         let addresses = reachable(&mail.host, mail.port, &permit.webhooks_config.allow).await?;
-        let tls = || tls(mail.host.clone(), permit.webhooks_config.ca.clone());
-        let implicit = if mail.tls == MailTls::Implicit { Some(tls().await?) } else { None };
+        // lettre takes no custom verifier, so the chain is verified below, when only `EHLO` has been sent.
+        let tls = TlsParameters::builder(mail.host.clone())
+            .certificate_store(CertificateStore::None)
+            .dangerous_accept_invalid_certs(true)
+            .dangerous_accept_invalid_hostnames(true)
+            .build_rustls()
+            .map_err(describe)?;
+        let implicit = (mail.tls == MailTls::Implicit).then(|| tls.clone());
         let client_id = ClientId::Domain(domain(mail).to_owned());
         let connect_timeout = Some(MAIL_CONNECT_TIMEOUT);
         let connecting = AsyncSmtpConnection::connect_tokio1(
@@ -100,10 +126,9 @@ impl<'a> Session<'a> {
             implicit,
             None,
         );
-        let mut connection = connecting.await.map_err(|error| Failure {
-            is_permanent: error.is_permanent(),
-            why: describe(error),
-        })?;
+        let mut connection = connecting
+            .await
+            .map_err(|error| Failure::of(permit.redact(&error.to_string(), &[]), &error, None))?;
         if mail.tls == MailTls::Starttls {
             if !connection.can_starttls() {
                 return Err(
@@ -112,8 +137,16 @@ impl<'a> Session<'a> {
                         .into(),
                 );
             }
-            let secured = connection.starttls(tls().await?, &client_id).await;
+            let secured = connection.starttls(tls, &client_id).await;
             secured.map_err(|error| format!("TLS handshake failed: {}", describe(error)))?;
+        }
+        if mail.tls != MailTls::None {
+            let chain = connection.certificate_chain().map_err(describe)?;
+            let ca = permit.webhooks_config.ca.clone();
+            let trust = blocking(move || Trust::load(ca.as_deref())).await;
+            let verified =
+                trust.map_err(|error| error.to_string())?.verify_chain(chain, &mail.host);
+            verified.map_err(|error| Trust::describe_failure(&error))?;
         }
         Ok(Self { connection, mail, permit })
     }
@@ -127,7 +160,7 @@ impl<'a> Session<'a> {
         self.log_in().await?;
         let from = commands::Mail::new(Some(address(&self.mail.from)?), Vec::new());
         let reply = self.connection.command(from).await;
-        self.expect("the sender", reply, &[250])?;
+        self.expect("the sender", reply, &[250], Some(Objection::Rate))?;
         let mut refused = Vec::new();
         for to in &self.mail.to {
             let reply =
@@ -135,7 +168,7 @@ impl<'a> Session<'a> {
             let is_final =
                 |error: &Error| error.is_permanent() || error.is_transient() && !can_retry;
             let is_skipped = reply.as_ref().is_err_and(is_final);
-            match self.expect(&to.address, reply, &[250, 251, 252]) {
+            match self.expect(&to.address, reply, &[250, 251, 252], None) {
                 Ok(_) => {}
                 Err(why) if is_skipped => refused.push(why),
                 Err(why) => return Err(why),
@@ -146,9 +179,9 @@ impl<'a> Session<'a> {
             return Err(Failure { is_permanent, ..refused.swap_remove(0) });
         }
         let reply = self.connection.command(commands::Data).await;
-        self.expect("the message", reply, &[354])?;
+        self.expect("the message", reply, &[354], None)?;
         let reply = self.connection.message(bytes).await;
-        Ok((self.expect("the message", reply, &[250])?, refused))
+        Ok((self.expect("the message", reply, &[250], Some(Objection::Size))?, refused))
     }
 
     async fn log_in(&mut self) -> Result<(), Failure> {
@@ -179,6 +212,7 @@ impl<'a> Session<'a> {
         Err(Failure {
             why: format!("cannot log in as {user}: {why}"),
             is_permanent: error.is_permanent(),
+            objection: None,
         })
     }
 
@@ -188,18 +222,18 @@ impl<'a> Session<'a> {
         subject: &str,
         reply: Result<Response, Error>,
         codes: &[u16],
+        about: Option<Objection>,
     ) -> Result<String, Failure> {
-        let is_permanent = reply.as_ref().is_err_and(Error::is_permanent);
-        let is_good = reply.as_ref().is_ok_and(|reply| codes.contains(&reply.code().into()));
-        let text = match reply {
+        let text = match &reply {
             Ok(reply) => format!("{} {}", reply.code(), reply.first_line().unwrap_or_default()),
             Err(error) => error.to_string(),
         };
         let text = self.permit.redact(&text, &[]);
-        if is_good {
-            Ok(text)
-        } else {
-            Err(Failure { why: format!("{subject} was rejected: {text}"), is_permanent })
+        let why = format!("{subject} was rejected: {text}");
+        match reply {
+            Ok(reply) if codes.contains(&reply.code().into()) => Ok(text),
+            Ok(_) => Err(why.into()),
+            Err(error) => Err(Failure::of(why, &error, about)),
         }
     }
 }
@@ -223,8 +257,8 @@ pub(super) fn build_mail(mail: &Mail, message: &Message) -> Vec<u8> {
         .expect("writing to a Vec cannot fail")
 }
 
-/// Loads CA certificates from a file.
-pub(super) fn load_ca(file: &Path) -> Result<Certificate, String> {
+/// Checks that a file has certificates.
+pub(super) fn check_ca(file: &Path) -> Result<(), String> {
     let invalid = |why: String| format!("the `ca` file {}: {why}", file.display());
     // Reading a pipe could block forever.
     if !file.is_file() {
@@ -232,19 +266,7 @@ pub(super) fn load_ca(file: &Path) -> Result<Certificate, String> {
     }
     let pem = stint_text::read(file).and_then(|text| stint_text::pem(text.as_bytes()));
     let pem = pem.map_err(|error| invalid(error.to_string()))?;
-    Certificate::from_pem(pem.as_bytes()).map_err(|error| invalid(error.to_string()))
-}
-
-async fn tls(host: String, ca: Option<PathBuf>) -> Result<TlsParameters, String> {
-    let load = move || {
-        let mut tls = TlsParameters::builder(host);
-        if let Some(file) = ca {
-            tls = tls.add_root_certificate(load_ca(&file)?);
-        }
-        tls.build_rustls().map_err(|error| error.to_string())
-    };
-    // Loading the system's CA certificates reads the disk.
-    tokio::task::spawn_blocking(load).await.map_err(|error| error.to_string())?
+    Certificate::from_pem(pem.as_bytes()).map(drop).map_err(|error| invalid(error.to_string()))
 }
 
 fn domain(mail: &Mail) -> &str {

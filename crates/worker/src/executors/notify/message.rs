@@ -5,7 +5,9 @@ use stint_core::{CronKey, Detail, JobId, Notification, Occasion, Parameters, Sub
 use stint_declare::Field;
 
 use super::sanitize;
-use crate::limits::{MESSAGE_BYTES_MAX, MESSAGE_LINE_BYTES_MAX, MESSAGE_LINES_MAX};
+use crate::limits::{
+    MESSAGE_BYTES_MAX, MESSAGE_LINE_BYTES_MAX, MESSAGE_LINES_MAX, SHORTER_DETAIL_BYTES_MIN,
+};
 
 /// A notification with the details that the worker adds.
 #[derive(Debug, Clone)]
@@ -52,6 +54,23 @@ impl Message {
     /// Drops the first lines of the output until it fits into `bytes_max`.
     pub(super) fn keep_output(&mut self, bytes_max: usize) {
         self.notification.output = sanitize::last_lines(&self.notification.output, bytes_max);
+    }
+
+    /// Cuts the output and the reason for a destination that refuses more. Returns whether that changed the message.
+    pub(super) fn shorten(&mut self, bytes_max: usize) -> bool {
+        let detail = self.field(Field::Detail);
+        let shorter = sanitize::truncate_middle(&detail, bytes_max.max(SHORTER_DETAIL_BYTES_MIN));
+        let is_changed = shorter != detail || self.notification.output.len() > bytes_max;
+        self.notification.detail = Detail::verbatim(&shorter);
+        self.keep_output(bytes_max);
+        is_changed
+    }
+
+    /// Gives a test message as much output as a stack trace has, so that it meets the destination's size limit.
+    pub(super) fn add_sample_output(&mut self) {
+        let text = "sample output, as long as a line of a stack trace, to test the size limit of this destination";
+        let lines = (1..=MESSAGE_LINES_MAX).map(|number| format!("line {number}: {text}"));
+        self.notification.output = lines.collect::<Vec<_>>().join("\n");
     }
 
     /// Returns a one-line title. It contains no job output or client input.

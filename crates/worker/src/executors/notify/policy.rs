@@ -6,7 +6,6 @@
 //! leak the host's secrets, so a notifier gets secrets only if the operator opts in.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use stint_declare::{Destination, Sender};
@@ -84,6 +83,14 @@ impl SendPolicy {
         Ok(permit)
     }
 
+    /// Returns a suffix for the error of a timeout, about a proxy that `sender` could have used.
+    pub(super) fn proxy_hint(&self, sender: &Sender) -> String {
+        match sender.destination {
+            Destination::Mail(_) => String::new(),
+            Destination::Webhook(_) => self.secrets.files.outbound.hint(),
+        }
+    }
+
     fn webhooks_config(&self, sender: &Sender) -> Result<Arc<Webhooks>, String> {
         let webhooks = &self.secrets.files;
         if self.accepts != Accepts::Everything {
@@ -96,11 +103,10 @@ impl SendPolicy {
             }
             return Ok(Arc::clone(webhooks));
         }
-        sender.ca.as_deref().map(mail::load_ca).transpose()?;
-        let all = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
-        let all = all.map(|address| Allowed::Network(address, 0));
+        sender.ca.as_deref().map(mail::check_ca).transpose()?;
         let ca = sender.ca.as_ref().or(webhooks.ca.as_ref());
-        Ok(Arc::new(Webhooks::new(all.into(), BTreeMap::new(), ca.cloned())))
+        let unrestricted = Webhooks::new(Allowed::EVERYTHING.into(), BTreeMap::new(), ca.cloned());
+        Ok(Arc::new(unrestricted.through(&webhooks.outbound)))
     }
 
     fn secret(&self, name: &str) -> Result<String, String> {
@@ -126,6 +132,16 @@ impl Permit {
     /// Replaces the secret placeholders in `text`.
     pub(super) fn fill(&self, text: &str) -> Result<String, String> {
         secrets::fill(text, &|name| self.secret(name))
+    }
+
+    /// Identifies the destination for its rate limit. Services with one URL for all customers limit each credential.
+    pub(super) fn destination_key(&self, sender: &Sender) -> Result<Vec<String>, String> {
+        let mut key = match &sender.destination {
+            Destination::Mail(mail) => vec![mail.server(), mail.from.address.clone()],
+            Destination::Webhook(webhook) => vec![self.fill(&webhook.url)?],
+        };
+        key.extend(self.secrets.values().cloned());
+        Ok(key)
     }
 
     /// Turns a server's reply into one safe line of output. Servers echo requests in parts and with their own

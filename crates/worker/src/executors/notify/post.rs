@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use stint_core::{Line, Stream};
+use serde_json::Value;
+use stint_core::{Line, Occasion, Stream};
 use stint_declare::{Form, Webhook};
 
 use super::form::{self, Body};
 use super::message::Message;
 use super::policy::Permit;
-use crate::executors::webhook::{Delivery, Outcome, RequestIds, Url, exchange, is_permanent};
+use crate::executors::webhook::{Delivery, Outcome, RequestIds, Url, exchange};
 
 /// Teams connectors return 200 even if they drop the message. The body then contains this text and the real
 /// status.
@@ -28,7 +29,8 @@ pub(super) async fn send(
     ids: RequestIds,
 ) -> Result<Outcome, String> {
     let body = |message: &Message| Body::of(&webhook.form, message, &|name| permit.secret(name));
-    let outcome = post(webhook, permit, body(message)?, ids).await?;
+    let is_test = message.notification.occasion == Occasion::Test;
+    let outcome = post(webhook, permit, body(message)?, ids, is_test).await?;
     let is_pagerduty = matches!(webhook.form, Form::PagerDuty { .. });
     if !(outcome.is_success && is_pagerduty && form::resolves(message) && message.cluster.is_some())
     {
@@ -36,7 +38,7 @@ pub(super) async fn send(
     }
     // The incident may have been opened before keys had the cluster's id. PagerDuty drops an unmatched resolve.
     let without_id = Message { cluster: None, ..message.clone() };
-    post(webhook, permit, body(&without_id)?, ids).await
+    post(webhook, permit, body(&without_id)?, ids, is_test).await
 }
 
 async fn post(
@@ -44,6 +46,7 @@ async fn post(
     permit: &Permit,
     body: Body,
     ids: RequestIds,
+    shows_reply: bool,
 ) -> Result<Outcome, String> {
     let mut headers = headers(webhook, permit)?;
     for (name, text) in &body.headers {
@@ -54,24 +57,43 @@ async fn post(
     let mut delivery = Delivery::new(parse_url(webhook, permit)?, headers, body.text, key, ids)?;
     let (shown, path) = origin_and_path(&webhook.url);
     shown.clone_into(&mut delivery.shown);
-    let host = delivery.host.clone();
+    let host = delivery.origin.host.clone();
     let mut outcome =
         exchange(delivery, Arc::clone(&permit.webhooks_config)).await.map_err(|why| {
             let why = if shown.contains('{') { why.replace(&host, "***") } else { why };
             format!("POST {shown}: {why}")
         })?;
     let reply = outcome.lines.extract_if(.., |line| line.stream == Stream::Out);
-    let reply: Vec<_> = reply.map(|line| line.text).collect();
-    if let Some((_, rest)) = reply.iter().find_map(|line| line.split_once(TEAMS_ERROR)) {
-        let status = rest.get(..3).and_then(|digits| digits.parse().ok());
-        (outcome.is_success, outcome.is_refused) = (false, status.is_some_and(is_permanent));
+    let reply = reply.map(|line| line.text).collect::<Vec<_>>().join("\n");
+    if outcome.is_success
+        && let Some(status) = status_in_body(&reply)
+    {
+        outcome = Outcome { is_success: false, ..Outcome::of_status(status, None, outcome.lines) };
     }
-    if !outcome.is_success && !reply.is_empty() {
+    if (shows_reply || !outcome.is_success) && !reply.is_empty() {
         let private: Vec<_> = webhook.headers.values().map(String::as_str).chain([path]).collect();
-        let text = permit.redact(&reply.join("\n"), &private);
-        outcome.lines.push(Line { stream: Stream::Err, text });
+        let text = permit.redact(&reply, &private);
+        let stream = if outcome.is_success { Stream::Out } else { Stream::Err };
+        outcome.lines.push(Line { stream, text });
     }
     Ok(outcome)
+}
+
+/// Detects a failure in the body of a 2xx response, as from Teams or Slack's Web API. Returns the equivalent status.
+fn status_in_body(reply: &str) -> Option<u16> {
+    if let Some((_, rest)) = reply.split_once(TEAMS_ERROR) {
+        return Some(rest.get(..3).and_then(|digits| digits.parse().ok()).unwrap_or(500));
+    }
+    let reply: Value = serde_json::from_str(reply).ok()?;
+    if reply.get("ok")?.as_bool()? {
+        return None;
+    }
+    Some(match reply.get("error").and_then(Value::as_str).unwrap_or_default() {
+        "ratelimited" | "rate_limited" => 429,
+        "msg_too_long" | "msg_blocks_too_long" | "invalid_blocks" => 413,
+        "internal_error" | "fatal_error" | "service_unavailable" | "request_timeout" => 503,
+        _ => 403,
+    })
 }
 
 /// Splits a declared URL, with its secret placeholders, into origin and path.

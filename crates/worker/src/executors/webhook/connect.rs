@@ -1,18 +1,47 @@
-//! Connects to a host with several addresses, some of which may be unreachable.
+//! Connects to the destination of a request, if the address rules allow it.
 //!
-//! Attempts are staggered as in RFC 8305: a silent address delays the next one only briefly, and a slow one can
-//! still win.
+//! Attempts to several addresses are staggered as in RFC 8305: a silent address delays the next one only briefly, and
+//! a slow one can still win.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
+use stint_outbound::{Connection, Proxy};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::request::Delivery;
+use crate::config::webhooks::{Webhooks, check_proxied, reachable};
 use crate::limits::WEBHOOK_NEXT_ADDRESS_AFTER;
 
+/// Opens the connection for a request, which may be readdressed to the proxy.
+pub(super) async fn open(
+    delivery: &mut Delivery,
+    proxy: Option<&Proxy>,
+    webhooks: Arc<Webhooks>,
+) -> Result<Connection, String> {
+    let Delivery { origin, request, .. } = delivery;
+    let connection: Connection = if let Some(proxy) = proxy {
+        check_proxied(origin, &webhooks.allow).await?;
+        proxy.open(origin, request).await.map_err(|error| error.to_string())?
+    } else {
+        let with_hint = |why: String| format!("{why}{}", webhooks.outbound.hint());
+        let addresses =
+            reachable(&origin.host, origin.port, &webhooks.allow).await.map_err(with_hint)?;
+        Box::new(connect_any(addresses).await.map_err(with_hint)?)
+    };
+    if !origin.is_encrypted {
+        return Ok(connection);
+    }
+    // Loading the system's CA certificates reads the disk.
+    let loading = tokio::task::spawn_blocking(move || webhooks.connector()).await;
+    let tls = loading.map_err(|error| error.to_string())??;
+    origin.secure(connection, &tls).await.map_err(|error| error.to_string())
+}
+
 /// Returns the first connection that is established, or the last error.
-pub(super) async fn connect_any(addresses: Vec<SocketAddr>) -> Result<TcpStream, String> {
+async fn connect_any(addresses: Vec<SocketAddr>) -> Result<TcpStream, String> {
     let (mut remaining, mut attempts, mut failure) =
         (addresses.into_iter(), JoinSet::new(), String::new());
     loop {

@@ -10,6 +10,7 @@ use hyper::body::Bytes;
 use sha2::Sha256;
 use stint_core::{Attempt, Job, JobId, Parameters, WEBHOOK_SECRET_PREFIX};
 use stint_declare::is_reserved_header;
+use stint_outbound::Origin;
 
 use crate::config::webhooks::{Secret, Webhooks};
 use crate::limits::{
@@ -20,10 +21,7 @@ use crate::output::mask::Mask;
 /// A request and its destination.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    /// The host, in lowercase and without the brackets of an IPv6 address.
-    pub(crate) host: String,
-    pub(super) port: u16,
-    pub(super) is_encrypted: bool,
+    pub(crate) origin: Origin,
     pub(super) timeout: Duration,
     pub(super) request: Request<Full<Bytes>>,
     /// The URL without its query, which may contain a secret.
@@ -91,7 +89,7 @@ impl Delivery {
 
     /// Builds a request, adding the worker's standard headers.
     pub(crate) fn new(
-        Url { uri, host, port, is_encrypted }: Url,
+        Url { uri, origin }: Url,
         mut headers: HeaderMap,
         payload: String,
         secret: Option<&[u8]>,
@@ -117,28 +115,18 @@ impl Delivery {
         *request.uri_mut() =
             path.parse().map_err(|_| "the parameter \"url\" has no path".to_owned())?;
         *request.headers_mut() = headers;
-        let scheme = if is_encrypted { "https" } else { "http" };
+        let scheme = if origin.is_encrypted { "https" } else { "http" };
         let shown = format!("{scheme}://{authority}{}", uri.path());
         let mask =
             Mask::new(secret.iter().map(|key| String::from_utf8_lossy(key).into()).collect());
-        Ok(Self {
-            host,
-            port,
-            is_encrypted,
-            timeout: WEBHOOK_TIMEOUT_DEFAULT,
-            request,
-            shown,
-            mask,
-        })
+        Ok(Self { origin, timeout: WEBHOOK_TIMEOUT_DEFAULT, request, shown, mask })
     }
 }
 
 /// A validated webhook URL.
 pub(crate) struct Url {
     uri: Uri,
-    host: String,
-    port: u16,
-    is_encrypted: bool,
+    origin: Origin,
 }
 
 impl Url {
@@ -148,21 +136,17 @@ impl Url {
             return Err(format!("has more than {WEBHOOK_URL_BYTES_MAX} bytes"));
         }
         let uri: Uri = url.parse().map_err(|error| format!("is not a valid URL: {error}"))?;
-        let is_encrypted = match uri.scheme_str() {
-            Some("https") => true,
-            Some("http") => false,
-            Some(_) | None => return Err("does not begin with https:// or http://".to_owned()),
-        };
+        if !matches!(uri.scheme_str(), Some("https" | "http")) {
+            return Err("does not begin with https:// or http://".to_owned());
+        }
         if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
             return Err("must not contain credentials".to_owned());
         }
-        let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
-        let host = host.to_ascii_lowercase();
-        if host.is_empty() {
+        let origin = Origin::of(&uri);
+        if origin.host.is_empty() {
             return Err("has no host".to_owned());
         }
-        let port = uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
-        Ok(Self { uri, host, port, is_encrypted })
+        Ok(Self { uri, origin })
     }
 }
 
@@ -281,7 +265,7 @@ mod tests {
         ])
         .unwrap();
         assert_eq!(
-            (sent.host.as_str(), sent.port, sent.is_encrypted),
+            (sent.origin.host.as_str(), sent.origin.port, sent.origin.is_encrypted),
             ("hooks.example", 8443, true)
         );
         assert_eq!(sent.shown, "https://Hooks.example:8443/a/b", "the query may be secret");
@@ -294,7 +278,10 @@ mod tests {
         assert_eq!(header("idempotency-key"), header("stint-job-id"));
         assert!(!sent.request.headers().contains_key("stint-signature"));
         let plain = delivery(&[("url", "http://[::1]")]).unwrap();
-        assert_eq!((plain.host.as_str(), plain.port, plain.is_encrypted), ("::1", 80, false));
+        assert_eq!(
+            (plain.origin.host.as_str(), plain.origin.port, plain.origin.is_encrypted),
+            ("::1", 80, false)
+        );
     }
 
     #[test]
