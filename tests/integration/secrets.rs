@@ -266,6 +266,8 @@ fn bad_secrets_are_refused_with_a_reason() {
         cluster.stint(&[&["secret", "set", "--file", path(&file)], args].concat())
     };
     set(&["db"], &vec![b'x'; 65_536]).assert_code(0);
+    let padded = set(&["db"], b"value\n\n").assert_code(0);
+    assert!(padded.err.contains("ends with a blank line"), "{padded:?}");
     for (args, value, expected, is_audited) in [
         (&["db"][..], &vec![b'x'; 65_537][..], "larger than the limit of 65536 bytes", true),
         (&["db"], &vec![b'x'; 5 << 20], "larger than the limit of 65536 bytes", true),
