@@ -14,8 +14,8 @@ x-confined: &confined
   security_opt: ["no-new-privileges:true"]
   # Each running job uses a few processes.
   pids_limit: 4096
-  # `drain_limit`, plus time to transfer leadership and flush to disk.
-  stop_grace_period: 1m
+  # `finish_limit` and `drain_limit`, plus time to transfer leadership and flush to disk.
+  stop_grace_period: 6m
   depends_on:
     create: { condition: service_completed_successfully }
 

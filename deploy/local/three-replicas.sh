@@ -41,6 +41,8 @@ id = "$(cat cluster-id)"
 $(members)
 
 [worker]
+# All replicas stop together, so no majority would be left to record the results of jobs.
+finish_limit = "0s"
 capacity = { scan = 1 }
 
 [actions.hello]

@@ -12,7 +12,7 @@ WORKDIR /var/lib/stint
 VOLUME /var/lib/stint /tmp
 ENV STINT_CONFIG=/etc/stint/stint.toml
 EXPOSE 7400 7500
-# SIGTERM stops gracefully. Set the stop timeout to at least `drain_limit`.
+# SIGTERM stops gracefully. Set the stop timeout above `finish_limit` plus `drain_limit`.
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=5s --start-period=5m CMD ["stint", "health"]
 ENTRYPOINT ["tini", "-s", "--", "stint"]

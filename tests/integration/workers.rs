@@ -3,6 +3,7 @@
 pub(crate) mod capabilities;
 mod configuration;
 mod failover;
+mod finishing;
 mod fleet;
 mod joining;
 mod leaving;

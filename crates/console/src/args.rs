@@ -130,9 +130,10 @@ impl Cli {
 pub enum Command {
     /// Run a replica until SIGTERM or SIGINT.
     ///
-    /// Shutdown is graceful: running jobs get `drain_limit` to finish, and leadership is transferred. A
-    /// second signal exits immediately. `STINT_LOG` sets the log filter and overrides `log.level`, for
-    /// example `STINT_LOG=info,stint_consensus=debug`.
+    /// At a stop, running jobs get `worker.finish_limit` to finish. The rest get SIGTERM and up to
+    /// `worker.drain_limit` to exit, and run again. Leadership is then transferred. A second signal exits
+    /// immediately. `STINT_LOG` sets the log filter and overrides `log.level`, for example
+    /// `STINT_LOG=info,stint_consensus=debug`.
     Serve(Serve),
     /// Switch a running replica or worker to the installed version without killing its jobs.
     ///

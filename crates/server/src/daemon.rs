@@ -5,4 +5,5 @@ pub(crate) mod certificates;
 pub(crate) mod logging;
 pub(crate) mod memory;
 pub(crate) mod reload;
+pub(crate) mod stop;
 pub(crate) mod supervisor;

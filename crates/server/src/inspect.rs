@@ -8,6 +8,7 @@ use crate::config::{self, Config, Layers, RemoteWorker};
 use crate::daemon::certificates::Certificates;
 use crate::daemon::logging;
 use crate::describe::describe_replica;
+use crate::limits::FINISH_LIMIT_SUGGESTED;
 use crate::remote_worker;
 use crate::setup::init;
 
@@ -85,13 +86,19 @@ fn check_remote_worker(layered: &Layered) -> anyhow::Result<Exit> {
 /// Checks that every action can run on this host. During a reload this only warns, like the running process,
 /// so that one missing program does not block new certificates and all other actions.
 fn check_actions(layers: &Layers) -> anyhow::Result<()> {
+    let report = config::preflight(layers)?;
+    if report.lacks_finish_limit {
+        print::note(&format!(
+            "worker.finish_limit is not set, so a stop interrupts running jobs, and they run again; to let them \
+             finish, set finish_limit = \"{FINISH_LIMIT_SUGGESTED}\" under [worker]"
+        ));
+    }
     // systemd sets `MAINPID` for `ExecReload=`, so this also detects reloads by the unit files of earlier
     // releases.
     if std::env::var_os("MAINPID").is_none() {
-        return preflight(layers);
+        return fail_if_missing(report);
     }
-    let config::PreflightReport { missing, warnings } = config::preflight(layers)?;
-    for problem in warnings.iter().chain(&missing) {
+    for problem in report.warnings.iter().chain(&report.missing) {
         print::note(&format!("warning: {problem}"));
     }
     Ok(())
@@ -99,7 +106,11 @@ fn check_actions(layers: &Layers) -> anyhow::Result<()> {
 
 /// Fails if an action cannot run on this host, listing everything that is missing.
 pub(crate) fn preflight(layers: &Layers) -> anyhow::Result<()> {
-    let config::PreflightReport { mut missing, warnings } = config::preflight(layers)?;
+    fail_if_missing(config::preflight(layers)?)
+}
+
+fn fail_if_missing(report: config::PreflightReport) -> anyhow::Result<()> {
+    let config::PreflightReport { mut missing, warnings, .. } = report;
     for warning in warnings {
         print::note(&warning.to_string());
     }

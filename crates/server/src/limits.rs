@@ -54,6 +54,12 @@ pub(crate) const WORKER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay between a remote worker's attempts to join.
 pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// The `worker.finish_limit` of generated files. The stop timeouts in `deploy` allow for it.
+pub(crate) const FINISH_LIMIT_SUGGESTED: &str = "5m";
+
+/// The time that a stop needs after its jobs: to report results, transfer leadership and flush to disk.
+pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(90);
+
 /// How long `stint config check` waits for another replica's peer port. It allows for one lost packet.
 pub(crate) const PEER_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -17,6 +17,7 @@ use stint_worker_api::Update;
 
 use crate::config::{self, Layers, LogFormat, RemoteWorker};
 use crate::daemon::reload::{ProcessKind, Reload};
+use crate::daemon::stop::let_jobs_finish;
 use crate::daemon::{certificates, logging, supervisor};
 use crate::limits::{UPGRADE_CONNECT_TIMEOUT, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
 use crate::setup::invitation::parse_invitation;
@@ -193,8 +194,7 @@ async fn join_and_run(
 }
 
 async fn stop(worker: Worker, why: &str, mut stop_requests: StopRequests) -> anyhow::Result<Exit> {
-    supervisor::stopping();
-    tracing::info!(why, "stopping; a second signal exits immediately");
+    let_jobs_finish(Some(&worker), why, &mut stop_requests).await?;
     tokio::select! {
         () = worker.shutdown() => tracing::info!("stopped"),
         signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),

@@ -27,6 +27,7 @@ use crate::config::{Config, LogFormat};
 use crate::daemon::addresses::{self, SavedAddresses};
 use crate::daemon::certificates::{self, Certificates};
 use crate::daemon::reload::{ProcessKind, Reload};
+use crate::daemon::stop::let_jobs_finish;
 use crate::daemon::{logging, supervisor};
 use crate::limits::{UPGRADE_GATEWAY_TIMEOUT, UPGRADE_REPLICA_TIMEOUT, UPGRADE_TRACES_TIMEOUT};
 use crate::setup::{first_token, init, ownership, reset_admin};
@@ -240,16 +241,21 @@ async fn until_stopped(
     mut stop_requests: StopRequests,
     upgrades: &UpgradeListener,
 ) -> anyhow::Result<NextStep> {
+    // Jobs may take minutes to finish, during which the replica works as usual.
+    let finishing = async {
+        let why = stop_requests.next().await;
+        let_jobs_finish(components.worker.as_ref(), why, &mut stop_requests).await
+    };
     let requested = tokio::select! {
-        why = stop_requests.next() => Ok(why),
+        finished = finishing => Ok(finished),
         error = components.failed() => Err(error),
         switch = upgrades.next(Some(&components.replica), components.worker.as_ref()) => {
             stop_for_upgrade(components).await;
             return Ok(NextStep::Upgrade(switch, stop_requests));
         }
     };
-    let why = match requested {
-        Ok(why) => why,
+    match requested {
+        Ok(finished) => finished?,
         Err(error) => {
             abort(components).await;
             let is_described =
@@ -260,9 +266,7 @@ async fn until_stopped(
                 error.context("this replica has failed")
             });
         }
-    };
-    supervisor::stopping();
-    tracing::info!(why, "stopping; a second signal exits immediately");
+    }
     tokio::select! {
         outcome = stop(components) => outcome.map(NextStep::Exit),
         signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),

@@ -25,6 +25,7 @@ mod claim_count;
 mod claims;
 mod declared;
 mod disconnect;
+pub(crate) mod finishing;
 pub(crate) mod handover;
 mod inventory;
 mod load;
@@ -41,6 +42,7 @@ mod work;
 use claims::{LastClaim, Share};
 use declared::{Declared, Refreshed};
 use disconnect::Disconnects;
+use finishing::{FinishRequest, Finishing};
 use handover::Upgrade;
 use inventory::Inventory;
 use load::{Load, LoadEvent};
@@ -102,6 +104,7 @@ pub(crate) struct Agent {
     leftovers_logged_at: Option<Instant>,
 
     upgrade: Upgrade,
+    finishing: Finishing,
     stopping: Option<Stopping>,
     /// When the drain deadline passes and the remaining runs are stopped.
     drain_deadline: Option<Instant>,
@@ -153,6 +156,7 @@ enum Wake {
     Load(LoadEvent),
     LeaseExpired,
     Handover(handover::Event),
+    FinishRequested(FinishRequest),
     ShutdownRequested,
     Reconfigured,
     Retired,
@@ -201,6 +205,7 @@ impl Agent {
             search_pause: LEFTOVER_PAUSE,
             leftovers_logged_at: None,
             upgrade: Upgrade::new(),
+            finishing: Finishing::new(),
             stopping: None,
             drain_deadline: None,
             fatal_error: None,
@@ -250,6 +255,7 @@ impl Agent {
             inspected = next(&mut self.host_facts.inspections) => Wake::Inspection(inspected),
             event = next(&mut self.load.tasks) => Wake::Load(event),
             event = self.upgrade.next() => Wake::Handover(event),
+            Some(request) = self.finishing.requests.recv() => Wake::FinishRequested(request),
             _ = &mut self.shutdown, if self.stopping.is_none() => Wake::ShutdownRequested,
             Ok(()) = self.configs.changed() => Wake::Reconfigured,
             () = self.context.retiring.next_exit() => Wake::Retired,
@@ -269,6 +275,7 @@ impl Agent {
             Wake::Load(event) => self.load.handle(event),
             Wake::LeaseExpired => self.check_lease(),
             Wake::Handover(event) => self.on_handover_event(event),
+            Wake::FinishRequested(request) => self.begin_finishing(request),
             Wake::ShutdownRequested => self.begin_shutdown(),
             Wake::Reconfigured => self.reconfigure(),
             Wake::Retired | Wake::TimerDue => {}
@@ -300,6 +307,7 @@ impl Agent {
         self.offer();
         self.watch_load(now);
         self.claim(now);
+        self.end_finishing(now);
         self.leave(now);
     }
 
@@ -309,6 +317,7 @@ impl Agent {
             .into_iter()
             .chain([
                 self.drain_deadline,
+                self.finishing_due(),
                 self.series.due(),
                 self.declared.refresh_due(),
                 self.host_facts.inspection_due(),

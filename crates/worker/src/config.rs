@@ -70,7 +70,9 @@ pub struct Config {
     pub runs_max: usize,
     /// The number of cores that admission control plans with. `None` means all that the process may use.
     pub cores: Option<NonZeroUsize>,
-    /// How long running jobs get to exit at shutdown, even if their `stopTimeout` is longer.
+    /// How long running jobs get to finish at shutdown, before they receive SIGTERM.
+    pub finish_limit: Duration,
+    /// How long running jobs get to exit after that SIGTERM, even if their `stopTimeout` is longer.
     pub drain_limit: Duration,
     /// Replaces processes in simulations. `None` everywhere else.
     pub runner: Option<Arc<dyn Runner>>,
@@ -97,6 +99,7 @@ impl Config {
             ttl: limits::TTL_DEFAULT,
             runs_max: limits::RUNS_MAX_DEFAULT,
             cores: None,
+            finish_limit: Duration::ZERO,
             drain_limit: limits::DRAIN_LIMIT_DEFAULT,
             runner: None,
         }

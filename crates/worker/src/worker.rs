@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::agent::Agent;
+use crate::agent::finishing::FinishRequest;
 use crate::agent::handover::Request;
 use crate::config::{Config, warn_about_limits};
 use crate::error::Error;
@@ -25,6 +26,7 @@ use crate::run::{Context, result};
 #[derive(Debug)]
 pub struct Worker {
     agent: JoinHandle<()>,
+    finishes: mpsc::Sender<FinishRequest>,
     shutdown: Option<oneshot::Sender<()>>,
     handovers: mpsc::Sender<Request>,
     config: watch::Sender<Config>,
@@ -100,6 +102,7 @@ impl Worker {
         let (failed, failure) = watch::channel(None);
         let mut agent = Agent::new(context, link.updates, configs, asked);
         let (prepared, handovers) = (prepare(&mut agent)?, agent.handover_requests());
+        let finishes = agent.finish_requests();
         let agent = tokio::spawn(async move {
             let worked = tokio::select! {
                 biased;
@@ -110,7 +113,8 @@ impl Worker {
                 failed.send_replace(Some(error));
             }
         });
-        Ok((Self { agent, shutdown: Some(shutdown), handovers, config: sender, failure }, prepared))
+        let shutdown = Some(shutdown);
+        Ok((Self { agent, finishes, shutdown, handovers, config: sender, failure }, prepared))
     }
 
     /// Adds the worker's state and runs to `queue` for the upgraded executable. The worker then stops renewing its
@@ -132,6 +136,21 @@ impl Worker {
     /// Returns a handle for reloading the configuration.
     pub fn reloader(&self) -> Reloader {
         Reloader(self.config.clone())
+    }
+
+    /// Returns how long jobs can delay a stop, or `None` without a [`Config::finish_limit`].
+    pub fn stop_limit(&self) -> Option<Duration> {
+        let config = self.config.borrow();
+        (!config.finish_limit.is_zero())
+            .then(|| config.finish_limit.saturating_add(config.drain_limit))
+    }
+
+    /// Stops claiming for good, and waits up to [`Config::finish_limit`] for the running jobs. Call
+    /// [`Worker::shutdown`] next.
+    pub async fn finish(&self) {
+        let (request, answered) = oneshot::channel();
+        self.finishes.send(request).await.ok();
+        answered.await.ok();
     }
 
     /// Stops claiming, stops all runs, reports them and leaves the cluster. Runs get SIGTERM, and SIGKILL

@@ -22,8 +22,8 @@ spec:
       automountServiceAccountToken: false
       # Service links would add STINT_* variables that look like configuration.
       enableServiceLinks: false
-      # `drain_limit`, plus time to transfer leadership and flush to disk.
-      terminationGracePeriodSeconds: 60
+      # `finish_limit` and `drain_limit`, plus time to transfer leadership and flush to disk.
+      terminationGracePeriodSeconds: 360
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

@@ -17,8 +17,8 @@ spec:
       automountServiceAccountToken: false
       # Service links would add STINT_* variables that look like configuration.
       enableServiceLinks: false
-      # `drain_limit`, plus time to report results.
-      terminationGracePeriodSeconds: 60
+      # `finish_limit` and `drain_limit`, plus time to report results.
+      terminationGracePeriodSeconds: 360
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

@@ -201,6 +201,8 @@ impl Plan {
         add(format_args!(
             "[worker]\nlease_ttl = \"{ttl}ms\"\ndrain_limit = \"2s\"\ndeclared_actions = true\n"
         ));
+        // All replicas stop together, so no majority would be left to record the results of jobs.
+        add(format_args!("finish_limit = \"0s\"\n"));
         if let Ok(cores) = std::thread::available_parallelism() {
             add(format_args!("cores = {}\n", cores.get().div_ceil(self.layouts.len())));
         }

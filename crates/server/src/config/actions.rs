@@ -38,6 +38,9 @@ pub(super) fn worker(
         config.runs_max = usize::try_from(*runs_max.get_ref()).unwrap_or(usize::MAX);
         check_partial_config(source, "worker.runs_max", &runs_max.span(), &config)?;
     }
+    if let Some(limit) = &worker.finish_limit {
+        config.finish_limit = limit.0;
+    }
     if let Some(limit) = &worker.drain_limit {
         config.drain_limit = limit.get_ref().0;
     }

@@ -8,6 +8,7 @@ use toml::{Table, Value};
 use super::keys;
 use super::source::ConfigText;
 use super::{Config, Error, RemoteWorker, check};
+use crate::limits::FINISH_LIMIT_SUGGESTED;
 
 /// A configuration file that has not been written yet.
 #[derive(Debug, Clone)]
@@ -21,6 +22,7 @@ impl GeneratedConfig {
     pub(crate) fn new(file: &Path) -> Self {
         let mut new = Self { file: file.to_owned(), table: Table::new() };
         new.put("worker", "declared_actions", true);
+        new.put("worker", "finish_limit", FINISH_LIMIT_SUGGESTED);
         new
     }
 

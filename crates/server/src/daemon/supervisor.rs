@@ -24,6 +24,12 @@ pub(crate) fn stopping() {
     notify(&[NotifyState::Stopping]);
 }
 
+/// Asks for this much time to stop, in case the unit's `TimeoutStopSec` is shorter.
+pub(crate) fn extend_timeout(time: Duration) {
+    // The library's own variant ends at 71 minutes.
+    notify(&[NotifyState::Custom(&format!("EXTEND_TIMEOUT_USEC={}", time.as_micros()))]);
+}
+
 /// Sends keepalives as long as the runtime is responsive and the state can be read. systemd restarts a
 /// replica that hangs.
 pub(crate) async fn keep_replica_alive(replica: Replica) -> Infallible {

@@ -86,8 +86,13 @@ impl Agent {
 
     /// Returns whether results should wait for the current claim, so that the next claim can accompany them.
     pub(super) fn awaits_claim(&self) -> bool {
+        self.in_flight.last_claim.had_backlog && self.expects_jobs()
+    }
+
+    /// Returns whether the last claim may still deliver jobs.
+    pub(super) fn expects_jobs(&self) -> bool {
         let last = &self.in_flight.last_claim;
-        last.had_backlog && (self.in_flight.is_claim || last.received < last.granted)
+        self.in_flight.is_claim || last.received < last.granted
     }
 
     /// Returns whether results should wait for other short runs, and records when that wait ends.
@@ -160,7 +165,7 @@ impl Agent {
         let is_blocked = !matches!(self.phase, Phase::Active(_))
             || self.in_flight.is_claim
             || self.paused_until.is_some()
-            || self.stopping.is_some();
+            || self.is_leaving();
         if is_blocked || !self.upgrade.may_claim() || !self.context.lease.is_valid() {
             return None;
         }

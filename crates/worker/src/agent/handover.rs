@@ -162,7 +162,7 @@ impl Agent {
     /// queue.
     pub(super) fn hand_over(&mut self, now: Instant) -> Option<Outgoing> {
         let mut outgoing = self.upgrade.outgoing.take()?;
-        if self.stopping.is_some() || outgoing.request.reply.is_closed() {
+        if self.is_leaving() || outgoing.request.reply.is_closed() {
             return None;
         }
         let Phase::Active(epoch) = self.phase else {

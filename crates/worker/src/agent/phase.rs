@@ -131,7 +131,7 @@ impl Agent {
     }
 
     fn register(&mut self, now: Instant) {
-        let is_leaving = self.stopping.is_some() || self.fatal_error.is_some();
+        let is_leaving = self.is_leaving() || self.fatal_error.is_some();
         if is_leaving || self.in_flight.is_epoch_change || self.paused_until.is_some() {
             return;
         }

@@ -104,7 +104,7 @@ impl Agent {
     fn advance(&mut self, series: &mut Series, now: Instant) -> bool {
         let is_open = now < series.ends_at
             && matches!(self.phase, Phase::Active(_))
-            && self.stopping.is_none()
+            && !self.is_leaving()
             && self.upgrade.may_claim();
         while (!is_open || self.inventory.job(series.current).is_none())
             && let Some(next) = series.waiting.pop_front()
