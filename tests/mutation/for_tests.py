@@ -30,8 +30,8 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
     ]),
     ("a draining worker gets jobs", HISTORY, [
         ("core/src/state/queue/pick.rs",
-         "if worker.draining.is_some() {",
-         "if worker.draining.is_some() && !SABOTAGED {"),
+         "(worker.draining.is_none() || ",
+         "(SABOTAGED || worker.draining.is_none() || "),
     ]),
     ("a cron's cursor does not advance", HISTORY, []),
     ("a firing ignores the cron's cursor", HISTORY, []),

@@ -108,6 +108,8 @@ pub(crate) struct Agent {
     stopping: Option<Stopping>,
     /// When the drain deadline passes and the remaining runs are stopped.
     drain_deadline: Option<Instant>,
+    /// Whether that deadline has passed. A step that was claimed just before it can still arrive.
+    is_drain_overdue: bool,
     /// The fatal error that stops the worker.
     fatal_error: Option<Error>,
 }
@@ -208,6 +210,7 @@ impl Agent {
             finishing: Finishing::new(),
             stopping: None,
             drain_deadline: None,
+            is_drain_overdue: false,
             fatal_error: None,
         }
     }

@@ -93,3 +93,45 @@ fn a_replica_serves_while_its_jobs_finish() {
     cluster.wait_until_ready(0);
     assert_eq!(wait_for_finish(&cluster, &id).out, ["up"]);
 }
+
+/// Starts a run with a workspace and two steps, and returns its ID once the worker has the first step.
+fn start_workspace_run(cluster: &Cluster, remote: &RemoteWorker) -> String {
+    cluster.wait_for_newest_level();
+    cluster.apply(&format!(
+        "[actions.load]\nworkspace = true\nsteps.fetch.shell = '{}'\n\
+         steps.store = {{ after = 'fetch', shell = 'true' }}",
+        held_script(cluster)
+    ));
+    let run = cluster.submit(0, r#"{"action":"load"}"#);
+    remote.wait_for(cluster, "the first step", |worker| worker["running"] == 1);
+    run
+}
+
+#[test]
+fn a_drain_waits_for_the_runs_in_its_workspaces() {
+    let cluster = small_cluster();
+    let remote = start_worker(&cluster, "0s");
+    let run = start_workspace_run(&cluster, &remote);
+
+    let drained = cluster.stint(&["worker", "drain", &remote.id()]).assert_code(0);
+    assert!(drained.err.contains(&run), "{drained:?}");
+    release(&cluster);
+    cluster.stint(&["worker", "drain", &remote.id(), "--wait"]).assert_code(0);
+
+    assert_eq!(cluster.job(0, &run)["status"], "done");
+}
+
+#[test]
+fn a_drain_names_the_runs_that_its_limit_strands() {
+    let cluster = small_cluster();
+    let remote = start_worker(&cluster, "0s");
+    let run = start_workspace_run(&cluster, &remote);
+
+    let drained = cluster.stint(&["worker", "drain", &remote.id(), "--limit=100ms", "--wait"]);
+
+    let expected = format!("but is still holding the workspace of run {run}");
+    assert!(drained.code != Some(0) && drained.err.contains(&expected), "{drained:?}");
+    release(&cluster);
+    cluster.stint(&["worker", "resume", &remote.id()]).assert_code(0);
+    cluster.wait_for_status(0, &run, "done");
+}

@@ -61,7 +61,12 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
             let worker = ids::named_worker(caller, &id).await?;
             caller.client.drain_worker(&worker.id, &limit.unwrap_or_default()).await?;
             if wait {
-                wait_until_idle(caller, &worker).await?;
+                return wait_until_idle(caller, &worker).await;
+            }
+            if let Ok(Some(found)) = get(caller, &worker.id).await
+                && !found.workspace_runs.is_empty()
+            {
+                print::note(&format!("worker {worker} is still {}", remaining_work(&found)));
             }
         }
         Call::Resume { id } => {
@@ -112,27 +117,45 @@ async fn find(caller: &Caller, id: &str) -> Result<v0::Worker, Error> {
     get(caller, id).await?.ok_or_else(|| ids::no_such_worker(id))
 }
 
-/// Waits until a worker is idle or gone.
-async fn wait_until_idle(caller: &Caller, worker: &NamedWorker) -> anyhow::Result<()> {
+/// Waits until a worker is gone, or has no jobs and no workspace in use.
+async fn wait_until_idle(caller: &Caller, worker: &NamedWorker) -> anyhow::Result<Exit> {
     let started = Instant::now();
-    let mut last_reported = None;
+    let mut last_reported = String::new();
     loop {
-        let running = get(caller, &worker.id).await?.map_or(0, |w| w.running);
-        if running == 0 {
-            return Ok(());
+        let found = get(caller, &worker.id).await?.unwrap_or_default();
+        if found.running == 0 && found.workspace_runs.is_empty() {
+            return Ok(Exit::Done);
+        }
+        let status = remaining_work(&found);
+        if found.running == 0 && found.blocks_workspace_runs {
+            print::note(&format!(
+                "worker {worker} runs no more jobs, but is still {status}; the remaining steps wait until it is \
+                 running and resumed, and fail if it is removed"
+            ));
+            return Ok(Exit::TimedOut);
         }
         let waited = started.elapsed();
         if caller.wait_timeout.is_some_and(|wait_timeout| waited >= wait_timeout) {
-            let (id, status) =
-                (worker.id.clone(), format!("running {}", print::counted(running, "job")));
-            return Err(Error::StillWaiting { id, status, waited }.into());
+            return Err(Error::StillWaiting { id: worker.id.clone(), status, waited }.into());
         }
-        if last_reported.replace(running) != Some(running) {
-            print::note(&format!(
-                "worker {worker} is still running {}",
-                print::counted(running, "job")
-            ));
+        if status != last_reported {
+            print::note(&format!("worker {worker} is still {status}"));
+            last_reported = status;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Describes the work of a draining worker, as the end of "the worker is still".
+fn remaining_work(worker: &v0::Worker) -> String {
+    let mut parts = Vec::new();
+    if worker.running > 0 {
+        parts.push(format!("running {}", print::counted(worker.running, "job")));
+    }
+    match worker.workspace_runs.as_slice() {
+        [] => {}
+        [run] => parts.push(format!("holding the workspace of run {run}")),
+        runs => parts.push(format!("holding the workspaces of runs {}", runs.join(", "))),
+    }
+    parts.join(" and ")
 }

@@ -70,14 +70,15 @@ pub enum Call {
     },
     /// Stop giving jobs to a worker, even after it restarts.
     ///
-    /// Running jobs continue until they finish or --limit expires.
+    /// Running jobs continue until they finish or --limit expires. So do the workflow runs whose workspace is on
+    /// this worker.
     Drain {
         /// The worker's host name or ID.
         id: String,
         /// Stop jobs that are still running after this long. They run again elsewhere.
         #[arg(long, value_name = "DURATION", value_parser = duration_text)]
         limit: Option<String>,
-        /// Wait until the worker is idle, up to --timeout.
+        /// Wait until the worker is idle and no run needs a workspace on it, up to --timeout.
         #[arg(long)]
         wait: bool,
     },

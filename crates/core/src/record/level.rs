@@ -112,6 +112,8 @@ pub enum Feature {
 
     /// Output that is stored in append-only segments.
     OutputSegments,
+    /// Draining workers that finish the workflow runs whose workspaces they hold.
+    WorkspaceDrains,
     /// History records of jobs with idempotency keys that are stored by time.
     RecordsByTime,
     /// `late` and `failure` for jobs that wait again after an attempt, and `late` for ticks that wait.
@@ -177,9 +179,11 @@ impl Feature {
             | Self::OutputChunks
             | Self::LongRuns
             | Self::WorkerLevels => Level::SEVENTH,
-            Self::OutputSegments | Self::RecordsByTime | Self::WaitAlarms | Self::LimitHolders => {
-                Level::EIGHTH
-            }
+            Self::OutputSegments
+            | Self::WorkspaceDrains
+            | Self::RecordsByTime
+            | Self::WaitAlarms
+            | Self::LimitHolders => Level::EIGHTH,
         }
     }
 }

@@ -56,6 +56,11 @@ impl Shape {
         self.runner == Runner::WorkerWithWorkspaces && self.worker.is_none()
     }
 
+    /// Checks whether such a job runs in a workspace that already has its worker.
+    pub(crate) fn continues_workspace(&self) -> bool {
+        self.runner == Runner::WorkerWithWorkspaces && self.worker.is_some()
+    }
+
     pub(crate) fn selector(&self) -> Option<&Selector> {
         self.placement.as_ref()?.selector.as_ref()
     }

@@ -421,8 +421,10 @@ impl State {
         if able.is_empty() {
             return WaitReason::NoWorkerHas(need.clone());
         }
-        let (draining, open): (Vec<&Worker>, Vec<&Worker>) =
-            able.into_iter().partition(|worker| worker.draining.is_some());
+        let (draining, open): (Vec<&Worker>, Vec<&Worker>) = able.into_iter().partition(|worker| {
+            worker.draining.is_some()
+                && !(shape.continues_workspace() && self.takes_workspace_steps(worker))
+        });
         if open.is_empty() {
             let workers = draining.into_iter().map(|worker| worker.id);
             return WaitReason::Draining(workers.take(limits::WAIT_NAMES_MAX).collect());

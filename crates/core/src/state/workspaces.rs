@@ -3,13 +3,31 @@
 use std::sync::Arc;
 
 use crate::record::{
-    CapacityMap, Feature, Job, JobId, Placement, Worker, Workspace, WorkspaceLink,
+    CapacityMap, Feature, Job, JobId, Placement, Worker, WorkerId, Workspace, WorkspaceLink,
 };
 use crate::state::{State, WaitReason};
 
 impl State {
     pub(crate) fn workspace(&self, link: WorkspaceLink) -> Workspace {
         self.workflow_run(link.owner).and_then(|run| run.workspace).unwrap_or_default()
+    }
+
+    /// Checks whether a worker may claim the further steps in its workspaces. A drain allows that until its limit.
+    pub fn takes_workspace_steps(&self, worker: &Worker) -> bool {
+        worker.draining.is_none_or(|drain| {
+            self.level.supports(Feature::WorkspaceDrains)
+                && drain.stops_at.is_none_or(|at| self.now < at)
+        })
+    }
+
+    /// Returns the workflow runs with unfinished steps in a workspace, each with the worker that holds it.
+    pub fn workspaces_in_use(&self) -> impl Iterator<Item = (WorkerId, &Job)> {
+        self.family.parents().filter_map(|id| {
+            let run = self.jobs.get(&id)?.as_ref();
+            let worker = run.workflow_run()?.workspace?.worker?;
+            let mut steps = self.children(id).filter_map(|step| self.jobs.get(&step));
+            steps.any(|step| step.workspace().is_some()).then_some((worker, run))
+        })
     }
 
     /// Returns the unfinished steps that need the worker of a run's workspace, including those of nested runs.

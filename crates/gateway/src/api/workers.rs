@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_consensus::WarningKind;
+use stint_core::limits::WAIT_NAMES_MAX;
 use stint_core::{
-    CapacityMap, Command, RemoteWorkersChange, State, Worker, WorkerId, WorkerStatus, check_labels,
+    CapacityMap, Command, Feature, RemoteWorkersChange, State, Worker, WorkerId, WorkerStatus,
+    check_labels,
 };
 use stint_proto::v0;
 
@@ -14,6 +16,20 @@ use super::{Api, ApiError, Caller, Invited, issues, names};
 use crate::metrics::offers::DeclaredActions;
 use crate::{limits, parse};
 
+/// A page of workers, with the facts about them that their records lack.
+pub(crate) struct WorkerPage {
+    pub(crate) workers: Vec<Arc<Worker>>,
+    pub(crate) declared: DeclaredActions,
+    pub(crate) workspace_runs: BTreeMap<WorkerId, WorkspaceRuns>,
+}
+
+/// The first few workflow runs that still need their workspace on a draining worker.
+#[derive(Default)]
+pub(crate) struct WorkspaceRuns {
+    pub(crate) ids: Vec<String>,
+    pub(crate) are_blocked: bool,
+}
+
 impl Api {
     /// Lists the matching workers, including dead ones that are still registered, sorted by id. The response has
     /// no workers yet, because each protocol adds them within its own size limit.
@@ -21,18 +37,18 @@ impl Api {
         &self,
         caller: &Caller,
         request: &v0::ListWorkersRequest,
-    ) -> Result<(v0::ListWorkersResponse, Vec<Arc<Worker>>, DeclaredActions), ApiError> {
+    ) -> Result<(v0::ListWorkersResponse, WorkerPage), ApiError> {
         let v0::ListWorkersRequest { r#where: selector, status, id, .. } = request;
         let (after, limit) = (request.after.as_str(), request.limit);
         let (selector, status) = (parse::selector(selector)?, parse::worker_status(status)?);
-        let read = |state: &State| -> (Vec<Arc<Worker>>, Vec<_>, BTreeMap<_, _>) {
+        let read = |state: &State| -> (Vec<Arc<Worker>>, Vec<_>, BTreeMap<_, _>, _) {
             let view = caller.view();
             let declared = view.declared_actions(state);
             let names: BTreeSet<_> = declared.iter().filter_map(|one| one.team.clone()).collect();
             let teams = names.iter().filter_map(|it| Some((it.clone(), state.team(it)?.clone())));
-            (view.workers(state), declared, teams.collect())
+            (view.workers(state), declared, teams.collect(), workspace_runs(state, caller))
         };
-        let (mut workers, declared, teams) = self.list(caller, read).await?;
+        let (mut workers, declared, teams, workspace_runs) = self.list(caller, read).await?;
         let declared = DeclaredActions::new(declared, teams);
         // A host name can look like an id, as that of a Docker container does.
         let only = parse::replica(id).filter(|only| workers.iter().any(|it| it.id == *only));
@@ -52,7 +68,7 @@ impl Api {
         let next = parse::or_empty(workers.last().filter(|_| is_cut).map(|worker| worker.id));
         let refused = if caller.view().is_all() { self.refused_workers() } else { Vec::new() };
         let envelope = v0::ListWorkersResponse { workers: Vec::new(), next, refused, total, live };
-        Ok((envelope, workers, declared))
+        Ok((envelope, WorkerPage { workers, declared, workspace_runs }))
     }
 
     /// Collects the rejection notices, without duplicates from a worker that tried several replicas.
@@ -99,4 +115,24 @@ impl Api {
         check_size("capacity map", bytes_of(&capacity))?;
         self.execute(caller, Command::SetCapacity { worker, capacity }).await
     }
+}
+
+fn workspace_runs(state: &State, caller: &Caller) -> BTreeMap<WorkerId, WorkspaceRuns> {
+    let mut all = BTreeMap::<_, WorkspaceRuns>::new();
+    if !state.level().supports(Feature::WorkspaceDrains)
+        || state.workers().all(|it| it.draining.is_none())
+    {
+        return all;
+    }
+    let view = caller.view();
+    for (id, run) in state.workspaces_in_use() {
+        let Some(worker) = state.worker(id).filter(|it| it.draining.is_some()) else { continue };
+        let runs = all.entry(id).or_default();
+        if runs.ids.len() < WAIT_NAMES_MAX && view.has_action(state, &run.spec.action) {
+            runs.ids.push(run.id.to_string());
+            runs.are_blocked =
+                worker.status != WorkerStatus::Running || !state.takes_workspace_steps(worker);
+        }
+    }
+    all
 }

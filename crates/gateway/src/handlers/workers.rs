@@ -14,9 +14,16 @@ impl Call {
         request: v0::ListWorkersRequest,
     ) -> Result<(v0::ListWorkersResponse, Items<v0::Worker>)> {
         let (api, caller) = self.authorize(Resource::Any).await?;
-        let (envelope, workers, declared) = api.list_workers(caller, &request).await?;
-        let workers = workers.into_iter();
-        Ok((envelope, Box::new(workers.map(move |one| shape::listed_worker(&one, &declared)))))
+        let (envelope, mut page) = api.list_workers(caller, &request).await?;
+        let workers = page.workers.into_iter().map(move |one| {
+            let runs = page.workspace_runs.remove(&one.id).unwrap_or_default();
+            v0::Worker {
+                workspace_runs: runs.ids,
+                blocks_workspace_runs: runs.are_blocked,
+                ..shape::listed_worker(&one, &page.declared)
+            }
+        });
+        Ok((envelope, Box::new(workers)))
     }
 
     pub(crate) async fn set_worker_capacity(

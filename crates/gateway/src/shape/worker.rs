@@ -28,6 +28,8 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
         joined_at: worker.remote.as_ref().map(|machine| timestamp(machine.joined_at)),
         declared_actions: Vec::new(),
         has_more_declared_actions: false,
+        workspace_runs: Vec::new(),
+        blocks_workspace_runs: false,
     }
 }
 

@@ -100,6 +100,7 @@ impl Agent {
         self.inventory.forget_all();
         self.series = HeldSeries::default();
         self.disconnects.clear();
+        self.is_drain_overdue = false;
         self.proposals.abort_all();
         self.in_flight = InFlight::default();
         self.phase = Phase::CleaningUp;

@@ -38,6 +38,7 @@ impl Agent {
             return;
         }
         self.drain_deadline = None;
+        self.is_drain_overdue = true;
         self.series.end_all(now);
         let runs = self.inventory.running().len();
         tracing::info!(runs, "the drain deadline has passed; stopping the remaining runs");

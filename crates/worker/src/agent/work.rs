@@ -179,7 +179,7 @@ impl Agent {
         if self.decline_if_expired(run_id) {
             return;
         }
-        if self.stopping.is_some() {
+        if self.stopping.is_some() || self.is_drain_overdue {
             let exit = Exit { cause: ExitCause::Shutdown, code: 0, signal: None };
             self.inventory.report(run_id, exit);
             return;
@@ -284,6 +284,7 @@ impl Agent {
             return;
         };
         if state.epoch == epoch && state.status == WorkerStatus::Running {
+            self.is_drain_overdue = false;
             self.drain_deadline = state.stops_in.and_then(|left| Instant::now().checked_add(left));
         } else if self.stopping.is_some() && state.status == WorkerStatus::Shutdown {
             self.on_left();

@@ -2,7 +2,7 @@
 
 use crate::change::everywhere;
 use crate::record::{
-    BUILT_IN_ACTIONS, Event, Events, Job, JobId, JobRole, Phrase, WorkerId, Workspace,
+    BUILT_IN_ACTIONS, Event, Events, Feature, Job, JobId, JobRole, Phrase, WorkerId, Workspace,
     WorkspaceLink,
 };
 use crate::state::State;
@@ -34,7 +34,12 @@ pub(super) fn take_over(
 ) {
     if let Some((own, earlier)) = own.as_mut().zip(earlier) {
         let is_used = earlier.is_used && adopts_steps;
-        let is_ready = |id: &WorkerId| state.worker(*id).is_some_and(|worker| worker.is_ready());
+        let avoids_drains = state.level.supports(Feature::WorkspaceDrains);
+        let is_ready = |id: &WorkerId| {
+            state
+                .worker(*id)
+                .is_some_and(|it| it.is_ready() && !(avoids_drains && it.draining.is_some()))
+        };
         *own = Workspace { worker: earlier.worker.filter(|id| is_used || is_ready(id)), is_used };
     }
 }

@@ -32,7 +32,7 @@ impl State {
         max: usize,
         exempt: Option<ExemptSlots<'a>>,
     ) -> Vec<JobId> {
-        if worker.draining.is_some() {
+        if worker.draining.is_some() && !self.takes_workspace_steps(worker) {
             return Vec::new();
         }
         // Consider only the declared actions that have queued jobs.
@@ -152,7 +152,8 @@ impl State {
     }
 }
 
-/// Returns the subqueues that match the worker's labels and are either unpinned or pinned to it.
+/// Returns the subqueues that match the worker's labels and are either unpinned or pinned to it. A draining worker
+/// gets only the steps in its workspaces.
 fn lines_for<'a>(
     lines: &'a WaitingLines,
     worker: &Worker,
@@ -161,5 +162,7 @@ fn lines_for<'a>(
         let from = lines.range(Shape { worker, ..Shape::default() }..);
         from.take_while(move |(shape, _)| shape.worker == worker)
     };
-    pinned_to(None).chain(pinned_to(Some(worker.id))).filter(|(shape, _)| shape.selects(worker))
+    pinned_to(None).chain(pinned_to(Some(worker.id))).filter(|(shape, _)| {
+        shape.selects(worker) && (worker.draining.is_none() || shape.continues_workspace())
+    })
 }

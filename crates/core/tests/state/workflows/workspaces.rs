@@ -62,6 +62,29 @@ fn the_first_claim_takes_the_whole_run() {
 }
 
 #[test]
+fn a_draining_worker_takes_only_steps_in_its_workspaces() {
+    for (level, waited_ms, count) in
+        [(Level::NEWEST, 0, 1), (Level::NEWEST, 1_000, 0), (Level::SEVENTH, 0, 0)]
+    {
+        let mut cluster = Cluster::at_level(level);
+        declare(&mut cluster, vec![step("a", &[]), step("b", &[])]);
+        let (worker, epoch) = add_worker(&mut cluster, 2, "unused");
+        let run = cluster.start(FLOW);
+        cluster.ok(Command::Claim { worker, epoch, max: 1 });
+        cluster.start(FLOW);
+        cluster.start("other");
+
+        cluster.ok(Command::Drain { worker, limit: Some(Span::from_ms(1_000)) });
+        cluster.wait(waited_ms);
+
+        assert_eq!(cluster.ok(Command::Claim { worker, epoch, max: 9 }), Reply::Claimed { count });
+        let in_use: Vec<_> =
+            cluster.state.workspaces_in_use().map(|(on, run)| (on, run.id)).collect();
+        assert_eq!(in_use, [(worker, run)]);
+    }
+}
+
+#[test]
 fn only_a_worker_for_all_steps_can_take_a_run() {
     let mut cluster = Cluster::new();
     declare(&mut cluster, vec![step("a", &[]), calling("other", "b", &["a"])]);
