@@ -59,6 +59,6 @@ mod integration {
     mod teams;
     mod top;
     pub(crate) mod upgrade;
-    mod workers;
+    pub(crate) mod workers;
     mod workflow_guide;
 }

@@ -4,6 +4,7 @@
 pub(crate) mod faults;
 pub(crate) mod heartbeats;
 mod hung;
+mod refused;
 mod remote_workers;
 mod repeated;
 mod stopped;

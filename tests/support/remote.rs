@@ -46,6 +46,28 @@ impl RemoteWorker {
         self
     }
 
+    /// Makes the kernel refuse these features of `refuse.c` to the worker and its jobs.
+    pub(crate) fn without(self, features: &str) -> Self {
+        self.write("refuse.c", include_str!("refuse.c"));
+        self.run_tool("cc", &["-Wall", "-Wextra", "-Werror", "-o", "refuse", "refuse.c"]);
+        self.started_by(&format!("./refuse {features}"))
+    }
+
+    /// Starts the worker through a command that takes a program and its arguments.
+    pub(crate) fn started_by(mut self, command: &str) -> Self {
+        let program = self.program.display();
+        self.write("source", &format!("#!/bin/sh\nexec {command} '{program}' \"$@\"\n"));
+        // Copy the script with `install`. Another test's fork could inherit our open file and make it busy.
+        self.run_tool("install", &["source", "stint"]);
+        self.program = self.file("stint");
+        self
+    }
+
+    fn run_tool(&self, program: &str, args: &[&str]) {
+        let status = Command::new(program).args(args).current_dir(self.dir.path()).status();
+        assert!(status.expect("spawn failed").success(), "{program} {args:?}");
+    }
+
     /// Starts the worker and waits until the cluster lists it as running.
     pub(crate) fn start(mut self, cluster: &Cluster) -> Self {
         self.spawn(cluster);

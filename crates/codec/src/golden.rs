@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use stint_core::{
-    Command, CronKey, CronPolicy, Day, Level, NewCron, NewJob, RetryChain, Timestamp,
+    Command, CronKey, CronPolicy, Day, Fencing, Level, NewCron, NewJob, RetryChain, Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
@@ -179,6 +179,17 @@ fn backfills_match_the_golden_file() {
 fn secrets_match_the_golden_file() {
     let (commands, parts) = (samples::secrets::commands(), samples::secrets::parts());
     assert_golden(SECRETS, &of_level(Level::SIXTH, commands, &parts));
+}
+
+#[test]
+fn fencing_results_keep_their_numbers() {
+    for (fencing, field) in
+        [(Fencing::Namespace, "f03f01"), (Fencing::Guardian, "f03f02"), (Fencing::Failed, "f03f03")]
+    {
+        let commands = vec![("register", samples::machines::registration_with(fencing))];
+        let encoded = of_level(Level::EIGHTH, commands, &samples::series::parts());
+        assert!(hex(&encoded[0].1).contains(field), "{fencing}");
+    }
 }
 
 #[test]

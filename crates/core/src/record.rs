@@ -152,7 +152,7 @@ pub use throttle::{ActionLimits, Bucket, KeyPart, Limit, PerKey, Rate};
 pub use time::{ParseTimeoutError, Span, Timeout, Timestamp};
 pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use usage::{Progress, ReportedProgress, Usage};
-pub use worker::{Draining, Profile, Worker, WorkerStatus};
+pub use worker::{Draining, Fencing, Profile, Worker, WorkerStatus};
 pub use workflow::{
     Adopted, ForEach, Repairs, Resume, Step, StepError, StepKind, Template, When, Workflow,
 };

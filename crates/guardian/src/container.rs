@@ -1,8 +1,8 @@
 //! Guards a container, which is the engine's child and would otherwise outlive the worker and its lease.
 //!
 //! The container is created before its guardian and started after it, so removing it is correct at any
-//! moment. But the engine may be slow or down. So where permitted, the guardian holds a pidfd of the
-//! container's first process and kills it directly, which kills all the others. It also traces that process,
+//! moment. But the engine may be slow or down. So where permitted, the guardian kills the
+//! container's first process directly, which kills all the others. It also traces that process,
 //! the only way to have the kernel kill another process's child when the guardian dies. Only the engine's
 //! small init is traced, not the job's processes.
 
@@ -12,7 +12,7 @@ use std::os::fd::OwnedFd;
 use nix::sys::ptrace::{self, Options};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, Signal};
 
 use crate::clock::Boottime;
 use crate::engine::ContainerRef;
@@ -30,7 +30,7 @@ pub(crate) fn guard(
 ) {
     let report = |report: Report| wire::send_packet(control, &report.encode(), false).ok();
     report(Report::Started(None));
-    let mut pidfd = None;
+    let mut init = None;
     let is_expired = loop {
         match wire::receive_packet(control, false).map(|packet| Order::decode(&packet?)) {
             Ok(Some(Order::Renew(later))) => {
@@ -38,10 +38,11 @@ pub(crate) fn guard(
                 resources.renew(until);
             }
             Ok(Some(Order::WatchContainer(pid, started))) => {
-                pidfd = open_pidfd(pid, started);
-                if let Some(reason) = pidfd.as_ref().and_then(|_| trace(pid, started).err()) {
-                    report(Report::Unfenced(reason));
-                }
+                init = proc::stat(pid).filter(|found| found.started == started);
+                report(match init.as_ref().map(trace) {
+                    Some(Err(reason)) => Report::Unfenced(reason),
+                    Some(Ok(())) | None => Report::Fenced,
+                });
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
                 if until <= Boottime::now() {
@@ -57,9 +58,7 @@ pub(crate) fn guard(
     // Report before killing, so that the worker does not mistake the engine's exit status for the job's own.
     let termination = Termination::Signal(Signal::KILL.as_raw());
     report(Report::Ended(ProcessExit { termination, was_signaled: !is_expired, is_expired }));
-    let is_dead = pidfd.is_some_and(|pidfd| {
-        matches!(pidfd_send_signal(pidfd, Signal::KILL), Ok(()) | Err(rustix::io::Errno::SRCH))
-    });
+    let is_dead = init.is_some_and(|init| proc::signal(&init, Signal::KILL) || !init.is_alive());
     if is_dead {
         forward_signals(control, WaitPidFlag::empty());
     }
@@ -73,20 +72,11 @@ pub(crate) fn guard(
     report(Report::Gone);
 }
 
-/// Opens a pidfd, if the process with this PID and start time still exists.
-fn open_pidfd(pid: Pid, started: u64) -> Option<OwnedFd> {
-    let pidfd = pidfd_open(pid, PidfdFlags::empty()).ok()?;
-    proc::stat(pid).filter(|found| found.started == started)?;
-    Some(pidfd)
-}
-
 /// Makes the kernel kill the process when this one dies. A process that has ended needs no tracer.
-fn trace(pid: Pid, started: u64) -> Result<(), String> {
-    let traced = nix::unistd::Pid::from_raw(pid.as_raw_nonzero().get());
-    let is_alive =
-        || proc::stat(pid).is_some_and(|process| process.started == started && !process.is_zombie);
+fn trace(process: &proc::Stat) -> Result<(), String> {
+    let traced = nix::unistd::Pid::from_raw(process.number());
     match ptrace::seize(traced, Options::PTRACE_O_EXITKILL) {
-        Err(error) if is_alive() => Err(std::io::Error::from(error).to_string()),
+        Err(error) if process.is_alive() => Err(std::io::Error::from(error).to_string()),
         Ok(()) | Err(_) => Ok(()),
     }
 }

@@ -38,21 +38,20 @@ impl KillTimer {
 
     fn new(signal: Signal, delay: Duration, until: Boottime) -> Result<Self, String> {
         let notify = SigevNotify::SigevSignal { signal, si_value: 0 };
-        let timer =
-            Timer::new(ClockId::CLOCK_BOOTTIME, SigEvent::new(notify)).map_err(|error| {
-                format!("set a timer with {signal}: {}", std::io::Error::from(error))
-            })?;
-        let mut kill_timer = Self::Local(timer, delay);
-        kill_timer.renew(until);
-        Ok(kill_timer)
+        let failed = |error: nix::Error| {
+            format!("set a timer with {signal}: {}", std::io::Error::from(error))
+        };
+        let mut timer =
+            Timer::new(ClockId::CLOCK_BOOTTIME, SigEvent::new(notify)).map_err(failed)?;
+        arm(&mut timer, until.plus(delay)).map_err(failed)?;
+        Ok(Self::Local(timer, delay))
     }
 
     /// Moves the lease deadline to `until`.
     pub(crate) fn renew(&mut self, until: Boottime) {
         match self {
             Self::Local(timer, delay) => {
-                let at = Expiration::OneShot(until.plus(*delay).since_start().into());
-                timer.set(at, TimerSetTimeFlags::TFD_TIMER_ABSTIME).ok();
+                arm(timer, until.plus(*delay)).ok();
             }
             // If the parent does not read this, it is stopped, and its timer should fire.
             Self::InParent(link) => {
@@ -65,4 +64,8 @@ impl KillTimer {
     pub(crate) fn is_in_parent(&self) -> bool {
         matches!(self, Self::InParent(_))
     }
+}
+
+fn arm(timer: &mut Timer, at: Boottime) -> nix::Result<()> {
+    timer.set(Expiration::OneShot(at.since_start().into()), TimerSetTimeFlags::TFD_TIMER_ABSTIME)
 }

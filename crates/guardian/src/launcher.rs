@@ -1,4 +1,4 @@
-//! The first program in a container whose job has stored secrets.
+//! The first program in a container whose job has stored secrets, or must not start before it is fenced.
 //!
 //! A container engine writes a container's command and environment to its disk, but not its standard input. So
 //! the worker copies this executable into the container, and sends the real command and environment as input.

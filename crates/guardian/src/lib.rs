@@ -52,6 +52,7 @@ pub use launch::{Account, Launch, Limits};
 pub use limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_QUICK_TIMEOUT, LAUNCH_TIMEOUT};
 pub use memory::NOT_LOCKED;
 pub use protocol::protocol_hash;
+pub use setup::stray::STRAY;
 use wire::Report;
 
 /// The `argv[0]` of a guardian. It differs from the replica's name, so killing replicas by name spares
@@ -64,11 +65,14 @@ pub fn role() -> Option<ExitCode> {
     run_if_guardian(false)
 }
 
-/// Runs the guardian or the launcher if `argv[0]` asks for it. `is_dedicated` is true in the dedicated executable.
+/// Runs the role that `argv[0]` names, if any. `is_dedicated` is true in the dedicated executable.
 fn run_if_guardian(is_dedicated: bool) -> Option<ExitCode> {
     let name = std::env::args_os().next()?;
     if name == launcher::PATH {
         return Some(launcher::main());
+    }
+    if name == STRAY {
+        return Some(setup::stray::main());
     }
     (name == GUARDIAN).then(|| guard(is_dedicated))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::{fs, io};
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 
 /// A process, as `/proc/PID/stat` describes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +31,11 @@ impl Stat {
     /// Returns the PID and start time, which are unique within one boot.
     pub fn identity(&self) -> (i32, u64) {
         (self.number(), self.started)
+    }
+
+    /// Checks again whether this process exists and has not exited.
+    pub(crate) fn is_alive(&self) -> bool {
+        stat(self.pid).is_some_and(|now| now.identity() == self.identity() && !now.is_zombie)
     }
 }
 
@@ -88,9 +93,13 @@ pub fn descendants(processes: &[Stat], ancestor: Pid) -> Vec<Stat> {
 /// Signals a process and returns whether that succeeded. A process that has reused the PID is not signaled.
 pub fn signal(process: &Stat, signal: Signal) -> bool {
     // The pidfd pins one process, so the one checked below is the one signaled.
-    let Ok(pidfd) = pidfd_open(process.pid, PidfdFlags::empty()) else { return false };
-    stat(process.pid).is_some_and(|now| now.identity() == process.identity() && !now.is_zombie)
-        && pidfd_send_signal(&pidfd, signal).is_ok()
+    let pidfd = pidfd_open(process.pid, PidfdFlags::empty());
+    if pidfd.is_ok_and(|pidfd| process.is_alive() && pidfd_send_signal(pidfd, signal).is_ok()) {
+        return true;
+    }
+    // Linux before 5.3 and some sandboxes have no pidfds. The kernel allocates PIDs in a cycle, so this hits another
+    // process only if the old one is reaped, and that cycle reaches its PID, between the two calls.
+    process.is_alive() && kill_process(process.pid, signal).is_ok()
 }
 
 /// Parses the fields after the name, which may contain spaces and parentheses.

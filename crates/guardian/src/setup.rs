@@ -17,6 +17,8 @@ use crate::limits::LAUNCH_TIMEOUT;
 use crate::wire::{self, Order, Report};
 use crate::{memory, pids};
 
+pub(crate) mod stray;
+
 /// The resources that a guardian needs before it starts a run.
 pub(crate) struct Resources {
     /// The deadline that both timers are set to.

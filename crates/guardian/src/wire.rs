@@ -62,6 +62,8 @@ pub enum Report {
     Paused(bool),
     /// The OOM killer killed a process of the run. Precedes [`Report::Ended`].
     OutOfMemory,
+    /// The guardian traces the container, or the container has already exited.
+    Fenced,
     /// The guardian cannot trace the container, so the container could outlive it. Holds the OS error.
     Unfenced(String),
     /// The job's resource use so far. The last one precedes the report that ends the job.
@@ -234,6 +236,7 @@ impl Report {
             Self::Reusable => b"S".to_vec(),
             Self::Paused(is_paused) => vec![b'Z', u8::from(*is_paused)],
             Self::OutOfMemory => b"M".to_vec(),
+            Self::Fenced => b"N".to_vec(),
             Self::Unfenced(reason) => [b"U", reason.as_bytes()].concat(),
             Self::Used(Usage { cpu_us, peak_memory_bytes, read_bytes, written_bytes }) => {
                 let numbers = [*cpu_us, *peak_memory_bytes, *read_bytes, *written_bytes];
@@ -265,6 +268,7 @@ impl Report {
             b'S' => Some(Self::Reusable),
             b'Z' => Some(Self::Paused(rest == [1])),
             b'M' => Some(Self::OutOfMemory),
+            b'N' => Some(Self::Fenced),
             b'U' => Some(Self::Unfenced(String::from_utf8_lossy(rest).into_owned())),
             b'R' => {
                 let numbers: [[u8; 8]; 4] = rest.as_chunks().0.try_into().ok()?;
@@ -330,6 +334,7 @@ mod tests {
             Report::Reusable,
             Report::Paused(true),
             Report::OutOfMemory,
+            Report::Fenced,
             Report::Unfenced("no".to_owned()),
             Report::Used(Usage {
                 cpu_us: 1,

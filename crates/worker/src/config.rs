@@ -47,6 +47,8 @@ pub struct Config {
     pub labels: Labels,
     /// The directory for results that are too large for a job's record.
     pub results_dir: Option<PathBuf>,
+    /// Whether the worker refuses actions with a command if its guardians fail the fencing test.
+    pub requires_fencing: bool,
     /// The container engine, and what containers may access.
     pub containers: Containers,
     /// The local actions by name, in addition to the built-in ones.
@@ -88,6 +90,7 @@ impl Config {
             capacity: CapacityMap::default(),
             labels: Labels::new(),
             results_dir: None,
+            requires_fencing: false,
             containers: Containers::default(),
             actions: BTreeMap::new(),
             accepts: Accepts::default(),

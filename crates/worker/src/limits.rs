@@ -176,6 +176,12 @@ pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of jobs to list in the error when they block a handover.
 pub(crate) const HANDOVER_JOBS_LISTED_MAX: usize = 3;
 
+/// How long each step of the fencing test may take. It needs milliseconds, but a starved host must not fail it.
+pub(crate) const FENCING_TEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The lease of the fencing test's run, which must not expire during the test.
+pub(crate) const FENCING_TEST_LEASE: Duration = Duration::from_mins(10);
+
 /// How long a guardian gets to carry out a kill before the worker does it.
 pub(crate) const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 

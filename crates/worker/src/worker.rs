@@ -84,7 +84,7 @@ impl Worker {
             path: PathBuf::from("the worker's lease"),
             source,
         })?;
-        let program = match &config.program {
+        let mut program = match &config.program {
             Some(path) => Program::open(path).map_err(|source| Error::Io {
                 what: "start guardians from",
                 path: path.clone(),
@@ -92,6 +92,9 @@ impl Worker {
             })?,
             None => Program::find(),
         };
+        if config.runner.is_none() {
+            program.test_fencing();
+        }
         let context =
             Context::new(link.cluster, Arc::new(lease), records, Arc::new(program), &config);
         warn_about_limits(&config, &context.records.cgroups);

@@ -12,6 +12,7 @@ use crate::support::worker_fault::{Direction, WorkerFault};
 use crate::support::{Cluster, Options};
 
 use super::heartbeats::Heartbeats;
+use super::refused::OPTIONAL_FEATURES;
 
 /// Remote workers that each run a heartbeat job, and a spare that takes over their jobs.
 struct Setup {
@@ -22,7 +23,7 @@ struct Setup {
 }
 
 impl Setup {
-    fn new(count: usize, simulate_hosts: bool, lease_ttl: &str) -> Self {
+    fn new(count: usize, simulate_hosts: bool, lease_ttl: &str, refused: &[&str]) -> Self {
         let options = Options { simulate_hosts, spare_hosts: count, ..Options::default() };
         let cluster = Cluster::for_remote_workers(options).start_replicas();
         let heartbeats = Heartbeats::new(cluster.dir());
@@ -30,8 +31,11 @@ impl Setup {
             let worker = format!("[worker]\nlease_ttl = '{lease_ttl}'\nlabels.{label} = ''\n");
             RemoteWorker::new(&cluster, &(worker + &heartbeats.action()))
         };
-        let victim = |i| {
-            let remote = remote(&format!("case{i}"));
+        let victim = |i: usize| {
+            let mut remote = remote(&format!("case{i}"));
+            if let Some(features) = refused.get(i) {
+                remote = remote.without(features);
+            }
             let remote =
                 if simulate_hosts { remote.on_host(3 + i) } else { remote }.start(&cluster);
             let job = json!({"action": "beat", "where": format!("case{i} || spare")});
@@ -45,9 +49,9 @@ impl Setup {
     }
 }
 
-fn assert_fenced(cases: &[&[WorkerFault]], simulate_hosts: bool) {
+fn assert_fenced(cases: &[&[WorkerFault]], simulate_hosts: bool, refused: &[&str]) {
     let Setup { victims, heartbeats, cluster, .. } =
-        &mut Setup::new(cases.len(), simulate_hosts, "4s");
+        &mut Setup::new(cases.len(), simulate_hosts, "4s", refused);
     let mut active_fault = Vec::new();
     for (i, case) in cases.iter().enumerate() {
         active_fault.extend(
@@ -73,7 +77,15 @@ fn assert_fenced(cases: &[&[WorkerFault]], simulate_hosts: bool) {
 
 #[test]
 fn killed_restarted_or_paused_worker_is_fenced() {
-    assert_fenced(&[&[Killed], &[Restarted], &[Stopped]], false);
+    assert_fenced(&[&[Killed], &[Restarted], &[Stopped]], false, &[]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn workers_are_fenced_without_each_optional_feature() {
+    for fault in [Killed, Restarted, Stopped, StoppedWithGuardians] {
+        assert_fenced(&[[fault].as_slice(); OPTIONAL_FEATURES.len()], false, &OPTIONAL_FEATURES);
+    }
 }
 
 #[test]
@@ -89,7 +101,7 @@ fn partitioned_or_frozen_worker_is_fenced() {
         &[KilledWithGuardians],
         &[StoppedWithGuardians],
     ];
-    assert_fenced(cases, true);
+    assert_fenced(cases, true, &[]);
 }
 
 #[test]
@@ -97,7 +109,7 @@ fn partitioned_or_frozen_worker_is_fenced() {
 fn partial_partition_or_clock_jump_keeps_the_job() {
     let cuts = [Direction::Both, Direction::In, Direction::Out].map(CutFromOne);
     let cases = [[ClockJump(3 * 3_600), ClockJump(-3 * 3_600)].as_slice(), &cuts].concat();
-    let Setup { victims, heartbeats, cluster, .. } = &mut Setup::new(cases.len(), true, "12s");
+    let Setup { victims, heartbeats, cluster, .. } = &mut Setup::new(cases.len(), true, "12s", &[]);
     for ((remote, _), case) in victims.iter_mut().zip(&cases) {
         case.inject(remote, cluster);
     }

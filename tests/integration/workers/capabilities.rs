@@ -28,17 +28,10 @@ pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Remot
 fn start_unprivileged(cluster: &Cluster, mut remote: RemoteWorker, group: u32) -> RemoteWorker {
     if geteuid().is_root() {
         let user = NEXT_USER.fetch_add(1, Ordering::Relaxed);
-        let script = format!(
-            "#!/bin/sh\nexec setpriv --reuid={user} --regid={group} --clear-groups \
-             --inh-caps=+dac_read_search --ambient-caps=+dac_read_search '{}' \"$@\"\n",
-            remote.program.display()
-        );
-        // Copy the script with `install`. Another test's fork could inherit our open file and make it busy.
-        remote.write("source", &script);
-        let mut install = std::process::Command::new("install");
-        let installed = install.args([remote.file("source"), remote.file("stint")]).status();
-        assert!(installed.expect("spawn failed").success());
-        remote.program = remote.file("stint");
+        remote = remote.started_by(&format!(
+            "setpriv --reuid={user} --regid={group} --clear-groups \
+             --inh-caps=+dac_read_search --ambient-caps=+dac_read_search"
+        ));
         let mut chown = std::process::Command::new("chown");
         let changed = chown.args(["-R", &user.to_string()]).arg(remote.file("")).status();
         assert!(changed.expect("spawn failed").success());
@@ -47,7 +40,7 @@ fn start_unprivileged(cluster: &Cluster, mut remote: RemoteWorker, group: u32) -
 }
 
 /// Submits a job, and returns its ID once it waits for this reason.
-fn submit_blocked(cluster: &Cluster, action: &str, reason: &str) -> String {
+pub(crate) fn submit_blocked(cluster: &Cluster, action: &str, reason: &str) -> String {
     let id = cluster.submit(0, &json!({"action": action}).to_string());
     wait_for(reason, || {
         let job = cluster.job(0, &id);

@@ -171,6 +171,7 @@ pub(super) fn workers(workers: &[v0::Worker], has_names: bool) -> String {
         "kind",
         "version",
         "labels",
+        "fencing",
     ]);
     let mut table = new(&head);
     for worker in workers {
@@ -190,6 +191,7 @@ pub(super) fn workers(workers: &[v0::Worker], has_names: bool) -> String {
             or_dash(&worker.kind),
             or_dash(&worker.version),
             labels(worker),
+            or_dash(&worker.fencing),
         ]);
         table.add_row(row);
     }

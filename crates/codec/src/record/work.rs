@@ -2,8 +2,8 @@
 
 use stint_core::{
     Bottleneck, Claims, Compaction, Disconnect, DisconnectedRun, Draining, Epoch, Exit, ExitCause,
-    Finished, JobId, LeaseId, Offer, Previous, Profile, Registration, ReserveUse, Retention,
-    Saturated, Saturation, Span, Worker, WorkerId, WorkerStatus,
+    Fencing, Finished, JobId, LeaseId, Offer, Previous, Profile, Registration, ReserveUse,
+    Retention, Saturated, Saturation, Span, Worker, WorkerId, WorkerStatus,
 };
 use stint_proto::log::v1 as pb;
 
@@ -44,7 +44,7 @@ record! {
         profile,
     }
     Offer => Offer { worker, epoch, number, capacity, actions: (actions, offers), declared, profile }
-    Profile => Profile { labels, runs_max, version, warnings, place, keeps_runs, unable, level, reserves }
+    Profile => Profile { labels, runs_max, version, warnings, place, keeps_runs, unable, level, reserves, fencing }
     ReserveUse => ReserveUse { team, reserve, used, limit }
     Compaction => Compact { worker, epoch, job, lease, by as Retention { to_keep, max_age: max_age_ms }, jobs }
     Finished => Finished { job, lease, exit, result, usage, output }
@@ -57,6 +57,7 @@ record! {
 }
 
 numbered! {
+    Fencing, "fencing" { Unknown = 0, Namespace = 1, Guardian = 2, Failed = 3 }
     WorkerStatus, "worker status" { Running = 0, Dead = 1, Shutdown = 2 }
     Bottleneck, "worker bottleneck" { Cpu = 0, Memory = 1, Io = 2, Renewals = 3 }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, Change, Command, Declare, DeclaredChange, DeclaredOffer, Epoch, JobResult,
-    JobSpec, Labels, NewJob, Parts, Placement, Prefer, Profile, Refusal, RemoteIdentity,
+    ActionOffer, Change, Command, Declare, DeclaredChange, DeclaredOffer, Epoch, Fencing,
+    JobResult, JobSpec, Labels, NewJob, Parts, Placement, Prefer, Profile, Refusal, RemoteIdentity,
     RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, Skip, SkipReason, State, TickOutcome,
     TickRecord, Timeout, Timestamp, TokenHash, WorkerInvitation,
 };
@@ -34,6 +34,13 @@ fn profile() -> Arc<Profile> {
         place: 77,
         ..Profile::default()
     })
+}
+
+pub(crate) fn registration_with(fencing: Fencing) -> Command {
+    let found = super::commands().into_iter().find(|it| matches!(it, Command::Register(_)));
+    let Some(Command::Register(mut new)) = found else { panic!("no sample of a registration") };
+    new.profile = Some(Arc::new(Profile { fencing, ..Profile::default() }));
+    Command::Register(new)
 }
 
 fn placed(prefer: Prefer) -> NewJob {

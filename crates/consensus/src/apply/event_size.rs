@@ -254,6 +254,7 @@ fn of_worker(worker: &Worker) -> usize {
             warnings,
             place: _,
             keeps_runs: _,
+            fencing: _,
             unable,
             level: _,
             reserves,

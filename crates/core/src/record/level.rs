@@ -112,6 +112,8 @@ pub enum Feature {
 
     /// Output that is stored in append-only segments.
     OutputSegments,
+    /// Workers that report the result of their fencing test.
+    FencingReports,
     /// Draining workers that finish the workflow runs whose workspaces they hold.
     WorkspaceDrains,
     /// History records of jobs with idempotency keys that are stored by time.
@@ -180,6 +182,7 @@ impl Feature {
             | Self::LongRuns
             | Self::WorkerLevels => Level::SEVENTH,
             Self::OutputSegments
+            | Self::FencingReports
             | Self::WorkspaceDrains
             | Self::RecordsByTime
             | Self::WaitAlarms

@@ -23,6 +23,21 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// The result of the test with which a starting worker proves that it can kill a job's stray process.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+    pub enum Fencing {
+        /// The worker has reported none.
+        #[default]
+        Unknown = "",
+        /// It passed, and the kernel kills a run whose guardian dies.
+        Namespace = "namespace",
+        /// It passed, but runs have no PID namespace.
+        Guardian = "guardian",
+        Failed = "failed",
+    }
+}
+
 /// A worker in the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Worker {
@@ -91,6 +106,8 @@ pub struct Profile {
     pub unable: BTreeMap<String, String>,
     /// The newest feature level that its release supports. Never set below feature level 7.
     pub level: Level,
+    /// For display only. Unknown below feature level 8.
+    pub fencing: Fencing,
     /// The use of its disk and idle processes by teams, for display only. Empty below feature level 7.
     pub reserves: Vec<ReserveUse>,
 }

@@ -5,10 +5,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{ActionName, ActionOffer, Command, ExitCause, Feature, Level, Previous, Profile};
+use stint_core::{
+    ActionName, ActionOffer, Command, ExitCause, Feature, Fencing, Level, Previous, Profile,
+};
 
 /// Makes `command` acceptable to a cluster at `level`.
 pub(super) fn strip_newer_fields(level: Level, command: &mut Command) {
+    if !level.supports(Feature::FencingReports) {
+        strip_fencing(command);
+    }
     if !level.supports(Feature::WorkerLevels) {
         strip_level_seven_fields(command);
     }
@@ -17,6 +22,19 @@ pub(super) fn strip_newer_fields(level: Level, command: &mut Command) {
     }
     if !level.supports(Feature::Disconnects) {
         strip_level_six_fields(command);
+    }
+}
+
+fn strip_fencing(command: &mut Command) {
+    let profile = if let Command::Register(new) = command {
+        &mut new.profile
+    } else if let Command::Offer(new) = command {
+        &mut new.profile
+    } else {
+        return;
+    };
+    if let Some(profile) = profile {
+        Arc::make_mut(profile).fencing = Fencing::Unknown;
     }
 }
 
@@ -118,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_fields_are_kept_from_level_seven() {
+    fn an_offer_keeps_the_fields_of_the_clusters_level() {
         let missing_secrets = Arc::new([("dump".to_owned(), "db".to_owned())].into());
         let offer = Command::Offer(Box::new(Offer {
             worker: WorkerId::new(1).unwrap(),
@@ -131,9 +149,17 @@ mod tests {
             )]
             .into(),
             declared: Some(DeclaredOffer { missing_secrets, ..DeclaredOffer::default() }),
-            profile: Some(Arc::new(Profile { level: Level::SEVENTH, ..Profile::default() })),
+            profile: Some(Arc::new(Profile {
+                level: Level::SEVENTH,
+                fencing: Fencing::Guardian,
+                ..Profile::default()
+            })),
         }));
-        for (level, needed) in [(Level::SIXTH, Level::FIFTH), (Level::SEVENTH, Level::SEVENTH)] {
+        for (level, needed) in [
+            (Level::SIXTH, Level::FIFTH),
+            (Level::SEVENTH, Level::SEVENTH),
+            (Level::EIGHTH, Level::EIGHTH),
+        ] {
             let mut command = offer.clone();
             strip_newer_fields(level, &mut command);
             assert_eq!(command.needs_level(), needed);

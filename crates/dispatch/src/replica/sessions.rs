@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{
-    Event, Feature, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId, WorkerStatus,
+    Event, Feature, Fencing, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId, WorkerStatus,
 };
 use stint_worker_api::{Error, Update, Want, WorkerState};
 use tokio::sync::mpsc;
@@ -195,7 +195,7 @@ impl Sessions {
         // A worker of level 6 answers with the same offer, so it is asked only once in a session.
         let is_behind =
             worker.is_ready() && worker.level().is_some_and(|level| level < state.level());
-        if is_behind || has_outdated_offer(state, worker) {
+        if is_behind || lacks_fencing(state, worker) || has_outdated_offer(state, worker) {
             self.send(session, Update::Upgraded);
         }
         // Send the oldest lease first, because a worker ignores leases below the last one that it received.
@@ -254,6 +254,13 @@ fn worker_state(worker: &Worker, time: Timestamp) -> Update {
 /// Returns whether the worker registered before the log could hold its labels, and has not sent them since.
 pub(super) fn lacks_labels(state: &State, worker: &Worker) -> bool {
     worker.profile.is_none() && state.level().supports(Feature::Placement)
+}
+
+/// Returns whether the worker made its last offer before the log could hold the result of its fencing test.
+fn lacks_fencing(state: &State, worker: &Worker) -> bool {
+    state.level().supports(Feature::FencingReports)
+        && worker.is_ready()
+        && worker.profile.as_ref().is_some_and(|profile| profile.fencing == Fencing::Unknown)
 }
 
 /// Returns whether the worker's offer may have been downgraded for a lower level. An older worker ignores the

@@ -24,6 +24,7 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
         kind: if worker.remote.is_some() { "machine" } else { "replica" }.to_owned(),
         version: profile.map(|profile| profile.version.clone()).unwrap_or_default(),
         warnings: profile.map(|profile| profile.warnings.clone()).unwrap_or_default(),
+        fencing: profile.map(|profile| profile.fencing.to_string()).unwrap_or_default(),
         revoked: worker.is_revoked(),
         joined_at: worker.remote.as_ref().map(|machine| timestamp(machine.joined_at)),
         declared_actions: Vec::new(),

@@ -64,6 +64,10 @@ pub(super) fn worker(
     if let Some(raw) = worker.containers {
         config.containers = containers(source, raw)?;
     }
+    // Each of the two keys is the default of the other.
+    let for_containers = config.containers.require_fencing;
+    config.requires_fencing = worker.require_fencing.or(for_containers).unwrap_or(false);
+    config.containers.require_fencing = for_containers.or(worker.require_fencing);
     config.capacity =
         capacity("worker.capacity", worker.capacity).map_err(|invalid| source.at(&invalid))?;
     let separate = actions_file::read(source, worker.actions_file.as_ref())?;

@@ -80,6 +80,7 @@ pub(super) const KEYS: &[Key] = &[
     toml("worker.runs_max"),
     toml("worker.cores"),
     toml("worker.capacity"),
+    toml("worker.require_fencing"),
     text("worker.finish_limit"),
     text("worker.drain_limit"),
     text("worker.actions_file"),

@@ -91,7 +91,12 @@ impl Agent {
         if self.context.cluster.host().is_some() && labels.len() < LABELS_MAX {
             labels.entry(REPLICA_LABEL.to_owned()).or_default();
         }
-        let warnings = clock.iter().chain(self.declared.warning()).chain(&inspected.obstacles);
+        let unfenced =
+            self.context.program.fencing_error().map(|error| {
+                format!("the fencing test failed, so runs of a job can overlap: {error}")
+            });
+        let warnings =
+            unfenced.iter().chain(clock).chain(self.declared.warning()).chain(&inspected.obstacles);
         Arc::new(Profile {
             labels,
             runs_max: u32::try_from(self.config.runs_max).unwrap_or(u32::MAX),
@@ -100,6 +105,7 @@ impl Agent {
             place: *place,
             keeps_runs: true,
             level: Level::NEWEST,
+            fencing: self.context.program.fencing(),
             reserves: inspected.reserves.clone(),
             unable: self.declared.local().unable.clone(),
         })
@@ -138,7 +144,8 @@ impl Agent {
             let reserves = recent.unwrap_or_else(|| reserves::measure(&context, &teams));
             drop(context);
             let obstacles = start_warnings(&actions, &scopes, &mut checker);
-            let obstacles = runs_as_root(&actions).into_iter().chain(obstacles).collect();
+            let general = containers.fencing_warning().into_iter().chain(runs_as_root(&actions));
+            let obstacles = general.chain(obstacles).collect();
             Inspection { engine: containers.engine(), obstacles, reserves }
         };
         self.host_facts.inspections.spawn_blocking(inspect);

@@ -1,6 +1,7 @@
 //! The operator's policy for containers. Mounting an arbitrary path amounts to root on the host, so anything
 //! that is not listed is denied.
 
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -106,10 +107,30 @@ impl Containers {
         self.require_fencing.unwrap_or_else(can_fence)
     }
 
+    /// Warns if the engine is outside this worker's PID namespace. Blocks, and must be called within a runtime.
+    pub(crate) fn fencing_warning(&self) -> Option<String> {
+        if self.require_fencing == Some(false) {
+            return None;
+        }
+        let stream = UnixStream::connect(self.socket.as_ref()?).ok()?;
+        stream.set_nonblocking(true).ok()?;
+        let engine = tokio::net::UnixStream::from_std(stream).ok()?.peer_cred().ok()?;
+        (engine.pid() == Some(0)).then(|| {
+            "containers cannot be fenced, because this worker cannot see the engine's processes: share the \
+             engine's PID namespace, or set worker.containers.require_fencing = false"
+                .to_owned()
+        })
+    }
+
+    /// Returns whether a job's program starts only after the guardian has traced its container.
+    pub(crate) fn fences_before_start(&self) -> bool {
+        self.require_fencing == Some(true)
+    }
+
     fn socket(&self) -> Result<PathBuf, String> {
         if self.socket.is_some() && self.require_fencing == Some(true) && !can_fence() {
             return Err(service::with_sandbox(
-                "worker.containers.require_fencing is set, and this worker cannot fence containers \
+                "require_fencing is set, and this worker cannot fence containers \
                  without CAP_SYS_PTRACE; use a worker that runs as root, such as stint-host-worker"
                     .to_owned(),
             ));

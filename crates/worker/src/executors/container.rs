@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use stint_core::Exit;
 use stint_declare::{Container, Volume};
@@ -34,6 +34,7 @@ mod api;
 mod attached;
 mod cleaner;
 mod created;
+mod fencing;
 mod image;
 mod launcher;
 mod plan;
@@ -86,8 +87,7 @@ pub(crate) async fn run(
         result_file: plan.result_file,
         input_files,
     };
-    let mut supervisor =
-        Supervisor { context, running, created, tasks: JoinSet::new(), reported: None };
+    let mut supervisor = Supervisor::new(context, running, created);
     let starting = Box::pin(supervisor.start(write_ends, launcher));
     let exited = match until_stopped(starting, &mut stop, orders).await {
         Ok(Some(Ok(attached))) => return Ok(supervisor.follow(attached, stop, orders).await),
@@ -109,8 +109,7 @@ pub(crate) async fn adopt(
 ) -> io::Result<Option<Exit>> {
     let created = CreatedContainer::restore(&saved);
     let attached = Attached::restore(saved.attached, &mut files)?;
-    let supervisor =
-        Supervisor { context, running, created, tasks: JoinSet::new(), reported: None };
+    let supervisor = Supervisor::new(context, running, created);
     Ok(supervisor.follow(attached, stop, orders).await)
 }
 
@@ -141,6 +140,8 @@ struct Supervisor<'a> {
     tasks: JoinSet<()>,
     /// The report that the guardian sent when it started removing the container.
     reported: Option<RunOutcome>,
+    /// Whether the container's first process was not found after its start.
+    is_hidden: bool,
 }
 
 /// The reason that supervision of a container ended.
@@ -151,7 +152,11 @@ enum Outcome {
     Lost,
 }
 
-impl Supervisor<'_> {
+impl<'a> Supervisor<'a> {
+    fn new(context: &'a Context, running: Running, created: CreatedContainer) -> Self {
+        Self { context, running, created, tasks: JoinSet::new(), reported: None, is_hidden: false }
+    }
+
     async fn start(
         &mut self,
         write_ends: [std::os::fd::OwnedFd; 2],
@@ -167,12 +172,17 @@ impl Supervisor<'_> {
             self.created.install_launcher(launcher.archive.clone()).await?;
         }
         let mut attached = self.created.attach(write_ends, launcher.is_some()).await?;
-        if let Some(init) = self.created.start().await? {
+        let init = self.created.start().await?;
+        self.is_hidden = init.is_none();
+        if let Some(init) = init {
             attached.watch(init);
             process.link().send_order(&Order::WatchContainer(init.pid, init.started));
             self.context.roots.insert_container(self.running.run_id.lease, init.pid);
             // If this fails, the container can still be found by its name.
             self.context.records.record_leader(self.running.run_id, init.pid).ok();
+        }
+        if self.context.containers.fences_before_start() {
+            fencing::confirm(process, self.is_hidden).await?;
         }
         if let Some(launcher) = &launcher {
             attached.write_input(&launcher.input).await?;
@@ -218,6 +228,7 @@ impl Supervisor<'_> {
         let mut exited = std::pin::pin!(self.created.wait());
         let measured = self.running.guardian.process.measured();
         let mut sampling = Box::pin(usage::sample(&self.created, measured));
+        let mut warning = Box::pin(fencing::warn_if_hidden(self.is_hidden));
         let requires_fencing = self.context.containers.requires_fencing();
         loop {
             let until = match stop.due(Instant::now()) {
@@ -246,6 +257,7 @@ impl Supervisor<'_> {
                 permit = self.context.parking.requested(), if !is_signaling => return Outcome::Park(permit),
                 () = sleep_until(until) => {}
                 LeaseLost = self.running.lines.lost() => return Outcome::Lost,
+                never = &mut warning => match never {},
                 never = &mut sampling => match never {},
                 () = attached.copy(), if !attached.is_done() => {}
             }
@@ -259,7 +271,7 @@ impl Supervisor<'_> {
         stop: &Stop,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
-        let Self { context, running, created, tasks, reported } = self;
+        let Self { context, running, created, tasks, reported, .. } = self;
         let Running { run_id, guardian, mut lines, result_file, input_files } = running;
         let removing = async {
             let reported = remove(context, run_id, &guardian.process, reported).await;
@@ -317,23 +329,13 @@ async fn wait_for_output(created: &CreatedContainer, mut tasks: JoinSet<()>) {
 /// Waits until the guardian kills the container or exits. If fencing is required and the guardian cannot
 /// trace the container, the job fails.
 async fn final_report(process: &Process, requires_fencing: bool) -> RunOutcome {
-    static WARNED: Once = Once::new();
     loop {
         match process.next_report().await {
             Some(Report::Ended(end)) => return RunOutcome::Ended(end),
             Some(Report::Unfenced(error)) if requires_fencing => {
-                return RunOutcome::Failed(format!(
-                    "the guardian cannot trace the container, which could outlive its lease: {error}; \
-                     allow ptrace, or set worker.containers.require_fencing = false"
-                ));
+                return RunOutcome::Failed(fencing::failure(&error));
             }
-            Some(Report::Unfenced(error)) => WARNED.call_once(|| {
-                tracing::warn!(
-                    error,
-                    "guardians cannot trace containers, so a container outlives a worker that is killed \
-                     together with its guardians, until `stint worker remove-containers` removes it"
-                );
-            }),
+            Some(Report::Unfenced(error)) => fencing::warn_once(&error),
             Some(_) => {}
             None => return RunOutcome::Lost,
         }

@@ -10,11 +10,15 @@ use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::process::{Pid, Resource, getppid, getrlimit};
+use stint_core::Fencing;
 use stint_guardian::wire::{self, Report};
 use stint_guardian::{GUARDIAN, LAUNCH_TIMEOUT, NOT_LOCKED, protocol_hash};
+
+mod self_test;
 
 /// The small executable is named like the main one, plus this suffix.
 const SUFFIX: &str = "-guardian";
@@ -33,6 +37,8 @@ pub(crate) struct Program {
     _file: Option<File>,
     /// The step at which guardians fail to create a PID namespace.
     pid_namespace_error: Option<String>,
+    /// The reason why guardians have failed the fencing test.
+    fencing_error: Option<String>,
 }
 
 impl Program {
@@ -59,7 +65,12 @@ impl Program {
     }
 
     fn current_executable() -> Self {
-        let mut program = Self { path: CURRENT_EXE.into(), _file: None, pid_namespace_error: None };
+        let mut program = Self {
+            path: CURRENT_EXE.into(),
+            _file: None,
+            pid_namespace_error: None,
+            fencing_error: None,
+        };
         if let Err(error) = program.check() {
             tracing::warn!(%error, "cannot probe this program as a guardian");
         }
@@ -76,11 +87,36 @@ impl Program {
         self.pid_namespace_error.as_deref()
     }
 
+    /// Tests that guardians can kill a stray process. The workers of one process share the result.
+    pub(crate) fn test_fencing(&mut self) {
+        static ERROR: OnceLock<Option<String>> = OnceLock::new();
+        let error = ERROR.get_or_init(|| self_test::run(self).err());
+        if let Some(error) = error {
+            tracing::error!(error, "the fencing test failed, so runs of a job can overlap");
+        }
+        self.fencing_error.clone_from(error);
+    }
+
+    pub(crate) fn fencing_error(&self) -> Option<&str> {
+        self.fencing_error.as_deref()
+    }
+
+    pub(crate) fn fencing(&self) -> Fencing {
+        if self.fencing_error.is_some() {
+            Fencing::Failed
+        } else if self.pid_namespace_error.is_some() {
+            Fencing::Guardian
+        } else {
+            Fencing::Namespace
+        }
+    }
+
     /// Opens the file, if it is a compatible guardian.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         let path = format!("/proc/self/fd/{}", file.as_raw_fd()).into();
-        let mut program = Self { path, _file: Some(file), pid_namespace_error: None };
+        let mut program =
+            Self { path, _file: Some(file), pid_namespace_error: None, fencing_error: None };
         if !program.check()? {
             tracing::warn!(
                 limit = ?getrlimit(Resource::Memlock).current,
@@ -144,13 +180,11 @@ impl Program {
 /// exits with it.
 fn is_supervised() -> bool {
     let number = std::process::id().to_string();
-    // This variable holds our own PID only if systemd started this process directly.
-    let is_service = std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid == number);
     // The first process of a container, or the only child of its small init.
     let is_main = number == "1" || getppid().is_none_or(Pid::is_init);
     let is_contained = std::fs::read_link("/proc/self/ns/pid")
         .is_ok_and(|namespace| namespace.as_os_str() != INITIAL_PID_NAMESPACE);
-    is_service || is_main && is_contained
+    super::service::is_main_process() || is_main && is_contained
 }
 
 fn wait_for_probe(mut child: Child) -> io::Result<bool> {

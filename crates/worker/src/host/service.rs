@@ -8,13 +8,22 @@ use rustix::thread::{CapabilitySet, capabilities, no_new_privs};
 
 /// The unit's name, and whether it has a sandbox. Neither changes while the process runs.
 static SERVICE: LazyLock<Option<(String, bool)>> = LazyLock::new(|| {
-    // The variable matches our PID only if systemd started this process directly.
-    std::env::var("SYSTEMD_EXEC_PID").ok().filter(|pid| *pid == std::process::id().to_string())?;
+    if !is_main_process() {
+        return None;
+    }
     let name = unit_in(&fs::read_to_string("/proc/self/cgroup").ok()?)?.to_owned();
     let is_protected =
         statvfs("/etc").is_ok_and(|found| found.f_flag.contains(StatVfsMountFlags::RDONLY));
     Some((name, is_protected || no_new_privs().unwrap_or(false)))
 });
+
+/// Returns whether systemd started this process directly. Before version 248, it sets only the watchdog's variable.
+pub(crate) fn is_main_process() -> bool {
+    let own = std::process::id().to_string();
+    ["SYSTEMD_EXEC_PID", "WATCHDOG_PID"]
+        .iter()
+        .any(|name| std::env::var(name).is_ok_and(|pid| pid == own))
+}
 
 /// Returns the service's name, if this is the main process of a systemd service.
 pub(crate) fn name() -> Option<&'static str> {

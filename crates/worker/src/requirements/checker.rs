@@ -21,6 +21,8 @@ pub(crate) struct RequirementChecker {
     can_switch_user: bool,
     /// The step at which creating a PID namespace fails, if any.
     pid_namespace_error: Option<String>,
+    /// The failure of the fencing test, if the configuration requires fencing.
+    fencing_error: Option<String>,
     secrets: Secrets,
     /// The problem with each secret, by team and name.
     known_secrets: BTreeMap<(Option<String>, String), Option<String>>,
@@ -44,6 +46,11 @@ impl RequirementChecker {
             is_simulated: config.runner.is_some(),
             can_switch_user: service::is_capable(CapabilitySet::SETUID | CapabilitySet::SETGID),
             pid_namespace_error: program.pid_namespace_error().map(str::to_owned),
+            fencing_error: if config.requires_fencing {
+                program.fencing_error().map(str::to_owned)
+            } else {
+                None
+            },
             secrets: config.secrets(),
             known_secrets: BTreeMap::new(),
             known_accounts: BTreeMap::new(),
@@ -54,6 +61,10 @@ impl RequirementChecker {
     pub(crate) fn check(&mut self, action: &Action, scope: Scope) -> Verdict {
         if self.is_simulated {
             return Verdict::default();
+        }
+        if let Some(error) = &self.fencing_error {
+            let obstacle = format!("require_fencing is set, and the fencing test failed: {error}");
+            return Verdict { obstacle: Some(obstacle), ..Verdict::default() };
         }
         // A container gets its users and namespaces from the engine.
         if action.container.is_none() {
@@ -132,6 +143,7 @@ mod tests {
             is_simulated: false,
             can_switch_user: false,
             pid_namespace_error: None,
+            fencing_error: None,
             secrets: Secrets::default(),
             known_secrets: BTreeMap::new(),
             known_accounts: BTreeMap::new(),

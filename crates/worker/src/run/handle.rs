@@ -229,6 +229,7 @@ impl Process {
             | Report::Gone
             | Report::Reusable
             | Report::Paused(_)
+            | Report::Fenced
             | Report::Unfenced(_) => {}
         }
     }
@@ -274,14 +275,14 @@ async fn remove_forked_cgroup(records: &RunRecords, run_id: RunId) -> bool {
 }
 
 /// Kills a run without its guardian's help. Repeats until no process is found, or until the rest must be
-/// stuck in the kernel.
-pub(super) fn kill_without_guardian(records: &RunRecords, run_id: RunId) {
+/// stuck in the kernel or protected from this worker. Returns whether all are gone.
+pub(super) fn kill_without_guardian(records: &RunRecords, run_id: RunId) -> bool {
     let give_up_at = Instant::now() + EXIT_TIMEOUT;
     let run_ids = BTreeSet::from([run_id]);
     let (mut is_kill_logged, mut is_error_logged) = (false, false);
     loop {
         match records.kill_runs(&run_ids) {
-            Ok(0) => return,
+            Ok(0) => return true,
             Ok(count) if !is_kill_logged => {
                 is_kill_logged = true;
                 tracing::info!(job = %run_id.job, count, "killed processes without their guardian");
@@ -293,7 +294,8 @@ pub(super) fn kill_without_guardian(records: &RunRecords, run_id: RunId) {
             Ok(_) | Err(_) => {}
         }
         if Instant::now() >= give_up_at {
-            return;
+            tracing::warn!(job = %run_id.job, "cannot kill all processes of a run; retrying");
+            return false;
         }
         std::thread::sleep(LEFTOVER_PAUSE);
     }
@@ -355,6 +357,7 @@ pub(crate) async fn wait_until_gone(
                     | Report::Empty
                     | Report::Paused(_)
                     | Report::OutOfMemory
+                    | Report::Fenced
                     | Report::Unfenced(_)
                     | Report::Used(_),
                 ) => {}
@@ -381,8 +384,8 @@ pub(crate) enum Descendants {
     Unknown,
 }
 
-/// Waits until the run's processes are gone or stuck in the kernel. Returns the names of those that outlived
-/// the first one and were killed.
+/// Waits until the run's processes are gone or stuck in the kernel. Returns a note about those that outlived
+/// the first one.
 pub(crate) async fn clean_up(
     process: Process,
     descendants: Descendants,
@@ -404,10 +407,14 @@ pub(crate) async fn clean_up(
         let _permit = if process.is_forked { FORK_SEARCHES.acquire().await.ok() } else { None };
         let ending = move || kill_without_guardian(&records, run_id);
         // Only a bug can make this fail, and the agent searches again anyway.
-        tokio::task::spawn_blocking(ending).await.ok();
+        let are_killed = tokio::task::spawn_blocking(ending).await.unwrap_or(false);
         drop(process);
+        if !are_killed {
+            let names = leftovers.map(|names| format!(": {names}")).unwrap_or_default();
+            return Some(format!("could not kill all processes that the job left running{names}"));
+        }
     }
-    leftovers
+    leftovers.map(|names| format!("killed processes that the job left running: {names}"))
 }
 
 /// Lets the background processes of a finished run stay. If the guardian does not confirm that, the run keeps its

@@ -125,7 +125,9 @@ impl Forker {
             .begin(run_id)
             .and_then(|()| self.request(run, files))
             .and_then(|process| guard(run, run_id, process, files))
-            .inspect_err(|_| kill_without_guardian(records, run_id))
+            .inspect_err(|_| {
+                kill_without_guardian(records, run_id);
+            })
     }
 
     /// Requests the process that becomes the guardian.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stint_core::{
-    Command, DeclaredOffer, Disconnect, DisconnectedRun, Epoch, Incarnation, Level, Offer,
+    Command, DeclaredOffer, Disconnect, DisconnectedRun, Epoch, Fencing, Incarnation, Level, Offer,
     Previous, Profile, Registration, RemoteWorkersChange, ReserveUse, Span, Timestamp, Worker,
     WorkerId, WorkerStatus, limits,
 };
@@ -93,6 +93,11 @@ impl Generator<'_> {
             warnings: (0..warnings).map(|_| self.text(limits::WARNING_BYTES_MAX)).collect(),
             place: if id.get() > REPLICAS_MAX { 1 + u64::from(self.is_faulty(10)) } else { 0 },
             keeps_runs,
+            fencing: match warnings {
+                _ if !self.is_at(Level::EIGHTH) => Fencing::Unknown,
+                0 => Fencing::Namespace,
+                _ => Fencing::Failed,
+            },
             level: if keeps_runs && self.has(Feature::Repairs) || self.has(Feature::Prefetch) {
                 Level::SEVENTH
             } else {

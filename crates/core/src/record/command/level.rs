@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::record::{
     ActionName, ActionOffer, Alerts, BackfillChange, Bulk, Change, Command, DeclaredChange,
-    ExitCause, Feature, Finished, Firing, Level, MembersChange, NewJob, NewToken, Occasion, Offer,
-    Previous, Profile, RemoteWorkersChange, Rule, RuleKey, SettingsChange, Slow, Start, Subject,
-    UniqueUntil, When,
+    ExitCause, Feature, Fencing, Finished, Firing, Level, MembersChange, NewJob, NewToken,
+    Occasion, Offer, Previous, Profile, RemoteWorkersChange, Rule, RuleKey, SettingsChange, Slow,
+    Start, Subject, UniqueUntil, When,
 };
 
 impl Command {
@@ -197,6 +197,7 @@ fn newest_of(jobs: &[NewJob]) -> Level {
 fn offer_level(profile: Option<&Profile>, actions: &BTreeMap<ActionName, ActionOffer>) -> Level {
     let of_profile = profile.map_or(Level::FIRST, |profile| {
         Level::needed_for(&[
+            (Feature::FencingReports, profile.fencing != Fencing::Unknown),
             (Feature::WorkerLevels, profile.level > Level::FIRST),
             (Feature::Quotas, !profile.reserves.is_empty()),
             (Feature::Disconnects, profile.keeps_runs),

@@ -66,9 +66,7 @@ impl CreatedContainer {
     /// Extracts the launcher's files in the container, before it starts.
     pub(super) async fn install_launcher(&self, archive: Bytes) -> Result<(), String> {
         let uploaded = self.api.upload(format!("{}/archive?path=/", self.path), archive).await;
-        uploaded.map_err(|error| {
-            format!("cannot copy the launcher for stored secrets into the container: {error}")
-        })
+        uploaded.map_err(|error| format!("cannot copy the launcher into the container: {error}"))
     }
 
     /// Attaches before the container starts. Its stdout and stderr go to `write_ends`.

@@ -47,8 +47,8 @@ impl Launcher {
     ) -> Result<Self, String> {
         let bundle = Bundle::cached(program).map_err(|error| {
             format!(
-                "cannot prepare the launcher that passes stored secrets to a container: {error}; \
-                 install the static build of stint, or give this worker a file for each secret"
+                "cannot prepare the launcher that a container needs for stored secrets and require_fencing: \
+                 {error}; install the static build of stint"
             )
         })?;
         Ok(Self { bundle, command, environment })

@@ -33,7 +33,7 @@ pub(super) struct Plan {
     pub(super) container_ref: ContainerRef,
     /// The creation request. With a launcher, it has no command or environment.
     pub(super) body: Value,
-    /// Set if the command or the environment contains a stored secret.
+    /// Set if the command or the environment contains a stored secret, or if the job must wait to be fenced.
     pub(super) launcher: Option<Launcher>,
     /// The registry credentials, encoded for the engine.
     pub(super) credentials: Option<String>,
@@ -75,7 +75,9 @@ impl Plan {
         keep_shell_until_all_exit(&mut command);
         let is_secret =
             |text: &String| context.secrets.fetched.values().any(|value| text.contains(value));
-        let launcher = (command.iter().chain(environment.values()).any(is_secret))
+        let needs_launcher = context.containers.fences_before_start()
+            || command.iter().chain(environment.values()).any(is_secret);
+        let launcher = needs_launcher
             .then(|| Launcher::new(&context.program, take(&mut command), take(&mut environment)))
             .transpose()?;
         let variables = environment.iter().map(|(name, value)| format!("{name}={value}"));

@@ -108,8 +108,6 @@ impl ProcessRun<'_> {
             }
         }
         drop(input_files);
-        let leftovers =
-            leftovers.map(|names| format!("killed processes that the job left running: {names}"));
         // A kill at lease expiry is not the job's result.
         if !finished.has_lease || finished.is_expired {
             return None;

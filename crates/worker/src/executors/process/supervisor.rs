@@ -259,6 +259,7 @@ impl<'a> Supervisor<'a> {
                 | Report::Empty
                 | Report::Paused(_)
                 | Report::OutOfMemory
+                | Report::Fenced
                 | Report::Unfenced(_)
                 | Report::Used(_),
             ) => None,
