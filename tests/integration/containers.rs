@@ -7,8 +7,10 @@ use std::process::Command;
 use crate::support::{Cluster, Options, wait_for};
 
 mod fenced;
+mod host_login;
 mod outage;
 mod pulled;
+mod resources;
 mod runs;
 mod secrets;
 mod teams;

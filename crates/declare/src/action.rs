@@ -149,6 +149,10 @@ impl Action {
             (Feature::BackgroundWaits, self.waits_for_background),
             (Feature::Disconnects, self.traits.disconnect_timeout.is_some()),
             (Feature::Placement, self.placement.is_some()),
+            (
+                Feature::ContainerResources,
+                self.container.as_ref().is_some_and(Container::has_resources_or_labels),
+            ),
             (Feature::Executors, self.reuse > 0 || self.container.is_some()),
         ]))
     }

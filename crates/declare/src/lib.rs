@@ -23,7 +23,7 @@ mod toml_text;
 
 pub use action::command_line::{BadCommand, CommandLine};
 pub use action::confinement::Confinement;
-pub use action::container::{Container, Pull, Volume};
+pub use action::container::{Container, Cpus, Gpus, MountOptions, Pull, SelinuxLabel, Volume};
 pub use action::parameters::validate_parameters;
 pub use action::{Action, OutputLimits, Raw as RawAction, action};
 pub use error::KeyError;

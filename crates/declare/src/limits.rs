@@ -59,6 +59,9 @@ pub(crate) const STORM_WITHIN_DEFAULT: Span = Span::from_ms(10 * 60 * 1_000);
 /// The longest image reference: the 255 bytes that registries accept, plus a tag and a digest.
 pub(crate) const IMAGE_BYTES_MAX: usize = 512;
 
+/// The most GPUs of one container: eight cards with seven partitions each fit.
+pub(crate) const GPUS_MAX: usize = 64;
+
 /// The most volumes of one container. Each is checked on disk for every run.
 pub(crate) const VOLUMES_MAX: usize = 64;
 

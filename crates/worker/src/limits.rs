@@ -384,6 +384,12 @@ pub(crate) const TEAM_OUTPUT_BYTES_MAX: usize = 192 << 10;
 /// The longest line that controls a retry. It has only a keyword and a duration.
 pub(crate) const DIRECTIVE_BYTES_MAX: u64 = 128;
 
+/// How long a credential helper may take. It may have to call a cloud's API several times.
+pub(crate) const CREDENTIAL_HELPER_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The most that is read from each stream of a credential helper. Tokens have a few kilobytes.
+pub(crate) const CREDENTIAL_HELPER_BYTES_MAX: u64 = 64 * 1024;
+
 /// The timeout for an engine's response or the next progress update of a pull, which may unpack gigabytes.
 pub(crate) const ENGINE_TIMEOUT: Duration = Duration::from_mins(5);
 

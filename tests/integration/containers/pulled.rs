@@ -130,4 +130,5 @@ fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
         if images == engine.image { Ok(()) } else { Err(images) }
     });
     engine.wait_until_empty();
+    super::host_login::assert_pulls_use_the_hosts_login(&engine);
 }

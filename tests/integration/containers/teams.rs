@@ -9,10 +9,11 @@ use super::Engine;
 use crate::integration::actions::scripts::{FinishedJob, run};
 use crate::support::{Cluster, Options};
 
-const TEAMS: &str = "set = 'teams'\nteams.amber.users = ['5']\nteams.cobalt.users = ['54321']";
+pub(super) const TEAMS: &str =
+    "set = 'teams'\nteams.amber.users = ['5']\nteams.cobalt.users = ['54321']";
 
 /// Declares and runs a team's action that prints its user and group.
-fn run_as(cluster: &Cluster, team: &str, container: &str) -> FinishedJob {
+pub(super) fn run_as(cluster: &Cluster, team: &str, container: &str) -> FinishedJob {
     let user = if team == "amber" { 5 } else { 54321 };
     cluster.apply(&format!(
         "set = '{team}'\nteam = '{team}'\n[actions.{team}]\nuser = '{user}'\ncontainer = {{ {container} }}\n\

@@ -112,6 +112,8 @@ pub enum Feature {
 
     /// Output that is stored in append-only segments.
     OutputSegments,
+    /// `cpus`, `shm_size`, `gpus` and the labels of volumes in `container`.
+    ContainerResources,
     /// Workers that report the result of their fencing test.
     FencingReports,
     /// Draining workers that finish the workflow runs whose workspaces they hold.
@@ -182,6 +184,7 @@ impl Feature {
             | Self::LongRuns
             | Self::WorkerLevels => Level::SEVENTH,
             Self::OutputSegments
+            | Self::ContainerResources
             | Self::FencingReports
             | Self::WorkspaceDrains
             | Self::RecordsByTime

@@ -1,5 +1,6 @@
 //! Parses the `container` key of an action. Each worker decides separately whether it allows the container.
 
+use std::fmt;
 use std::path::{Component, Path};
 
 use derive_more::Display;
@@ -7,7 +8,12 @@ use serde::Deserialize;
 
 use crate::limits::{IMAGE_BYTES_MAX, VOLUMES_MAX};
 use crate::schema::{Table as _, table, value, variants};
+use crate::text::Size;
 use crate::toml_text::{line, list};
+
+mod resources;
+
+pub use resources::{Cpus, Gpus};
 
 /// The container in which the jobs of an action run.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
@@ -21,18 +27,40 @@ pub struct Container {
     pub pull: Pull,
     /// The name of the secret that holds `USER:PASSWORD` for the image's registry.
     pub credentials: Option<String>,
+    pub cpus: Option<Cpus>,
+    /// The size of `/dev/shm`.
+    pub shm_bytes: Option<u64>,
+    pub gpus: Option<Gpus>,
 }
 
 /// A host path or named volume that is mounted into a container.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, Display)]
 #[serde(try_from = "String")]
-#[display("{source}:{target}{}", if *is_read_only { ":ro" } else { "" })]
+#[display("{source}:{target}{options}")]
 pub struct Volume {
     /// An absolute host path, or the name of an engine volume.
     pub source: String,
     /// The mount point in the container.
     pub target: String,
+    pub options: MountOptions,
+}
+
+/// The options after a volume's last colon, as in `:ro,z`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct MountOptions {
     pub is_read_only: bool,
+    pub label: Option<SelinuxLabel>,
+}
+
+/// The label that the engine gives to a volume's files on the host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
+pub enum SelinuxLabel {
+    /// All containers may use the files.
+    #[display("z")]
+    Shared,
+    /// Only this container may.
+    #[display("Z")]
+    Private,
 }
 
 /// The image pull policy.
@@ -57,6 +85,9 @@ table! {
     pull: Option<PullName> => pull,
     credentials: Option<String> =
         container.credentials.as_ref().map(|name| line(&format!("{{secret:{name}}}"))),
+    cpus: Option<Cpus> => cpus,
+    shm_size: Option<Size> => shm_bytes,
+    gpus: Option<Gpus> => gpus,
 }
 
 variants!(PullName => Pull { Missing, Always, Never });
@@ -91,6 +122,9 @@ impl TryFrom<Raw> for Container {
                 "{network:?} is not a network: use \"none\", \"bridge\" or the name of another engine network"
             ));
         }
+        if raw.shm_size.is_some_and(|Size(bytes)| bytes == 0 || i64::try_from(bytes).is_err()) {
+            return Err("shm_size is out of range: write it like \"1GiB\"".to_owned());
+        }
         raw.network.take_if(|network| network == "none");
         let credentials = raw.credentials.as_deref().map(secret).transpose()?;
         Ok(raw.read(Self { credentials, ..Self::default() }))
@@ -102,6 +136,43 @@ impl Container {
     pub fn definition(&self) -> String {
         Raw::write(self).into_inline()
     }
+
+    pub(crate) fn has_resources_or_labels(&self) -> bool {
+        self.cpus.is_some()
+            || self.shm_bytes.is_some()
+            || self.gpus.is_some()
+            || self.volumes.iter().any(|volume| volume.options.label.is_some())
+    }
+}
+
+impl MountOptions {
+    pub const READ_ONLY: Self = Self { is_read_only: true, label: None };
+
+    /// Parses a list of `ro` or `rw`, and `z` or `Z`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut is_read_only = None;
+        let mut label = None;
+        for word in text.split(',') {
+            match word {
+                "ro" | "rw" if is_read_only.is_none() => is_read_only = Some(word == "ro"),
+                "z" if label.is_none() => label = Some(SelinuxLabel::Shared),
+                "Z" if label.is_none() => label = Some(SelinuxLabel::Private),
+                _ => return None,
+            }
+        }
+        Some(Self { is_read_only: is_read_only.unwrap_or(false), label })
+    }
+}
+
+impl fmt::Display for MountOptions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.is_read_only, self.label) {
+            (false, None) => Ok(()),
+            (true, None) => f.write_str(":ro"),
+            (false, Some(label)) => write!(f, ":{label}"),
+            (true, Some(label)) => write!(f, ":ro,{label}"),
+        }
+    }
 }
 
 impl TryFrom<String> for Volume {
@@ -110,10 +181,13 @@ impl TryFrom<String> for Volume {
     fn try_from(text: String) -> Result<Self, String> {
         let err = |what: &str| Err(format!("the volume {text:?}: {what}"));
         let parts: Vec<_> = text.split(':').collect();
-        let (source, target, is_read_only) = match *parts.as_slice() {
-            [source, target] | [source, target, "rw"] => (source, target, false),
-            [source, target, "ro"] => (source, target, true),
+        let (source, target, options) = match *parts.as_slice() {
+            [source, target] => (source, target, "rw"),
+            [source, target, options] => (source, target, options),
             _ => return err("write it like \"/srv/data:/data\" or \"/srv/data:/data:ro\""),
+        };
+        let Some(options) = MountOptions::parse(options) else {
+            return err("its options must be ro or rw, and z or Z, as in \":ro,z\"");
         };
         if text.contains("{param") || text.contains("{secret") {
             return err("placeholders are not allowed in a volume");
@@ -124,7 +198,7 @@ impl TryFrom<String> for Volume {
         if !is_plain_path(target) || Path::new(target).parent().is_none() {
             return err("its target must be an absolute path below /, without \"..\"");
         }
-        Ok(Self { source: source.to_owned(), target: target.to_owned(), is_read_only })
+        Ok(Self { source: source.to_owned(), target: target.to_owned(), options })
     }
 }
 
@@ -169,6 +243,24 @@ mod tests {
     }
 
     #[test]
+    fn resources_and_labels_have_one_canonical_form() {
+        for (given, canonical) in [
+            ("cpus = 10", "cpus = 10"),
+            ("cpus = 2.0", "cpus = 2"),
+            ("cpus = '0.070'", "cpus = 0.07"),
+            ("shm_size = '1024MiB'", "shm_size = \"1GiB\""),
+            ("gpus = 'all'", "gpus = \"all\""),
+            ("gpus = 2", "gpus = 2"),
+            ("gpus = ['1']", "gpus = [\"1\"]"),
+            ("volumes = ['/a:/a:z,ro', '/b:/b:rw,Z']", "volumes = [\"/a:/a:ro,z\", \"/b:/b:Z\"]"),
+        ] {
+            let container = read(&format!("{{ image = 'a', {given} }}")).unwrap();
+            assert_eq!(container.definition(), format!("{{ image = \"a\", {canonical} }}"));
+            assert!(container.has_resources_or_labels(), "{given}");
+        }
+    }
+
+    #[test]
     fn container_errors_suggest_a_fix() {
         for (value, expected) in [
             ("'alpine'", "a table like"),
@@ -182,6 +274,16 @@ mod tests {
             ("{ image = 'a', volumes = ['/a:/c', '/b:/c/'] }", "two volumes"),
             ("{ image = 'a', network = 'container:b' }", "not a network"),
             ("{ image = 'a', credentials = 'me:hunter2' }", "{secret:NAME}"),
+            ("{ image = 'a', volumes = ['/a:/a:z,Z'] }", "its options"),
+            ("{ image = 'a', cpus = 0 }", "number of CPUs"),
+            ("{ image = 'a', cpus = -1 }", "number of CPUs"),
+            ("{ image = 'a', cpus = nan }", "number of CPUs"),
+            ("{ image = 'a', cpus = 0.0625 }", "three decimals"),
+            ("{ image = 'a', cpus = '500m' }", "number of CPUs"),
+            ("{ image = 'a', shm_size = '0B' }", "out of range"),
+            ("{ image = 'a', gpus = 0 }", "a positive number"),
+            ("{ image = 'a', gpus = '0' }", "in a list"),
+            ("{ image = 'a', gpus = [] }", "in a list"),
             ("{ image = 'a', privileged = true }", "unknown field"),
         ] {
             let error = read(value).unwrap_err();

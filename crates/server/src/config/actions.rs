@@ -97,10 +97,20 @@ fn default_user(
 
 fn containers(source: ConfigText<'_>, raw: Spanned<file::Containers>) -> Result<Containers, Error> {
     let place = raw.span();
-    let file::Containers { socket, volumes, networks, keep_images, require_fencing } =
-        raw.into_inner();
-    let keep_images = keep_images.map_or(Containers::default().keep_images, |length| length.0);
-    let containers = Containers { socket, volumes, networks, keep_images, require_fencing };
+    let raw = raw.into_inner();
+    let containers = Containers {
+        socket: raw.socket,
+        volumes: raw.volumes,
+        networks: raw.networks,
+        require_fencing: raw.require_fencing,
+        host_credentials: raw.host_credentials,
+        team_images: raw.team_images,
+        cpus_max: raw.cpus_max,
+        gpus: raw.gpus,
+        selinux: raw.selinux,
+        shm_bytes_max: raw.shm_size_max.map(|size| size.0),
+        keep_images: raw.keep_images.map_or(Containers::default().keep_images, |length| length.0),
+    };
     containers.check().map_err(|why| source.error_at(&place, &why))?;
     Ok(containers)
 }

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use serde::Deserialize;
-use stint_declare::{Length, RawAction, Size};
+use stint_declare::{Cpus, Length, RawAction, Size};
 use toml::Spanned;
 
 use super::oidc::Oidc;
@@ -186,6 +186,12 @@ pub(super) struct Containers {
     pub(super) volumes: Vec<String>,
     pub(super) networks: Vec<String>,
     pub(super) keep_images: Option<Length>,
+    pub(super) host_credentials: bool,
+    pub(super) team_images: BTreeMap<String, Vec<String>>,
+    pub(super) cpus_max: Option<Cpus>,
+    pub(super) shm_size_max: Option<Size>,
+    pub(super) gpus: Vec<String>,
+    pub(super) selinux: bool,
     pub(super) require_fencing: Option<bool>,
 }
 

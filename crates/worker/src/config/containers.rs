@@ -1,16 +1,21 @@
 //! The operator's policy for containers. Mounting an arbitrary path amounts to root on the host, so anything
 //! that is not listed is denied.
 
+use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::thread::CapabilitySet;
-use stint_declare::{Action, Container, Volume};
+use stint_declare::{Action, Container, Cpus, MountOptions, Volume};
 use stint_guardian::engine;
 
 use crate::host::service;
 use crate::limits::{CLEANUP_INTERVAL, KEEP_IMAGES_DEFAULT};
+
+mod resources;
+
+pub(crate) use resources::Resources;
 
 /// The container settings of a worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,7 +23,7 @@ pub struct Containers {
     /// The Docker or Podman socket. Containers are disabled if it is not set.
     pub socket: Option<PathBuf>,
     /// The host paths and named volumes that may be mounted. The suffix `:ro` makes a path and everything
-    /// below it read-only.
+    /// below it read-only, and `:z` or `:Z` allows that label.
     pub volumes: Vec<String>,
     /// The networks that a container may join.
     pub networks: Vec<String>,
@@ -27,6 +32,18 @@ pub struct Containers {
     /// Whether a container may run only if the kernel kills it when its guardian dies. `None` requires this
     /// only if the worker has `CAP_SYS_PTRACE`.
     pub require_fencing: Option<bool>,
+    /// Whether pulls without `credentials` use the host's `docker login` and credential helpers.
+    pub host_credentials: bool,
+    /// By team, the repositories that it may pull with those, including the ones below them.
+    pub team_images: BTreeMap<String, Vec<String>>,
+    /// The largest `cpus`, which also applies to containers without it.
+    pub cpus_max: Option<Cpus>,
+    /// The largest `shm_size`.
+    pub shm_bytes_max: Option<u64>,
+    /// The GPUs that containers may use, by index, UUID or CDI name.
+    pub gpus: Vec<String>,
+    /// Whether the engine labels the files that the worker mounts from its data directory.
+    pub selinux: bool,
 }
 
 impl Default for Containers {
@@ -37,6 +54,12 @@ impl Default for Containers {
             networks: Vec::new(),
             keep_images: KEEP_IMAGES_DEFAULT,
             require_fencing: None,
+            host_credentials: false,
+            team_images: BTreeMap::new(),
+            cpus_max: None,
+            shm_bytes_max: None,
+            gpus: Vec::new(),
+            selinux: false,
         }
     }
 }
@@ -76,6 +99,23 @@ impl Containers {
                     .to_owned(),
             );
         }
+        if !self.host_credentials && !self.team_images.is_empty() {
+            return Err("worker.containers.team_images: needs host_credentials = true".to_owned());
+        }
+        let is_invalid = |name: &&String| {
+            name.is_empty() || name.contains(['*', ' ', ',']) || name.contains("//")
+        };
+        if let Some(name) = self.team_images.values().flatten().find(is_invalid) {
+            return Err(format!(
+                "worker.containers.team_images: {name:?} is not a repository: write it like \
+                 \"registry.example.org/team\", which includes those below it"
+            ));
+        }
+        if let Some(name) = self.gpus.iter().find(is_invalid) {
+            return Err(format!(
+                "worker.containers.gpus: {name:?} is not a GPU: write it like \"0\" or \"nvidia.com/gpu=0\""
+            ));
+        }
         for allowed in &self.volumes {
             let (source, _) = parse_entry(allowed);
             if source.contains(':') || Volume::try_from(format!("{source}:/target")).is_err() {
@@ -91,7 +131,26 @@ impl Containers {
     /// Checks that the worker can run a declared action, so that it does not fail jobs that other workers
     /// could run.
     pub(crate) fn check_available(&self, action: &Action) -> Result<(), String> {
-        action.container.as_ref().map_or(Ok(()), |_| self.socket().map(drop))
+        let Some(container) = &action.container else { return Ok(()) };
+        self.socket()?;
+        self.resources(container).map(drop)
+    }
+
+    /// Returns whether an action of this team, or of none, pulls the image with the host's credentials.
+    pub(crate) fn lends_credentials(&self, team: Option<&str>, image: &str) -> bool {
+        let contains_image = |repository: &String| {
+            let repository = repository.trim_end_matches('/');
+            // After a registry's name, a colon starts a port and not a tag.
+            image.strip_prefix(repository).is_some_and(|rest| {
+                rest.is_empty()
+                    || rest.starts_with('/')
+                    || rest.starts_with([':', '@']) && !rest.contains('/')
+            })
+        };
+        self.host_credentials
+            && team.is_none_or(|team| {
+                self.team_images.get(team).is_some_and(|all| all.iter().any(contains_image))
+            })
     }
 
     /// Removes the containers that the stopped worker with this data directory has left running.
@@ -161,7 +220,7 @@ impl Containers {
             .map_err(|error| format!("the volume {declared_source}: {error}"))?;
         let allowed = self.volumes.iter().map(|allowed| parse_entry(allowed));
         let ancestors: Vec<_> = allowed
-            .filter_map(|(root, is_read_only)| Some((resolve(root).ok()?, is_read_only)))
+            .filter_map(|(root, options)| Some((resolve(root).ok()?, options)))
             .filter(|(root, _)| source.starts_with(root))
             .collect();
         let shown = source.to_string_lossy().into_owned();
@@ -169,13 +228,21 @@ impl Containers {
         if ancestors.is_empty() {
             return refused("is not allowed on this worker: add it to worker.containers.volumes");
         }
-        if !volume.is_read_only && ancestors.iter().all(|(_, is_read_only)| *is_read_only) {
+        if !volume.options.is_read_only && ancestors.iter().all(|(_, it)| it.is_read_only) {
             return refused("is read-only on this worker: mount it with \":ro\"");
+        }
+        // A new label can lock the host's own services out of the files, even if the mount is read-only.
+        if let Some(label) = volume.options.label
+            && ancestors.iter().all(|(_, it)| it.label != Some(label))
+        {
+            return refused(&format!(
+                "may not be relabeled on this worker: add the option {label} to it in worker.containers.volumes"
+            ));
         }
         // The engine resolves the path again, and by then another container may have replaced it with a
         // symlink.
         if let Some((root, _)) =
-            ancestors.iter().find(|(root, is_read_only)| !is_read_only && *root != source)
+            ancestors.iter().find(|(root, it)| !it.is_read_only && *root != source)
         {
             return refused(&format!(
                 "is inside {}, where another container could replace it with a symlink: mount that whole \
@@ -192,9 +259,12 @@ fn can_fence() -> bool {
     service::is_capable(CapabilitySet::SYS_PTRACE)
 }
 
-/// Splits an allowlist entry into its source and whether it is read-only.
-fn parse_entry(allowed: &str) -> (&str, bool) {
-    allowed.strip_suffix(":ro").map_or((allowed, false), |source| (source, true))
+/// Splits an allowlist entry into its source and its options.
+fn parse_entry(allowed: &str) -> (&str, MountOptions) {
+    let parts = allowed.split_once(':');
+    parts
+        .and_then(|(source, options)| Some((source, MountOptions::parse(options)?)))
+        .unwrap_or((allowed, MountOptions::default()))
 }
 
 /// Resolves symlinks in a path. A volume name is returned unchanged.
@@ -208,6 +278,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn teams_get_host_credentials_only_for_their_images() {
+        let repositories = ["r.example/amber", "own.example/"].map(str::to_owned).into();
+        let team_images = [("amber".to_owned(), repositories)].into();
+        let containers =
+            Containers { host_credentials: true, team_images, ..Containers::default() };
+        for (team, image, expected) in [
+            (None, "r.example/cobalt", true),
+            (Some("amber"), "r.example/amber:1", true),
+            (Some("amber"), "r.example/amber/app", true),
+            (Some("amber"), "own.example/app", true),
+            (Some("amber"), "r.example/amber-2/app", false),
+            (Some("amber"), "own.example:5000/app", false),
+            (Some("cobalt"), "r.example/amber/app", false),
+        ] {
+            assert_eq!(containers.lends_credentials(team, image), expected, "{team:?} {image}");
+            assert!(!Containers::default().lends_credentials(team, image));
+        }
+    }
+
+    #[test]
     fn only_listed_volumes_are_mounted() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["rw/sub", "ro/sub", "rw-other"] {
@@ -215,12 +305,15 @@ mod tests {
         }
         std::os::unix::fs::symlink("../rw-other", dir.path().join("ro/link")).unwrap();
         let full = |text: &str| text.replace('~', dir.path().to_str().unwrap());
-        let volumes = ["~/rw", "~/ro:ro", "cache"].map(full).into();
+        let volumes = ["~/rw:z", "~/ro:ro", "cache"].map(full).into();
         let containers = Containers { volumes, ..Containers::default() };
         assert_eq!(containers.check(), Ok(()));
         for (volume, expected) in [
             ("~/rw:/a", "mounted"),
             ("~/ro/sub:/a:ro", "mounted"),
+            ("~/rw:/a:ro,z", "mounted"),
+            ("~/rw:/a:Z", "may not be relabeled"),
+            ("~/ro:/a:ro,z", "may not be relabeled"),
             ("cache:/a", "mounted"),
             ("cache2:/a", "not allowed"),
             ("~/rw-other:/a", "not allowed"),

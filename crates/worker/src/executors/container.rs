@@ -35,8 +35,10 @@ mod attached;
 mod cleaner;
 mod created;
 mod fencing;
+mod gpus;
 mod image;
 mod launcher;
+mod login;
 mod plan;
 mod usage;
 
@@ -59,6 +61,7 @@ pub(crate) async fn run(
     let plan = run.blocking(move |run| Plan::new(run, &owned_spec, input_volumes)).await?;
     let mut progress = Progress { sink: run.sink(), line_count: job.extra().line_count };
     let creating = async {
+        gpus::check_engine(&plan.api, &plan.gpus).await?;
         let image = image::ensure_present(run, spec, &plan, &mut progress).await;
         // Clean up after a failed pull too, since a full disk may be the cause.
         cleaner::start(run, &plan.api);

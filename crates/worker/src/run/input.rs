@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stint_core::{Job, JobId, LeaseId};
-use stint_declare::{Action, Volume};
+use stint_declare::{Action, MountOptions, Volume};
 use stint_guardian::Account;
 use stint_worker_api::{Cluster, Error, InputPage};
 
@@ -64,7 +64,7 @@ pub(crate) async fn fetch(
         if action.container.is_some() {
             let target = format!("{CONTAINER_DIR}/{index}.json");
             let source = std::mem::replace(&mut path, target.clone());
-            fetched.volumes.push(Volume { source, target, is_read_only: true });
+            fetched.volumes.push(Volume { source, target, options: MountOptions::READ_ONLY });
         }
         let spec = &mut Arc::make_mut(&mut fetched.job).spec;
         spec.parameters.get_or_insert_default().insert(parameter.to_owned(), path);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stint_core::{JobId, TeamReserve, WorkspaceLink};
-use stint_declare::{Action, Volume};
+use stint_declare::{Action, MountOptions, Volume};
 use stint_guardian::Account;
 use stint_worker_api::Cluster;
 
@@ -74,7 +74,11 @@ pub(crate) async fn enter(
     let mut path = blocking(open).await?.to_string_lossy().into_owned();
     if is_container {
         let source = std::mem::replace(&mut path, CONTAINER_DIR.to_owned());
-        fetched.volumes.push(Volume { source, target: path.clone(), is_read_only: false });
+        fetched.volumes.push(Volume {
+            source,
+            target: path.clone(),
+            options: MountOptions::default(),
+        });
     }
     Ok(Some((VARIABLE.to_owned(), path)))
 }

@@ -281,6 +281,8 @@ fn obstacle(action: &Action, name: &TeamName, team: &Team) -> Option<String> {
         "a negative `nice`"
     } else if container.is_some_and(|it| !it.volumes.is_empty() || it.network.is_some()) {
         "a container with `volumes` or a `network`"
+    } else if container.is_some_and(|it| it.gpus.is_some()) {
+        "a container with `gpus`"
     } else if container.is_some() && confinement.user.iter().any(|it| it.parse::<u32>().is_err()) {
         // The image maps names to IDs, and could map this one to root.
         "a user name in a container: `user` must be a numeric ID that `users` lists"

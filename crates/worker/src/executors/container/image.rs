@@ -10,6 +10,7 @@ use stint_declare::{Container, OutputLimits, Pull};
 use tokio::time::Instant;
 
 use super::api::{Api, Error, number, text, with_timeout};
+use super::login;
 use super::plan::Plan;
 use crate::limits::PULL_PROGRESS_INTERVAL;
 use crate::output::lines_of;
@@ -94,7 +95,8 @@ async fn pull_and_record(
     previous: String,
     progress: &mut Progress,
 ) -> Result<String, String> {
-    let is_public = plan.credentials.is_none();
+    let login = login_for(run, plan, image, progress).await;
+    let is_public = login.is_none();
     if !is_public {
         let (name, previous) = (image.to_owned(), previous.clone());
         let begun = run.blocking(move |run| {
@@ -104,7 +106,7 @@ async fn pull_and_record(
             .await
             .map_err(|error| format!("cannot write to the worker's data directory: {error}"))?;
     }
-    let pulled = match pull(plan, image, progress).await {
+    let pulled = match pull(&plan.api, image, login, progress).await {
         Ok(()) => Ok(find(&plan.api, image).await?.ok_or("the engine aborted the pull")?.id),
         Err(error @ Error::Refused(..)) => Err(error.to_string()),
         // The engine may still finish the pull, so its record stays.
@@ -125,6 +127,26 @@ async fn pull_and_record(
     run.blocking(record).await
 }
 
+/// Returns the action's own login, or else the host's if the run may use that.
+async fn login_for(
+    run: &RunInputs,
+    plan: &Plan,
+    image: &str,
+    progress: &mut Progress,
+) -> Option<String> {
+    if plan.credentials.is_some() || !run.context.containers.lends_credentials(run.team(), image) {
+        return plan.credentials.clone();
+    }
+    match Box::pin(login::from_host(image)).await {
+        Ok(login) => login,
+        // The image may be public.
+        Err(why) => {
+            progress.write_note(&format!("pulling without the host's credentials: {why}")).await;
+            None
+        }
+    }
+}
+
 async fn find(api: &Api, image: &str) -> Result<Option<CachedImage>, String> {
     match api.get(format!("/images/{image}/json")).await {
         Ok(found) => {
@@ -139,15 +161,20 @@ async fn find(api: &Api, image: &str) -> Result<Option<CachedImage>, String> {
     }
 }
 
-async fn pull(plan: &Plan, image: &str, progress: &mut Progress) -> Result<(), Error> {
+async fn pull(
+    api: &Api,
+    image: &str,
+    login: Option<String>,
+    progress: &mut Progress,
+) -> Result<(), Error> {
     // Without a tag the engine would pull all of them.
     let has_tag = image.rsplit('/').next().is_some_and(|last| last.contains(':'));
     let tag = if has_tag { "" } else { ":latest" };
     let mut request = Request::post(format!("/images/create?fromImage={image}{tag}"));
-    if let Some(credentials) = &plan.credentials {
-        request = request.header("x-registry-auth", credentials);
+    if let Some(login) = login {
+        request = request.header("x-registry-auth", login);
     }
-    let mut response = with_timeout(plan.api.open(request, String::new())).await?;
+    let mut response = with_timeout(api.open(request, String::new())).await?;
     let (mut bytes, mut layers, mut report_at) = (Vec::new(), Layers::default(), Instant::now());
     while with_timeout(response.read(&mut bytes)).await? {
         let complete_bytes = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
@@ -194,7 +221,7 @@ fn hint(why: &str) -> &'static str {
     if mentions(&["no space left"]) {
         "; free up space on the engine's disk, or shorten worker.containers.keep_images"
     } else if mentions(&["unauthorized", "denied", "no basic auth"]) {
-        "; check the name of the image, and `credentials`"
+        "; check the name of the image, and `credentials` or the worker's host_credentials and team_images"
     } else if mentions(&["not found", "manifest unknown"]) {
         "; check the name and the tag of the image"
     } else {

@@ -1,15 +1,16 @@
 //! Builds the request that creates a job's container.
 
 use std::mem::take;
+use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE;
 use serde_json::{Value, json};
-use stint_declare::{Confinement, Container, Volume};
+use stint_declare::{Confinement, Container, MountOptions, SelinuxLabel, Volume};
 use stint_guardian::engine::ContainerRef;
 
 use super::api::Api;
 use super::launcher::Launcher;
+use super::{gpus, login};
+use crate::config::containers::Resources;
 use crate::run::RunInputs;
 use crate::run::invocation::Invocation;
 use crate::run::result::{self, ResultFile};
@@ -19,6 +20,9 @@ const RESULT: &str = "/run/stint/result";
 
 /// The path of the cluster's CA certificate inside a container.
 const CA: &str = "/run/stint/ca.pem";
+
+/// The kernel's default period for CPU quotas.
+const CPU_PERIOD_US: u64 = 100_000;
 
 /// The variable that makes Docker's init send SIGTERM to the whole process group, as a guardian does.
 pub(super) const SIGNAL_GROUP: &str = "TINI_KILL_PROCESS_GROUP=1";
@@ -38,6 +42,7 @@ pub(super) struct Plan {
     /// The registry credentials, encoded for the engine.
     pub(super) credentials: Option<String>,
     pub(super) result_file: ResultFile,
+    pub(super) gpus: Vec<String>,
 }
 
 impl Plan {
@@ -45,18 +50,18 @@ impl Plan {
     pub(super) fn new(
         run: &RunInputs,
         spec: &Container,
-        inputs: Vec<Volume>,
+        mut own_files: Vec<Volume>,
     ) -> Result<Self, String> {
         let RunInputs { context, job, attempt, action, .. } = run;
         let (socket, mut volumes) = context.containers.admit(spec)?;
+        let resources = context.containers.resources(spec)?;
         let Invocation { name, arguments, mut environment, confinement, .. } = run.invocation()?;
         let result_file =
             ResultFile::for_container(&context.records.dir, attempt.lease)?.with_rules_of(run);
-        volumes.extend(inputs);
-        volumes.push(Volume {
+        own_files.push(Volume {
             source: result_file.path(),
             target: RESULT.to_owned(),
-            is_read_only: false,
+            options: MountOptions::default(),
         });
         environment.insert(result::VARIABLE.to_owned(), RESULT.to_owned());
         // Mount only the worker's own CA file or its copy. An action could set the variable to any host path.
@@ -67,8 +72,13 @@ impl Plan {
         {
             CA.clone_into(variable);
             let source = ca.to_string_lossy().into_owned();
-            volumes.push(Volume { source, target: CA.to_owned(), is_read_only: true });
+            own_files.push(Volume {
+                source,
+                target: CA.to_owned(),
+                options: MountOptions::READ_ONLY,
+            });
         }
+        volumes.extend(own_files.into_iter().map(|file| with_label(run, file)));
         let has_command = !action.command.is_image_default();
         let mut command: Vec<_> =
             has_command.then_some(name).into_iter().chain(arguments).collect();
@@ -95,20 +105,16 @@ impl Plan {
                 "stint.action": job.spec.action.as_str(),
                 "stint.owner": owner(run),
             },
-            "HostConfig": host_config(spec, &volumes, &confinement),
+            "HostConfig": host_config(spec, &volumes, &confinement, &resources)?,
         });
-        let credentials = spec
-            .credentials
-            .as_ref()
-            .map(|secret| credentials(run, secret, &spec.image))
-            .transpose()?;
         let name = format!("stint-{}-{}", job.id, attempt.lease);
         Ok(Self {
             api: Api(socket.clone()),
             container_ref: ContainerRef { socket, name },
             body,
             launcher,
-            credentials,
+            credentials: credentials(run, spec)?,
+            gpus: resources.gpus,
             result_file,
         })
     }
@@ -131,10 +137,35 @@ fn user(run: &RunInputs) -> Result<String, String> {
     Ok(user.iter().chain(group).cloned().collect::<Vec<_>>().join(":"))
 }
 
-fn host_config(spec: &Container, volumes: &[Volume], confinement: &Confinement) -> Value {
-    let mount = |Volume { source, target, is_read_only }: &Volume| {
+/// Lets a confined container use a file from the worker's data directory. Steps share a workspace, so the label is the
+/// shared one. A CA certificate elsewhere belongs to the host, and keeps its label.
+fn with_label(run: &RunInputs, mut file: Volume) -> Volume {
+    let data_dir = run.context.records.dir.parent();
+    let is_own =
+        file.target != CA || data_dir.is_some_and(|dir| Path::new(&file.source).starts_with(dir));
+    if run.context.containers.selinux && is_own {
+        file.options.label = Some(SelinuxLabel::Shared);
+    }
+    file
+}
+
+fn host_config(
+    spec: &Container,
+    volumes: &[Volume],
+    confinement: &Confinement,
+    resources: &Resources,
+) -> Result<Value, String> {
+    // Only the older form of a mount, whose parts are separated by colons, can have a label.
+    let (labeled, plain): (Vec<_>, Vec<_>) =
+        volumes.iter().partition(|volume| volume.options.label.is_some());
+    if let Some(volume) =
+        labeled.iter().find(|it| it.source.contains(':') || it.target.contains(':'))
+    {
+        return Err(format!("cannot label {}: its path contains a colon", volume.source));
+    }
+    let mount = |Volume { source, target, options }: &Volume| {
         let kind = if source.starts_with('/') { "bind" } else { "volume" };
-        json!({ "Type": kind, "Source": source, "Target": target, "ReadOnly": is_read_only })
+        json!({ "Type": kind, "Source": source, "Target": target, "ReadOnly": options.is_read_only })
     };
     let limit =
         |name: &str, soft: u64, hard: u64| json!({ "Name": name, "Soft": soft, "Hard": hard });
@@ -144,11 +175,17 @@ fn host_config(spec: &Container, volumes: &[Volume], confinement: &Confinement) 
         confinement.open_files.map(|count| limit("nofile", count, count)),
         seconds.map(|seconds| limit("cpu", seconds, seconds + 1)),
     ];
-    json!({
+    Ok(json!({
         // As PID 1, the job's program would ignore SIGTERM by default.
         "Init": true,
         "NetworkMode": spec.network.as_deref().unwrap_or("none"),
-        "Mounts": volumes.iter().map(mount).collect::<Vec<_>>(),
+        "Mounts": plain.into_iter().map(mount).collect::<Vec<_>>(),
+        "Binds": labeled.into_iter().map(Volume::to_string).collect::<Vec<_>>(),
+        // Docker rejects `NanoCpus` above the host's number of cores, but not a quota.
+        "CpuPeriod": resources.cpus.map(|_| CPU_PERIOD_US),
+        "CpuQuota": resources.cpus.map(|cpus| cpus.quota(CPU_PERIOD_US)),
+        "ShmSize": resources.shm_bytes,
+        "DeviceRequests": gpus::requests(&resources.gpus),
         "Memory": confinement.memory_bytes,
         "MemorySwap": confinement.memory_bytes,
         "PidsLimit": confinement.pids,
@@ -158,18 +195,15 @@ fn host_config(spec: &Container, volumes: &[Volume], confinement: &Confinement) 
         "SecurityOpt": ["no-new-privileges"],
         // The cluster keeps the output, within the limits of the action.
         "LogConfig": { "Type": "none" },
-    })
+    }))
 }
 
-fn credentials(run: &RunInputs, secret: &str, image: &str) -> Result<String, String> {
-    let text = run.context.secrets.get(secret)?;
-    let (user, password) = text.split_once(':').ok_or_else(|| {
-        format!("the secret \"{secret}\" must hold USER:PASSWORD for the registry")
-    })?;
-    let host = image.split_once('/').map(|(host, _)| host);
-    let host = host.filter(|host| host.contains(['.', ':']) || *host == "localhost");
-    let json = json!({ "username": user, "password": password, "serveraddress": host });
-    Ok(URL_SAFE.encode(json.to_string()))
+fn credentials(run: &RunInputs, spec: &Container) -> Result<Option<String>, String> {
+    let Some(secret) = &spec.credentials else { return Ok(None) };
+    let login = login::from_pair(&run.context.secrets.get(secret)?, &spec.image);
+    login
+        .map(Some)
+        .ok_or_else(|| format!("the secret \"{secret}\" must hold USER:PASSWORD for the registry"))
 }
 
 /// Gives the programs of a script the whole stop timeout. The container would end as soon as SIGTERM killed the shell.
