@@ -78,8 +78,9 @@ class Company:
     def open(self, stack: ExitStack) -> None:
         stack.enter_context(self.cluster)
         stack.enter_context(self.client)
-        for role in ("archive", "shop"):
-            self.cluster.add_remote_worker(WORKER_SETTINGS, labels=[f"role={role}"])
+        # The archive's worker has the jobs that run for days, which no stop can wait for.
+        self.cluster.add_remote_worker(WORKER_SETTINGS, labels=["role=archive"])
+        self.cluster.add_remote_worker([*WORKER_SETTINGS, "worker.finish_limit=5m"], labels=["role=shop"])
         self.apply()
         self.retain(RETENTION_DAYS)
 

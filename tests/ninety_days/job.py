@@ -15,7 +15,7 @@ HOST = os.open("host", os.O_RDONLY)
 
 
 def main() -> None:
-    behaviors = {it.__name__: it for it in (work, flaky, doomed, snoozing, long, tick, step, alarm)}
+    behaviors = {it.__name__: it for it in (work, flaky, doomed, snoozing, long, held, tick, step, alarm)}
     job = dict(os.environ)
     while True:
         code = behaviors[sys.argv[1]](job)
@@ -53,6 +53,13 @@ def long(job: Variables) -> int:
             print("still working", flush=True)
             record("printed", job["STINT_PARAM_PIECE"], job["STINT_JOB_ID"])
         time.sleep(0.2)
+    return work(job)
+
+
+def held(job: Variables) -> int:
+    record("started", job["STINT_PARAM_PIECE"], job["STINT_JOB_ID"])
+    while os.path.exists("hold"):
+        time.sleep(0.1)
     return work(job)
 
 

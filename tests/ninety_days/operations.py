@@ -16,6 +16,7 @@ from harness import REPLICA_CONFIG, Replica, run, wait_until
 
 from company import REPLICA_SETTINGS, Company
 from judges import judge_history
+from rollout import roll_out
 
 Operation = Callable[[Company], None]
 # The syncs of one replica for one log entry: the log, history, output and its index, and as many in the background.
@@ -103,6 +104,7 @@ def delete_in_bulk(company: Company) -> None:
 OPERATIONS: list[Operation] = [
     burst,
     restart_replicas,
+    roll_out,
     add_replica,
     read_old_output,
     back_up,
