@@ -38,6 +38,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "stint/v0/waits.proto",
         "stint/log/v1/log.proto",
         "stint/log/v1/stats.proto",
+        "stint/log/v1/maintenance.proto",
         "stint/log/v1/workflow.proto",
         "stint/log/v1/secrets.proto",
         "stint/peer/v1/peer.proto",

@@ -29,6 +29,7 @@ mod ids;
 pub(crate) mod import;
 pub(crate) mod job;
 pub(crate) mod login;
+pub(crate) mod maintenance;
 pub(crate) mod manual;
 pub(crate) mod notifier;
 pub(crate) mod queue;
@@ -55,6 +56,7 @@ pub(crate) struct Caller {
 
 impl Caller {
     pub(crate) fn new(global: &Global) -> anyhow::Result<Self> {
+        stint_console::print::table::fit_to_terminal();
         let token = global.token()?;
         let builder =
             client_builder(&global.address, global.ca.as_deref(), token.as_deref(), global.timeout);

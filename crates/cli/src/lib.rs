@@ -93,6 +93,7 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         Command::Team(args) => block_on(command::team::run(&caller()?, args))?,
         Command::Job(args) => block_on(command::job::run(&caller()?, args))?,
         Command::Queue(args) => block_on(command::queue::run(&caller()?, args))?,
+        Command::Maintenance(args) => block_on(command::maintenance::run(&caller()?, args))?,
         Command::Worker(args::worker::Command::Join(args)) => stint_server::join_worker(&args),
         Command::Worker(args::worker::Command::Run(args)) => stint_server::run_worker(&args),
         Command::Worker(args::worker::Command::RemoveContainers { data_dir }) => {

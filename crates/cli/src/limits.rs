@@ -61,3 +61,9 @@ pub(crate) const OUTCOMES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Lines of output printed with each outcome, enough for an error message.
 pub(crate) const OUTCOME_LINES_SHOWN: u64 = 5;
+
+/// How often `stint maintenance start --wait` counts the running jobs.
+pub(crate) const MAINTENANCE_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The most characters of an audit record's object in a table. A bulk change lists hundreds of IDs.
+pub(crate) const AUDIT_OBJECT_CHARS_SHOWN: usize = 110;

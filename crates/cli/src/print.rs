@@ -26,13 +26,21 @@ pub(crate) use stint_console::print::{
 };
 pub(crate) use workflow::step_tree;
 
-/// Prints an output line exactly as the job wrote it.
+/// Prints an output line exactly as the job wrote it, unless it has a time.
 fn write_log_line(log: &v0::LogLine) -> Result<(), Error> {
     let Written { mut bytes, is_ended } = Written::of(log);
-    if is_ended {
+    bytes.splice(..0, time_prefix(log).into_bytes());
+    if is_ended || log.at.is_some() {
         bytes.push(b'\n');
     }
     Ok(write(io::stdout().lock(), &bytes)?)
+}
+
+/// Returns the time of a line and a space, or nothing if it has no time.
+fn time_prefix(log: &v0::LogLine) -> String {
+    log.at
+        .map(|at| format!("{} ", stint_console::local::with_milliseconds(&at)))
+        .unwrap_or_default()
 }
 
 /// Wraps a list in an object with one field, as the API does.

@@ -12,6 +12,7 @@ pub(crate) mod detail;
 mod jobs;
 mod level;
 pub(crate) mod logs;
+mod maintenance;
 mod queues;
 mod reconnect;
 mod rpc;

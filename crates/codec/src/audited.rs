@@ -80,6 +80,12 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         },
         Command::PauseQueue { action, .. } => ("PauseQueue", named(action)),
         Command::ResumeQueue { action } => ("ResumeQueue", named(action)),
+        Command::StartMaintenance(new) => {
+            let names = new.selector.names().collect::<Vec<_>>().join(",");
+            let selected = if names.is_empty() { "all" } else { &names };
+            ("StartMaintenance", format!("{} {} for {}", new.id, named(selected), new.duration))
+        }
+        Command::EndMaintenance { id } => ("EndMaintenance", id.to_string()),
         Command::SetCapacity { worker, .. } => ("SetCapacity", worker.to_string()),
         Command::Drain { worker, .. } => ("Drain", worker.to_string()),
         Command::Resume { worker } => ("Resume", worker.to_string()),

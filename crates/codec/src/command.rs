@@ -107,6 +107,8 @@ oneof! {
         Bulk(jobs) => Bulk,
         PauseQueue { action, by, reason } => PauseQueue(PauseQueue),
         ResumeQueue { action } => ResumeQueue(ActionRef),
+        StartMaintenance(new) => StartMaintenance,
+        EndMaintenance { id } => EndMaintenance(MaintenanceRef),
         Cancel { job } => Cancel(JobRef),
         ForceCancel { job } => ForceCancel(JobRef),
         Decide { job, decision } => Decide(Decide),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionConfigId, ActionName, BackfillId, CapacityMap, CronId, Day, Detail, Epoch, Generation,
-    Incarnation, JobId, LeaseId, Level, Parameters, Prefer, Refusal, ScheduleName, SetName, Span,
-    TeamName, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
+    Incarnation, JobId, LeaseId, Level, MaintenanceId, Parameters, Prefer, Refusal, ScheduleName,
+    SetName, Span, TeamName, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -127,6 +127,7 @@ ids! {
     BackfillId, "backfill id";
     CronId, "cron id";
     JobId, "job id";
+    MaintenanceId, "maintenance id";
     TokenId, "token id";
 }
 

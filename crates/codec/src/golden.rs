@@ -23,6 +23,7 @@ const SECRETS: &str = include_str!("../tests/golden/secrets.hex");
 const SERIES: &str = include_str!("../tests/golden/series.hex");
 const RETRIES: &str = include_str!("../tests/golden/retries.hex");
 const TIME: &str = include_str!("../tests/golden/time.hex");
+const MAINTENANCE: &str = include_str!("../tests/golden/maintenance.hex");
 const PERIODS: &str = include_str!("../tests/golden/periods.hex");
 const JOB: &str = include_str!("../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../tests/golden/checkpoint.hex");
@@ -196,6 +197,12 @@ fn fencing_results_keep_their_numbers() {
 fn series_match_the_golden_file() {
     let (commands, parts) = (samples::series::commands(), samples::series::parts());
     assert_golden(SERIES, &of_level(Level::SEVENTH, commands, &parts));
+}
+
+#[test]
+fn maintenance_matches_the_golden_file() {
+    let commands = samples::maintenance::commands();
+    assert_golden(MAINTENANCE, &of_level(Level::EIGHTH, commands, &samples::maintenance::parts()));
 }
 
 #[test]

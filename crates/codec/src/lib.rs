@@ -44,7 +44,10 @@ pub use limits::{
     AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, DECLARATIONS_BYTES_MAX, HEADER_BYTES_MAX, JOB_BYTES_MAX,
     PROPOSAL_BYTES_MAX, SECRET_NAMES_BYTES_MAX, STATS_BYTES_MAX,
 };
-pub use lines::{compress_lines, decode_lines, encode_batch, encode_lines, expand_lines, is_chunk};
+pub use lines::{
+    add_batch_time, compress_lines, decode_lines, decode_timed_lines, encode_batch, encode_lines,
+    expand_lines, is_chunk,
+};
 pub use record::secret::{describe_secrets, secret_key_of};
 pub use record::stats::{decode_stats, encode_stats};
 pub use reply::{decode_answer, encode_answer};

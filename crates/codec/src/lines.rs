@@ -5,7 +5,7 @@
 
 use prost::Message as _;
 use stint_core::limits::LINES_PER_ENTRY_MAX;
-use stint_core::{Line, LineBatch, NewLines, OutputChunk, Stream};
+use stint_core::{Line, LineBatch, NewLines, OutputChunk, Stream, Timestamp};
 use stint_proto::log::v1 as pb;
 use zlib_rs::{DeflateConfig, InflateConfig, ReturnCode};
 
@@ -24,12 +24,12 @@ const UNREADABLE: &str = "this line is unreadable: its worker sent corrupt outpu
 /// Encodes a batch for output storage.
 pub fn encode_batch(batch: &LineBatch) -> Vec<u8> {
     let (lines, chunk) = batch.to_wire();
-    pb::LineBatch { lines, chunk }.encode_to_vec()
+    pb::LineBatch { lines, chunk, at_ms: None }.encode_to_vec()
 }
 
 /// Encodes uncompressed lines for output storage.
 pub fn encode_lines(lines: &[Line]) -> Vec<u8> {
-    pb::LineBatch { lines: lines.iter().map(Convert::to_wire).collect(), chunk: None }
+    pb::LineBatch { lines: lines.iter().map(Convert::to_wire).collect(), chunk: None, at_ms: None }
         .encode_to_vec()
 }
 
@@ -40,8 +40,20 @@ pub fn is_chunk(bytes: &[u8]) -> bool {
 
 /// Decodes a stored batch, and decompresses it if necessary.
 pub fn decode_lines(bytes: &[u8]) -> Decoded<Vec<Line>> {
-    let pb::LineBatch { lines, chunk } = decode("line batch", bytes)?;
-    from_wire((lines, chunk)).map(expand_lines)
+    decode_timed_lines(bytes).map(|(lines, _)| lines)
+}
+
+/// Like [`decode_lines`], and also returns the time from [`add_batch_time`].
+pub fn decode_timed_lines(bytes: &[u8]) -> Decoded<(Vec<Line>, Option<Timestamp>)> {
+    let pb::LineBatch { lines, chunk, at_ms } = decode("line batch", bytes)?;
+    Ok((expand_lines(from_wire((lines, chunk))?), from_wire(at_ms)?))
+}
+
+/// Adds the time of its log entry to an encoded batch.
+pub fn add_batch_time(bytes: &mut Vec<u8>, at: Timestamp) {
+    let time = pb::LineBatch { at_ms: Some(at.as_ms()), ..pb::LineBatch::default() };
+    bytes.reserve_exact(time.encoded_len());
+    time.encode_raw(bytes);
 }
 
 /// Compresses lines, unless they are too small to gain from it or too large for a chunk.
@@ -145,6 +157,20 @@ mod tests {
             assert_eq!(batch.stored_bytes(), LineBatch::Plain(sample(count)).stored_bytes());
             assert_eq!(is_chunk(&encode_batch(&batch)), is_compressed, "{count}");
             assert_eq!(decode_lines(&encode_batch(&batch)), Ok(sample(count)));
+        }
+    }
+
+    #[test]
+    fn a_batch_keeps_its_time() {
+        for count in [3, 100] {
+            let mut bytes = encode_batch(&compress_lines(&sample(count)));
+            assert_eq!(decode_timed_lines(&bytes), Ok((sample(count), None)));
+            add_batch_time(&mut bytes, Timestamp::from_ms(5));
+            assert!(bytes.ends_with(b"\x18\x05"), "{bytes:?}");
+            assert_eq!(
+                decode_timed_lines(&bytes),
+                Ok((sample(count), Some(Timestamp::from_ms(5))))
+            );
         }
     }
 

@@ -7,6 +7,7 @@ mod declared;
 mod health;
 mod job;
 mod machines;
+mod maintenance;
 mod members;
 mod offer;
 mod placement;

@@ -6,6 +6,7 @@ mod configuration;
 mod declared;
 pub(crate) mod disconnect;
 pub(crate) mod machines;
+pub(crate) mod maintenance;
 mod members;
 pub(crate) mod periods;
 mod refusals;
@@ -137,6 +138,8 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         },
         Command::PauseQueue { .. } => "pause_queue",
         Command::ResumeQueue { .. } => "resume_queue",
+        Command::StartMaintenance(_) => "start_maintenance",
+        Command::EndMaintenance { .. } => "end_maintenance",
         Command::SetCapacity { .. } => "set_capacity",
         Command::Drain { .. } => "drain",
         Command::Resume { .. } => "resume",
@@ -388,6 +391,7 @@ pub(crate) fn job() -> Job {
         retries_left: 1,
         retries_total: 3,
         from_config: ["in".to_owned()].into_iter().collect(),
+        submitter: None,
         defaulted: [DefaultedField::Deadline, DefaultedField::Retries].into_iter().collect(),
         policy: policy(),
         extra: JobExtra {

@@ -153,6 +153,7 @@ impl Restored {
         extend(&mut parts.tokens, chunk.tokens)?;
         extend(&mut parts.secrets, chunk.secrets)?;
         extend(&mut parts.paused, chunk.paused)?;
+        extend(&mut parts.maintenances, chunk.maintenances)?;
         extend(&mut parts.workers, chunk.machines)?;
         extend(&mut parts.calendars, chunk.calendars)?;
         extend(&mut parts.rules, chunk.rules)?;
@@ -241,6 +242,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.action_configs, |chunk| &mut chunk.action_configs),
         section(parts.tokens, |chunk| &mut chunk.tokens),
         section(parts.paused, |chunk| &mut chunk.paused),
+        section(parts.maintenances, |chunk| &mut chunk.maintenances),
         section(declared.chain(leaving), |chunk| &mut chunk.declared),
         // Workers must precede the offers that refer to them.
         section(workers, |chunk| &mut chunk.machines),

@@ -27,6 +27,7 @@ mod help;
 pub mod import;
 pub mod job;
 pub mod job_options;
+pub mod maintenance;
 pub mod notifier;
 pub mod queue;
 pub mod recovery;
@@ -176,6 +177,9 @@ pub enum Command {
     /// List, pause and resume action queues.
     #[command(subcommand)]
     Queue(queue::Command),
+    /// Hold jobs and silence their alarms for a time.
+    #[command(subcommand)]
+    Maintenance(maintenance::Command),
     /// List, invite, drain and revoke workers, or run one on this host.
     #[command(subcommand)]
     Worker(worker::Command),

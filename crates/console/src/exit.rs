@@ -88,7 +88,11 @@ impl Exit {
                 | Code::NoSuchNotifier
                 | Code::NotFound => Self::NotFound,
                 Code::Other(code) if code == "NO_SUCH_INVITATION" => Self::NotFound,
-                Code::Other(code) if code == "NO_SUCH_SECRET" => Self::NotFound,
+                Code::Other(code)
+                    if ["NO_SUCH_SECRET", "NO_SUCH_MAINTENANCE"].contains(&code.as_str()) =>
+                {
+                    Self::NotFound
+                }
                 Code::InvalidParameters => Self::Usage,
                 Code::NotAuthenticated
                 | Code::NotAuthorized

@@ -2,6 +2,7 @@
 //!
 //! A time with an offset, as in RFC 3339, is taken as written. A time without one is local.
 
+use std::sync::LazyLock;
 use std::time::SystemTime;
 
 use chrono::{
@@ -15,6 +16,14 @@ use stint_schedule::Zone;
 /// Formats a time as RFC 3339 with the local offset, or `Z` if that is zero.
 pub fn full(at: &Timestamp) -> String {
     full_in(at, &Zone::system())
+}
+
+/// Formats a local time as RFC 3339 with milliseconds.
+pub fn with_milliseconds(at: &Timestamp) -> String {
+    // Each line of a job's output gets here.
+    static ZONE: LazyLock<Zone> = LazyLock::new(Zone::system);
+    let second = in_zone(at, &ZONE, "%Y-%m-%dT%H:%M:%S");
+    format!("{second}.{:03}{}", at.nanos / 1_000_000, in_zone(at, &ZONE, "%:z"))
 }
 
 /// Formats a time in twelve characters: `Dec 23 14:05`, or `Dec 23  2025` for another year.

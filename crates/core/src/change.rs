@@ -37,6 +37,7 @@ mod health;
 mod lease;
 mod level;
 mod lines;
+mod maintenance;
 mod members;
 mod new_job;
 mod notify;
@@ -76,6 +77,7 @@ impl State {
         self.sequence += 1;
         advance::advance(self, at, &mut events);
         let mut reply = self.execute(command, &mut events);
+        maintenance::follow_changes(self, &mut events);
         consequence::settle(self, &mut events);
         if backfill::start_jobs(self, &mut events) {
             consequence::settle(self, &mut events);
@@ -111,6 +113,8 @@ impl State {
                 pause::pause(self, events, action, by, reason)
             }
             Command::ResumeQueue { action } => Ok(pause::resume(self, events, action)),
+            Command::StartMaintenance(new) => maintenance::start(self, events, *new),
+            Command::EndMaintenance { id } => Ok(maintenance::end(self, events, id)),
             Command::SetCapacity { worker, capacity } => {
                 lease::set_capacity(self, events, worker, capacity)
             }

@@ -34,6 +34,7 @@ mod labels;
 mod level;
 pub mod limits;
 mod lines;
+mod maintenance;
 mod members;
 mod name;
 mod notification;
@@ -66,7 +67,9 @@ mod usage;
 mod worker;
 mod workflow;
 
-pub use action::{ActionConfig, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, OnWorkerLoss};
+pub use action::{
+    ActionConfig, ActionOffer, ActionTraits, BACKUP_ACTION, BUILT_IN_ACTIONS, OnWorkerLoss,
+};
 pub use action_selector::ActionSelector;
 pub use alert::{
     Alerts, ClusterAlerts, Notifier, Notify, Occasion, SENDER_EXIT_REFUSED, SENDER_PREFIX, Subject,
@@ -110,12 +113,13 @@ pub use flow::{
 pub use health::{Alarm, CheckRun, Failing, Health, LastRun, Report};
 pub use id::{
     ActionConfigId, BackfillId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId,
-    ParseIdError, TokenId, WorkerId,
+    MaintenanceId, ParseIdError, TokenId, WorkerId,
 };
 pub use job::{Attempt, AttemptEnd, CronLink, Job, JobExtra, JobSpec, LazyExtra, RetryChain};
 pub use labels::{Labels, check_labels};
 pub use level::{Feature, Level};
 pub use lines::{Line, LineBatch, NewLines, OutputChunk, Stream};
+pub use maintenance::{Maintenance, NewMaintenance};
 pub use members::{Invitation, Joiner, MembersChange, MembersRefusal};
 pub use name::{ActionName, ScheduleName, SetName, TeamName};
 pub use notification::{Notification, Storm};

@@ -25,6 +25,7 @@ mod index;
 pub mod invariant;
 mod limiters;
 mod load;
+mod maintenance;
 mod maps;
 mod members;
 mod notifier_queues;
@@ -49,6 +50,7 @@ mod series;
 mod shape;
 mod shared;
 mod shares;
+mod stalled;
 mod storms;
 mod team_storage;
 mod teams;
@@ -85,8 +87,9 @@ pub use parts::Parts;
 pub use query::{Filter, ListKey, Order, Scan};
 pub use retained::RetainedRule;
 pub use shared::Shared;
+pub use stalled::Stuck;
 pub use teams::TeamUsage;
-pub use wait::{Stuck, WaitReason, Waits};
+pub use wait::{WaitReason, Waits};
 
 /// The replicated state of the cluster, excluding finished jobs.
 ///
@@ -105,6 +108,7 @@ pub struct State {
     /// The load of the jobs of each action, unless it is zero.
     pub(crate) loads: BTreeMap<ActionName, Load>,
     pub(crate) index: Index,
+    pub(crate) submitters: shared::Submitters,
     pub(crate) queue: Queue,
     /// The claimable jobs after `due_cursor`, in the order in which they become due.
     pub(crate) later: BTreeSet<ListKey>,
@@ -112,6 +116,7 @@ pub struct State {
     pub(crate) expiring: BTreeSet<(Timestamp, JobId)>,
     /// The paused queues, by action.
     pub(crate) paused: BTreeMap<ActionName, QueuePause>,
+    pub(crate) maintenances: maintenance::Maintenances,
     /// Claimable jobs up to this key are in `queue`, and later ones are in `later`.
     pub(crate) due_cursor: ListKey,
     pub(crate) workers: BTreeMap<WorkerId, Arc<Worker>>,
@@ -167,7 +172,12 @@ impl State {
         let has_work = self.has_pending_work() || self.next_run_to_start().is_some();
         let of_flows = [times_out, has_work.then_some(self.now)];
         let backfill = self.running_backfills().any(|one| one.has_work()).then_some(self.now);
-        all.into_iter().chain(of_workers).chain(of_flows).chain([backfill]).flatten().min()
+        all.into_iter()
+            .chain(of_workers)
+            .chain(of_flows)
+            .chain([backfill, self.maintenances.deadline])
+            .flatten()
+            .min()
     }
 
     /// Returns the time at which the next cron is due. The leader proposes

@@ -128,6 +128,7 @@ impl File {
             (Feature::ScheduledBackups, self.has_backup()),
             (Feature::Prefetch, rules().any(has_prefetch)),
             (Feature::Quotas, rules().any(has_quotas)),
+            (Feature::FailureStreaks, rules().any(Rule::has_notify_after)),
             (Feature::TimeFormats, given.flatten().any(|(_, it)| ScheduledTime::has_format(it))),
             (Feature::WaitingTicks, policies().any(|policy| policy.overlap == Overlap::Wait)),
             (Feature::ClusterAlerts, self.rules.contains_key(&RuleKey::Cluster)),

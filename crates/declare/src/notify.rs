@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::num::NonZeroU32;
 
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -44,6 +45,9 @@ impl<const MAX: usize> Value for Names<MAX> {
     }
 }
 
+/// The only key of `notify` that is not an occasion.
+const AFTER: &str = "after";
+
 /// The value of `notify`.
 #[derive(Debug, Default)]
 pub(crate) struct NotifyTable(pub(crate) Notify);
@@ -51,7 +55,11 @@ pub(crate) struct NotifyTable(pub(crate) Notify);
 value!(
     NotifyTable => Notify,
     |table| table.0,
-    |all| all.iter().map(|(when, names)| (when.name(), list(names))).collect::<Keys>().into_inline()
+    |all| {
+        let mut keys: Keys = all.iter().map(|(when, names)| (when.name(), list(names))).collect();
+        keys.add(AFTER, all.after.map(|count| count.to_string()));
+        keys.into_inline()
+    }
 );
 
 impl<'de> Deserialize<'de> for NotifyTable {
@@ -65,10 +73,14 @@ impl<'de> Deserialize<'de> for NotifyTable {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<NotifyTable, A::Error> {
-                let mut notify = Notify::new();
-                while let Some(When(occasion)) = map.next_key()? {
-                    let names: Names<{ limits::NOTIFY_NAMES_MAX }> = map.next_value()?;
-                    notify.insert(occasion, names.0);
+                let mut notify = Notify::default();
+                while let Some(When(key)) = map.next_key()? {
+                    if let Some(occasion) = key {
+                        let names: Names<{ limits::NOTIFY_NAMES_MAX }> = map.next_value()?;
+                        notify.notifiers.insert(occasion, names.0);
+                    } else {
+                        notify.after = Some(map.next_value::<Streak>()?.0);
+                    }
                 }
                 Ok(NotifyTable(notify))
             }
@@ -77,18 +89,34 @@ impl<'de> Deserialize<'de> for NotifyTable {
     }
 }
 
-/// A key of `notify`.
+/// The value of `after`.
+#[derive(Deserialize)]
+#[serde(try_from = "i64")]
+struct Streak(NonZeroU32);
+
+impl TryFrom<i64> for Streak {
+    type Error = String;
+
+    fn try_from(count: i64) -> Result<Self, String> {
+        let streak = u32::try_from(count).ok().and_then(NonZeroU32::new).map(Self);
+        streak
+            .ok_or_else(|| format!("{count} is out of range: expected 1 or more failures in a row"))
+    }
+}
+
+/// A key of `notify`, which is `None` for `after`.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
-struct When(Occasion);
+struct When(Option<Occasion>);
 
 impl TryFrom<String> for When {
     type Error = String;
 
     fn try_from(name: String) -> Result<Self, String> {
-        Occasion::DECLARED.into_iter().find(|one| one.name() == name).map(Self).ok_or_else(|| {
+        let occasion = Occasion::DECLARED.into_iter().find(|one| one.name() == name);
+        (occasion.is_some() || name == AFTER).then_some(Self(occasion)).ok_or_else(|| {
             let known = Occasion::DECLARED.map(Occasion::name).join(", ");
-            format!("unknown key {name:?}; expected one of {known}")
+            format!("unknown key {name:?}; expected one of {known}, {AFTER}")
         })
     }
 }

@@ -23,6 +23,7 @@ mod idempotency;
 pub(crate) mod issues;
 mod jobs;
 mod logs;
+mod maintenance;
 mod members;
 mod names;
 mod notifiers;
@@ -36,6 +37,7 @@ mod secrets;
 pub(crate) mod selection;
 mod settings;
 mod sign_in;
+mod stalled;
 mod statistics;
 mod submission;
 mod tags;
@@ -52,7 +54,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use stint_consensus::{ClusterStatus, Replica};
-use stint_core::{Command, Refusal, Reply, State};
+use stint_core::{Command, Feature, Refusal, Reply, State};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 pub(crate) use access::{Caller, CallerInfo, RequestContext};
@@ -69,6 +71,7 @@ pub(crate) use events::{Message, Position, Subject, Topics, WatchQuery, WatchRea
 pub(crate) use idempotency::IdempotencyKey;
 pub(crate) use jobs::{JobView, JobsReader, latest};
 pub(crate) use logs::{LogQuery, LogReader, Page, source};
+pub(crate) use maintenance::hold;
 pub(crate) use members::Invited;
 pub(crate) use names::Hosts;
 pub(crate) use run_stats::{Summary, Timeline};
@@ -76,6 +79,7 @@ pub(crate) use selection::cursor_after;
 pub(crate) use settings::SettingsView;
 pub use sign_in::SignInReport;
 pub(crate) use sign_in::{SignIn, SignIns};
+pub use stalled::StalledSchedules;
 pub(crate) use submission::Submission;
 pub(crate) use teams::View;
 pub(crate) use wait::{Awaited, WaitReader, Waited, wait_time};
@@ -266,8 +270,15 @@ impl Api {
     async fn propose(
         &self,
         caller: &Caller,
-        command: Command,
+        mut command: Command,
     ) -> Result<Result<Reply, Refusal>, stint_consensus::Error> {
+        // A job that another job submits names that job instead.
+        if let Some(user) = caller.user()
+            && caller.parent().is_none()
+            && self.replica.with_state(State::level).supports(Feature::Submitters)
+        {
+            command.set_submitter(user);
+        }
         let _slot = self.acquire_call_slot(caller).await?;
         self.replica.propose_for(&caller.origin(), command).await
     }

@@ -41,6 +41,8 @@ pub(crate) enum ApiError {
     NoSuchInvitation(String),
     #[error("{0}")]
     NoSuchSecret(String),
+    #[error("maintenance {0}: no such maintenance, or it has ended")]
+    NoSuchMaintenance(String),
     #[error("token {0}: no such token")]
     NoSuchToken(String),
     #[error("replica {0}: no such member of this cluster")]
@@ -130,6 +132,7 @@ impl ApiError {
             Self::NoSuchNotifier(_) => ("NO_SUCH_NOTIFIER", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchInvitation(_) => ("NO_SUCH_INVITATION", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchSecret(_) => ("NO_SUCH_SECRET", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchMaintenance(_) => ("NO_SUCH_MAINTENANCE", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchToken(_) => ("NO_SUCH_TOKEN", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchMember(_) => ("NO_SUCH_MEMBER", Http::NOT_FOUND, Grpc::NotFound),
             Self::NotAuthenticated(_) => {

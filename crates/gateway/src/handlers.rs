@@ -6,6 +6,7 @@
 mod cluster;
 mod definitions;
 mod jobs;
+mod maintenance;
 mod run_stats;
 mod secrets;
 mod waits;

@@ -32,6 +32,7 @@ mod stopping;
 pub use admission::raise_open_files;
 pub use api::BackupProblem;
 pub use api::SignInReport;
+pub use api::StalledSchedules;
 pub use config::Config;
 pub use config::origin::{BadOrigin, Origin};
 pub use config::process_info::ProcessInfo;

@@ -7,8 +7,10 @@ use std::time::Duration;
 use stint_core::Span;
 
 mod runs;
+mod stalled;
 
 pub(crate) use runs::*;
+pub(crate) use stalled::*;
 
 /// The maximum number of jobs in a page, which is typically about a megabyte of JSON.
 pub(crate) const PAGE_MAX: u64 = 1_000;

@@ -61,6 +61,9 @@ operations! {
     ListQueues: Queues, GET "/queues", Viewer;
     PauseQueue: Queues, POST "/queues/{id}/pause", Operator;
     ResumeQueue: Queues, POST "/queues/{id}/resume", Operator;
+    ListMaintenance: Queues, GET "/maintenance", Viewer;
+    StartMaintenance: Queues, POST "/maintenance", Operator;
+    EndMaintenance: Queues, DELETE "/maintenance/{id}", Operator;
     DrainWorker: Workers, POST "/workers/{id}/drain", Operator;
     ResumeWorker: Workers, POST "/workers/{id}/resume", Operator;
     InviteWorker: Workers, POST "/workers/invitations", Admin;

@@ -65,6 +65,7 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
         WaitReason::Draining(_) => "draining",
         WaitReason::Saturated { .. } => "saturated",
         WaitReason::Paused(_) => "paused",
+        WaitReason::Maintenance(_) => "maintenance",
         WaitReason::Limit { .. } | WaitReason::Memory | WaitReason::Team(_) => "limit",
         WaitReason::Key { .. } => "concurrency_key",
         WaitReason::Rate { .. } => "rate",

@@ -171,6 +171,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
             (job.policy.unique_until == UniqueUntil::Started).then_some("started"),
         ),
         submitted_by_id: or_empty(job.extra().submitted_by),
+        submitter: or_empty(job.submitter.as_ref()),
         traceparent: or_empty(job.extra().trace.as_ref().map(|trace| &trace.parent)),
         expires_at: job.policy.expires_at.map(timestamp),
         end_reason: reason::end_reason(job).unwrap_or_default().to_owned(),
@@ -243,6 +244,9 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
             ..detail
         },
         WaitReason::Approval { until } => v0::WaitDetail { until: until.map(timestamp), ..detail },
+        WaitReason::Maintenance(by) => {
+            v0::WaitDetail { maintenance: Some(api::hold(by)), ..detail }
+        }
         WaitReason::NotDue(at) => v0::WaitDetail { until: Some(timestamp(*at)), ..detail },
         WaitReason::NoWorkerOffers(action) | WaitReason::Paused(action) => {
             v0::WaitDetail { action: action.into(), ..detail }
@@ -324,7 +328,8 @@ fn attempt(attempt: &Attempt, hosts: &Hosts) -> v0::Attempt {
 }
 
 pub(crate) fn lines(page: Page) -> v0::GetJobLogsResponse {
-    let lines = page.into_iter().map(|(line_num, line)| v0::LogLine {
+    let lines = page.into_iter().map(|(line_num, line, at)| v0::LogLine {
+        at: at.map(timestamp),
         source: source(line.stream).to_owned(),
         data: line.text,
         line_num,

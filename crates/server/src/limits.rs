@@ -125,6 +125,12 @@ pub(crate) const ALERTS_PENDING_MAX: usize = 4;
 /// messages.
 pub(crate) const ALERTS_WORKERS_MAX: usize = 10;
 
+/// Maximum alerts about single schedules. Further ones share one, because a lost worker can stall a thousand.
+pub(crate) const ALERTS_SCHEDULES_MAX: usize = 5;
+
+/// How often the leader searches for stalled schedules, which visits every schedule.
+pub(crate) const ALERTS_SCHEDULES_INTERVAL: Duration = Duration::from_secs(10);
+
 /// How long `cluster create`, `cluster join` and `worker join` wait for each step. It covers the start of a
 /// service and an election.
 pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(30);

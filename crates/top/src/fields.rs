@@ -129,6 +129,7 @@ pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
         ("priority", Field::Text(job.priority.to_string())),
         ("unique key", Field::text(&job.unique_key)),
         ("unique until", Field::text(&job.unique_until)),
+        ("submitted by", Field::text(&job.submitter)),
         ("submitted by", Field::text(&job.submitted_by_id)),
         ("traceparent", Field::text(&job.traceparent)),
         ("expires", Field::Time(job.expires_at.as_ref())),

@@ -32,7 +32,7 @@ pub use once::once;
 pub use run::run;
 pub use screen::cluster::replica_role;
 pub use steps::{StepRow, step_reason, step_rows};
-pub use text::{bytes as format_bytes, or_dash};
+pub use text::{bytes as format_bytes, held, or_dash};
 
 use std::sync::Arc;
 use std::time::Duration;

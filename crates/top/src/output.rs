@@ -78,7 +78,12 @@ mod tests {
     use super::*;
 
     fn lines(range: std::ops::Range<u64>) -> Vec<LogLine> {
-        let line = |n| LogLine { data: format!("line {n}"), line_num: n, source: "stdout".into() };
+        let line = |n| LogLine {
+            data: format!("line {n}"),
+            line_num: n,
+            source: "stdout".into(),
+            at: None,
+        };
         range.map(line).collect()
     }
 

@@ -95,6 +95,13 @@ pub(crate) fn short(id: &str, unique: &str) -> String {
     plain(&id.chars().take(usize::from(ID_CHARS).max(unique.len())).collect::<String>())
 }
 
+/// Says who holds work, why, and until when.
+pub fn held(hold: &stint_client::v0::Hold, until: &str) -> String {
+    let by = if hold.by.is_empty() { String::new() } else { format!(" by {}", hold.by) };
+    let reason = if hold.reason.is_empty() { String::new() } else { format!(" ({})", hold.reason) };
+    plain(&format!("held{by} until {until}{reason}"))
+}
+
 /// Returns the text, or a dash if it is empty.
 pub fn or_dash(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { plain(text) }

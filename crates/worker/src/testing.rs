@@ -58,6 +58,7 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
         retries_total: 0,
         policy: Policy::default(),
         from_config: Names::default(),
+        submitter: None,
         defaulted: DefaultedFields::default(),
         extra: JobExtra {
             worker: Some(worker),

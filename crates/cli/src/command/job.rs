@@ -2,6 +2,7 @@
 
 mod batch;
 mod file;
+mod output;
 mod result;
 mod search;
 mod workflow;
@@ -11,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use stint_client::{Error, LogRange, Timestamp, v0};
 use stint_console::args::Output;
-use stint_console::args::job::{Command, List, Logs, Submit};
+use stint_console::args::job::{Command, List, Submit};
 use stint_console::exit::Exit;
 use stint_console::local;
 use stint_console::print::until_closed;
@@ -20,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{Caller, bulk, ids};
 use crate::limits::WAIT_REASON_INTERVAL;
 use crate::print;
+use output::LineOptions;
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
@@ -40,11 +42,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             workflow::show(caller, &job).await?;
         }
         Command::Steps(one) => workflow::steps(caller, &ids::job(caller, &one.id).await?).await?,
-        Command::Logs(args) => {
-            let Logs { id, follow, offset, limit } = args;
-            let id = ids::job(caller, &id).await?;
-            until_closed(Box::pin(logs(caller, &id, LogRange { follow, offset, limit }))).await?;
-        }
+        Command::Logs(args) => return until_closed(Box::pin(output::run(caller, args))).await,
         Command::Attempts(one) => {
             let id = ids::job(caller, &one.id).await?;
             let runs = caller.client.list_job_attempts(&id).await?;
@@ -228,19 +226,29 @@ async fn truncation_note(
 
 /// Prints a job's output lines as they arrive.
 pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> {
+    logs_with(caller, id, range, &LineOptions::default()).await
+}
+
+async fn logs_with(
+    caller: &Caller,
+    id: &str,
+    range: LogRange,
+    options: &LineOptions,
+) -> anyhow::Result<()> {
     let began = Instant::now();
     if matches!(caller.client.get_job(id).await?.role.as_str(), "run" | "fan_out") {
-        return workflow::logs(caller, id, range).await;
+        return workflow::logs(caller, id, range, options).await;
     }
     let wait_timeout = caller.wait_timeout.filter(|_| range.follow);
-    let mut logs = caller.client.job_logs(id, range);
+    let mut logs = caller.client.job_logs(id, range).timestamps(options.timestamps);
     loop {
         let next = match wait_timeout {
             Some(wait_timeout) => timeout_at(began + wait_timeout, logs.next()).await,
             None => Ok(logs.next().await),
         };
         match next {
-            Ok(Ok(Some(line))) => caller.printer.log_line(&line)?,
+            Ok(Ok(Some(line))) if options.admits(&line) => caller.printer.log_line(&line)?,
+            Ok(Ok(Some(_))) => {}
             Ok(Ok(None)) => return Ok(()),
             Ok(Err(error)) => return Err(error.into()),
             Err(_) => {

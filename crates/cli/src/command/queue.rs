@@ -4,6 +4,7 @@ use stint_console::args::queue::Command;
 use stint_console::exit::Exit;
 
 use super::Caller;
+use crate::print::{note, plain, shell_word};
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
@@ -12,7 +13,17 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.printer.queues(&queues)?;
         }
         Command::Pause { action, reason } => {
-            caller.client.pause_queue(&action, &reason).await?;
+            let steps = caller.client.pause_queue(&action, &reason).await?.continuing_steps;
+            if !steps.is_empty() {
+                note(&format!(
+                    "runs that have started will still start these steps: {}",
+                    plain(&steps.join(", "))
+                ));
+                note(&format!(
+                    "hold them with: stint maintenance start --action {} --for 1h",
+                    shell_word(&action)
+                ));
+            }
         }
         Command::Resume { action } => {
             caller.client.resume_queue(&action).await?;

@@ -21,7 +21,7 @@ impl Printer {
             }
             Output::Table => {
                 let more = found.left_out.iter();
-                let more = more.map(|(kind, count)| format!("{:10}and {count} more", plain(kind)));
+                let more = more.map(|(kind, count)| format!("{:9} and {count} more", plain(kind)));
                 let items = found.items.iter().map(|one| item(one, runs.contains(&one.job_id)));
                 let forecasts =
                     found.forecasts.iter().map(|text| format!("{:10}{}", "forecast", plain(text)));
@@ -106,8 +106,10 @@ fn item(item: &v0::AttentionItem, is_run: bool) -> String {
         Some(at) => format!("last success {}", local::brief(&at)),
         None => "no success yet".to_owned(),
     });
-    let times = since.into_iter().chain(success).collect::<Vec<_>>().join("; ");
-    let mut lines = vec![format!("{:10}{}", plain(&item.kind), plain(&item.description))];
+    let until = item.maintenance.as_ref().map(|hold| format!("until {}", brief(hold.until)));
+    let times = since.into_iter().chain(until).chain(success).collect::<Vec<_>>().join("; ");
+    let kind = if item.maintenance.is_some() { "held" } else { &item.kind };
+    let mut lines = vec![format!("{:10}{}", plain(kind), plain(&item.description))];
     lines.extend((!times.is_empty()).then(|| format!("{:10}{times}", "")));
     lines.extend(commands(item, is_run).iter().map(|command| format!("{:12}stint {command}", "")));
     lines.join("\n")
@@ -115,6 +117,12 @@ fn item(item: &v0::AttentionItem, is_run: bool) -> String {
 
 /// Returns the commands to suggest for an item.
 fn commands(item: &v0::AttentionItem, is_run: bool) -> Vec<String> {
+    if let Some(hold) = &item.maintenance {
+        return vec![
+            "maintenance list".to_owned(),
+            format!("maintenance end {}", shell_word(&hold.id)),
+        ];
+    }
     let [action, name, job, worker] =
         [&item.action, &item.name, &item.job_id, &item.worker_id].map(|text| shell_word(text));
     let cron =

@@ -8,7 +8,7 @@ use stint_console::print::table::{bare, new, text};
 use stint_top::{Field, WorkerNames, full_worker_name, job_fields, or_dash, worker_host};
 
 use super::{plain, table_of};
-use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
+use crate::limits::{AUDIT_OBJECT_CHARS_SHOWN, RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
 
 mod action;
 mod cluster;
@@ -82,7 +82,7 @@ pub(crate) fn audit(records: &[v0::AuditRecord]) -> String {
             at(record.at.as_ref()),
             or_dash(&record.user),
             plain(&record.operation),
-            or_dash(&record.object),
+            jobs::truncate(&or_dash(&record.object), AUDIT_OBJECT_CHARS_SHOWN),
             plain(&record.result),
             plain(&record.remote),
             plain(&record.request_id),
@@ -263,6 +263,11 @@ pub(super) fn event(event: &v0::WatchResponse) -> String {
 fn amounts(map: &BTreeMap<String, i64>) -> String {
     let shown: Vec<_> = map.iter().map(|(name, n)| format!("{}={n}", plain(name))).collect();
     or_dash(&shown.join(","))
+}
+
+/// Says who holds work, why, and until when. It is empty without maintenance.
+pub(crate) fn held(hold: Option<&v0::Hold>) -> String {
+    hold.map(|hold| stint_top::held(hold, &at(hold.until.as_ref()))).unwrap_or_default()
 }
 
 pub(crate) fn at(time: Option<&Timestamp>) -> String {

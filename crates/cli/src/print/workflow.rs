@@ -3,7 +3,7 @@
 use std::io;
 use std::time::SystemTime;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use stint_client::{Written, v0};
 use stint_console::args::Output;
 use stint_top::StepRow;
@@ -29,12 +29,23 @@ pub(crate) fn step_tree(rows: &[StepRow]) -> Result<(), Error> {
 impl Printer {
     /// Prints an output line with the name of its step. It always ends the line, because another step may be next.
     pub(crate) fn step_line(self, step: &str, job: &str, log: &v0::LogLine) -> Result<(), Error> {
+        self.labeled_line(step, json!({"step": step, "jobID": job}), log)
+    }
+
+    /// Prints an output line that a search has found, with the ID and the action of its job.
+    pub(crate) fn found_line(self, job: &v0::Job, log: &v0::LogLine) -> Result<(), Error> {
+        let label = format!("{} {}", job.id, job.action);
+        self.labeled_line(&label, json!({"action": job.action, "jobID": job.id}), log)
+    }
+
+    fn labeled_line(self, label: &str, mut fields: Value, log: &v0::LogLine) -> Result<(), Error> {
         if self.0 == Output::Json {
-            let (data, number, source) = (&log.data, log.line_num, &log.source);
-            let value = json!({"step": step, "jobID": job, "data": data, "lineNum": number, "source": source});
-            return super::json(&value);
+            if let (Value::Object(all), Value::Object(own)) = (&mut fields, json!(log)) {
+                all.extend(own);
+            }
+            return super::json(&fields);
         }
-        let prefix = format!("{} | ", plain(step));
+        let prefix = format!("{}{} | ", super::time_prefix(log), plain(label));
         let bytes = [prefix.as_bytes(), &Written::of(log).bytes, b"\n"].concat();
         Ok(write(io::stdout().lock(), &bytes)?)
     }

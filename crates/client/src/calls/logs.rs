@@ -48,6 +48,7 @@ impl Client {
             replicas: Reconnect::new(self),
             id: id.to_owned(),
             range,
+            timestamps: false,
             state: State::Closed,
             ready: VecDeque::new(),
         }
@@ -61,6 +62,7 @@ pub struct Logs {
     id: String,
     /// The lines that have not been received yet.
     range: LogRange,
+    timestamps: bool,
     state: State,
     ready: VecDeque<v0::LogLine>,
 }
@@ -75,6 +77,12 @@ enum State {
 }
 
 impl Logs {
+    /// Sets whether each line has the time at which the cluster received it.
+    #[must_use]
+    pub fn timestamps(self, timestamps: bool) -> Self {
+        Self { timestamps, ..self }
+    }
+
     /// Returns the next line, or `None` after the last one. This is cancellation safe.
     ///
     /// # Errors
@@ -112,7 +120,13 @@ impl Logs {
 
     async fn open(&mut self) -> Result<(), Error> {
         let LogRange { follow: stream, offset, limit } = self.range;
-        let request = v0::GetJobLogsRequest { id: self.id.clone(), stream, offset, limit };
+        let request = v0::GetJobLogsRequest {
+            id: self.id.clone(),
+            stream,
+            offset,
+            limit,
+            timestamps: self.timestamps,
+        };
         match self.replicas.open(rpc!(JobsClient.get_job_logs(request))).await {
             Ok(stream) => self.state = State::Open(stream),
             Err(failure) => self.fail_over(failure).await?,

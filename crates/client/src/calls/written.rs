@@ -21,7 +21,7 @@ impl Written {
     /// ```
     /// use stint_client::{Written, v0::LogLine};
     ///
-    /// let line = LogLine { data: r"bin\x5cx86".into(), source: "stdout".into(), line_num: 0 };
+    /// let line = LogLine { data: r"bin\x5cx86".into(), source: "stdout".into(), ..Default::default() };
     /// assert_eq!(Written::of(&line).bytes, br"bin\x86");
     /// ```
     pub fn of(line: &LogLine) -> Self {
@@ -71,10 +71,11 @@ mod tests {
             (r"\\xff", b"\\\xff", true),
             (r"\xFF", br"\xFF", true),
         ] {
-            let line = LogLine { data: data.into(), source: "stdout".into(), line_num: 1 };
+            let line =
+                LogLine { data: data.into(), source: "stdout".into(), line_num: 1, at: None };
             assert_eq!(Written::of(&line), Written { bytes: bytes.to_vec(), is_ended }, "{data}");
         }
-        let note = LogLine { data: r"\xff".into(), source: "stint".into(), line_num: 1 };
+        let note = LogLine { data: r"\xff".into(), source: "stint".into(), line_num: 1, at: None };
         assert_eq!(Written::of(&note).bytes, br"\xff");
     }
 }

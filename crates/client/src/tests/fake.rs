@@ -171,6 +171,7 @@ pub(super) fn job(status: &str) -> Answer {
 /// Returns one message with the lines in this range.
 pub(super) fn lines(numbers: std::ops::Range<u64>) -> Lines {
     let line = |line_num| v0::LogLine {
+        at: None,
         data: format!("line {line_num}"),
         line_num,
         source: "stdout".into(),

@@ -12,7 +12,7 @@ use crate::convert::{from_wire, required};
 record! {
     ScheduledTime => ScheduledTime { at: at_ms, day, previous: previous_ms, is_backfill, is_period }
     Origin => JobOrigin { cron, time }
-    RunOptions => RunOptions { time, parameters }
+    RunOptions => RunOptions { time, parameters, submitter }
     NewBackfill => NewBackfill {
         id,
         cron: (action, name),

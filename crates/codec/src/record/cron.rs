@@ -41,6 +41,7 @@ record! {
             records: ticks,
             counts as TickCounts { fired, skipped },
             fired_early,
+            held,
             periods as Periods { all: periods, end: periods_end_ms },
         },
     }
@@ -70,6 +71,7 @@ numbered! {
     SkipReason, "skip reason" {
         Missed = 1,
         Paused = 2,
+        Maintenance = 24,
         TooMany = 3,
         Overlap = 4,
         QueueFull = 5,

@@ -25,7 +25,7 @@ record! {
         origin,
         extra,
     }
-    NewJobExtra => SubmitExtra { delay: delay_ms, trace, submitted_by }
+    NewJobExtra => SubmitExtra { delay: delay_ms, trace, submitted_by, submitter }
     TraceContext => TraceContext { parent, state }
     Job => Job {
         id,
@@ -41,6 +41,7 @@ record! {
         retries_total,
         from_config,
         defaulted: left_out,
+        submitter,
         extra as JobExtra {
             worker,
             delete_requested,

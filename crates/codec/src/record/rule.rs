@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, Alerts, Bucket, ClusterAlerts, DeclaredRule, KeyPart, Limit, Notifier, Occasion,
-    PerKey, Quota, Rate, RetainedRule, Rule, RuleKey, Span, Subject, Team, TeamAccount,
+    ActionLimits, Alerts, Bucket, ClusterAlerts, DeclaredRule, KeyPart, Limit, Notifier, Notify,
+    Occasion, PerKey, Quota, Rate, RetainedRule, Rule, RuleKey, Span, Subject, Team, TeamAccount,
 };
 use stint_proto::log::v1 as pb;
 
@@ -18,7 +18,13 @@ record! {
     Limit => Limit { max_running, rate: (rate_count, rate_per_ms, burst) }
     ActionLimits => Rule { own: limit, per_key, uses, prefetch }
     PerKey => PerKey { key, max_running }
-    Alerts => Rule { notify, late: late_ms, slow: (slow_ms, is_slow_auto) with SLOW, expect_every: expect_every_ms }
+    Notify => Rule { notifiers: notify, after: notify_after }
+    Alerts => Rule {
+        notify as Notify { notifiers: notify, after: notify_after },
+        late: late_ms,
+        slow: (slow_ms, is_slow_auto) with SLOW,
+        expect_every: expect_every_ms,
+    }
     ClusterAlerts => ClusterAlerts { notify, grace: grace_ms, heartbeat, heartbeat_every: heartbeat_every_ms }
     (Occasion, BTreeSet<String>) => Notify (occasion, notifiers)
     Team => Team { workers, users, max_running, max_waiting, quotas, groups }
@@ -59,7 +65,7 @@ impl Convert<pb::Rule> for Rule {
         let body = match self {
             Self::Notifier(_, notifier) => pb::Rule { notifier: Some(notifier.to_wire()), ..empty },
             Self::Pool(_, limit) => pb::Rule { limit: limit.to_wire(), ..empty },
-            Self::Default(_, notify) => pb::Rule { notify: notify.to_wire(), ..empty },
+            Self::Default(_, notify) => notify.to_wire(),
             Self::Limits(_, limits) => limits.to_wire(),
             Self::Alerts(_, alerts) => alerts.to_wire(),
             Self::Exclusive(_) => empty,
@@ -72,7 +78,8 @@ impl Convert<pb::Rule> for Rule {
 
     fn from_wire(mut wire: pb::Rule) -> Decoded<Self> {
         // An unknown occasion is rejected even in a rule that does not use it.
-        let notify = from_wire(std::mem::take(&mut wire.notify))?;
+        let notifiers = from_wire(std::mem::take(&mut wire.notify))?;
+        let notify = Notify { notifiers, after: from_wire(wire.notify_after)? };
         Ok(match from_wire(wire.key.take())? {
             RuleKey::Notifier(name) => Self::Notifier(name, or_default(wire.notifier)?),
             RuleKey::Pool(name) => Self::Pool(name, from_wire(wire.limit)?),

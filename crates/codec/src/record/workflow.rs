@@ -27,6 +27,7 @@ record! {
         end_reason,
         inputs,
         uses_reserve,
+        held_by,
     }
     StepLink => StepLink {
         run,

@@ -39,7 +39,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let ticks =
         BackfillTicks { id, cron: cron.clone(), after, until, ticks: vec![TIME], skipped: 5 };
     let parameters = [("shop".to_owned(), "7".to_owned())].into();
-    let options = Some(Box::new(RunOptions { time: TIME, parameters }));
+    let options = Some(Box::new(RunOptions { time: TIME, parameters, submitter: None }));
     let origin = Some(Box::new(Origin { cron: super::job().extra().cron, time: Some(TIME) }));
     let firing = Firing {
         cron: cron.clone(),

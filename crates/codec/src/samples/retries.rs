@@ -17,7 +17,12 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let (worker, epoch, lease, hash) = (worker_id(), Epoch(3), LeaseId(7), TokenHash([8; 32]));
     let finish = |cause| Command::Finish { worker, epoch, runs: vec![exit(cause)] };
     let new = NewJob::new(JOB, 3, JobSpec::of("receipt"));
-    let extra = NewJobExtra { delay: Some(DELAY), trace: Some(trace()), submitted_by: Some(JOB) };
+    let extra = NewJobExtra {
+        delay: Some(DELAY),
+        trace: Some(trace()),
+        submitted_by: Some(JOB),
+        submitter: None,
+    };
     let policy = Policy { unique_until: UniqueUntil::Started, ..Policy::default() };
     vec![
         ("no_retry", finish(ExitCause::NoRetry)),

@@ -148,6 +148,7 @@ pub(crate) fn parts() -> Parts {
         after: Some(after()),
         is_blocked: true,
         released_at: Some(Timestamp::from_ms(4)),
+        held_by: None,
         started_at: Some(Timestamp::from_ms(5)),
         end_reason: Some(bad_input()),
         inputs: [("rows".to_owned(), root)].into(),

@@ -46,7 +46,9 @@ fn of_event(event: &Event) -> usize {
         | Event::Ended(job) => of_job(job),
         Event::LinesAppended { job, first: _, lines } => of_job(job) + lines.encoded_bytes(),
         Event::Compacted(ids) | Event::Redated { jobs: ids, to: _ } => size_of_val(ids.as_slice()),
-        Event::QueuePaused(action) | Event::QueueResumed(action) => action.len(),
+        Event::QueuePaused(action) | Event::QueueResumed(action) | Event::HoldChanged(action) => {
+            action.len()
+        }
         Event::CalendarChanged(name) | Event::CalendarDeleted(name) => name.len(),
         Event::WorkerChanged(worker) | Event::WorkerRemoved(worker) => of_worker(worker),
         Event::CronChanged(cron) | Event::CronDeleted(cron) => of_cron(cron),
@@ -104,6 +106,7 @@ fn of_job(job: &Job) -> usize {
         retries_total: _,
         from_config,
         defaulted: _,
+        submitter: _,
         extra: _,
     } = job;
     let JobExtra {

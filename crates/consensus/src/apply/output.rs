@@ -7,8 +7,8 @@
 use std::io;
 use std::sync::Arc;
 
-use stint_codec::{encode_batch, encode_lines, is_chunk};
-use stint_core::{Feature, Job, Level, LineBatch};
+use stint_codec::{add_batch_time, encode_batch, encode_lines, is_chunk};
+use stint_core::{Feature, Job, Level, LineBatch, Timestamp};
 use stint_storage::{Append, Batch, Error as StorageError, Layout, Store};
 use tokio::time::sleep;
 
@@ -18,15 +18,19 @@ use crate::limits::DISK_FULL_RETRY_DELAY;
 use crate::limits::output::{OUTPUT_BATCH_LINES_MAX, OUTPUT_QUEUE_PERCENT_MAX, OUTPUT_WRITE_DELAY};
 
 impl Applied {
-    /// Queues a job's lines, which are numbered from `first`.
+    /// Queues a job's lines, which are numbered from `first` and were appended at `at`.
     pub(super) fn queue_output(
         &self,
         job: &Job,
         mut first: u64,
         lines: &LineBatch,
+        at: Timestamp,
     ) -> Result<(), io::Error> {
         let is_new = !self.is_replaying();
-        let mut enqueue = |count: usize, bytes: Vec<u8>| {
+        let mut enqueue = |count: usize, mut bytes: Vec<u8>| {
+            if has_segments(self.store()) {
+                add_batch_time(&mut bytes, at);
+            }
             let line_count = u32::try_from(count).unwrap_or(u32::MAX);
             let batch = Batch { first_line: first, line_count, bytes };
             let append = append_to(self.store(), job.output_day(), job.id.to_bytes(), batch);

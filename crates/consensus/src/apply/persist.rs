@@ -32,6 +32,7 @@ impl Applied {
     pub(crate) fn persist(
         &self,
         events: &[Event],
+        at: Timestamp,
         buffer: &mut HistoryBuffer,
     ) -> Result<Vec<ActionName>, io::Error> {
         let mut deleted = Vec::new();
@@ -48,7 +49,7 @@ impl Applied {
                 Event::Compacted(ids) => self.compact(ids, buffer)?,
                 Event::Redated { jobs, to } => self.redate(jobs, *to, buffer)?,
                 Event::LinesAppended { job, first, lines } => {
-                    self.queue_output(job, *first, lines)?;
+                    self.queue_output(job, *first, lines, at)?;
                 }
                 _ => {}
             }

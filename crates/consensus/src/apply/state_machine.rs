@@ -136,10 +136,13 @@ impl StateMachine {
     ) -> Result<(), io::Error> {
         let must_flush = done.iter().flat_map(|entry| &entry.events).any(changes_history);
         let mut persist_all = |buffer: &mut HistoryBuffer| {
-            done.iter_mut().try_for_each(|PendingResult { entry, events, deleted, .. }| {
-                *deleted = guarded(&self.0, entry, || self.0.persist(events, buffer))??;
-                Ok::<_, io::Error>(())
-            })
+            done.iter_mut().try_for_each(
+                |PendingResult { entry, position, events, deleted, .. }| {
+                    *deleted =
+                        guarded(&self.0, entry, || self.0.persist(events, position.at, buffer))??;
+                    Ok::<_, io::Error>(())
+                },
+            )
         };
         if must_flush {
             in_place(|| persist_all(buffer))?;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use stint_codec::decode_lines;
-use stint_core::{Job, JobId, Line, ListKey, Scan, Status};
+use stint_codec::decode_timed_lines;
+use stint_core::{Job, JobId, Line, ListKey, Scan, Status, Timestamp};
 
 use crate::error::Error;
 use crate::limits::{GAPS_PER_READ_MAX, LINES_BYTES_MAX, LIST_LIVE_MAX};
@@ -140,6 +140,17 @@ impl Replica {
         first: u64,
         lines_max: usize,
     ) -> Result<Vec<(u64, Line)>, Error> {
+        let lines = self.timed_lines(job, first, lines_max).await?;
+        Ok(lines.into_iter().map(|(number, line, _)| (number, line)).collect())
+    }
+
+    /// Like [`Self::lines`], with the log time of each line that has one.
+    pub async fn timed_lines(
+        &self,
+        job: &Job,
+        first: u64,
+        lines_max: usize,
+    ) -> Result<Vec<(u64, Line, Option<Timestamp>)>, Error> {
         let requests = self.requests();
         let (period, id) = (job.output_day(), job.id.to_bytes());
         let mut first = first;
@@ -179,18 +190,18 @@ fn decode_batches(
     batches: Vec<(u64, Vec<u8>)>,
     first: u64,
     lines_max: usize,
-) -> Result<Vec<(u64, Line)>, Error> {
+) -> Result<Vec<(u64, Line, Option<Timestamp>)>, Error> {
     let (mut next, mut text_bytes) = (first, 0);
     let mut found = Vec::new();
     for (number, bytes) in batches {
         if number > next || found.len() >= lines_max || text_bytes >= LINES_BYTES_MAX {
             break;
         }
-        let lines = decode_lines(&bytes).map_err(Error::failed)?;
+        let (lines, at) = decode_timed_lines(&bytes).map_err(Error::failed)?;
         for (number, line) in (number..).zip(lines) {
             if number == next && found.len() < lines_max {
                 text_bytes += line.text.len();
-                found.push((number, line));
+                found.push((number, line, at));
                 next += 1;
             }
         }

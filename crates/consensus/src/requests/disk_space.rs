@@ -74,6 +74,8 @@ impl SpaceClass {
             | Command::ReportFullTeams(_)
             | Command::PauseQueue { .. }
             | Command::ResumeQueue { .. }
+            | Command::StartMaintenance(_)
+            | Command::EndMaintenance { .. }
             | Command::Delete { .. }
             | Command::SetCapacity { .. }
             | Command::Drain { .. }

@@ -62,6 +62,8 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Bulk(_)
         | Command::PauseQueue { .. }
         | Command::ResumeQueue { .. }
+        | Command::StartMaintenance(_)
+        | Command::EndMaintenance { .. }
         | Command::SetCapacity { .. }
         | Command::Drain { .. }
         | Command::Resume { .. }

@@ -11,7 +11,7 @@ use clap::error::ErrorKind;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["dev", "login", "context"]),
     ("Define jobs", &["apply", "export", "import", "action", "action-config", "secret"]),
-    ("Run jobs", &["job", "cron", "queue"]),
+    ("Run jobs", &["job", "cron", "queue", "maintenance"]),
     ("Monitor", &["status", "top", "watch", "check", "notifier"]),
     ("Manage access", &["token", "team", "sso", "audit"]),
     ("Manage the cluster", &["cluster", "worker", "settings", "backup", "debug", "bench"]),

@@ -35,7 +35,7 @@ pub enum Command {
         #[arg(long)]
         wait: bool,
     },
-    /// Print a job's output.
+    /// Print a job's output, or search the output of many jobs.
     ///
     /// With `--output json` each line is one JSON object with `data`, `lineNum` and `source`. For a workflow run, this
     /// prints the output of all its steps, each line with its step's name.
@@ -307,10 +307,20 @@ pub struct Many {
 /// `stint job logs`.
 #[derive(Debug, Args)]
 pub struct Logs {
-    /// Job ID.
-    pub id: String,
+    /// Job ID. With --grep, omit it to search the jobs that match the filters.
+    #[arg(required_unless_present = "grep", conflicts_with_all = ["Filter", "jobs"])]
+    pub id: Option<String>,
+    /// Begin each line with the time at which the cluster received it.
+    #[arg(long)]
+    pub timestamps: bool,
+    /// Print only the lines that match this regular expression. Exits with 1 if there are none.
+    #[arg(long, value_name = "PATTERN", conflicts_with_all = ["offset", "limit"])]
+    pub grep: Option<String>,
+    /// With --grep: the most jobs to search, newest first. 0 means all.
+    #[arg(long, value_name = "COUNT", default_value_t = 1_000)]
+    pub jobs: u64,
     /// Keep streaming output until the job finishes.
-    #[arg(short, long)]
+    #[arg(short, long, requires = "id", conflicts_with = "Filter")]
     pub follow: bool,
     /// Start at this line, counting from 0.
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
@@ -318,4 +328,6 @@ pub struct Logs {
     /// Maximum number of lines. 0 means all.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     pub limit: u64,
+    #[command(flatten)]
+    pub filter: Box<Filter>,
 }

@@ -8,6 +8,8 @@ pub enum Command {
     /// List each action's queue: waiting and running jobs, and who paused it and why.
     List,
     /// Stop starting an action's jobs. Submissions are still accepted, and running jobs continue.
+    ///
+    /// A workflow run that has started also starts its remaining steps. `stint maintenance start` holds those too.
     Pause {
         /// Action name.
         action: String,

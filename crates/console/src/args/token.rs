@@ -21,8 +21,8 @@ pub enum Command {
         /// Limit the token to this team. NAME=ROLE gives it another role there than --role. Repeatable.
         #[arg(long, value_name = "NAME[=ROLE]")]
         team: Vec<String>,
-        /// Let the token only submit jobs of this action, and follow them. Repeatable.
-        #[arg(long, value_name = "NAME", conflicts_with_all = ["role", "team"])]
+        /// Let the token submit and follow jobs of this action, besides what --role and --team allow. Repeatable.
+        #[arg(long, value_name = "NAME")]
         action: Vec<String>,
         /// How long the token is valid, such as 720h [default: no expiry].
         #[arg(long, value_name = "DURATION", value_parser = stint_declare::length)]

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, consequence, ending, notify, remote_workers, time, workflow};
+use crate::change::{
+    alarm, consequence, ending, maintenance, notify, remote_workers, time, workflow,
+};
 use crate::record::{Event, Events, Timestamp, limits};
 use crate::state::{ListKey, State};
 
@@ -10,6 +12,7 @@ use crate::state::{ListKey, State};
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     time::track_jumps(state, at);
     state.now = state.now.max(at);
+    maintenance::end_due(state, events);
     expire_due(state, events);
     time_out_due(state, events);
     remote_workers::forget_absent(state, events);

@@ -1,7 +1,7 @@
 //! Raises alarms for a late start, a slow run or a missing success.
 //!
 //! The deadlines are part of the state, so each alarm is raised once, by the first entry that reaches its
-//! deadline.
+//! deadline. Maintenance moves a deadline when it is reached.
 
 use crate::change::new_job::{alarms_of, due_at, late_from};
 use crate::change::{expected, notify};
@@ -62,19 +62,38 @@ pub(crate) fn raise_due(state: &mut State, events: &mut Events) {
 }
 
 fn raise_of_job(state: &mut State, events: &mut Events, id: JobId, at: Timestamp) {
+    if let Some(until) = state.jobs.get(&id).and_then(|job| silenced_until(state, job)) {
+        state.change(id, |job| job.extra_mut().alarm = Alarm::Set(until));
+        return;
+    }
     let job = state.change(id, |job| job.extra_mut().alarm = Alarm::Raised(at));
     let Some(job) = job else { return };
-    let of_workflow = || job.started_at().filter(|_| job.is_started_workflow());
-    let started_at = job.running_attempt().map(|attempt| attempt.started_at).or_else(of_workflow);
-    let (occasion, detail) = match started_at {
+    let (occasion, detail) = match job.running_since() {
         Some(started_at) => slow(started_at, at),
         None => (Occasion::Late, late(&job, at)),
     };
     notify::notify_job(state, events, &job, occasion, detail);
 }
 
+fn silenced_until(state: &State, job: &Job) -> Option<Timestamp> {
+    let threshold = if job.running_since().is_some() {
+        job.extra().slow
+    } else {
+        state.alert_setting(&state.subject_of(job), |alerts| alerts.late)
+    };
+    state.job_silenced_until(job, threshold.unwrap_or_default())
+}
+
 fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at: Timestamp) {
     let every = state.alerts(&subject).and_then(|alerts| alerts.expect_every).unwrap_or_default();
+    if let Some(until) = subject.action().and_then(|action| state.silenced_until(action, every)) {
+        return state.healths.change(&subject, |health| {
+            let alarms = health.workers.values_mut().chain([&mut health.missing]);
+            alarms
+                .filter(|alarm| alarm.due() == Some(at))
+                .for_each(|alarm| *alarm = Alarm::Set(until));
+        });
+    }
     let has_due_worker = state
         .health(&subject)
         .is_some_and(|health| health.workers.values().any(|alarm| alarm.due() == Some(at)));

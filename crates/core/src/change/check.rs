@@ -51,7 +51,9 @@ pub(crate) fn report(
                 .unwrap_or_default();
             // The output becomes an environment variable, which cannot contain NUL.
             let output = output.replace('\0', "");
-            notify::notify(state, events, &Notification { detail, output, ..what });
+            if health::is_streak_reported(state, &what.subject) {
+                notify::notify(state, events, &Notification { detail, output, ..what });
+            }
         }
     }
     Ok(Reply::Ok)

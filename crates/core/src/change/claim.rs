@@ -159,6 +159,13 @@ fn may_start(state: &mut State, events: &mut Events, id: JobId, worker: WorkerId
     if job.step().is_none() {
         return true;
     }
+    if state.set_held_step_aside(id) {
+        // The worker has a free slot for the jobs behind this one.
+        if events.last() != Some(&Event::LimitFreed) {
+            events.push(Event::LimitFreed);
+        }
+        return false;
+    }
     if workflow::version::fail_if_changed(state, events, id) {
         consequence::follow(state, events);
         return false;

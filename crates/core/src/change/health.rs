@@ -49,7 +49,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         }
     } else if job.counts_as_failure(state.level) {
         let what = fail(state, subject, run, Some(job.first()));
-        if is_reported {
+        if is_reported && is_streak_reported(state, &what.subject) {
             let host = notify::host_of(state, job);
             let detail = cause(state.level, job).store(state.level);
             notify::notify(state, events, &Notification { detail, host, ..what });
@@ -136,14 +136,21 @@ pub(crate) fn fail(
     notification_for(Occasion::Failure, subject, run)
 }
 
+/// Checks whether the subject has failed often enough in a row for its `notify.after`.
+pub(crate) fn is_streak_reported(state: &State, subject: &Subject) -> bool {
+    let failing = state.health(subject).and_then(|health| health.failing);
+    failing.is_some_and(|failing| failing.count >= state.reported_streak_min(subject))
+}
+
 /// Records a success for the subject and, for a schedule, also for its action. Returns the subjects that
-/// recovered.
+/// recovered from a reported problem.
 pub(crate) fn succeed(state: &mut State, subject: &Subject, run: LastRun) -> Vec<Subject> {
     let action = matches!(subject, Subject::Schedule(_)).then(|| subject.whole());
     let has_recovered = |subject: &&Subject| {
         let every = state.alerts(subject).and_then(|alerts| alerts.expect_every);
+        let has_failed = is_streak_reported(state, subject);
         state.healths.change(subject, |health| {
-            let was_failing = health.is_failing();
+            let was_failing = has_failed || health.missing.raised().is_some();
             (health.last, health.last_success, health.failing) = (Some(run), Some(run.at), None);
             // It stays missing for as long as one of its workers is.
             if !health.workers.values().any(|alarm| alarm.raised().is_some()) {
@@ -167,20 +174,32 @@ pub(crate) fn notify_success(
 ) {
     let mut others = state.notifiers_of(&subject, Occasion::Success);
     let is_change = recovered.contains(&subject);
+    let shared = shared_recovery_notifiers(state, &recovered);
     for subject in recovered {
         let names = state.notifiers_of(&subject, Occasion::Recovery);
         others.retain(|name| !names.contains(name));
-        notify::notify_via(
-            state,
-            events,
-            &names,
-            &notification_for(Occasion::Recovery, subject, run),
-        );
+        let what = notification_for(Occasion::Recovery, subject, run);
+        notify::notify_via(state, events, &(&names - &shared), &what);
+        if matches!(what.subject, Subject::Schedule(_)) {
+            let of_both = Notification { includes_action: true, ..what };
+            notify::notify_via(state, events, &shared, &of_both);
+        }
     }
     if !others.is_empty() {
         let host = job.map(|job| notify::host_of(state, job)).unwrap_or_default();
         let what = Notification { host, ..notification_for(Occasion::Success, subject, run) };
         notify::send_or_fold(state, events, &others, &what, is_change);
+    }
+}
+
+/// Returns the notifiers that get one message for a schedule and its action, because both have recovered.
+fn shared_recovery_notifiers(state: &State, recovered: &[Subject]) -> BTreeSet<String> {
+    match recovered {
+        [schedule, action] if state.level.supports(Feature::FailureStreaks) => {
+            &state.notifiers_of(schedule, Occasion::Recovery)
+                & &state.notifiers_of(action, Occasion::Recovery)
+        }
+        _ => BTreeSet::new(),
     }
 }
 

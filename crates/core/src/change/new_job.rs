@@ -32,6 +32,7 @@ pub(crate) fn waiting_job(
         retries_total: retries,
         from_config: given.parameters.into_iter().collect(),
         defaulted: given.defaulted,
+        submitter: None,
         extra: JobExtra::default().into(),
     }
 }

@@ -78,7 +78,8 @@ pub(crate) fn notify_via(
 ) {
     let failing = || state.health(&what.subject).and_then(|health| health.failing);
     let is_change = matches!(what.occasion, Occasion::Missing | Occasion::Recovery)
-        || what.occasion == Occasion::Failure && failing().is_some_and(|all| all.count == 1);
+        || what.occasion == Occasion::Failure
+            && failing().is_some_and(|all| all.count == state.reported_streak_min(&what.subject));
     send_or_fold(state, events, names, what, is_change);
 }
 
@@ -95,8 +96,9 @@ pub(crate) fn send_or_fold(
     for name in names {
         let Notifier { storm_max, storm_within, .. } = *named(state, name);
         let mut last = Notification { notifier: name.clone(), ..what.clone() };
-        let Storm { until, mut sent, last: Notification { folded, .. }, .. } =
+        let Storm { until, mut sent, last: Notification { folded, includes_action, .. }, .. } =
             take_or_begin(state, storm_within, &last, is_of_changes);
+        last.includes_action |= folded > 0 && includes_action;
         if folded == 0
             && sent < storm_max.get()
             && has_free_space(state, named(state, name))
@@ -225,7 +227,9 @@ fn has_free_space(state: &State, notifier: &Notifier) -> bool {
 
 fn send(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Notification) {
     let is_failing = state.health(&what.subject).is_some_and(|health| health.is_failing());
-    let spec = spec_of(notifier, &Notification { is_failing, ..what.clone() });
+    let includes_action = what.includes_action
+        && state.health(&what.subject.whole()).is_none_or(|health| !health.is_failing());
+    let spec = spec_of(notifier, &Notification { is_failing, includes_action, ..what.clone() });
     let of = what.job.unwrap_or(JobId::from_bytes([0; 16]));
     let id = new_job::free_id(state, of, state.now, format!("notification {}", state.last_job));
     state.count_message(&what.subject);

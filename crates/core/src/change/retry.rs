@@ -39,6 +39,7 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
     let (policy, given) = (failed.policy.clone(), offer::AppliedDefaults::default());
     let mut job = new_job::waiting_job(state, id, spec, policy, failed.retries_total, given);
     job.retry_from = failed.id;
+    job.submitter.clone_from(&failed.submitter);
     job.scheduled_at = state.now.plus(backoff_of(failed));
     job.retries_left = failed.retries_left - 1;
     job.extra = JobExtra {

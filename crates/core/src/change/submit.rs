@@ -60,6 +60,7 @@ pub(crate) fn insert_job(
     adopted: &[Adopted],
 ) -> Arc<Job> {
     state.index.share(&mut new);
+    state.submitters.share(&mut new);
     state.record_period(&new);
     if let Some(job) = retried {
         events.push(Event::Retried { job, by: new.id });
@@ -89,6 +90,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
         None => offer::complete(state, &mut new.spec, new.retries),
         Some(_) => (new.retries.unwrap_or(0), offer::AppliedDefaults::default()),
     };
+    let submitter = new.extra.as_mut().and_then(|extra| extra.submitter.take());
     let trace = new.extra.take().and_then(|extra| extra.trace);
     let trace = trace.or_else(|| state.jobs.get(&new.parent?.job)?.extra().trace.clone());
     let Origin { cron, time } = new.origin.as_deref().copied().unwrap_or_default();
@@ -101,6 +103,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
     offer::check_process_parameters(state, &new.spec.action, new.spec.parameters.as_ref())?;
     let mut job = waiting_job(state, new.id, new.spec, new.policy, retries, given);
     job.retry_from = new.retry_from.unwrap_or(new.id);
+    job.submitter = submitter;
     job.scheduled_at = new.scheduled_at.unwrap_or(state.now);
     job.extra = JobExtra {
         retry_chain: new.retry_chain,
@@ -162,6 +165,9 @@ fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     }
     run_within_limits(&new.spec, new.retries.unwrap_or(0))?;
     policy_within_limits(state, new)?;
+    if let Some(user) = new.extra.as_ref().and_then(|extra| extra.submitter.as_ref()) {
+        at_most("length of the user name", user.len(), limits::NAME_BYTES_MAX)?;
+    }
     if let Some(trace) = new.extra.as_ref().and_then(|extra| extra.trace.as_ref()) {
         at_most("length of the traceparent", trace.parent.len(), limits::TRACE_PARENT_BYTES_MAX)?;
         at_most("length of the tracestate", trace.state.len(), limits::TRACE_STATE_BYTES_MAX)?;

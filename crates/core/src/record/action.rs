@@ -11,6 +11,9 @@ use crate::record::{
 /// The actions that every replica has without configuration.
 pub const BUILT_IN_ACTIONS: [&str; 5] = ["sleep", "false", "noop", "webhook", COMPACTION_ACTION];
 
+/// The name of the action that `[cluster.backup]` declares.
+pub const BACKUP_ACTION: &str = "cluster.backup";
+
 /// The properties of an action, as reported by a worker that offers it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ActionOffer {

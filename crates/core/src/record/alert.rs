@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 
-use derive_more::Display;
+use derive_more::{Deref, Display};
 
 use crate::record::{ActionName, CronKey, Parameters, Slow, Span};
 
@@ -51,8 +51,27 @@ named_enum! {
     }
 }
 
-/// Notifier names by occasion. An empty set disables notifications, and an absent occasion inherits them.
-pub type Notify = BTreeMap<Occasion, BTreeSet<String>>;
+/// A `notify` table. It dereferences to its notifiers.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Deref)]
+pub struct Notify {
+    /// Notifier names by occasion. An empty set disables notifications, and an absent occasion inherits them.
+    #[deref]
+    pub notifiers: BTreeMap<Occasion, BTreeSet<String>>,
+    /// The number of failures in a row from which they are reported. `None` inherits it.
+    pub after: Option<NonZeroU32>,
+}
+
+impl FromIterator<(Occasion, BTreeSet<String>)> for Notify {
+    fn from_iter<I: IntoIterator<Item = (Occasion, BTreeSet<String>)>>(notifiers: I) -> Self {
+        Self { notifiers: notifiers.into_iter().collect(), after: None }
+    }
+}
+
+impl<const N: usize> From<[(Occasion, BTreeSet<String>); N]> for Notify {
+    fn from(notifiers: [(Occasion, BTreeSet<String>); N]) -> Self {
+        notifiers.into_iter().collect()
+    }
+}
 
 /// The alert settings of a subject. A schedule inherits unset values from its action.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

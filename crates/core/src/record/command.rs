@@ -6,10 +6,11 @@ use std::sync::Arc;
 use crate::record::{
     ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, Compaction, CronKey,
     Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing, Incarnation, JobId,
-    JobResult, JobSpec, LeaseId, Level, LineBatch, MembersChange, NewCron, NewJobExtra, NewLines,
-    NewToken, Origin, Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report,
-    RetryChain, RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName,
-    TimeReset, Timestamp, TokenHash, TokenId, Usage, WorkerId,
+    JobResult, JobSpec, LeaseId, Level, LineBatch, MaintenanceId, MembersChange, NewCron,
+    NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parent, Policy, Previous, Profile,
+    Progress, RemoteWorkersChange, Report, RetryChain, RunOptions, Saturation, SecretsChange,
+    SettingsChange, Span, Start, TeamName, TimeReset, Timestamp, TokenHash, TokenId, Usage,
+    WorkerId,
 };
 
 mod level;
@@ -45,6 +46,10 @@ pub enum Command {
     },
     /// Allows claims for an action again.
     ResumeQueue { action: ActionName },
+    /// Holds the jobs and ticks of some actions for a time.
+    StartMaintenance(Box<NewMaintenance>),
+    /// Ends maintenance early. Ignored if it is not in progress.
+    EndMaintenance { id: MaintenanceId },
     /// Deletes a job and its output. A running job is canceled first.
     Delete {
         /// The job, which may already have finished.

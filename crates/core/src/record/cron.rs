@@ -178,9 +178,25 @@ impl Cron {
         self.pause.is_some_and(|pause| pause.until.is_none())
     }
 
-    /// Returns the next tick plus jitter, or `None` if the cron is paused or its schedule has ended.
+    /// Checks whether maintenance holds its ticks, which is independent of a pause.
+    pub fn is_held(&self) -> bool {
+        self.history.held.is_some_and(|held| held.until.is_none())
+    }
+
+    /// Starts or ends the hold of its ticks. A new hold continues the last one if that has left undecided ticks.
+    pub(crate) fn set_held(&mut self, is_held: bool, now: Timestamp) {
+        let due = self.next_run.map(|tick| self.with_jitter(tick));
+        let continued = self.history.held.filter(|held| held.until.is_none() || due <= held.until);
+        let from = continued.map_or(now, |held| held.from);
+        self.history.held = Some(Pause { from, until: (!is_held).then_some(now) });
+    }
+
+    /// Returns the next tick plus jitter, or `None` if the cron is paused or held, or its schedule has ended.
     pub fn due(&self) -> Option<Timestamp> {
-        self.next_run.filter(|_| !self.is_paused()).map(|tick| self.with_jitter(tick))
+        if self.is_paused() || self.is_held() {
+            return None;
+        }
+        self.next_run.map(|tick| self.with_jitter(tick))
     }
 
     /// Returns the time at which a tick is due, including jitter. See [`CronPolicy::with_jitter`].
@@ -189,10 +205,10 @@ impl Cron {
     }
 
     /// Checks whether a tick processed at `now` counts as missed: its window has passed, or it was due before
-    /// the cron was last resumed.
+    /// the cron was last resumed or released from maintenance.
     pub fn is_missed(&self, tick: Timestamp, now: Timestamp) -> bool {
         let due = self.with_jitter(tick);
-        let resumed = self.pause.and_then(|pause| pause.until);
+        let resumed = self.pause.iter().chain(&self.history.held).filter_map(|it| it.until).max();
         now > due.plus(self.policy.window()) || resumed.is_some_and(|resumed| due <= resumed)
     }
 
@@ -202,7 +218,18 @@ impl Cron {
             let due = self.with_jitter(tick);
             from <= due && until.is_none_or(|until| due <= until)
         });
-        if was_paused { SkipReason::Paused } else { SkipReason::Missed }
+        // This includes a tick that could still have fired when the hold began.
+        let was_held = self.history.held.is_some_and(|Pause { from, until }| {
+            let due = self.with_jitter(tick);
+            from <= due.plus(self.policy.window()) && Some(due) <= until
+        });
+        if was_paused {
+            SkipReason::Paused
+        } else if was_held {
+            SkipReason::Maintenance
+        } else {
+            SkipReason::Missed
+        }
     }
 
     /// Checks whether an identical command created this cron.

@@ -56,6 +56,8 @@ pub enum Event {
     QueuePaused(ActionName),
     /// The action's queue was resumed.
     QueueResumed(ActionName),
+    /// Maintenance began or ceased to hold the action, or another maintenance took over.
+    HoldChanged(ActionName),
     /// The job has more output.
     LinesAppended {
         /// The job, with its new line count.
@@ -162,6 +164,7 @@ impl Event {
             Self::Retried { .. } => ("job_retried", Topic::Internal),
             Self::QueuePaused(action) => ("queue_paused", Topic::Queue(action)),
             Self::QueueResumed(action) => ("queue_resumed", Topic::Queue(action)),
+            Self::HoldChanged(action) => ("queue_hold_changed", Topic::Queue(action)),
             Self::LinesAppended { job, .. } => ("job_output", Topic::Output(job)),
             Self::WorkerRemoved(worker) => ("worker_removed", Topic::Worker(worker)),
             Self::WorkerChanged(worker) => match worker.status {

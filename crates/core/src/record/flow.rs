@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    AttemptEnd, Job, JobId, JobResult, Names, Resume, Span, Status, Step, Timestamp, When,
-    Workflow, limits,
+    AttemptEnd, Job, JobId, JobResult, MaintenanceId, Names, Resume, Span, Status, Step, Timestamp,
+    When, Workflow, limits,
 };
 
 mod context;
@@ -43,6 +43,8 @@ pub struct Flow {
     pub inputs: BTreeMap<String, JobId>,
     /// Whether it is a step that started, or creates items, although the memory for workflows was in use.
     pub uses_reserve: bool,
+    /// The maintenance of its workflow for which a claim last set this step aside. It may have ended.
+    pub held_by: Option<MaintenanceId>,
 }
 
 /// The kind of work that a job represents.

@@ -62,6 +62,8 @@ pub struct Job {
     pub from_config: Names,
     /// The other fields that came from the action's defaults.
     pub defaulted: DefaultedFields,
+    /// The user who submitted it, if a client did. Automatic retries and steps inherit it.
+    pub submitter: Option<Arc<String>>,
     /// The rarely used fields. Access them with [`Job::extra()`] and [`Job::extra_mut`].
     pub extra: LazyExtra,
 }

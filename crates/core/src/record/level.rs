@@ -122,6 +122,11 @@ pub enum Feature {
     RecordsByTime,
     /// `late` and `failure` for jobs that wait again after an attempt, and `late` for ticks that wait.
     WaitAlarms,
+    Maintenance,
+    /// `notify.after`, and one recovery message for a schedule and its action.
+    FailureStreaks,
+    /// The user who submitted a job.
+    Submitters,
     /// Workflow runs that continue while their team is full, because they hold a limit of the cluster.
     LimitHolders,
 }
@@ -187,6 +192,9 @@ impl Feature {
             | Self::ContainerResources
             | Self::FencingReports
             | Self::WorkspaceDrains
+            | Self::Maintenance
+            | Self::FailureStreaks
+            | Self::Submitters
             | Self::RecordsByTime
             | Self::WaitAlarms
             | Self::LimitHolders => Level::EIGHTH,

@@ -1,6 +1,7 @@
 //! The size limits of the state, each with its reason.
 
 mod details;
+mod maintenance;
 mod secrets;
 mod submissions;
 mod teams;
@@ -8,6 +9,7 @@ mod time;
 mod workflows;
 
 pub use details::*;
+pub use maintenance::*;
 pub use secrets::*;
 pub use submissions::*;
 pub use teams::*;
@@ -46,12 +48,6 @@ pub const UNIQUE_KEY_BYTES_MAX: usize = 128;
 /// The most expired jobs that one entry cancels. The next entry continues, and a claim cancels any others
 /// that it meets instead of running them.
 pub const EXPIRIES_PER_ENTRY_MAX: usize = 1_024;
-
-/// The most queues that can be paused at once.
-pub const PAUSED_QUEUES_MAX: usize = 1_024;
-
-/// The longest reason for a pause, enough for a sentence or two.
-pub const PAUSE_REASON_BYTES_MAX: usize = 256;
 
 /// The most jobs that one entry cancels, deletes or retries, so that it does not delay other commands.
 pub const BULK_MAX: usize = 256;

@@ -29,6 +29,8 @@ pub struct Notification {
     pub is_failing: bool,
     /// The host of a job that is tied to one, or the hosts on which a success is missing; otherwise empty.
     pub host: Detail,
+    /// For the recovery of a schedule, whether it also stands for the recovery of its action.
+    pub includes_action: bool,
 }
 
 /// The notifications for one notifier, action and occasion within one time window.
@@ -77,6 +79,7 @@ impl Notification {
             folded: 0,
             is_failing: false,
             host: Detail::default(),
+            includes_action: false,
         }
     }
 
@@ -111,6 +114,7 @@ impl Notification {
             None
         };
         let all = Self::PARAMETERS.into_iter().zip(values).chain(host).chain(condition);
+        let all = all.chain(self.includes_action.then_some(("includes_action", "true")));
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
@@ -140,6 +144,7 @@ impl Notification {
             folded: parameters.get("folded")?.parse().ok()?,
             is_failing: parameters.get("failing")?.parse().ok()?,
             host: Detail::from_stored(text("job_host").unwrap_or_default()),
+            includes_action: parameters.contains_key("includes_action"),
         })
     }
 }

@@ -1,6 +1,8 @@
 //! The length and pause state of an action's queue.
 
-use crate::record::{ActionName, Timestamp};
+use std::sync::Arc;
+
+use crate::record::{ActionName, Maintenance, Timestamp};
 
 /// The pause of an action's queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +21,8 @@ pub struct QueueStatus {
     pub action: ActionName,
     /// Set if the queue is paused.
     pub pause: Option<Pause>,
+    /// The maintenance that holds all or some of its jobs.
+    pub maintenance: Option<Arc<Maintenance>>,
     /// The number of jobs that are due and unclaimed.
     pub due: usize,
     /// The number of jobs that are scheduled for later.

@@ -89,6 +89,11 @@ impl Rule {
         }
     }
 
+    /// Checks whether the rule sets [`Notify::after`].
+    pub fn has_notify_after(&self) -> bool {
+        matches!(self, Self::Default(_, notify) | Self::Alerts(_, Alerts { notify, .. }) if notify.after.is_some())
+    }
+
     /// Returns all names in the rule, for size checks.
     pub(crate) fn names(&self) -> Vec<&str> {
         let (own, others): (Vec<&str>, Vec<&String>) = match self {

@@ -1,6 +1,7 @@
 //! The scheduled time of a job: the moment that it runs for, whenever it really starts.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use crate::record::{CronLink, Day, Feature, Job, JobSpec, Level, Parameters, Timestamp};
 
@@ -37,6 +38,8 @@ pub struct RunOptions {
     pub time: ScheduledTime,
     /// Added to the cron's parameters, in place of those with the same names.
     pub parameters: Parameters,
+    /// See [`Job::submitter`].
+    pub submitter: Option<Arc<String>>,
 }
 
 impl ScheduledTime {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::record::{JobId, NewJob, Span, Timestamp};
+use crate::record::{Bulk, Command, JobId, NewJob, Span, Timestamp};
 
 /// The rarely used fields of a [`NewJob`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -13,6 +13,8 @@ pub struct NewJobExtra {
     /// Set for a follow-up, which does not become a child: [`NewJob::parent`] then only fences the submission. It is
     /// the first job of the submitter's retry chain, so that a retry can repeat the submission.
     pub submitted_by: Option<JobId>,
+    /// See [`crate::Job::submitter`].
+    pub submitter: Option<Arc<String>>,
 }
 
 /// The W3C trace context that a job's process continues.
@@ -38,5 +40,24 @@ impl NewJob {
     /// Returns the job that will wait for this one as its child.
     pub(crate) fn parent_id(&self) -> Option<JobId> {
         self.parent.filter(|_| self.submitted_by().is_none()).map(|parent| parent.job)
+    }
+}
+
+impl Command {
+    /// Names the user who submits the command's jobs, if it has any.
+    pub fn set_submitter(&mut self, user: &str) {
+        let user = Some(Arc::new(user.to_owned()));
+        let set = |job: &mut NewJob| job.extra.get_or_insert_default().submitter.clone_from(&user);
+        if let Self::Submit(job) = self {
+            set(job);
+        } else if let Self::SubmitAll(jobs) = self {
+            jobs.iter_mut().for_each(set);
+        } else if let Self::RunCron { options: Some(options), .. } = self {
+            options.submitter = user;
+        } else if let Self::Bulk(bulk) = self
+            && let Bulk::Retry(jobs) = &mut **bulk
+        {
+            jobs.iter_mut().for_each(set);
+        }
     }
 }

@@ -116,6 +116,11 @@ impl Flows {
         }
     }
 
+    /// Returns the approvals and the `wait_for` steps that are waiting.
+    pub(super) fn waiting_steps(&self) -> impl Iterator<Item = JobId> {
+        self.approvals.iter().chain(self.waits.iter().map(|(_, id)| id)).copied()
+    }
+
     /// Returns the unfinished runs that resume this one.
     pub(crate) fn resumptions(&self, id: JobId) -> impl Iterator<Item = JobId> {
         paired_with(&self.resumed, id)
@@ -167,6 +172,20 @@ impl State {
             record
         };
         run.workflow_run().into_iter().flat_map(|run| &run.steps).map(with_progress).collect()
+    }
+
+    /// Returns the names of the steps that the started runs of a workflow have yet to start.
+    pub fn steps_to_start(&self, workflow: &str) -> BTreeSet<&str> {
+        let started = self.flows.running.iter().filter_map(|id| self.jobs.get(id));
+        let runs =
+            started.filter(|job| job.spec.action == workflow).filter_map(|job| job.workflow_run());
+        let starts_more = |job: &Arc<Job>| job.is_unstarted() || !job.has_process();
+        let steps =
+            runs.take(limits::BULK_MAX).flat_map(WorkflowRun::records).filter(|(step, record)| {
+                !self.is_paused_or_held(&step.action)
+                    && self.jobs.get(&record.job).is_some_and(starts_more)
+            });
+        steps.map(|(step, _)| step.name.as_str()).collect()
     }
 
     /// Returns the steps that wait for a person.

@@ -55,6 +55,8 @@ pub enum Violation {
     Statuses,
     #[error("too many paused queues ({paused}), or the expiry index has stale entries")]
     Paused { paused: usize },
+    #[error("the held schedules do not match the maintenance in progress")]
+    Maintenance,
     #[error("job {0} is missing from a list index")]
     Listed(JobId),
     #[error("job {0} has inconsistent counters or timestamps")]
@@ -151,6 +153,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
     }
     check_configuration(state)?;
     check_declared(state)?;
+    if state.crons().any(|cron| state.has_outdated_hold(cron)) {
+        return Err(Violation::Maintenance);
+    }
     if !state.backfills_are_valid() {
         return Err(Violation::Backfills);
     }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
-    DeclaredRule, Generation, Health, Invitation, Job, JobId, LeaseId, Level, QueuePause,
-    RemovedWorker, SecretKey, Settings, StoredSecret, Storm, TeamAccount, TimeJump, Timestamp,
-    Token, Worker, WorkerId, WorkerInvitation,
+    DeclaredRule, Generation, Health, Invitation, Job, JobId, LeaseId, Level, Maintenance,
+    QueuePause, RemovedWorker, SecretKey, Settings, StoredSecret, Storm, TeamAccount, TimeJump,
+    Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
+use crate::state::maintenance::Maintenances;
 use crate::state::{
     Declared, ListKey, Load, Members, Preferences, Recent, RemoteWorkers, Retained, RetainedRule,
     Roster, Secrets, State,
@@ -35,6 +36,7 @@ pub struct Parts {
     pub workers: Vec<Arc<Worker>>,
     /// The paused queues, by action.
     pub paused: Vec<(ActionName, QueuePause)>,
+    pub maintenances: Vec<Arc<Maintenance>>,
     /// The most recently finished jobs, oldest first, each with the sequence number of the command that ended
     /// it.
     pub recently_ended: Vec<(u64, JobId)>,
@@ -104,6 +106,7 @@ impl State {
                 .iter()
                 .map(|(action, pause)| (action.clone(), pause.clone()))
                 .collect(),
+            maintenances: self.maintenances.values().map(Arc::clone).collect(),
             recently_ended: self.recent.iter().collect(),
             recently_ended_floor: self.recent.floor(),
             crons: self.crons.values().map(Arc::clone).collect(),
@@ -166,6 +169,7 @@ impl State {
             secrets: Secrets::from_parts(parts.secrets, parts.secret_key, parts.secrets_revision),
             members: Members::from_parts(parts.invitations, parts.removed),
             paused: parts.paused.into_iter().collect(),
+            maintenances: Maintenances::new(parts.maintenances),
             level: parts.level,
             ..Self::default()
         };

@@ -271,6 +271,7 @@ impl State {
         QueueStatus {
             action: action.into(),
             pause: self.paused.get(action).cloned(),
+            maintenance: self.maintenance_of_queue(action).cloned(),
             due,
             // This also counts blocked jobs, and jobs that briefly wait for a returned worker to confirm.
             scheduled: live.saturating_sub(due + running),

@@ -48,6 +48,7 @@ impl State {
             self.storms.put(storm);
         }
         by.events(self.paused.values_mut().map(|pause| &mut pause.at));
+        self.maintenances.rewind(by);
         self.rewind_credentials(by);
     }
 
@@ -122,9 +123,7 @@ impl State {
 
 /// Returns the time from which a job's alarm counts: its start for `slow`, and its due time for `late`.
 fn alarm_start(job: &Job) -> Timestamp {
-    let of_workflow = || job.started_at().filter(|_| job.is_started_workflow());
-    let started_at = job.running_attempt().map(|attempt| attempt.started_at).or_else(of_workflow);
-    started_at.or_else(|| job.lost_at()).unwrap_or_else(|| job.first_due_at())
+    job.running_since().or_else(|| job.lost_at()).unwrap_or_else(|| job.first_due_at())
 }
 
 fn rewind_health(by: Rewind, health: &mut Health, every: Span) {

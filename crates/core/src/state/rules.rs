@@ -117,12 +117,23 @@ impl State {
         names.cloned().unwrap_or_default()
     }
 
+    /// Returns the number of failures in a row from which those of a subject are reported.
+    pub(crate) fn reported_streak_min(&self, subject: &Subject) -> u64 {
+        if self.has_no_rules() || matches!(subject, Subject::Condition(_)) {
+            return 1;
+        }
+        self.notify_tables(subject).find_map(|table| table.after).map_or(1, |it| it.get().into())
+    }
+
     /// Returns the alerts that apply to the jobs of a subject, with those that it inherits. `expect_every` is
     /// left out, because it is about the subject and not about a job.
     pub(crate) fn alerts_in_effect(&self, subject: &Subject) -> Alerts {
-        let mut notify = Notify::new();
-        for (occasion, names) in self.notify_tables(subject).flatten() {
-            notify.entry(*occasion).or_insert_with(|| names.clone());
+        let mut notify = Notify::default();
+        for table in self.notify_tables(subject) {
+            for (occasion, names) in &table.notifiers {
+                notify.notifiers.entry(*occasion).or_insert_with(|| names.clone());
+            }
+            notify.after = notify.after.or(table.after);
         }
         let late = self.alert_setting(subject, |alerts| alerts.late);
         let slow = self.alert_setting(subject, |alerts| alerts.slow);

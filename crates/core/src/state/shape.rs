@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::record::{CapacityMap, Feature, Job, Placement, Selector, Worker, WorkerId};
+use crate::record::{
+    CapacityMap, Feature, Job, MaintenanceId, Placement, Selector, Worker, WorkerId,
+};
 
 /// A job's capacity needs and placement. A worker that cannot take one job of an action and shape can take
 /// none of them.
@@ -15,6 +17,8 @@ pub(crate) struct Shape {
     /// The placement without its pinned worker.
     pub(crate) placement: Option<Arc<Placement>>,
     pub(crate) runner: Runner,
+    /// See [`crate::Flow::held_by`].
+    pub(crate) held_by: Option<MaintenanceId>,
 }
 
 /// The party that can start a job.
@@ -32,7 +36,11 @@ pub(crate) enum Runner {
 
 impl Shape {
     pub(crate) fn of(job: &Job) -> Self {
-        Self { worker: job.policy.pinned_to(), ..Self::unpinned(job) }
+        Self {
+            worker: job.policy.pinned_to(),
+            held_by: job.extra().flow.as_ref().and_then(|flow| flow.held_by),
+            ..Self::unpinned(job)
+        }
     }
 
     /// Returns the shape without its pinned worker, as counted against
@@ -48,7 +56,7 @@ impl Shape {
             Some(flow) if !flow.inputs.is_empty() => Runner::WorkerWithInputs,
             Some(_) | None => Runner::AnyWorker,
         };
-        Self { worker: None, need: job.need(), placement, runner }
+        Self { worker: None, need: job.need(), placement, runner, held_by: None }
     }
 
     /// Checks whether the claim of such a job chooses the worker for a workspace.

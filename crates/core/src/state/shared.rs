@@ -13,11 +13,13 @@ pub struct Shared {
     timeouts: BTreeSet<Timeout>,
     placements: BTreeSet<Arc<Placement>>,
     workflows: BTreeSet<Arc<Workflow>>,
+    submitters: Submitters,
 }
 
 impl Shared {
     /// Replaces the job's values with shared copies where earlier jobs had equal ones.
     pub fn share(&mut self, job: &mut Job) {
+        self.submitters.share(job);
         let Job { spec, policy, .. } = job;
         share(&mut self.placements, &mut policy.placement);
         share(&mut self.capacity_maps, &mut spec.capacity_map);
@@ -28,6 +30,23 @@ impl Shared {
         {
             share_value(&mut self.workflows, &mut run.workflow);
         }
+    }
+}
+
+/// An interner for [`Job::submitter`], so that a long queue holds each name once.
+#[derive(Debug, Clone, Eq, Default)]
+pub(crate) struct Submitters(BTreeSet<Arc<String>>);
+
+/// The names only save memory, and a restored state starts without them.
+impl PartialEq for Submitters {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Submitters {
+    pub(crate) fn share(&mut self, job: &mut Job) {
+        share(&mut self.0, &mut job.submitter);
     }
 }
 

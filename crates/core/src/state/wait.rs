@@ -1,11 +1,12 @@
 //! Explains why a queued job has not been claimed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use crate::record::{
-    ActionName, Bottleneck, CapacityMap, DayWait, DeclaredAction, Job, JobId, RuleKey, Selector,
-    TeamWait, Timestamp, Worker, WorkerId, limits,
+    ActionName, Bottleneck, CapacityMap, DayWait, DeclaredAction, Job, JobId, Maintenance, RuleKey,
+    Selector, TeamWait, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
 use crate::state::{ListKey, Runner, Shape, State};
@@ -28,6 +29,8 @@ pub enum WaitReason {
     NotDue(Timestamp),
     /// Its action's queue is paused.
     Paused(ActionName),
+    /// Maintenance holds its action, or a workflow of which it is a step.
+    Maintenance(Arc<Maintenance>),
     /// No live worker offers its action.
     NoWorkerOffers(ActionName),
     /// A worker has the labels for the job but refuses its action, and no other can run it.
@@ -112,6 +115,7 @@ impl fmt::Display for WaitReason {
             ),
             Self::NotDue(_) => f.write_str("it is scheduled for later"),
             Self::Paused(action) => write!(f, "the queue of the action \"{action}\" is paused"),
+            Self::Maintenance(maintenance) => write!(f, "it is held for {maintenance}"),
             Self::NoWorkerOffers(action) => {
                 write!(f, "no live worker offers the action \"{action}\"")
             }
@@ -192,6 +196,9 @@ impl<'a> Waits<'a> {
         if state.later.contains(&ListKey::due(job)) {
             return Some(WaitReason::NotDue(job.claimable_at()));
         }
+        if let Some(maintenance) = state.maintenance_of_job(job) {
+            return Some(WaitReason::Maintenance(Arc::clone(maintenance)));
+        }
         if state.paused.contains_key(&job.spec.action) {
             return Some(WaitReason::Paused(job.spec.action.clone()));
         }
@@ -217,62 +224,10 @@ impl<'a> Waits<'a> {
     }
 }
 
-/// The due jobs of one action that no live worker could run, even when idle.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stuck {
-    pub action: ActionName,
-    /// How many there are.
-    pub count: usize,
-    /// The wait reason of the first such shape.
-    pub reason: WaitReason,
-}
-
 impl State {
     /// Returns the reason why a job is waiting, or `None` if it is not.
     pub fn why_waiting(&self, job: &Job) -> Option<WaitReason> {
         Waits::new(self).why(job)
-    }
-
-    /// Returns the jobs that no worker can run, grouped by action. Examines at most `shapes_max` shapes, so
-    /// the cost does not depend on the queue length.
-    pub fn stuck(&self, shapes_max: usize) -> Vec<Stuck> {
-        self.stuck_among(self.queue.shapes(), shapes_max)
-    }
-
-    /// Like [`Self::stuck`], but visits only these actions.
-    pub fn stuck_of(&self, actions: &BTreeSet<ActionName>, shapes_max: usize) -> Vec<Stuck> {
-        self.stuck_among(actions.iter().flat_map(|action| self.queue.shapes_of(action)), shapes_max)
-    }
-
-    fn stuck_among<'a>(
-        &self,
-        shapes: impl Iterator<Item = (&'a str, &'a Shape, usize)>,
-        shapes_max: usize,
-    ) -> Vec<Stuck> {
-        let mut all: Vec<Stuck> = Vec::new();
-        let shapes = shapes.filter(|(action, ..)| !self.paused.contains_key(*action));
-        for (action, shape, count) in shapes.take(shapes_max) {
-            let first = self.queue.jobs_of(action, shape).next().and_then(|id| self.jobs.get(&id));
-            let (reason, count) = self
-                .too_new_in(action, shape)
-                .or_else(|| Some((self.why_no_workspace(first?)?, count)))
-                .unwrap_or_else(|| (self.why_due(action, shape), count));
-            if !matches!(
-                reason,
-                WaitReason::NoWorkerOffers(_)
-                    | WaitReason::Refused { .. }
-                    | WaitReason::NoWorkerHas(_)
-                    | WaitReason::Label { .. }
-                    | WaitReason::Worker { .. }
-            ) {
-                continue;
-            }
-            match all.last_mut().filter(|last| last.action == action) {
-                Some(last) => last.count += count,
-                None => all.push(Stuck { action: action.into(), count, reason }),
-            }
-        }
-        all
     }
 
     /// Returns the cluster-wide limit that blocks a job, if any.
@@ -391,7 +346,7 @@ impl State {
     }
 
     /// Returns the wait reason for a due job with this action and shape.
-    fn why_due(&self, action: &str, shape: &Shape) -> WaitReason {
+    pub(super) fn why_due(&self, action: &str, shape: &Shape) -> WaitReason {
         if shape.runner == Runner::Cluster {
             return WaitReason::Soon;
         }

@@ -17,6 +17,7 @@ mod exempt;
 mod family;
 mod fleet;
 mod limits;
+mod maintenance;
 mod measurements;
 mod names;
 mod notifications;

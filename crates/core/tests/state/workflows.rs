@@ -8,6 +8,7 @@ mod declare;
 mod edits;
 mod fairness;
 mod limits;
+mod maintenance;
 mod memory;
 mod periods;
 mod results;

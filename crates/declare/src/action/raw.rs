@@ -12,7 +12,6 @@ use stint_core::{Declaration, OnWorkerLoss, Placement, Prefer, Selector};
 use toml::Spanned;
 
 use super::{Action, BackoffValue, SHELL};
-use crate::notify::NotifyTable;
 use crate::schema::{Amounts, StringList, Strings, Table, Text, table, variants};
 use crate::text::{Delay, Length, Size, Time, Umask};
 use crate::toml_text::{Keys, line, list, text};
@@ -84,14 +83,13 @@ table! {
 
 variants!(OnLoss => OnWorkerLoss { Reclaim, Abandon });
 
-/// The `[defaults]` table, which supplies keys to the actions and schedules of one file.
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// The keys of `[defaults]` that become part of the definition of each command in the file.
+#[derive(Debug, Default)]
 pub(crate) struct Defaults {
-    pub(crate) time_zone: Option<Spanned<String>>,
-    pub(crate) notify: Option<Spanned<NotifyTable>>,
-    r#where: Option<Choice<Selector>>,
-    prefer: Option<Choice<Prefer>>,
+    pub(crate) r#where: Option<Choice<Selector>>,
+    pub(crate) prefer: Option<Choice<Prefer>>,
+    pub(crate) deadline: Option<Time>,
+    pub(crate) retries: Option<Spanned<u32>>,
 }
 
 impl Raw {
@@ -99,6 +97,8 @@ impl Raw {
     pub(crate) fn inherit(&mut self, defaults: &Defaults) {
         self.r#where = self.r#where.take().or_else(|| defaults.r#where.clone());
         self.prefer = self.prefer.take().or_else(|| defaults.prefer.clone());
+        self.deadline = self.deadline.take().or_else(|| defaults.deadline.clone());
+        self.retries = self.retries.take().or_else(|| defaults.retries.clone());
     }
 
     pub(super) fn take_placement(&mut self) -> Option<Arc<Placement>> {

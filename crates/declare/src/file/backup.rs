@@ -22,7 +22,7 @@ use crate::toml_text::line;
 use crate::{Action, BadCommand, CommandLine};
 
 /// The name of the action that `[cluster.backup]` declares.
-pub const BACKUP_ACTION: &str = "cluster.backup";
+pub const BACKUP_ACTION: &str = stint_core::BACKUP_ACTION;
 
 /// The label of a replica's worker. Backups run there by default, because those hosts already have all data.
 pub const REPLICA_LABEL: &str = "stint.replica";

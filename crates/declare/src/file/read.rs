@@ -28,6 +28,7 @@ use crate::schema::{ParameterValues, Value as _};
 use crate::source::SourceFile;
 use crate::{Action, Sender};
 
+mod defaults;
 mod definition;
 mod rule_tables;
 mod sets;
@@ -56,6 +57,8 @@ struct Reader {
     number: usize,
     /// The `[defaults]` of the current source.
     defaults: Defaults,
+    /// The default `late` and `slow` of each source that has either.
+    default_alarms: BTreeMap<usize, Alerts>,
     /// The memory of all copies that steps have taken of the `defaults` of their workflows.
     inherited_bytes: u64,
     /// Whether any source has at least one key.
@@ -134,12 +137,7 @@ impl Reader {
 
     /// Reads the keys of one set.
     fn root(&mut self, source: &SourceFile, mut root: DeTable<'_>, errors: &mut Vec<KeyError>) {
-        let defaults = root.remove("defaults").and_then(|value| table("defaults", value, errors));
-        self.defaults = defaults.map(|read| read.value).unwrap_or_default();
-        let zone = self.defaults.time_zone.take().and_then(|name| zone(name, errors));
-        if let Some(notify) = self.defaults.notify.take() {
-            self.notify(notify, errors);
-        }
+        let zone = self.read_defaults(root.remove("defaults"), errors);
         for (key, value) in root {
             match &**key.get_ref() {
                 "set" => self.set(&value, errors),
@@ -383,6 +381,7 @@ impl Reader {
         }
         let sets = self.finish_sets(sources);
         self.check_step_names();
+        self.inherit_alarms();
         // Schedules cannot be validated against an action that failed to parse.
         if self.errors.is_empty() && self.problems.is_empty() {
             self.check_references();

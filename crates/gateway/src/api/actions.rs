@@ -24,6 +24,7 @@ pub(crate) struct ActionView {
     pub(crate) workers: Vec<WorkerId>,
     /// The total number of such workers.
     pub(crate) worker_count: usize,
+    pub(crate) maintenance: Option<v0::Hold>,
 }
 
 impl ActionView {
@@ -40,7 +41,8 @@ impl ActionView {
         let worker_count = workers.len() + offering.count();
         let set = state.declared_action(name).map(|declared| declared.set.clone());
         let team = state.team_of_action(name).cloned();
-        Some(Self { name: name.to_owned(), offer, set, team, workers, worker_count })
+        let maintenance = state.maintenance_of(name).map(|it| super::hold(it));
+        Some(Self { name: name.to_owned(), offer, set, team, workers, worker_count, maintenance })
     }
 
     pub(crate) fn is_built_in(&self) -> bool {

@@ -4,6 +4,7 @@
 //! item.
 
 mod forecasts;
+mod held;
 mod runs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,7 @@ enum ProblemKind {
     Warning,
     Approval,
     Paused,
+    Maintenance,
     Draining,
 }
 
@@ -71,6 +73,8 @@ impl Api {
         let (view, offers) = (caller.view(), &self.metrics.offers);
         all.actions = self.replica.with_state(|state| view.actions(state)).map(Arc::new);
         if is_current {
+            let blocking = super::stalled::blocking_runs(&self.replica, all.actions.as_deref());
+            let blocking = blocking.await.map_err(ApiError::from_read_error)?;
             self.replica.with_state(|state| {
                 if view.is_all() {
                     all.add_cluster(state, &status, offers);
@@ -78,6 +82,8 @@ impl Api {
                     all.add_teams(state, &status, view, offers);
                 }
                 all.add_deadlocks(state);
+                all.add_blocking(state, blocking);
+                all.add_maintenance(state, caller);
                 all.add_approvals(state);
             });
             if view.is_all() {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stint_core::{Job, JobId, Line, Status, Stream};
+use stint_core::{Job, JobId, Line, Status, Stream, Timestamp};
 use stint_proto::v0;
 
 use super::follow::{Following, JobUpdate};
@@ -18,16 +18,22 @@ pub(crate) struct LogQuery {
     pub(crate) limit: u64,
     /// Whether to wait for new lines until the job ends.
     pub(crate) is_followed: bool,
+    pub(crate) has_times: bool,
 }
 
 impl LogQuery {
     pub(crate) fn from_request(request: &v0::GetJobLogsRequest) -> Self {
-        Self { offset: request.offset, limit: request.limit, is_followed: request.stream }
+        Self {
+            offset: request.offset,
+            limit: request.limit,
+            is_followed: request.stream,
+            has_times: request.timestamps,
+        }
     }
 }
 
-/// Lines with their numbers, in order.
-pub(crate) type Page = Vec<(u64, Line)>;
+/// Lines with their numbers and, on request, their times, in order.
+pub(crate) type Page = Vec<(u64, Line, Option<Timestamp>)>;
 
 /// A cursor into a job's output. It holds at most one page in memory.
 pub(crate) struct LogReader {
@@ -40,6 +46,7 @@ pub(crate) struct LogReader {
     at: u64,
     /// The exclusive end of the range.
     end: u64,
+    has_times: bool,
     follower: Option<Follower>,
 }
 
@@ -70,7 +77,16 @@ impl Api {
             limit => query.offset.saturating_add(limit),
         };
         let (api, caller) = (Arc::clone(self), caller.clone());
-        Ok(LogReader { api, caller, job, is_final, at: query.offset, end, follower })
+        Ok(LogReader {
+            api,
+            caller,
+            job,
+            is_final,
+            at: query.offset,
+            end,
+            has_times: query.has_times,
+            follower,
+        })
     }
 
     async fn follow(&self, caller: &Caller, id: JobId) -> Result<Follower, ApiError> {
@@ -134,10 +150,10 @@ impl LogReader {
                 self.end = self.at;
                 return Ok(Page::new());
             }
-            let found = page.first().map_or(end, |(number, _)| *number);
+            let found = page.first().map_or(end, |(number, ..)| *number);
             page.insert(0, self.gap_notice(found));
         }
-        if let Some((last, _)) = page.last() {
+        if let Some((last, ..)) = page.last() {
             self.at = last.saturating_add(1);
         }
         Ok(page)
@@ -145,21 +161,26 @@ impl LogReader {
 
     /// Returns whether the page lacks the next expected line.
     fn is_after_gap(&self, page: &Page) -> bool {
-        page.first().is_none_or(|(first, _)| *first > self.at)
+        page.first().is_none_or(|(first, ..)| *first > self.at)
     }
 
     async fn fetch(&self, max: usize) -> Result<Page, ApiError> {
         let _slot = self.api.acquire_call_slot(&self.caller).await?;
-        let lines = self.api.replica.lines(&self.job, self.at, max).await;
+        let lines = self.api.replica.timed_lines(&self.job, self.at, max).await;
         let mut page = lines.map_err(ApiError::from_read_error)?;
         let end = self.end.min(self.known_line_count());
-        page.retain(|(number, _)| (self.at..end).contains(number));
+        page.retain(|(number, ..)| (self.at..end).contains(number));
+        if !self.has_times {
+            for (.., at) in &mut page {
+                *at = None;
+            }
+        }
         Ok(page)
     }
 
     /// Builds a placeholder for the missing lines before `found`. It takes the number of the last missing
     /// line, so that a client that resumes after it skips the gap.
-    fn gap_notice(&self, found: u64) -> (u64, Line) {
+    fn gap_notice(&self, found: u64) -> (u64, Line, Option<Timestamp>) {
         let (first, last) = (self.at, found.saturating_sub(1));
         tracing::warn!(job = %self.job.id, first, last, "output is missing");
         let lines = if first == last {
@@ -168,7 +189,7 @@ impl LogReader {
             format!("lines {first} to {last} are missing")
         };
         let text = format!("{lines}: no reachable replica has the output");
-        (last, Line { stream: Stream::Note, text })
+        (last, Line { stream: Stream::Note, text }, None)
     }
 
     /// Returns the job's line count, or 0 if it was deleted.

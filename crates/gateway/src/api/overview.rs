@@ -138,13 +138,20 @@ impl Api {
         let until = now.plus(Span::from_ms(DAY_MS));
         let _slot = self.acquire_page_slot(caller).await?;
         let crons: Vec<_> = self.replica.with_state(|state| {
-            let due = state.crons().filter(|cron| cron.due().is_some_and(|at| at <= until));
+            let due = state.crons().filter(|cron| {
+                cron.due().is_some_and(|at| at <= until) || cron.is_held() && !cron.is_paused()
+            });
+            let from =
+                |cron: &Cron| state.maintenance_of(&cron.spec.action).map_or(now, |it| it.until);
             due.filter(|cron| caller.view().has_action(state, &cron.spec.action))
-                .map(|cron| (Arc::clone(cron), state.allowed_days(&cron.policy)))
+                .map(|cron| (Arc::clone(cron), state.allowed_days(&cron.policy), from(cron)))
                 .collect()
         });
         let count = move || {
-            crons.iter().filter_map(|(cron, days)| upcoming(cron, days.as_ref(), until)).collect()
+            crons
+                .iter()
+                .filter_map(|(cron, days, from)| upcoming(cron, days.as_ref(), *from, until))
+                .collect()
         };
         let mut all: Vec<_> =
             blocking(count).await.map_err(|error| ApiError::internal(&error.to_string()))?;
@@ -203,20 +210,20 @@ fn has_failing_cron(state: &State, action: &ActionName) -> bool {
         .any(|health| health.is_failing())
 }
 
-/// Returns the time of a cron's next run, and its ticks up to `until`. They are counted by day, because calendars
+/// Returns the time of a cron's first run after `from`, and its ticks up to `until`. They are counted by day, because calendars
 /// exclude whole days.
 fn upcoming(
     cron: &Cron,
     days: Option<&AllowedDays>,
+    from: Timestamp,
     until: Timestamp,
 ) -> Option<(Timestamp, v0::UpcomingRuns)> {
     let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref()).ok()?;
     // After an outage, the next tick can be long ago.
-    let now = Timestamp::from_ms(until.as_ms().saturating_sub(DAY_MS));
     let mut next = cron
         .next_run
-        .filter(|tick| cron.with_jitter(*tick) > now)
-        .or_else(|| schedule.next_after(now, cron.anchor));
+        .filter(|tick| cron.with_jitter(*tick) > from)
+        .or_else(|| schedule.next_after(from, cron.anchor));
     let (mut first, mut ticks) = (None, 0);
     while let Some(tick) = next.filter(|tick| *tick <= until) {
         let day = schedule.day(tick);

@@ -50,6 +50,13 @@ impl Api {
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
 
+    /// Returns the steps that a pause of this workflow does not hold, because their runs have started.
+    pub(crate) fn continuing_steps(&self, action: &str) -> Vec<String> {
+        self.replica.with_state(|state| {
+            state.steps_to_start(action).into_iter().map(str::to_owned).collect()
+        })
+    }
+
     /// Resumes a queue. Idempotent.
     pub(crate) async fn resume_queue(
         &self,

@@ -127,7 +127,12 @@ impl Submission {
         let trace = trace.or_else(|| Some(trace_context(caller.context.trace?, "")));
         // Instrumented clients send a context unasked, so it must not fail their submissions during an upgrade.
         let trace = trace.filter(|_| level.supports(Feature::SubmitOptions));
-        let extra = NewJobExtra { delay, trace, submitted_by: caller.submitter_of(&spec.action) };
+        let extra = NewJobExtra {
+            delay,
+            trace,
+            submitted_by: caller.submitter_of(&spec.action),
+            submitter: None,
+        };
         let (retry_from, retry_chain, parent) = (None, None, caller.parent());
         NewJob {
             id,

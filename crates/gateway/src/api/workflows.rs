@@ -24,8 +24,8 @@ pub(crate) use periods::RunPeriod;
 /// A run as clients see it.
 pub(crate) struct WorkflowRunView {
     pub(crate) view: JobView,
-    /// The records of its steps, with the progress of unfinished ones.
-    pub(crate) steps: Vec<StepRecord>,
+    /// The records of its steps, with the progress of unfinished ones, and the maintenance that holds each.
+    pub(crate) steps: Vec<(StepRecord, Option<v0::Hold>)>,
 }
 
 impl Api {
@@ -75,7 +75,14 @@ impl Api {
     }
 
     fn run_view(&self, view: JobView) -> WorkflowRunView {
-        WorkflowRunView { steps: self.replica.with_state(|state| state.steps_of(&view.job)), view }
+        let steps = self.replica.with_state(|state| {
+            let with_hold = |step: StepRecord| {
+                let job = state.job(step.job).filter(|job| job.is_claimable());
+                (step, job.and_then(|job| state.maintenance_of_job(job)).map(|it| super::hold(it)))
+            };
+            state.steps_of(&view.job).into_iter().map(with_hold).collect()
+        });
+        WorkflowRunView { view, steps }
     }
 
     /// Starts a new run that adopts the successful work of a finished one.

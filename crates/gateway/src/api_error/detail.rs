@@ -36,6 +36,7 @@ impl ApiError {
             | Self::NoSuchCheck(_)
             | Self::NoSuchNotifier(_)
             | Self::NoSuchSecret(_)
+            | Self::NoSuchMaintenance(_)
             | Self::NotAuthenticated(_)
             | Self::NotAuthorized(_)
             | Self::NotFound(_)

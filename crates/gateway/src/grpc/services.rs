@@ -72,6 +72,9 @@ services! {
         list_queues(ListQueuesRequest) -> v0::ListQueuesResponse = adapters;
         pause_queue(PauseQueueRequest) -> v0::Queue;
         resume_queue(ResumeQueueRequest) -> v0::Queue;
+        list_maintenance(ListMaintenanceRequest) -> v0::ListMaintenanceResponse;
+        start_maintenance(StartMaintenanceRequest) -> v0::Maintenance;
+        end_maintenance(EndMaintenanceRequest) -> v0::EndMaintenanceResponse;
     }
     workers_server::Workers {
         list_workers(ListWorkersRequest) -> v0::ListWorkersResponse = adapters;

@@ -124,7 +124,8 @@ impl Call {
 
     pub(crate) async fn pause_queue(&self, request: v0::PauseQueueRequest) -> Result<v0::Queue> {
         let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
-        Ok(shape::queue(&api.pause_queue(caller, &request.action, request.reason).await?))
+        let queue = shape::queue(&api.pause_queue(caller, &request.action, request.reason).await?);
+        Ok(v0::Queue { continuing_steps: api.continuing_steps(&request.action), ..queue })
     }
 
     pub(crate) async fn resume_queue(&self, request: v0::ResumeQueueRequest) -> Result<v0::Queue> {

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
 use serde::Serialize;
-use stint_core::Line;
+use stint_core::{Line, Timestamp};
 use stint_proto::v0;
 
 use super::accept::Kind;
 use super::{answer, sse};
 use crate::api::{ApiError, Call, LogQuery, LogReader, Page, source};
 use crate::limits::HEARTBEAT_INTERVAL;
-use crate::parse::quoted;
+use crate::parse::{quoted, timestamp};
 
 /// An output line. The text appears twice, because clients of version 2.4 and older read `Data`.
 #[derive(Serialize)]
@@ -23,16 +23,19 @@ struct LogLine<'a> {
     data: &'a str,
     line_num: u64,
     source: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at: Option<String>,
     #[serde(rename = "Data")]
     legacy_data: &'a str,
 }
 
 impl<'a> LogLine<'a> {
-    fn of(number: u64, line: &'a Line) -> Self {
+    fn of(number: u64, line: &'a Line, at: Option<Timestamp>) -> Self {
         Self {
             data: &line.text,
             line_num: number,
             source: source(line.stream),
+            at: at.map(|at| timestamp(at).to_string()),
             legacy_data: &line.text,
         }
     }
@@ -70,8 +73,8 @@ fn pages(
 
 fn lines(page: &Page) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for (number, line) in page {
-        answer::put_line(&mut bytes, &LogLine::of(*number, line));
+    for (number, line, at) in page {
+        answer::put_line(&mut bytes, &LogLine::of(*number, line, *at));
     }
     bytes
 }
@@ -107,8 +110,8 @@ const END: &[u8] = b"event: end\ndata: {}\n\n";
 
 fn line_events(page: &Page) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for (number, line) in page {
-        sse::put(&mut bytes, Some(number), "line", &LogLine::of(*number, line));
+    for (number, line, at) in page {
+        sse::put(&mut bytes, Some(number), "line", &LogLine::of(*number, line, *at));
     }
     bytes
 }
@@ -152,11 +155,11 @@ async fn array(mut reader: LogReader) -> Result<Response, ApiError> {
 /// Renders the byte `before`, followed by the comma-separated lines.
 fn elements(before: u8, page: &Page) -> Vec<u8> {
     let mut bytes = vec![before];
-    for (i, (number, line)) in page.iter().enumerate() {
+    for (i, (number, line, at)) in page.iter().enumerate() {
         if i > 0 {
             bytes.push(b',');
         }
-        answer::put(&mut bytes, &LogLine::of(*number, line));
+        answer::put(&mut bytes, &LogLine::of(*number, line, *at));
     }
     bytes
 }
@@ -169,7 +172,7 @@ mod tests {
 
     #[test]
     fn resuming_returns_the_remaining_lines() {
-        let query = |offset, limit| LogQuery { offset, limit, is_followed: true };
+        let query = |offset, limit| LogQuery { offset, limit, is_followed: true, has_times: false };
         for (requested, last_id, remaining) in [
             (query(0, 0), "", Some(query(0, 0))),
             (query(0, 0), "6", Some(query(7, 0))),
@@ -191,7 +194,7 @@ mod tests {
         {
             let line = Line { stream, text: "a \"word\"\u{1b}".to_owned() };
             assert_eq!(
-                serde_json::to_string(&LogLine::of(7, &line)).unwrap(),
+                serde_json::to_string(&LogLine::of(7, &line, None)).unwrap(),
                 format!(
                     r#"{{"data":"a \"word\"\u001b","lineNum":7,"source":"{source}","Data":"a \"word\"\u001b"}}"#
                 )

@@ -197,6 +197,7 @@ mod tests {
     fn samples_record_the_oldest_due_age() {
         let mut samples = Samples::default();
         let queue = |action: &str, due, oldest_due| QueueStatus {
+            maintenance: None,
             action: action.into(),
             pause: None,
             due,

@@ -8,7 +8,7 @@ use crate::api::ActionView;
 
 pub(crate) fn action(view: ActionView) -> v0::Action {
     let (is_built_in, backoff_max) = (view.is_built_in(), view.backoff_max());
-    let ActionView { name, offer, set, team, workers, worker_count } = view;
+    let ActionView { name, offer, set, team, workers, worker_count, maintenance } = view;
     let (r#where, prefer) = placement(offer.placement.as_deref());
     let text = |timeout: Option<Timeout>| timeout.map_or(String::new(), |time| time.to_string());
     let backoff = offer.traits.backoff;
@@ -17,6 +17,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         description: offer.description,
         tags: offer.tags.into_iter().collect(),
         is_built_in,
+        maintenance,
         workers: workers.iter().map(ToString::to_string).collect(),
         on_worker_loss: on_worker_loss(offer.traits.on_worker_loss).to_owned(),
         disconnect_timeout: offer

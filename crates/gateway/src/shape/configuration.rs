@@ -31,6 +31,7 @@ pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
         overlap: cron.policy.overlap.name().to_owned(),
         jitter: text(cron.policy.jitter.as_ref()),
         is_paused: cron.is_paused(),
+        maintenance: runs.maintenance.as_deref().map(crate::api::hold),
         last_tick: cron.last_tick.map(timestamp),
         fired: counts.fired,
         skipped: skipped.collect(),

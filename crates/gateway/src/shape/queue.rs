@@ -10,6 +10,8 @@ pub(crate) fn queue(queue: &QueueStatus) -> v0::Queue {
     v0::Queue {
         action: queue.action.to_string(),
         paused: queue.pause.is_some(),
+        maintenance: queue.maintenance.as_deref().map(crate::api::hold),
+        continuing_steps: Vec::new(),
         paused_at: queue.pause.as_ref().map(|pause| timestamp(pause.at)),
         paused_by: queue.pause.as_ref().map_or_else(String::new, |pause| pause.by.clone()),
         pause_reason: queue.pause.as_ref().map_or_else(String::new, |pause| pause.reason.clone()),

@@ -34,6 +34,7 @@ fn finished() -> Job {
         retries_total: 0,
         policy: Policy::default(),
         from_config: Names::default(),
+        submitter: None,
         defaulted: DefaultedFields::default(),
         extra: JobExtra {
             worker: Some(worker),

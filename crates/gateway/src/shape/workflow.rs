@@ -95,7 +95,9 @@ fn kind(kind: &StepKind) -> &'static str {
     }
 }
 
-fn run_step((definition, record): (v0::StepDefinition, &StepRecord)) -> v0::RunStep {
+fn run_step(
+    (definition, (record, hold)): (v0::StepDefinition, &(StepRecord, Option<v0::Hold>)),
+) -> v0::RunStep {
     let counts = |ItemCounts { total, succeeded, failed, skipped }| v0::ItemCounts {
         total,
         succeeded,
@@ -112,6 +114,7 @@ fn run_step((definition, record): (v0::StepDefinition, &StepRecord)) -> v0::RunS
         started_at: record.started_at.map(timestamp),
         ended_at: record.ended_at.map(timestamp),
         items: record.items.map(counts),
+        maintenance: hold.clone(),
     }
 }
 

@@ -188,7 +188,12 @@ async fn revoking_a_token_ends_only_its_streams() {
     let (bobs_watch, bob_seen) = listen(&cluster, &path, &bob).await;
     let channel = channel(&cluster).await;
     let mut watch_by_grpc = watch_by_grpc(&channel, &ann).await.expect("a watch");
-    let message = v0::GetJobLogsRequest { id: job.to_string(), stream: true, offset: 1, limit: 0 };
+    let message = v0::GetJobLogsRequest {
+        id: job.to_string(),
+        stream: true,
+        offset: 1,
+        ..Default::default()
+    };
     let followed = JobsClient::new(channel.clone()).get_job_logs(request(&ann, message)).await;
     let mut log_by_grpc = followed.expect("an output").into_inner();
 

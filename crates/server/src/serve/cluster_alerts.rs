@@ -22,6 +22,7 @@ use crate::limits::{ALERTS_POLL_INTERVAL, ALERTS_REPORT_INTERVAL};
 mod conditions;
 mod heartbeat;
 mod outage;
+mod schedules;
 
 /// Why the leader's last report could not be committed.
 type CommitError = RefCell<Option<String>>;
@@ -47,6 +48,7 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
     // seen.
     let mut changing = BTreeMap::<String, Instant>::new();
     let mut reported_at = Instant::now();
+    let mut schedules = schedules::Search::default();
     loop {
         sleep(ALERTS_POLL_INTERVAL).await;
         let Some(alerts) =
@@ -63,11 +65,12 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
         }
         let backups = BackupProblem::find(replica);
         let teams = replica.quota_warnings(|_| true).await;
-        let (open, seen) = replica.with_state(|state| {
+        let (open, mut seen) = replica.with_state(|state| {
             let open: BTreeSet<_> = state.conditions().map(str::to_owned).collect();
             let seen = conditions::observe(&status, state, teams, &open, backups);
             (open, seen)
         });
+        seen.extend(schedules.conditions(replica, &open).await);
         let titles: BTreeSet<_> = seen.keys().cloned().collect();
         changing = titles
             .symmetric_difference(&open)

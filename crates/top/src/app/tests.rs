@@ -257,6 +257,7 @@ fn output_view_follows_and_searches() {
     press(&mut app, "jl");
     let id = app.query().output.expect("a job");
     let line = |n: u64, source: &str| LogLine {
+        at: None,
         data: format!("\u{1b}[31mword {n}"),
         line_num: n,
         source: source.into(),

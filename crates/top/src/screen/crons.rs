@@ -59,7 +59,13 @@ fn result(cron: &Cron, now: SystemTime) -> Cell {
         let status = health.last_run.map(|last| text::plain(&last.status)).unwrap_or_default();
         (status, if cron.is_paused { Tone::Warn } else { Tone::Plain })
     };
-    let paused = if cron.is_paused { "paused " } else { "" };
+    let paused = if cron.is_paused {
+        "paused "
+    } else if cron.maintenance.is_some() {
+        "held "
+    } else {
+        ""
+    };
     let everywhere = if cron.everywhere { " (everywhere)" } else { "" };
     Cell::new(format!("{paused}{ended}{everywhere}").trim()).toned(tone)
 }

@@ -1,6 +1,7 @@
 //! The queues tab.
 
 use std::time::SystemTime;
+use stint_client::Timestamp;
 
 use stint_client::v0::Queue;
 
@@ -42,6 +43,10 @@ fn row(queue: &Queue, data: &ClusterData, now: SystemTime) -> Row {
 }
 
 fn why(queue: &Queue, data: &ClusterData, now: SystemTime) -> (String, Tone) {
+    if let Some(hold) = &queue.maintenance {
+        let until = hold.until.map(|at| Timestamp { nanos: 0, ..at }.to_string());
+        return (text::held(hold, &until.unwrap_or_default()), Tone::Warn);
+    }
     if queue.paused {
         let by = if queue.paused_by.is_empty() {
             String::new()

@@ -16,6 +16,7 @@ use stint_top::{step_name, step_reason, step_rows};
 use tokio::time::{Instant, sleep};
 
 use super::super::{Caller, ids};
+use super::output::{LineOptions, search_job};
 use crate::limits::{RUN_POLL_PAUSE, RUN_POLL_PAUSE_FACTOR};
 use crate::print::{self, plain};
 
@@ -71,7 +72,12 @@ pub(super) async fn decide(caller: &Caller, args: Decide, is_approved: bool) -> 
 }
 
 /// Prints the output of all jobs below a run or fan-out.
-pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> {
+pub(super) async fn logs(
+    caller: &Caller,
+    id: &str,
+    range: LogRange,
+    options: &LineOptions,
+) -> anyhow::Result<()> {
     if range.offset > 0 || range.limit > 0 {
         let what =
             "--offset and --limit need a single job; `stint job steps` lists the jobs of a run";
@@ -79,6 +85,7 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
     }
     let mut reader = OutputReader {
         caller,
+        options,
         is_following: range.follow,
         next_lines: BTreeMap::new(),
         reported: BTreeSet::new(),
@@ -103,6 +110,7 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
 /// The position in the output of each job of a run.
 struct OutputReader<'a> {
     caller: &'a Caller,
+    options: &'a LineOptions,
     is_following: bool,
     /// The first line that is not printed yet, by job ID.
     next_lines: BTreeMap<String, u64>,
@@ -121,6 +129,7 @@ impl OutputReader<'_> {
                 "run" | "fan_out" if job.status == "waiting" => {}
                 "run" => Box::pin(self.read_children(&job, &format!("{name}/"))).await?,
                 "fan_out" => Box::pin(self.read_children(&job, path)).await?,
+                _ if self.options.is_search => search_job(self.caller, &job, self.options).await?,
                 _ => self.read_lines(&job, &name).await?,
             }
             if self.is_following {
@@ -200,13 +209,18 @@ impl OutputReader<'_> {
         if job.line_count <= offset {
             return Ok(());
         }
-        let mut logs =
-            self.caller.client.job_logs(&job.id, LogRange { offset, ..LogRange::default() });
+        let mut logs = self
+            .caller
+            .client
+            .job_logs(&job.id, LogRange { offset, ..LogRange::default() })
+            .timestamps(self.options.timestamps);
         loop {
             match logs.next().await {
                 Ok(Some(line)) => {
                     self.next_lines.insert(job.id.clone(), line.line_num + 1);
-                    self.caller.printer.step_line(name, &job.id, &line)?;
+                    if self.options.admits(&line) {
+                        self.caller.printer.step_line(name, &job.id, &line)?;
+                    }
                 }
                 // The job may have been deleted since it was listed.
                 Ok(None) | Err(Error::Refused { code: Code::NoSuchJob, .. }) => return Ok(()),

@@ -2,7 +2,7 @@
 
 use stint_client::v0;
 
-use super::{Field, details, or_dash, plain, table_of};
+use super::{Field, details, held, or_dash, plain, table_of};
 
 pub(crate) fn actions(actions: &[v0::Action]) -> String {
     let rows = actions.iter().map(|action| {
@@ -27,6 +27,7 @@ pub(crate) fn action(action: &v0::Action) -> String {
         ("tags", Field::text(&action.tags.join(", "))),
         ("set", Field::text(&action.set)),
         ("team", Field::text(&action.team)),
+        ("maintenance", Field::Text(held(action.maintenance.as_ref()))),
         ("workers", Field::Text(or_dash(&action.workers.join(",")))),
         ("total workers", Field::text_if(has_more_workers, &action.worker_count.to_string())),
         ("where", Field::text(&action.r#where)),

@@ -4,7 +4,7 @@ use stint_client::{Timestamp, v0};
 use stint_console::local;
 use stint_schedule::Zone;
 
-use super::{Field, at, details, new, or_dash, plain, table_of, text};
+use super::{Field, at, details, held, new, or_dash, plain, table_of, text};
 use crate::print::attention::failing;
 
 pub(crate) fn crons(crons: &[v0::Cron]) -> String {
@@ -12,7 +12,9 @@ pub(crate) fn crons(crons: &[v0::Cron]) -> String {
     let have_names = crons.iter().any(|cron| !cron.name.is_empty());
     let names = if have_names { &["name"][..] } else { &[] };
     let head = ["schedule", "time zone", "next run", "last tick", "last run", "failing"];
-    let mut table = new(&[&["action"][..], names, &head].concat());
+    let are_held = crons.iter().any(|cron| cron.maintenance.is_some());
+    let holds = if are_held { &["maintenance"][..] } else { &[] };
+    let mut table = new(&[&["action"][..], names, &head, holds].concat());
     for cron in crons {
         let name = have_names.then(|| or_dash(&cron.name));
         let failing = cron.health.as_ref().and_then(|health| failing(health, local::brief));
@@ -24,7 +26,8 @@ pub(crate) fn crons(crons: &[v0::Cron]) -> String {
             or_dash(&last_run(cron).map(|(status, _)| status).unwrap_or_default()),
             or_dash(&failing.unwrap_or_default()),
         ];
-        table.add_row([plain(&cron.action)].into_iter().chain(name).chain(rest));
+        let hold = are_held.then(|| held(cron.maintenance.as_ref()));
+        table.add_row([plain(&cron.action)].into_iter().chain(name).chain(rest).chain(hold));
     }
     text(&table)
 }
@@ -40,6 +43,7 @@ pub(crate) fn cron(cron: &v0::Cron) -> String {
         ("in words", Field::text(&cron.in_words)),
         ("time zone", Field::Text(zone(cron))),
         ("next run", Field::Text(next_run(cron, local::full))),
+        ("maintenance", Field::Text(held(cron.maintenance.as_ref()))),
         ("last tick", Field::Text(at(cron.last_tick.as_ref()))),
         ("last run", Field::text(&last.unwrap_or_default())),
     ];
@@ -158,7 +162,13 @@ pub(super) fn tick(tick: &v0::CronTick) -> String {
 
 fn next_run(cron: &v0::Cron, shown: fn(&Timestamp) -> String) -> String {
     let next = cron.next_run.as_ref().map_or_else(|| "-".to_owned(), shown);
-    if cron.is_paused { "paused".to_owned() } else { next }
+    if cron.is_paused {
+        "paused".to_owned()
+    } else if cron.maintenance.is_some() {
+        "held".to_owned()
+    } else {
+        next
+    }
 }
 
 fn zone(cron: &v0::Cron) -> String {

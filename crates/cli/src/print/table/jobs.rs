@@ -91,7 +91,12 @@ fn compact_table(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: Syste
     let fixed_width = FIXED_COLUMNS_WIDTH
         + worker_width.saturating_sub(WORKER_WIDTH)
         + id_width.saturating_sub(ID_CHARS_MIN);
-    let shows_reason = columns > fixed_width && jobs.iter().any(|job| !job.wait_reason.is_empty());
+    let is_held =
+        |job: &v0::Job| job.wait_detail.as_ref().is_some_and(|it| it.maintenance.is_some());
+    // The reason of a held job is never cut, because it says who holds the job and until when.
+    let reason_width =
+        if jobs.iter().any(is_held) { usize::MAX } else { columns.saturating_sub(fixed_width) };
+    let shows_reason = reason_width > 0 && jobs.iter().any(|job| !job.wait_reason.is_empty());
     let mut head = vec!["id", "action", "status", "worker", "scheduled", "took", "exit"];
     head.extend(shows_reason.then_some("waits because"));
     let mut table = new(&head);
@@ -110,8 +115,7 @@ fn compact_table(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: Syste
             Cell::new(format_exit_status(job)),
         ];
         row.extend(
-            shows_reason
-                .then(|| Cell::new(truncate(&plain(&job.wait_reason), columns - fixed_width))),
+            shows_reason.then(|| Cell::new(truncate(&plain(&job.wait_reason), reason_width))),
         );
         table.add_row(row);
     }
@@ -142,7 +146,7 @@ fn id_chars(jobs: &[v0::Job]) -> usize {
 }
 
 /// Truncates the text to a display width, adding an ellipsis.
-fn truncate(text: &str, columns: usize) -> String {
+pub(super) fn truncate(text: &str, columns: usize) -> String {
     if text.width() <= columns {
         return text.to_owned();
     }

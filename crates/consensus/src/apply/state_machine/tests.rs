@@ -117,7 +117,7 @@ async fn queued_output_is_written_before_a_checkpoint() {
     apply(&machine, 1, &submit()).unwrap();
     let job = Arc::clone(machine.0.read().state.job(JOB).unwrap());
     let line = stint_core::Line { stream: stint_core::Stream::Out, text: "a".to_owned() };
-    machine.0.queue_output(&job, 0, &vec![line].into()).unwrap();
+    machine.0.queue_output(&job, 0, &vec![line].into(), Timestamp::ZERO).unwrap();
     let output = &machine.0.store.output;
     assert!(output.periods().unwrap().is_empty(), "the applier wrote to the disk");
     assert_eq!(checkpoint(&machine).await, Some(1));
@@ -131,7 +131,7 @@ fn a_replayed_removal_erases_output_without_a_record() {
     let output = &machine.0.store.output;
     output.append(7, &JOB.to_bytes(), 0, 1, b"line").unwrap();
     let removal = Event::Compacted([JOB].into());
-    machine.0.persist(&[removal], &mut machine.0.history_buffer()).unwrap();
+    machine.0.persist(&[removal], Timestamp::ZERO, &mut machine.0.history_buffer()).unwrap();
     output.sync().unwrap();
     assert_eq!(output.read(7, &JOB.to_bytes(), 0, 1).unwrap(), []);
 }
@@ -143,7 +143,10 @@ fn an_oversized_history_record_is_truncated() {
     let mut job = stint_core::Job::clone(machine.0.read().state.job(JOB).unwrap());
     job.status = Status::Done;
     job.spec.parameters = Some([("a".to_owned(), "x".repeat(RECORD_BYTES_MAX))].into());
-    machine.0.persist(&[Event::Ended(Arc::new(job))], &mut machine.0.history_buffer()).unwrap();
+    machine
+        .0
+        .persist(&[Event::Ended(Arc::new(job))], Timestamp::ZERO, &mut machine.0.history_buffer())
+        .unwrap();
     drop(machine.0.flushed().unwrap());
     let stored = decode_job(&machine.0.store.state.get(&JOB.to_bytes()).unwrap().unwrap()).unwrap();
     assert_eq!(stored.status, Status::Done);

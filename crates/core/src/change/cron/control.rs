@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::change::{batch, everywhere, new_job, submit};
 use crate::record::{
-    Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, Origin, Refusal, Reply,
-    RunOptions,
+    Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, NewJobExtra, Origin, Refusal,
+    Reply, RunOptions,
 };
 use crate::state::State;
 
@@ -51,11 +51,13 @@ pub(crate) fn run(
     }
     let time = options.map(|options| options.time);
     let origin = Origin { cron: Some(CronLink { id: cron.id, tick: None }), time };
+    let submitter = options.and_then(|options| options.submitter.clone());
     let new = NewJob {
         retries: cron.retries,
         // A backfill looks for the job of a tick at the time of that tick.
         scheduled_at: time.map(|time| time.at.min(state.now)),
         origin: Some(Box::new(origin)),
+        extra: Some(Box::new(NewJobExtra { submitter, ..NewJobExtra::default() })),
         ..NewJob::new(id, id_sequence, spec)
     };
     if cron.policy.everywhere {

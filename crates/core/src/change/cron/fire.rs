@@ -75,6 +75,7 @@ fn skip_notification(state: &State, cron: &Cron, record: &TickRecord) -> Option<
         reason,
         SkipReason::Calendar
             | SkipReason::Paused
+            | SkipReason::Maintenance
             | SkipReason::WorkerDraining
             | SkipReason::FiredEarly
     ) {

@@ -182,6 +182,7 @@ fn step_job(state: &State, parent: &Job, index: usize, part: Option<&Adopted>) -
     (job.extra_mut().parent, job.scheduled_at) = (Some(parent.id), parent.scheduled_at);
     job.extra_mut().scheduled = Some(time);
     job.extra_mut().trace.clone_from(&parent.extra().trace);
+    job.submitter.clone_from(&parent.submitter);
     Some(job)
 }
 

@@ -175,6 +175,7 @@ fn item_job(
     let given = offer::AppliedDefaults::default();
     let mut job = new_job::waiting_job(state, id, spec, policy, parent.retries_total, given);
     (job.from_config, job.defaulted) = (parent.from_config.clone(), parent.defaulted);
+    job.submitter.clone_from(&parent.submitter);
     (job.extra_mut().parent, job.extra_mut().scheduled) =
         (Some(parent.id), parent.extra().scheduled);
     job.extra_mut().trace.clone_from(&parent.extra().trace);

@@ -18,6 +18,9 @@ impl Command {
             Self::ReportProgress { progress, .. } if progress.awaits_background => {
                 Feature::BackgroundProcesses.level()
             }
+            Self::RunCron { options: Some(options), .. } if options.submitter.is_some() => {
+                Feature::Submitters.level()
+            }
             Self::RunCron { options: Some(options), .. } if options.time.is_period => {
                 Feature::Periods.level()
             }
@@ -39,6 +42,7 @@ impl Command {
             Self::Disconnect(_) | Self::ForceCancel { .. } => Feature::Disconnects.level(),
             Self::Decide { .. } => Feature::Workflows.level(),
             Self::Backfill(_) => Feature::Backfills.level(),
+            Self::StartMaintenance(_) | Self::EndMaintenance { .. } => Feature::Maintenance.level(),
             Self::Secrets(_) => Feature::Secrets.level(),
             Self::RunCron { options: Some(_), .. } => Feature::ScheduledTimes.level(),
             Self::ReportConditions(_) => Feature::ClusterAlerts.level(),
@@ -77,6 +81,7 @@ impl Command {
             Self::Declare(new) => new.needs_level().max(Level::needed_for(&[
                 (Feature::ClusterAlerts, new.changes.iter().any(is_of_cluster_alerts)),
                 (Feature::Statistics, new.changes.iter().any(has_auto_slow)),
+                (Feature::FailureStreaks, new.changes.iter().any(has_notify_after)),
                 (Feature::Workflows, new.changes.iter().any(is_of_workflows)),
             ])),
             Self::Report { .. } | Self::SetCheckSecret { .. } | Self::TestNotifier { .. } => {
@@ -181,6 +186,7 @@ impl NewJob {
         let time = self.origin.as_ref().and_then(|origin| origin.time);
         of_start.max(Level::needed_for(&[
             (Feature::SubmitOptions, self.extra.is_some()),
+            (Feature::Submitters, self.extra.as_ref().is_some_and(|it| it.submitter.is_some())),
             (Feature::SubmitOptions, self.policy.unique_until == UniqueUntil::Started),
             (Feature::Periods, time.is_some_and(|time| time.is_period)),
             (Feature::ScheduledTimes, self.origin.is_some()),
@@ -229,6 +235,10 @@ fn controls_retry(run: &Finished) -> bool {
 fn has_auto_slow(change: &DeclaredChange) -> bool {
     matches!(change, DeclaredChange::PutRule(rule)
         if matches!(**rule, Rule::Alerts(_, Alerts { slow: Some(Slow::Auto), .. })))
+}
+
+fn has_notify_after(change: &DeclaredChange) -> bool {
+    matches!(change, DeclaredChange::PutRule(rule) if rule.has_notify_after())
 }
 
 fn is_of_cluster_alerts(change: &DeclaredChange) -> bool {

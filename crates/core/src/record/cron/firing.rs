@@ -85,6 +85,7 @@ impl Firing {
     pub(crate) fn is_valid_for(&self, cron: &Cron, now: Timestamp) -> bool {
         cron.generation == self.generation
             && !cron.is_paused()
+            && !cron.is_held()
             && cron.next_run == Some(self.cursor)
             && (self.day.is_some() || !cron.policy.has_calendars())
             && self.is_in_order()

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 use crate::record::{
-    CronId, CronKey, Generation, JobId, Periods, Refusal, TickRange, Timestamp, WorkerId, limits,
+    CronId, CronKey, Generation, JobId, Pause, Periods, Refusal, TickRange, Timestamp, WorkerId,
+    limits,
 };
 
 /// The outcome of one tick, or of consecutive ticks that were skipped for the same reason.
@@ -53,6 +54,8 @@ named_enum! {
         Missed = "missed",
         /// Like `Missed`, but the cron was paused at the time of the tick.
         Paused = "paused",
+        /// Like `Missed`, but maintenance held the tick.
+        Maintenance = "maintenance",
         /// More than [`limits::TICKS_CAUGHT_UP_MAX`] ticks were waiting to be caught up on.
         TooMany = "too_many",
         /// An earlier job was unfinished.
@@ -114,6 +117,7 @@ impl fmt::Display for Skip {
         match (self.reason, self.job) {
             (SkipReason::Missed, _) => f.write_str("it was missed"),
             (SkipReason::Paused, _) => f.write_str("it was missed while the schedule was paused"),
+            (SkipReason::Maintenance, _) => f.write_str("it was missed during maintenance"),
             (SkipReason::TooMany, _) => {
                 write!(f, "more than {} ticks were missed", limits::TICKS_CAUGHT_UP_MAX)
             }
@@ -171,6 +175,8 @@ pub struct TickHistory {
     pub counts: TickCounts,
     /// The ticks that had already fired when log time was reset to before them.
     pub fired_early: Vec<TickRange>,
+    /// The current or most recent time in which maintenance held its ticks.
+    pub held: Option<Pause>,
     pub periods: Periods,
 }
 

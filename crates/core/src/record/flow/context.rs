@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::record::{Job, JobId, Phrase, StepFailure, WorkflowRun, WorkspaceLink, limits};
+use crate::record::{
+    Job, JobId, Phrase, StepFailure, Timestamp, WorkflowRun, WorkspaceLink, limits,
+};
 
 /// The part of a [`crate::StepLink`] that is empty below feature level 7.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -51,6 +53,12 @@ impl Job {
             link.context.failed_steps = Some(list.into());
         }
         job
+    }
+
+    /// Returns the start of its running attempt, or of the workflow run that it is.
+    pub fn running_since(&self) -> Option<Timestamp> {
+        let of_workflow = || self.started_at().filter(|_| self.is_started_workflow());
+        self.running_attempt().map(|attempt| attempt.started_at).or_else(of_workflow)
     }
 
     /// Returns the name of its step, if the job is a run of only that step.

@@ -102,7 +102,7 @@ impl Rewind {
     /// Corrects the times at which a cron was paused and processed its ticks.
     pub(crate) fn cron(self, cron: &mut Cron) {
         self.events(cron.history.records.iter_mut().map(|record| &mut record.at));
-        if let Some(pause) = &mut cron.pause {
+        for pause in cron.pause.iter_mut().chain(&mut cron.history.held) {
             self.event(&mut pause.from);
             self.events(&mut pause.until);
         }

@@ -63,7 +63,7 @@ impl State {
         // A claim that was sent below feature level 5 can commit after the level has risen, before the worker's labels.
         let lacks_labels = worker.profile.is_none() && self.level.supports(Feature::WorkerLevels);
         let mut heads = Turns::new(self);
-        for action in actions.filter(|action| !self.paused.contains_key(*action)) {
+        for action in actions.filter(|action| !self.is_paused_or_held(action)) {
             let Some(lines) = self.queue.shapes.get(action) else { continue };
             if !self.may_run(worker, action) || oversized.is_some_and(|all| all.contains(action)) {
                 continue;
@@ -75,6 +75,7 @@ impl State {
             for (shape, line) in lines_for(lines, worker) {
                 let mut rest = line.open.iter();
                 if capacity.fits(&in_use, &shape.need)
+                    && self.holder_of_shape(action, shape.held_by).is_none()
                     && !(lacks_labels && shape.selector().is_some())
                     && let Some((order, job)) = rest.next()
                 {

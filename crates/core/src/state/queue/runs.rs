@@ -77,7 +77,7 @@ impl State {
     }
 
     fn startable_run(&self, action: &str) -> Option<(Order, JobId)> {
-        if self.paused.contains_key(action) || self.closed_limiter(action).is_some() {
+        if self.is_paused_or_held(action) || self.closed_limiter(action).is_some() {
             return None;
         }
         let shape = Shape { runner: Runner::Cluster, ..Shape::default() };

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use stint_core::Occasion::{Failure, Recovery, Skipped, Success, WorkerLost};
 use stint_core::{
     Alerts, CapacityMap, Command, CronPolicy, DeclaredChange, DeclaredOffer, Epoch, Event,
-    Incarnation, Job, JobSpec, Level, NewCron, NewJob, Notification, Offer, Overlap, Refusal,
-    Registration, Report, Rule, RuleKey, SET_DEFAULT, Slow, Span, Subject, limits,
+    Incarnation, Job, JobSpec, Level, NewCron, NewJob, Notification, Notify, Offer, Overlap,
+    Refusal, Registration, Report, Rule, RuleKey, SET_DEFAULT, Slow, Span, Subject, limits,
 };
 
 use super::cluster::{
     ACTION, Cluster, exit, job, new_cron, new_job, number, put_cron, registration, worker,
 };
-use super::rules::{action, by, notifier, notify_rule, put};
+use super::rules::{action, by, nonzero, notifier, notify_rule, put};
 
 const NOTHING: [&str; 0] = [];
 const HOUR_MS: u64 = 3_600_000;
@@ -268,4 +268,25 @@ fn health_is_not_tracked_below_level_4() {
     let mut cluster = Cluster::at_level(Level::THIRD, 1_000_000, &[]);
     cluster.job_exits(1);
     assert_eq!(cluster.state.healths().len(), 0);
+}
+
+#[test]
+fn failures_are_reported_only_after_a_streak() {
+    let mut cluster = watched(10);
+    let notify = Notify { after: Some(nonzero(3)), ..Notify::default() };
+    cluster.rule([notify_rule(action(), notify)]);
+    let counts = [1, 1, 0, 1, 1, 1, 1, 0].map(|code| cluster.job_exits(code).len());
+    assert_eq!(counts, [0, 0, 0, 0, 0, 1, 1, 1]);
+}
+
+#[test]
+fn a_schedule_recovers_with_its_action_in_one_message() {
+    let mut cluster = watched(10);
+    cluster.ok(put_cron(new_cron()));
+    cluster.rule([put(Rule::Alerts(action(), Alerts { expect_every: HOUR, ..Alerts::default() }))]);
+    cluster.cron_exits(1);
+    assert_eq!(cluster.notifications_after(HOUR_MS), ["ops missing no success within 1h"]);
+    assert_eq!(cluster.cron_exits(0), ["ops recovery"]);
+    let mut sent = cluster.state.jobs().filter_map(|job| cluster.state.notification_of(job));
+    assert!(sent.any(|it| it.includes_action && it.subject == schedule()));
 }

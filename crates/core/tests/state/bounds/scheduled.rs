@@ -82,7 +82,7 @@ fn retries_and_children_keep_the_scheduled_time() {
 fn a_manual_run_overrides_time_and_parameters() {
     let mut cluster = with_cron(Level::NEWEST);
     let parameters = parameters(&[("at", "noon"), ("file", "{scheduled:date}.csv")]);
-    let options = Some(Box::new(RunOptions { time: TIME, parameters }));
+    let options = Some(Box::new(RunOptions { time: TIME, parameters, submitter: None }));
     cluster.ok(Command::RunCron { cron: ACTION.into(), job: job(1), id_sequence: 0, options });
 
     let expected =

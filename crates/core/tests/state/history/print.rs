@@ -144,6 +144,7 @@ impl Names {
             Event::Retried { job, by } => format!("retried {} by {}", self.of(*job), self.of(*by)),
             Event::QueuePaused(action) => format!("paused {action}"),
             Event::QueueResumed(action) => format!("resumed {action}"),
+            Event::HoldChanged(action) => format!("hold of {action} changed"),
             Event::LinesAppended { job, first, lines } => {
                 let texts: Vec<_> =
                     lines.as_plain().into_iter().flatten().map(|line| line.text.as_str()).collect();

@@ -123,8 +123,11 @@ impl Cluster {
     }
 
     fn run_by_hand(&mut self, tick: ScheduledTime) {
-        let options =
-            RunOptions { time: ScheduledTime { is_period: true, ..tick }, parameters: [].into() };
+        let options = RunOptions {
+            time: ScheduledTime { is_period: true, ..tick },
+            parameters: [].into(),
+            submitter: None,
+        };
         let (job, id_sequence) = (self.new_job(FLOW).id, self.state.sequence());
         self.ok(Command::RunCron {
             cron: FLOW.into(),

@@ -168,3 +168,34 @@ proptest! {
         prop_assert_eq!(read_one(&write(&file)), Ok(file));
     }
 }
+
+#[test]
+fn defaults_equal_the_same_keys_on_each_table() {
+    let short = "defaults = { late = '1m', slow = 'auto', deadline = '1h', retries = 2 }
+        actions.plain = { shell = 'true', schedules = [{ schedule = '@daily' }] }
+        actions.own = { shell = 'true', late = '5m', deadline = '2h', retries = 0 }
+        actions.flow.steps.one.shell = 'true'
+        actions.noop = { slow = '9m', schedules = [{ schedule = '@daily' }] }";
+    let long = "[actions]
+        own = { shell = 'true', late = '5m', slow = 'auto', deadline = '2h' }
+        flow = { late = '1m', slow = 'auto', steps.one = { shell = 'true', deadline = '1h', retries = 2 } }
+        noop = { slow = '9m', schedules = [{ schedule = '@daily', late = '1m' }] }
+        [actions.plain]
+        shell = 'true'
+        late = '1m'
+        slow = 'auto'
+        deadline = '1h'
+        retries = 2
+        schedules = [{ schedule = '@daily' }]";
+    assert_eq!(write(&read_one(short).unwrap()), write(&read_one(long).unwrap()));
+}
+
+#[test]
+fn notify_after_is_a_positive_number() {
+    let file = read_one("defaults.notify = { after = 3, failure = 'ops' }").unwrap();
+    assert!(write(&file).contains(r#"notify = { failure = ["ops"], after = 3 }"#));
+    assert_eq!(file.needs_level(), stint_core::Level::EIGHTH);
+    for wrong in ["0", "-1", "'ops'"] {
+        read_one(&format!("defaults.notify.after = {wrong}")).unwrap_err();
+    }
+}

@@ -55,7 +55,7 @@ impl Api {
             time.expand_parameters(level, &mut spec, |_| true);
             check_spec_size("request", &spec)?;
             Patterns::default().check(&self.replica, &spec)?;
-            Some(Box::new(RunOptions { time, parameters }))
+            Some(Box::new(RunOptions { time, parameters, submitter: None }))
         } else {
             None
         };

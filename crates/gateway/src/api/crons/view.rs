@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Backfill, Cron, Generation, Health, JobId, NewCron, Pause, State, Status, Subject, TickOutcome,
-    TickRecord, Timestamp,
+    Backfill, Cron, Generation, Health, JobId, Maintenance, NewCron, Pause, State, Status, Subject,
+    TickOutcome, TickRecord, Timestamp,
 };
 
 use crate::api::{Api, ApiError, tags};
@@ -19,6 +19,7 @@ pub(crate) struct CronRuns {
     pub(crate) last: Option<Status>,
     pub(crate) health: Option<Arc<Health>>,
     pub(crate) backfill: Option<Arc<Backfill>>,
+    pub(crate) maintenance: Option<Arc<Maintenance>>,
     /// The tags of its action.
     pub(crate) tags: Vec<String>,
     /// The job status for each tick in the history, newest first. Empty in lists.
@@ -34,6 +35,7 @@ impl CronRuns {
             last: None,
             health: None,
             backfill: None,
+            maintenance: None,
             tags: Vec::new(),
             ticks: Vec::new(),
         }
@@ -83,7 +85,8 @@ impl Api {
         let runs = runs.map(|(((cron, last), next_run), (health, backfill))| {
             let ticks = Vec::new();
             let tags = self.tags_of(&cron);
-            CronRuns { cron, next_run, last, health, backfill, tags, ticks }
+            let maintenance = self.maintenance_of(&cron);
+            CronRuns { cron, next_run, last, health, backfill, maintenance, tags, ticks }
         });
         Ok(runs.collect())
     }
@@ -97,7 +100,12 @@ impl Api {
         let next_run = self.next_run(&cron);
         let (health, backfill) = self.replica.with_state(|state| health_and_backfill(state, &cron));
         let tags = self.tags_of(&cron);
-        Ok(CronRuns { cron, next_run, last, health, backfill, tags, ticks })
+        let maintenance = self.maintenance_of(&cron);
+        Ok(CronRuns { cron, next_run, last, health, backfill, maintenance, tags, ticks })
+    }
+
+    fn maintenance_of(&self, cron: &Cron) -> Option<Arc<Maintenance>> {
+        self.replica.with_state(|state| state.maintenance_of(&cron.spec.action).cloned())
     }
 
     fn tags_of(&self, cron: &Cron) -> Vec<String> {

@@ -2,6 +2,7 @@
 //! `[defaults]`, so the other sets' defaults are written into their actions, schedules and checks.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 
 use stint_core::{Alerts, Notify, Occasion, Rule, RuleKey, SET_DEFAULT, Subject};
 use stint_declare::{CHECK_OCCASIONS, File};
@@ -32,12 +33,28 @@ pub(super) fn preserve(current: &CurrentDeclarations, file: &mut File) {
             {
                 continue;
             }
-            let new = Rule::Alerts(subject.clone(), Alerts::default());
-            if let Rule::Alerts(_, alerts) = file.rules.entry(new.key()).or_insert(new) {
-                alerts.notify.insert(occasion, names.cloned().unwrap_or_default());
-            }
+            change(file, &subject, |own| {
+                own.notifiers.insert(occasion, names.cloned().unwrap_or_default());
+            });
+        }
+        let own = keys.iter().map(|key| notify(file.rules.get(key)?));
+        let streak = streak_of(before.iter().copied());
+        if streak != streak_of(own.chain(defaults).flatten()) {
+            change(file, &subject, |own| own.after = Some(streak));
         }
     }
+}
+
+/// Changes a subject's own `notify` table, and creates it if necessary.
+fn change(file: &mut File, subject: &Subject, f: impl FnOnce(&mut Notify)) {
+    let new = Rule::Alerts(subject.clone(), Alerts::default());
+    if let Rule::Alerts(_, alerts) = file.rules.entry(new.key()).or_insert(new) {
+        f(&mut alerts.notify);
+    }
+}
+
+fn streak_of<'a>(mut tables: impl Iterator<Item = &'a Notify>) -> NonZeroU32 {
+    tables.find_map(|table| table.after).unwrap_or(NonZeroU32::MIN)
 }
 
 /// Returns every subject with a table in the file. Actions sort before the schedules that inherit from them.

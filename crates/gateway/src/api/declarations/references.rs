@@ -152,7 +152,7 @@ impl<'a> ReferenceCheck<'a> {
                 notify,
             ),
         };
-        for (occasion, names) in notify {
+        for (occasion, names) in &notify.notifiers {
             let keys = [table.as_slice(), &["notify", occasion.name()]].concat();
             for name in names {
                 self.needs_rule(&keys, &RuleKey::Notifier(name.clone()), "notifiers", name);

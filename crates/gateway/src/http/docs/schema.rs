@@ -25,6 +25,8 @@ const NAMES: &[(&str, &str)] = &[
     ("SetWorkerCapacityRequest", "WorkerCapacity"),
     ("DrainWorkerRequest", "WorkerDrain"),
     ("PauseQueueRequest", "QueuePause"),
+    ("StartMaintenanceRequest", "MaintenanceStart"),
+    ("ListMaintenanceResponse", "MaintenanceList"),
     ("PutCronRequest", "CronCreate"),
     ("PreviewScheduleResponse", "Preview"),
     ("PutActionConfigRequest", "ActionConfigCreate"),

@@ -10,7 +10,7 @@ use stint_core::limits::{CONDITION_DETAIL_BYTES_MAX, CONDITIONS_MAX, NAME_BYTES_
 use stint_core::{State, TeamName, Worker, WorkerStatus};
 use stint_gateway::BackupProblem;
 
-use crate::limits::ALERTS_WORKERS_MAX;
+use crate::limits::{ALERTS_SCHEDULES_MAX, ALERTS_WORKERS_MAX};
 
 /// A title and a description.
 type Condition = (String, String);
@@ -41,8 +41,8 @@ pub(super) fn observe(
         let team = truncate(team.to_string(), NAME_BYTES_MAX / 2);
         all.push((format!("team {team} is near a quota"), detail));
     }
-    // Half of the limit, because conditions that are ending stay in the report for the grace period.
-    let all = all.into_iter().take(CONDITIONS_MAX / 2);
+    // Half of the limit with the schedules, because conditions that are ending stay in the report for the grace period.
+    let all = all.into_iter().take(CONDITIONS_MAX / 2 - ALERTS_SCHEDULES_MAX - 1);
     all.map(|(title, detail)| (title, truncate(detail, CONDITION_DETAIL_BYTES_MAX))).collect()
 }
 
@@ -107,7 +107,7 @@ fn of_worker(worker: &Worker) -> Option<Condition> {
     Some((format!("worker {name} is dead"), detail))
 }
 
-fn truncate(mut text: String, bytes_max: usize) -> String {
+pub(super) fn truncate(mut text: String, bytes_max: usize) -> String {
     text.truncate(text.floor_char_boundary(bytes_max));
     text
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
-use stint_core::{Line, Occasion, Stream};
+use stint_core::{Line, Occasion, Stream, Subject};
 use stint_declare::{Form, Webhook};
 
 use super::form::{self, Body};
@@ -30,15 +30,33 @@ pub(super) async fn send(
 ) -> Result<Outcome, String> {
     let body = |message: &Message| Body::of(&webhook.form, message, &|name| permit.secret(name));
     let is_test = message.notification.occasion == Occasion::Test;
-    let outcome = post(webhook, permit, body(message)?, ids, is_test).await?;
-    let is_pagerduty = matches!(webhook.form, Form::PagerDuty { .. });
-    if !(outcome.is_success && is_pagerduty && form::resolves(message) && message.cluster.is_some())
-    {
-        return Ok(outcome);
+    let mut outcome = post(webhook, permit, body(message)?, ids, is_test).await?;
+    if matches!(webhook.form, Form::PagerDuty { .. }) {
+        for other in further_resolves(message) {
+            if outcome.is_success {
+                outcome = post(webhook, permit, body(&other)?, ids, is_test).await?;
+            }
+        }
     }
-    // The incident may have been opened before keys had the cluster's id. PagerDuty drops an unmatched resolve.
-    let without_id = Message { cluster: None, ..message.clone() };
-    post(webhook, permit, body(&without_id)?, ids, is_test).await
+    Ok(outcome)
+}
+
+/// Returns a message for each other `PagerDuty` incident that this one resolves. An unmatched resolve is dropped.
+pub(super) fn further_resolves(message: &Message) -> Vec<Message> {
+    let mut all = Vec::new();
+    if message.notification.includes_action
+        && let Some(action) = message.notification.subject.action()
+    {
+        let mut of_action = message.clone();
+        of_action.notification.subject = Subject::Action(action.into());
+        of_action.notification.is_failing = false;
+        all.push(of_action);
+    }
+    // The incident may have been opened before keys had the cluster's id.
+    if form::resolves(message) && message.cluster.is_some() {
+        all.push(Message { cluster: None, ..message.clone() });
+    }
+    all
 }
 
 async fn post(

@@ -103,6 +103,18 @@ fn long_output_is_cut_to_the_services_limit() {
 }
 
 #[test]
+fn a_shared_recovery_resolves_the_incident_of_the_action() {
+    let cron = Subject::Schedule("backup".into());
+    let recovery = Notification::new(Occasion::Recovery, cron, Timestamp::ZERO);
+    let recovery = Notification { includes_action: true, ..recovery };
+    let mut shared = message(Occasion::Recovery, false, "");
+    shared.notification = Notification::from_parameters(&recovery.to_parameters()).unwrap();
+    let event = json(PAGERDUTY, &super::post::further_resolves(&shared)[0]);
+    assert_eq!(event["event_action"], "resolve");
+    assert_eq!(event["dedup_key"], "stint failure action backup");
+}
+
+#[test]
 fn an_incident_is_open_while_its_subject_is_failing() {
     for (occasion, is_failing, action, key) in [
         (Occasion::Failure, true, "trigger", "failure"),

@@ -1,0 +1,49 @@
+//! Maintenance calls.
+
+use stint_proto::v0;
+
+use crate::calls::rpc::rpc;
+use crate::client::Client;
+use crate::error::Error;
+use crate::transport::retry::Retry;
+
+impl Client {
+    /// Holds the jobs, workflow steps and ticks of some actions for a time, and silences their alarms.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let request = stint_client::v0::StartMaintenanceRequest {
+    ///     uses: vec!["database".into()],
+    ///     duration: "2h".into(),
+    ///     ..Default::default()
+    /// };
+    /// let maintenance = client.start_maintenance(request).await?;
+    /// client.end_maintenance(&maintenance.id).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`crate::Code::NoSuchAction`] if a name selects no action.
+    pub async fn start_maintenance(
+        &self,
+        request: v0::StartMaintenanceRequest,
+    ) -> Result<v0::Maintenance, Error> {
+        self.change(Retry::Unsafe, rpc!(QueuesClient.start_maintenance(request))).await
+    }
+
+    /// Lists the maintenance in progress, oldest first.
+    pub async fn list_maintenance(&self) -> Result<Vec<v0::Maintenance>, Error> {
+        let request = v0::ListMaintenanceRequest {};
+        Ok(self.call(rpc!(QueuesClient.list_maintenance(request))).await?.maintenance)
+    }
+
+    /// Ends maintenance early.
+    ///
+    /// # Errors
+    /// `NO_SUCH_MAINTENANCE` if it does not exist, or ended long ago.
+    pub async fn end_maintenance(&self, id: &str) -> Result<(), Error> {
+        let request = v0::EndMaintenanceRequest { id: id.to_owned() };
+        self.change(Retry::Safe, rpc!(QueuesClient.end_maintenance(request))).await.map(drop)
+    }
+}

@@ -1,0 +1,75 @@
+//! Maintenance: a period in which the jobs and ticks of some actions are held, and their alarms are silent.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::record::{
+    ActionName, ActionSelector, MaintenanceId, ScheduledTime, Span, TeamName, Timestamp, limits,
+};
+
+/// A request to start maintenance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewMaintenance {
+    pub id: MaintenanceId,
+    pub selector: ActionSelector,
+    /// The teams to whose actions it is limited. Empty for the whole cluster.
+    pub teams: BTreeSet<TeamName>,
+    /// The user who starts it, or empty if the caller is anonymous.
+    pub by: String,
+    pub reason: String,
+    pub duration: Span,
+}
+
+/// Maintenance that is in progress, or that has ended and still delays alarms.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Maintenance {
+    pub request: NewMaintenance,
+    pub started_at: Timestamp,
+    /// The planned end, or the actual one if it has ended.
+    pub until: Timestamp,
+    pub has_ended: bool,
+    /// The selected actions. They follow the declarations until it ends.
+    pub actions: BTreeSet<ActionName>,
+}
+
+impl NewMaintenance {
+    /// Checks whether it may hold the work of this team. `None` is the cluster itself.
+    pub(crate) fn covers(&self, team: Option<&TeamName>) -> bool {
+        self.teams.is_empty() || team.is_some_and(|team| self.teams.contains(team))
+    }
+}
+
+impl Maintenance {
+    /// Returns the time at which it ends or, once it has, at which it no longer delays any alarm.
+    pub(crate) fn deadline(&self) -> Timestamp {
+        if self.has_ended { self.until.plus(self.until.since(self.started_at)) } else { self.until }
+    }
+
+    /// Returns the time at which to look again at an alarm that is due, or `None` to raise it.
+    ///
+    /// Held work gets the alarm's `threshold` to catch up after the end, but no longer than it was held. Otherwise
+    /// ten minutes of maintenance every night would silence a daily `expect_every` for good.
+    pub(crate) fn postpone(&self, threshold: Span, now: Timestamp) -> Option<Timestamp> {
+        let after = |end: Timestamp| end.plus(threshold.min(end.since(self.started_at)));
+        let mut at = after(self.until);
+        if !self.has_ended {
+            // An operator may end it at any moment.
+            at = at.min(after(now).max(now.plus(limits::SILENCED_ALARM_DELAY_MIN)));
+        }
+        (at > now).then_some(at)
+    }
+}
+
+/// Says who started it, why, and until when.
+impl fmt::Display for Maintenance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let NewMaintenance { by, reason, .. } = &self.request;
+        let until = Timestamp::from_ms(self.until.as_ms() / 1_000 * 1_000);
+        f.write_str("maintenance")?;
+        if !by.is_empty() {
+            write!(f, " by {by}")?;
+        }
+        write!(f, " until {}", ScheduledTime::utc(until).time())?;
+        if reason.is_empty() { Ok(()) } else { write!(f, " ({reason})") }
+    }
+}

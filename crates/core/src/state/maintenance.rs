@@ -1,0 +1,225 @@
+//! Stores maintenance periods, and determines which work they hold.
+//!
+//! A claim skips the queue of a held action. A held workflow can also have steps in the queues of other actions, among
+//! jobs that must keep running. A claim that meets such a step moves it to a subqueue of that maintenance, which later
+//! claims skip until it ends. So neither the start nor the end of maintenance visits any job.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::record::{
+    ActionName, BACKUP_ACTION, BUILT_IN_ACTIONS, COMPACTION_ACTION, Cron, Event, Events, Job,
+    JobId, Maintenance, MaintenanceId, NewMaintenance, Rewind, Rule, SENDER_PREFIX, Span,
+    Timestamp,
+};
+use crate::state::State;
+
+type ById = BTreeMap<MaintenanceId, Arc<Maintenance>>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Maintenances {
+    by_id: ById,
+    /// For each held action, the maintenance that holds it the longest.
+    holders: BTreeMap<ActionName, MaintenanceId>,
+    /// The earliest [`Maintenance::deadline`].
+    pub(crate) deadline: Option<Timestamp>,
+}
+
+impl Maintenances {
+    pub(super) fn new(all: Vec<Arc<Maintenance>>) -> Self {
+        let mut new = Self::default();
+        new.change(|by_id| by_id.extend(all.into_iter().map(|it| (it.request.id, it))));
+        new
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<Maintenance>> {
+        self.by_id.values()
+    }
+
+    /// Changes the records, and emits an event for each action that gets another holder.
+    pub(crate) fn update(&mut self, events: &mut Events, f: impl FnOnce(&mut ById)) {
+        let before = std::mem::take(&mut self.holders);
+        self.change(f);
+        let released = before.keys().filter(|action| !self.holders.contains_key(*action));
+        let held = self.holders.iter().filter(|(action, id)| before.get(*action) != Some(*id));
+        events.extend(
+            released.chain(held.map(|(action, _)| action)).cloned().map(Event::HoldChanged),
+        );
+    }
+
+    /// Changes the records, and rebuilds the indexes.
+    fn change(&mut self, f: impl FnOnce(&mut ById)) {
+        f(&mut self.by_id);
+        self.deadline = self.values().map(|it| it.deadline()).min();
+        let mut current: Vec<_> = self.by_id.values().filter(|it| !it.has_ended).collect();
+        current.sort_by_key(|it| it.until);
+        self.holders.clear();
+        for one in current {
+            self.holders.extend(one.actions.iter().map(|action| (action.clone(), one.request.id)));
+        }
+    }
+
+    pub(super) fn rewind(&mut self, by: Rewind) {
+        self.change(|all| {
+            all.retain(|_, it| !it.has_ended);
+            for one in all.values_mut().map(Arc::make_mut) {
+                by.deadline(&mut one.until, one.started_at);
+                by.event(&mut one.started_at);
+            }
+        });
+    }
+}
+
+impl State {
+    /// Returns the maintenance in progress, sorted by id.
+    pub fn maintenances(&self) -> impl Iterator<Item = &Arc<Maintenance>> {
+        self.maintenances.values().filter(|it| !it.has_ended)
+    }
+
+    /// Returns a maintenance period, which may have ended recently.
+    pub fn maintenance(&self, id: MaintenanceId) -> Option<&Arc<Maintenance>> {
+        self.maintenances.by_id.get(&id)
+    }
+
+    /// Returns the maintenance that holds an action the longest.
+    pub fn maintenance_of(&self, action: &str) -> Option<&Arc<Maintenance>> {
+        self.maintenance(*self.maintenances.holders.get(action)?)
+    }
+
+    /// Returns the maintenance that holds a job the longest, by its action or by a workflow of which it is a step.
+    pub fn maintenance_of_job(&self, job: &Job) -> Option<&Arc<Maintenance>> {
+        // Every submission gets here, and usually there is no maintenance.
+        self.maintenances.deadline?;
+        let held_by = job.extra().flow.as_ref().and_then(|flow| flow.held_by);
+        let of_actions = self.with_runs(job).filter_map(|it| self.maintenance_of(&it.spec.action));
+        let team = self.team_of_action(&job.spec.action);
+        let allowed = of_actions.filter(|it| it.request.covers(team));
+        allowed.chain(self.holder_of_shape(&job.spec.action, held_by)).max_by_key(|it| it.until)
+    }
+
+    /// Returns the maintenance that holds an action, or steps in its queue.
+    pub(super) fn maintenance_of_queue(&self, action: &str) -> Option<&Arc<Maintenance>> {
+        self.maintenances.deadline?;
+        let mut shapes = self.queue.shapes_of(action);
+        self.maintenance_of(action).or_else(|| {
+            shapes.find_map(|(_, shape, _)| self.holder_of_shape(action, shape.held_by))
+        })
+    }
+
+    /// Returns the number of due jobs that maintenance holds, for each action that has any.
+    pub fn held_counts<'a>(
+        &'a self,
+        of: &'a Maintenance,
+    ) -> impl Iterator<Item = (&'a str, usize)> {
+        self.queue.shapes().filter_map(|(action, shape, count)| {
+            (shape.held_by == Some(of.request.id) || of.actions.contains(action))
+                .then_some((action, count))
+        })
+    }
+
+    /// Returns the jobs that maintenance selects, but that workers had already claimed.
+    pub fn running_during<'a>(
+        &'a self,
+        maintenance: &'a Maintenance,
+    ) -> impl Iterator<Item = &'a Arc<Job>> {
+        let leased = self.workers.values().flat_map(|worker| worker.runs.keys());
+        leased.filter_map(|id| self.jobs.get(id)).filter(|job| {
+            self.with_runs(job).any(|it| maintenance.actions.contains(&it.spec.action))
+        })
+    }
+
+    /// Returns the actions that maintenance would hold now.
+    pub fn actions_held_by(&self, request: &NewMaintenance) -> BTreeSet<ActionName> {
+        let mut known = BTreeSet::new();
+        if request.teams.is_empty() {
+            known = self.actions("", usize::MAX);
+            known.extend(self.index.actions().map(ActionName::as_str).chain(BUILT_IN_ACTIONS));
+        }
+        let of_teams = request.teams.iter().filter_map(|team| self.actions_of_team(team)).flatten();
+        known.extend(
+            of_teams.map(ActionName::as_str).filter(|it| self.declared.for_jobs(it).is_some()),
+        );
+        known
+            .into_iter()
+            .filter(|action| self.would_hold(request, action))
+            .map(Into::into)
+            .collect()
+    }
+
+    /// Checks whether maintenance selects an action. Notifications, compaction and backups are held only by name.
+    pub(crate) fn would_hold(&self, request: &NewMaintenance, action: &str) -> bool {
+        let mut notifiers = self.rules().map_while(|declared| {
+            if let Rule::Notifier(_, notifier) = &declared.rule { Some(notifier) } else { None }
+        });
+        let mut is_essential = || {
+            action.starts_with(SENDER_PREFIX)
+                || [COMPACTION_ACTION, BACKUP_ACTION].contains(&action)
+                || notifiers.any(|notifier| notifier.action == action)
+        };
+        request.covers(self.team_of_action(action))
+            && self.selects(&request.selector, action)
+            && (request.selector.actions.contains(action) || !is_essential())
+    }
+
+    /// Returns the time until which an action's alarm with this threshold stays silent, if it does. A workflow is also
+    /// silent if one of its steps is held.
+    pub fn silenced_until(&self, action: &str, threshold: Span) -> Option<Timestamp> {
+        self.maintenances.deadline?;
+        let mut actions = BTreeSet::from([action]);
+        let mut workflows = Vec::from_iter(self.workflow(action));
+        while let Some(workflow) = workflows.pop() {
+            let steps =
+                workflow.steps().iter().map(|step| step.named_action().unwrap_or(&step.action));
+            let new = steps.map(ActionName::as_str).filter(|action| actions.insert(*action));
+            workflows.extend(new.filter_map(|action| self.workflow(action)));
+        }
+        let team = self.team_of_action(action);
+        let own = self.maintenances.values().filter(|it| {
+            it.request.covers(team) && actions.iter().any(|action| it.actions.contains(*action))
+        });
+        own.filter_map(|it| it.postpone(threshold, self.now)).max()
+    }
+
+    /// Like [`Self::silenced_until`], for a job and the workflow runs of which it is a step.
+    pub(crate) fn job_silenced_until(&self, job: &Job, threshold: Span) -> Option<Timestamp> {
+        self.with_runs(job).filter_map(|it| self.silenced_until(&it.spec.action, threshold)).max()
+    }
+
+    pub(super) fn is_paused_or_held(&self, action: &str) -> bool {
+        self.paused.contains_key(action) || self.maintenances.holders.contains_key(action)
+    }
+
+    /// Returns the maintenance for which the steps of a subqueue were set aside, if it still holds them.
+    pub(super) fn holder_of_shape(
+        &self,
+        action: &str,
+        held_by: Option<MaintenanceId>,
+    ) -> Option<&Arc<Maintenance>> {
+        self.maintenance(held_by?)
+            .filter(|it| !it.has_ended && it.request.covers(self.team_of_action(action)))
+    }
+
+    /// Moves a queued step out of the way of claims if maintenance holds its workflow, and returns whether it does.
+    pub(crate) fn set_held_step_aside(&mut self, id: JobId) -> bool {
+        let Some(job) = self.jobs.get(&id) else { return false };
+        let Some(holder) = self.maintenance_of_job(job).map(|it| it.request.id) else {
+            return false;
+        };
+        let job = Arc::clone(job);
+        self.dequeue(&job);
+        if let Some(job) = self.change(id, |job| job.flow_mut().held_by = Some(holder)) {
+            self.enqueue(&job);
+        }
+        true
+    }
+
+    /// Checks whether a cron is held although its action is not, or the reverse.
+    pub(crate) fn has_outdated_hold(&self, cron: &Cron) -> bool {
+        cron.is_held() != self.maintenances.holders.contains_key(&cron.spec.action)
+    }
+
+    /// Returns a job, and then the workflow runs of which it is a step.
+    fn with_runs<'a>(&'a self, job: &'a Job) -> impl Iterator<Item = &'a Job> {
+        std::iter::successors(Some(job), |job| self.jobs.get(&job.step()?.run).map(Arc::as_ref))
+    }
+}
