@@ -7,6 +7,7 @@ import { differences, outdated } from "./diff.js";
 import { amounts, counted, number, parameters, selector } from "./format.js";
 import { gridView } from "./grid.js";
 import { historyView } from "./history.js";
+import { held, startButton } from "./maintenance.js";
 import { lookUpNames, workerLink } from "./names.js";
 import { outcomeStrip, summaries } from "./outcomes.js";
 import { submit } from "./submit.js";
@@ -54,7 +55,7 @@ function all() {
       (crons.length > CRONS_SHOWN || isCut) && h("a", { href: `/crons?text=${encode(action.name)}` }, isCut ? "all schedules" : `and ${number(crons.length - CRONS_SHOWN)} more`),
       !crons.length && !isCut && h("span.faint", "no schedules")),
     h("td", sayer(action), action.team && h("span.why", `team ${action.team}`)),
-    h("td", isWorkflow(action) ? h("span.faint", `workflow of ${counted(action.steps.length, "step")}`) : runners(action)));
+    h("td", isWorkflow(action) ? h("span.faint", `workflow of ${counted(action.steps.length, "step")}`) : runners(action), action.maintenance && h("div", held(action.maintenance))));
   async function load() {
     const { text, tag, set } = search.values();
     const [{ actions }, { crons }] = await Promise.all([get("/actions", { text, tag, set, limit: search.limit(rowsMax) }), get("/crons", { all: true, text, tag, limit: CRONS_MAX })]);
@@ -76,7 +77,7 @@ function all() {
     if (listed === items) keyed(rows, search.arrange(listed.map((it) => ({ ...it, recent: recent.get(it.action.name) }))).slice(0, rowsMax), (it) => it.action.name, row);
   }
   follow(["ended jobs"], loadOutcomes);
-  const refresh = follow(["crons", "workers"], load);
+  const refresh = follow(["crons", "workers", "queues"], load);
 }
 
 function one() {
@@ -95,7 +96,7 @@ function one() {
       h("div.tools", h("h2", { id: "crons-title" }, "Schedules"), h("span.push"), may("PutCron", { action: chosen }) && h("button", { type: "button", "data-key-press": "n", onclick: () => edit(undefined, refresh, { action: chosen }) }, "New schedule")), table, none),
     definition));
   const row = (cron) => h("tr",
-    h("td", h("a", { href: place(cron), "data-name": "open", "aria-label": called(cron) }, h("b", cron.name || "unnamed")), h("span.why", parameters(cron.parameters))),
+    h("td", h("a", { href: place(cron), "data-name": "open", title: called(cron) }, h("b", cron.name || "unnamed")), h("span.why", parameters(cron.parameters))),
     h("td.recent", outcomeStrip(cron.recent)),
     h("td.outcome", outcome(cron)),
     h("td", h("code", cron.schedule), inWords(cron)),
@@ -115,8 +116,9 @@ function one() {
     document.title = visible(`${chosen} · actions · stint`);
     hasSteps = isWorkflow(action);
     const canRun = hasSteps || action.workers.length > 0;
-    fill(title, h("h1", chosen), !canRun && runners(action), h("div.buttons",
+    fill(title, h("h1", chosen), !canRun && runners(action), held(action.maintenance), h("div.buttons",
       may("SubmitJob", { action: chosen }) && canRun && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
+      startButton(chosen),
       may("Declare", action) && action.set && [
         h("button", { type: "button", onclick: () => go(`/declare?set=${encode(action.set)}&action=${encode(chosen)}`) }, "Edit action"),
         act("Remove", { kind: "danger" }, () => removal(action))]));
@@ -162,7 +164,7 @@ function one() {
         await removal({ set }, true);
       }), h("button", { type: "button", onclick: () => box.close() }, "Go back"))));
   }
-  const refresh = follow(["crons", "cron jobs", "workers"], load);
+  const refresh = follow(["crons", "cron jobs", "workers", "queues"], load);
   // `load` reports an action that the user may not see.
   follow(["ended jobs"], () => history.load(`/actions/${encode(chosen)}/stats`).catch((error) => { if (error.status !== 403) throw error; }));
   follow(["jobs"], () => hasSteps && grid.load({ action: chosen }));

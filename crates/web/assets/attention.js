@@ -4,6 +4,7 @@ import { act, fill, h, keyed, toast } from "./dom.js";
 import { get, may, post, query } from "./api.js";
 import { place } from "./cron.js";
 import { counted, number, short, time } from "./format.js";
+import { endButton, loadMaintenance, progressOf, startButton } from "./maintenance.js";
 import { canResume, resume } from "./run.js";
 import { ago } from "./time.js";
 import { LOOK_MS, bus, follow, status } from "./watch.js";
@@ -11,7 +12,7 @@ import { errorLine } from "./failure.js";
 import { overview } from "./overview.js";
 
 const GRAVE = ["critical", "failing", "missing", "failed", "stuck", "dead"];
-const ON_PURPOSE = ["paused", "draining"];
+const ON_PURPOSE = ["paused", "maintenance", "draining"];
 // The status of the jobs that an item of this kind counts.
 const COUNTED = { failed: "error,worker_dead,worker_shutdown", stuck: "waiting", late: "waiting", slow: "running", paused: "waiting" };
 
@@ -26,7 +27,7 @@ const retries = new Map();
 // The failed jobs of the items, by id. A finished job does not change, so each is fetched once.
 let failedJobs = new Map();
 
-fill(document.getElementById("main"), h("div.title", h("h1", "Needs attention"), summary), h("div.stack", list, calm, rest, overview()));
+fill(document.getElementById("main"), h("div.title", h("h1", "Needs attention"), summary, h("div.buttons", startButton())), h("div.stack", list, calm, rest, overview()));
 
 // That all is well is said only while it is known.
 bus.addEventListener("status", () => { calm.hidden ||= !status.replica || !status.leader; });
@@ -37,6 +38,8 @@ async function load() {
     throw error;
   });
   await loadFailedJobs(items);
+  const maintenance = await loadMaintenance(items);
+  for (const item of items) item.maintenance &&= maintenance.get(item.maintenance.id);
   const others = Object.entries(leftOut ?? {});
   const count = others.reduce((sum, [, more]) => sum + more, items.length);
   const said = count ? counted(count, "item") : "";
@@ -70,6 +73,7 @@ function row(item) {
   return h("li", h(`span.pill.${tone}`, kind),
     h("div", h("a.plain", { href: pageOf(item), "data-name": "open" }, description[0].toUpperCase() + description.slice(1)),
       h("span.why", since && ["since ", time(since), ago(since, { before: " (", after: ")" })],
+        item.maintenance && progressOf(item.maintenance),
         health?.lastSuccess && [", last success ", time(health.lastSuccess)]),
       item.jobID && ["failing", "failed"].includes(kind) && errorLine(item.jobID)),
     h("div.buttons", { role: "group", "aria-label": description }, links(item), buttons(item)));
@@ -77,6 +81,7 @@ function row(item) {
 
 function pageOf(item) {
   if (item.cronID) return place(item);
+  if (item.maintenance) return "/jobs?status=waiting";
   const action = `/actions/${encode(item.action)}`;
   return { action, schedule: action, check: "/alarms", notifier: "/alarms", queue: "/workers", worker: `/workers?id=${item.workerID}` }[item.subject] ?? "/cluster";
 }
@@ -108,6 +113,7 @@ function buttons(item) {
     hasFailed && subject === "notifier" && button("Send a test", "test", "TestNotifier", `/notifiers/${encode(item.name)}/test`, started),
     item.queuePaused ? button("Resume queue", "queue", "ResumeQueue", `${queue}/resume`) : kind === "failed" && button("Pause queue", "queue", "PauseQueue", `${queue}/pause`),
     kind === "draining" && button("Resume", "resume", "ResumeWorker", `/workers/${item.workerID}/resume`),
+    item.maintenance && endButton(item.maintenance),
   ];
 }
 

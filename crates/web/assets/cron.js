@@ -3,6 +3,7 @@
 import { confirm, dialog, fill, h } from "./dom.js";
 import { get, may, post } from "./api.js";
 import { differences } from "./diff.js";
+import { held } from "./maintenance.js";
 import { freeFields, isLine, lines, parametersOf, tell, whole } from "./form.js";
 import { parseAmounts, pill, shownZone, zoned } from "./format.js";
 import { lastRun, trouble } from "./health.js";
@@ -21,7 +22,7 @@ export const inWords = ({ inWords: words, timeZone }) => h("span.why", words && 
 export function lastJob(cron) {
   if (!cron.lastJobID) return h("span.faint", "none yet");
   if (!cron.lastJobStatus) return h("span.faint", "no longer in history");
-  return h("a.plain", { href: `/jobs/${cron.lastJobID}`, "data-name": "job", "aria-label": `Last job of ${called(cron)}` }, pill(cron.lastJobStatus));
+  return h("a.plain", { href: `/jobs/${cron.lastJobID}`, "data-name": "job", title: `Last job of ${called(cron)}` }, pill(cron.lastJobStatus));
 }
 
 // How its last run ended, whether another is under way, and since when it has been failing. Of runs from before
@@ -36,7 +37,7 @@ export function outcome(cron) {
 
 // When it comes next, by its own clock.
 export function nextRun(cron) {
-  if (cron.isPaused) return h("span.pill.warn", "paused");
+  if (cron.isPaused || cron.maintenance) return [cron.isPaused && [h("span.pill.warn", "paused"), " "], held(cron.maintenance)];
   if (!cron.nextRun) return h("span.faint", "no more runs");
   return [ago(cron.nextRun, { before: "in " }), h("span.why", zoned(cron.nextRun, cron.timeZone))];
 }

@@ -88,7 +88,7 @@ function all() {
     const drawn = live.map((cron) => strip(cron, ahead.get(cron.id).filter((it) => it >= from), from, ahead.get(cron.id).length === TICKS_MAX));
     fill(strips, drawn.length ? [axis(from), drawn] : h("p.faint", "Nothing is scheduled."), crons.filter((it) => !it.isPaused).length > live.length && h("p.faint", `showing the first ${STRIPS_MAX}`));
   }
-  const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
+  const refresh = follow(["crons", "cron jobs", "queues"], load, RARE_LOOK_MS);
   setInterval(() => { if (!document.hidden) loadStrips().catch(() => {}); }, 30000);
 }
 
@@ -184,7 +184,7 @@ function one() {
     if (state === drawn) return;
     drawn = state;
     drawBackfill(backfill, cron, refresh);
-    fill(title, h("h1", called(cron)), cron.isPaused ? h("span.pill.warn", "paused") : cron.nextRun ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "no more runs"),
+    fill(title, h("h1", called(cron)), cron.isPaused || cron.maintenance ? nextRun(cron) : cron.nextRun ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "no more runs"),
       cron.lastJobID && h("span", "last ", lastJob(cron)),
       h("div.buttons", actions(cron, refresh), backfillButton(cron, refresh), may("DeleteCron", cron) && act("Delete", { kind: "danger.small" }, async () => {
         if (!await confirm(`Delete the schedule of ${called(cron)}?`, "The jobs it created are kept.", "Delete")) return;
@@ -202,7 +202,8 @@ function one() {
       row("Skips days in", cron.except?.join(", ")), row("Only days in", cron.only?.join(", ")),
       row("Parameters", parameters(cron.parameters)), row("Capacity", cron.capacityMap && amounts(cron.capacityMap)), row("Retries", cron.noRetries ? "none" : cron.retries ? String(cron.retries) : "action default"),
       row("Jobs", h("a", { href: `/jobs?action=${encodeURIComponent(chosen)}` }, "view those of the action")), row("Ticks fired", number(cron.fired)), row("Skipped", skipped(cron))));
-    fill(next, h("h2", "Upcoming runs"), cron.isPaused && h("p.warn", "This schedule is paused and creates no jobs until it is resumed."), ticksOf(ahead));
+    fill(next, h("h2", "Upcoming runs"), cron.isPaused && h("p.warn", "This schedule is paused and creates no jobs until it is resumed."),
+      cron.maintenance && h("p.warn", "The ticks before the end of the maintenance count as missed."), ticksOf(ahead));
     fill(none, runs.length || cron.backfill ? "None of its runs is among the latest jobs in history." : "No runs yet.");
     none.hidden = history.length > 0 && history.length <= ROWS;
     if (history.length > ROWS) {
@@ -214,7 +215,7 @@ function one() {
     keyed(rows, history.map((it) => ({ ...it, shortID: it.jobID && short(it.jobID, ids), workerName: names.get(it.workerID), run: !it.skipReason && runs.find((run) => run.jobID === it.jobID) })), (it) => `${it.first} ${it.decidedAt} ${it.workerID} ${it.jobID}`, historyRow);
   }
   const refreshGrid = follow(["jobs", "crons"], () => runFilter && grid.load(runFilter));
-  const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
+  const refresh = follow(["crons", "cron jobs", "queues"], load, RARE_LOOK_MS);
 }
 
 // The cluster records only the latest ticks, and neither backfills nor manual runs. Their rows come from their jobs.

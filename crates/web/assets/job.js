@@ -104,7 +104,7 @@ function draw() {
     row("Retry of", job.retryFromID !== id && link(job.retryFromID)),
     row("Retried by", job.retriedByID && link(job.retriedByID)),
     row("Parent", job.parentID && job.parentID !== job.runID && link(job.parentID)),
-    row("Submitted by", job.submittedByID && link(job.submittedByID)),
+    row("Submitted by", job.submitter, job.submittedByID && link(job.submittedByID)),
     row("Scheduled date", job.scheduledDate && `${job.scheduledDate}${job.backfill ? " (backfill)" : ""}`),
     row("Schedule", job.cronID && h("a", { href: `/crons/${encodeURIComponent(job.action)}?id=${job.cronID}` }, job.action), job.cronTick && [", tick ", time(job.cronTick)])),
   h("h3", "Parameters"),
@@ -223,4 +223,4 @@ async function loadNotifications() {
 }
 
 const refreshNotifications = follow(["queues"], loadNotifications, RARE_LOOK_MS);
-const refresh = follow(["jobs"], load);
+const refresh = follow(["jobs", "queues"], load);

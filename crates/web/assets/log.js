@@ -5,6 +5,7 @@ import { act, fill, h, region, toast } from "./dom.js";
 import { get } from "./api.js";
 import { counted, number } from "./format.js";
 import { pieces } from "./ansi.js";
+import { lineTime } from "./logtime.js";
 import { sited } from "./site.js";
 
 const BLOCK = 200;
@@ -28,6 +29,7 @@ export function logView(id, current, ended) {
   const count = h("select", { "aria-label": "Number of lines" }, [1000, 10000, 100000].map((it) => h("option", { value: it }, `last ${number(it)}`)));
   const which = h("select", { "aria-label": "Output stream" }, h("option", { value: "" }, "all output"), Object.keys(SOURCES).map((it) => h("option", { value: it }, it)));
   const wrap = h("input", { type: "checkbox" });
+  const times = h("input", { type: "checkbox", name: "timestamps", onchange: rebuild });
   const search = h("input", { type: "search", placeholder: "Search", "aria-label": "Search the output", "data-search": "" });
   const found = h("span.faint", { role: "status" });
   const said = h("span.faint", { role: "status" });
@@ -73,7 +75,7 @@ export function logView(id, current, ended) {
     const lines = [];
     let offset = from;
     while (offset < until) {
-      const part = await get(`/jobs/${id}/logs`, { offset, limit: Math.min(FETCH, until - offset) });
+      const part = await get(`/jobs/${id}/logs`, { offset, limit: Math.min(FETCH, until - offset), timestamps: true });
       if (!part.length) break;
       for (const line of part) lines.push(written(line));
       offset = part.at(-1).lineNum + 1;
@@ -133,7 +135,7 @@ export function logView(id, current, ended) {
   // Hears of each new line, and after a break goes on where it was, at whichever replica answers.
   function listen() {
     if (view.source || view.isOver || !view.isAtEnd) return;
-    const source = new EventSource(sited(`/api/v0/jobs/${id}/logs?stream=true&offset=${view.next}`));
+    const source = new EventSource(sited(`/api/v0/jobs/${id}/logs?stream=true&timestamps=true&offset=${view.next}`));
     view.source = source;
     let fresh = [];
     source.addEventListener("line", (event) => {
@@ -254,7 +256,7 @@ export function logView(id, current, ended) {
       if (piece.back) element.style.backgroundColor = piece.back;
       return element;
     });
-    return h(`div.line${line.source === "stdout" ? "" : `.${line.source}`}`, { "data-n": `${line.lineNum} ${SOURCES[line.source] ?? ""}` }, parts);
+    return h(`div.line${line.source === "stdout" ? "" : `.${line.source}`}`, { "data-n": `${line.lineNum} ${SOURCES[line.source] ?? ""}` }, times.checked && lineTime(line), parts);
   }
 
   function marked(text, words) {
@@ -321,7 +323,7 @@ export function logView(id, current, ended) {
   return h("section.card.output", { "aria-labelledby": "output-title" },
     h("div.tools", h("h2", { id: "output-title" }, "Output"), said,
       h("span.push"), search, found, h("button.small", { type: "button", "aria-label": "Previous match", onclick: () => step(-1) }, "↑"), h("button.small", { type: "button", "aria-label": "Next match", onclick: () => step(1) }, "↓"),
-      which, count, h("label.check", wrap, " wrap")),
+      which, count, h("label.check", wrap, " wrap"), h("label.check", times, " timestamps")),
     box,
     h("div.tools", act("Start", { "data-key-press": "s" }, head), act("End", { "data-key-press": "e" }, () => (view.isAtEnd ? (setFollowing(true), toEnd()) : tail())), follow,
       h("span.push"), act("Download", {}, download)));

@@ -4,6 +4,7 @@ import { act, confirm, fill, h, header, keyed, region, toast } from "./dom.js";
 import { get, may, post } from "./api.js";
 import { short, span, time } from "./format.js";
 import { graphView } from "./graph.js";
+import { held } from "./maintenance.js";
 import { awaitsApproval, duration, endReason, itemProgress, stateClass, statePill, stepAddress } from "./steps.js";
 import { ago } from "./time.js";
 import { go } from "./site.js";
@@ -83,7 +84,7 @@ function timelineRow(step, resumable) {
   };
   return h("tr",
     h("td", h("a", { href: stepAddress(step), "data-name": "open" }, name)),
-    h("td", statePill(step), " ", h("span.faint", explanation(step))),
+    h("td", statePill(step), " ", h("span.faint", explanation(step)), " ", held(step.maintenance)),
     h("td.num.wide-only", time(step.startedAt)),
     h("td.num", ms === undefined ? step.startedAt && ago(step.startedAt) : span(ms)),
     h("td.track", { "aria-hidden": "true" }, h("span.rail")),

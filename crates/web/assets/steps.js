@@ -39,6 +39,7 @@ import { counted, number } from "./format.js";
  * @property {string} [startedAt]
  * @property {string} [endedAt]
  * @property {{total?: number, succeeded?: number, failed?: number, skipped?: number}} [items]
+ * @property {import("./maintenance.js").Hold} [maintenance]
  *
  * @typedef {object} Run
  * @property {Job} job

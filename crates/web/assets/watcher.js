@@ -13,6 +13,7 @@ const KINDS = [
   "job_requeued",
   "job_resurrected", "job_awaits_children", "job_ended", "job_expired", "job_deleted", "worker_changed", "worker_lost",
   "worker_left", "worker_removed", "cron_changed", "cron_deleted", "cron_fired", "cron_skipped", "queue_paused", "queue_resumed",
+  "queue_hold_changed",
 ];
 // A topic of their own, so that other jobs do not have lists of crons loaded.
 const CRON_JOBS = "cron jobs";

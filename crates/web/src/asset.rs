@@ -50,6 +50,8 @@ const ALL: &[Asset] = assets![
     "jobs.js",
     "listing.js",
     "log.js",
+    "logtime.js",
+    "maintenance.js",
     "names.js",
     "outcomes.js",
     "overview.js",
@@ -118,7 +120,7 @@ mod tests {
     use super::*;
 
     /// The budget for all assets together, uncompressed.
-    const BYTES_MAX: usize = 300 * 1024;
+    const BYTES_MAX: usize = 360 * 1024;
 
     #[test]
     fn asset_list_is_complete_and_small() {

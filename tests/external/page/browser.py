@@ -184,6 +184,8 @@ class Browser:
             // The other rules can only find lesser issues.
             const lesser = axe._audit.rules.filter((it) => ["minor", "moderate"].includes(it.impact));
             const rules = Object.fromEntries(lesser.map((it) => [it.id, { enabled: false }]));
+            // Speech input needs a name that contains the visible text. axe does not check that by default.
+            rules["label-content-name-mismatch"] = { enabled: true };
             // Failures are reported by their HTML, so axe need not compute a selector for each element.
             axe.run({ resultTypes: ["violations"], rules, selectors: false }).then(({ violations }) => done({ violations }), (error) => done(String(error)));
         """
