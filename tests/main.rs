@@ -41,6 +41,7 @@ mod integration {
     mod declarations;
     mod lifecycle;
     mod lists;
+    mod maintenance;
     pub(crate) mod members;
     pub(crate) mod notifications;
     pub(crate) mod operations;

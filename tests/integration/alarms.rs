@@ -2,6 +2,7 @@
 //! changes.
 
 mod checks;
+mod stalled;
 
 use std::collections::BTreeSet;
 

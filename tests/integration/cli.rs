@@ -4,6 +4,7 @@ mod dev;
 mod dev_apply;
 mod help;
 mod import;
+mod logs;
 mod pipelines;
 mod released;
 mod terminal;

@@ -4,6 +4,7 @@ mod declarations;
 mod export;
 mod isolation;
 mod jobs;
+mod maintenance;
 mod quotas;
 mod reserves;
 mod routes;

@@ -16,6 +16,7 @@ from harness import REPLICA_CONFIG, Replica, run, wait_until
 
 from company import REPLICA_SETTINGS, Company
 from judges import judge_history
+from maintenance import maintain
 from rollout import roll_out
 
 Operation = Callable[[Company], None]
@@ -106,6 +107,7 @@ OPERATIONS: list[Operation] = [
     restart_replicas,
     roll_out,
     add_replica,
+    maintain,
     read_old_output,
     back_up,
     restore,

@@ -172,6 +172,7 @@ fn job(received: &v0::Job) -> Arc<Job> {
         retries_left: received.retries_left,
         retries_total: received.retries_total,
         from_config: Names::default(),
+        submitter: None,
         defaulted: DefaultedFields::default(),
         extra: extra.into(),
     })

@@ -91,6 +91,7 @@ impl TickSequences {
                     // Deleting a cron may drop one due tick, which is reported.
                     if let Some(sequence) = self.0.remove(&cron.generation)
                         && !cron.is_paused()
+                        && !cron.is_held()
                         && (sequence.after)(sequence.next) <= entry.time
                     {
                         let next = sequence.next;

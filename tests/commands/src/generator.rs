@@ -12,6 +12,7 @@ mod crons;
 mod crowds;
 mod declarations;
 mod jobs;
+mod maintenance;
 mod rules;
 mod runs;
 mod time;
@@ -60,6 +61,7 @@ const MOVES: &[(u64, Feature, Move)] = &[
     (3, Feature::Losses, |it| it.return_worker()),
     (3, Feature::Disconnects, |it| it.disconnect()),
     (5, Feature::Pauses, |it| it.pause()),
+    (5, Feature::Maintenance, |it| it.change_maintenance()),
     (5, Feature::Output, |it| it.append_lines()),
     (6, Feature::Crons, |it| it.change_cron()),
     (8, Feature::Crons, |it| it.fire()),

@@ -25,6 +25,7 @@ kinds! {
     command: Command {
         Tick Submit SubmitAll Cancel ForceCancel Decide EndWaits Bulk PauseQueue ResumeQueue Delete
         SetCapacity Drain Resume Register Offer Confirm Heartbeat Renew Claim AppendLines
+        StartMaintenance EndMaintenance
         ReportProgress GiveToken Finish ReportSaturation ReportFullTeams Leave Expire Disconnect
         PutCron DeleteCron Fire PauseCron ResumeCron RunCron Backfill
         PutActionConfig DeleteActionConfig Declare Report ReportConditions SetCheckSecret TestNotifier

@@ -152,6 +152,8 @@ fn is_idempotent(command: &Command) -> bool {
         Command::Submit(_)
             | Command::PauseQueue { .. }
             | Command::ResumeQueue { .. }
+            | Command::StartMaintenance(_)
+            | Command::EndMaintenance { .. }
             | Command::PutCron(_)
             | Command::Fire(_)
             | Command::PauseCron { .. }

@@ -33,6 +33,8 @@ pub(crate) enum Feature {
     Disconnects,
     /// Drained workers and paused queues.
     Pauses,
+    /// Maintenance, submitters and `notify.after`.
+    Maintenance,
     Output,
     Crons,
     Configs,
@@ -209,6 +211,10 @@ impl Plan {
             if is_drawn && fits && scale != Scale::Modeled {
                 features.push((feature, Level::SEVENTH));
             }
+        }
+        let has_maintenance = Rng::for_case(seed, u64::MAX - 24).one_in(3);
+        if has_maintenance && pinned.is_none() && scale != Scale::Modeled {
+            features.push((Feature::Maintenance, Level::EIGHTH));
         }
         let mut plan = Self {
             seed,

@@ -143,3 +143,14 @@ fn a_pasted_secret_keeps_all_its_lines() {
     cluster.try_apply(action, &["--yes"]).assert_code(0);
     cluster.run_job(0, r#"{"action": "compare"}"#);
 }
+
+#[test]
+fn a_wide_table_fits_the_terminal() {
+    let cluster = Cluster::start(&Options::one_replica());
+    let batch = json!({"jobs": vec![json!({"action": "noop", "delay": "1h"}); 50]});
+    cluster.post_until(0, "/api/v0/jobs/batch", &batch.to_string(), 202);
+    cluster.stint_ok(&["job", "cancel", "--action=noop"]);
+    let shown = run_on_terminal(&cluster, &["audit"]);
+    assert!(shown.contains("BulkCancel"), "{shown}");
+    assert!(shown.lines().all(|line| line.chars().count() <= 200), "{shown}");
+}

@@ -5,6 +5,7 @@
 
 mod attention;
 mod crons;
+mod maintenance;
 mod secrets;
 mod stats;
 mod waits;
@@ -217,6 +218,9 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 .fails_with("INVALID_PARAMETERS"),
             both(with_id("x")).fails_with("NO_SUCH_ACTION"),
         ],
+        "ListMaintenance" | "StartMaintenance" | "EndMaintenance" => {
+            maintenance::for_operation(operation, cluster)
+        }
         "ResumeQueue" => {
             cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
             vec![both(with_id("noop")), both(with_id("x")).fails_with("NO_SUCH_ACTION")]
@@ -427,6 +431,7 @@ fn get_job_logs(cluster: &Cluster) -> Vec<Example> {
     vec![
         both(with(&[])).ignoring(&["Data?"]),
         both(with(&[("stream", "true")])).ignoring(&["Data?"]),
+        both(with(&[("timestamps", "true")])).ignoring(&["Data?"]),
         both(with(&[("offset", "1"), ("limit", "1")])).ignoring(&["Data?"]),
         both(with(&[("offset", "1000")])),
         both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),

@@ -139,6 +139,10 @@ fn fill(cluster: &Cluster, team: &'static str, worker: String) -> Belongings {
     assert_eq!(cleared.status, 200, "{cleared:?}");
     admin.apply(&jobs_file(team), &[]).assert_code(0);
     admin.stint(&["queue", "resume", &task]).assert_code(0);
+    for held in admin.get("/maintenance").json()["maintenance"].as_array().expect("no list") {
+        let path = format!("/maintenance/{}", text(&held["id"]));
+        assert_eq!(admin.request("DELETE", &path, None).status, 204);
+    }
     let secret = json!({"name": format!("{team}-key"), "team": team, "value": "made up"});
     assert!(admin.post("/secrets", &secret).status < 300);
     let finished = admin.submit(&task);
@@ -152,13 +156,16 @@ fn fill(cluster: &Cluster, team: &'static str, worker: String) -> Belongings {
     let run = admin.submit(&format!("{team}-flow"));
     cluster.wait_for_status(0, &run, "running");
     let cron = text(&admin.get(&format!("/crons/{task}")).json()["id"]).to_owned();
-    Belongings { team, worker, cron, finished, waiting, run }
+    let hold = json!({"actions": [format!("{team}-flow")], "duration": "1h"});
+    let maintenance = text(&admin.post("/maintenance", &hold).json()["id"]).to_owned();
+    Belongings { team, worker, cron, finished, waiting, run, maintenance }
 }
 
 /// Returns what a team has, as its own administrator sees it.
 fn snapshot(cluster: &Cluster, of: &Belongings) -> Vec<String> {
     let admin = User::of_team(cluster, of.team, "admin");
-    let paths = "/jobs?limit=0 /crons /queues /action_configs /checks /secrets /declarations";
+    let paths =
+        "/jobs?limit=0 /crons /queues /maintenance /action_configs /checks /secrets /declarations";
     paths.split(' ').map(|path| admin.get(path).body).collect()
 }
 

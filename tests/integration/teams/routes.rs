@@ -14,12 +14,21 @@ pub(super) struct Belongings {
     pub(super) waiting: String,
     /// A workflow run that waits for an approval.
     pub(super) run: String,
+    pub(super) maintenance: String,
 }
 
 impl Belongings {
     /// Returns the words that only this team may see.
-    pub(super) fn markers(&self) -> [&str; 6] {
-        [self.team, &self.worker, &self.cron, &self.finished, &self.waiting, &self.run]
+    pub(super) fn markers(&self) -> [&str; 7] {
+        [
+            self.team,
+            &self.worker,
+            &self.cron,
+            &self.finished,
+            &self.waiting,
+            &self.run,
+            &self.maintenance,
+        ]
     }
 
     fn name(&self, what: &str) -> String {
@@ -87,6 +96,12 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
         | "GetCronHistory" | "GetCronStats" | "DeleteCron" | "PauseCron" | "ResumeCron"
         | "RunCron" | "CancelBackfill" | "PreviewSchedule" => named(json!({"action": task})),
         "SubmitJobs" => named(json!({"jobs": [{"action": task}]})),
+        "StartMaintenance" => Class::Named(vec![
+            json!({"actions": [task], "duration": "1h"}),
+            json!({"sets": [of.name("set")], "duration": "1h"}),
+        ]),
+        "EndMaintenance" => named(json!({"id": of.maintenance})),
+        "ListMaintenance" => Class::Filtered(vec![json!({})]),
         "PutCron" => named(json!({"action": task, "schedule": "0 0 29 2 *"})),
         "StartBackfill" => named(json!({"action": task, "from": "2024-02-01", "to": "2024-03-01"})),
         "ReportCheck" | "CreateCheckUrl" => named(json!({"name": of.name("check")})),

@@ -73,7 +73,7 @@ impl Generator<'_> {
         offer
     }
 
-    fn tags(&self) -> BTreeSet<String> {
+    pub(super) fn tags(&self) -> BTreeSet<String> {
         let has_tags = self.is_at(Level::SEVENTH) && self.one_in(4);
         let count = if has_tags { self.one_of(&[1, ActionOffer::TAGS_MAX]) } else { 0 };
         (0..count).map(|number| format!("t{number}")).collect()

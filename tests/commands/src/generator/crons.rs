@@ -27,6 +27,7 @@ impl Generator<'_> {
                 let options = self.uses(Feature::Backfills, 2).then(|| RunOptions {
                     time: self.period(self.now() - self.below(100_000)),
                     parameters: self.parameters(limits::PARAMETER_BYTES_MAX),
+                    submitter: self.submitter(),
                 });
                 let (job, id_sequence) = (self.job_id(), self.id_sequence());
                 Command::RunCron { cron, job, id_sequence, options: options.map(Box::new) }

@@ -79,6 +79,7 @@ impl Generator<'_> {
             delay: self.maybe(3, || self.span()),
             trace: self.maybe(2, trace).map(Arc::new),
             submitted_by: self.maybe(2, || self.parent().job),
+            submitter: self.submitter(),
         }
     }
 

@@ -133,7 +133,10 @@ impl Generator<'_> {
         let is_known =
             |occasion: &Occasion| *occasion != Occasion::Approval || self.is_at(Level::SIXTH);
         let occasions = Occasion::DECLARED.into_iter().filter(is_known).filter(|_| self.one_in(2));
-        occasions.map(|occasion| (occasion, names.clone())).collect()
+        let notifiers = occasions.map(|occasion| (occasion, names.clone())).collect();
+        // Without changing alerts, an oracle expects a notification for every failure.
+        let has_streak = self.has(Feature::ChangingAlerts) && self.uses(Feature::Maintenance, 2);
+        Notify { notifiers, after: has_streak.then(|| self.positive(3, u32::MAX)) }
     }
 
     fn alerts(&self, names: &BTreeSet<String>) -> Alerts {

@@ -20,6 +20,9 @@ impl Generator<'_> {
         for action in self.state().paused().map(|(action, _)| action.into()).collect::<Vec<_>>() {
             self.propose(Command::ResumeQueue { action });
         }
+        for id in self.state().maintenances().map(|it| it.request.id).collect::<Vec<_>>() {
+            self.propose(Command::EndMaintenance { id });
+        }
         if self.state().full_teams().next().is_some() {
             self.propose(Command::ReportFullTeams([].into()));
         }

@@ -102,6 +102,8 @@ impl Model {
             Command::SubmitAll(_)
             | Command::Renew(_)
             | Command::ForceCancel { .. }
+            | Command::StartMaintenance(_)
+            | Command::EndMaintenance { .. }
             | Command::Decide { .. }
             | Command::EndWaits(_)
             | Command::ReportFullTeams(_)
@@ -329,6 +331,7 @@ impl Model {
             retries_left,
             retries_total,
             from_config: Names::default(),
+            submitter: None,
             defaulted: DefaultedFields::default(),
             policy: Policy::default(),
             extra: LazyExtra::default(),

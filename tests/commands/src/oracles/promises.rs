@@ -290,7 +290,7 @@ fn watch_retries(outcome: &Outcome, after: &State) -> Checked {
     ensure(retries.is_empty(), || format!("{retries:?} have no failed job"))
 }
 
-/// Checks that unique keys are unique, and that no expired job or job of a paused queue is claimed.
+/// Checks that unique keys are unique, and that no expired, paused or held job is claimed.
 fn watch_policies(outcome: &Outcome, after: &State) -> Checked {
     let mut keys = BTreeSet::new();
     for job in after.jobs() {
@@ -311,6 +311,14 @@ fn watch_policies(outcome: &Outcome, after: &State) -> Checked {
         ensure(is_awake, || format!("{} was claimed during its snooze", job.id))?;
         let is_open = after.queue_of(&job.spec.action).pause.is_none();
         ensure(is_open, || format!("{} was claimed from a paused queue", job.id))?;
+        let runs = std::iter::successors(Some(job), |job| after.job(job.step()?.run));
+        let team = after.team_of_action(&job.spec.action);
+        let mut in_force = after.maintenances().filter(|it| {
+            it.request.teams.is_empty() || team.is_some_and(|team| it.request.teams.contains(team))
+        });
+        let is_held =
+            in_force.any(|it| runs.clone().any(|job| it.actions.contains(&job.spec.action)));
+        ensure(!is_held, || format!("{} was claimed during maintenance", job.id))?;
     }
     Ok(())
 }
