@@ -40,6 +40,9 @@ impl Timing {
 /// The range of each field, starting with seconds.
 const BOUNDS: [(u32, u32); 6] = [(0, 59), (0, 59), (0, 23), (1, 31), (1, 12), (0, 6)];
 
+/// The positions of the day of the month and the weekday in [`BOUNDS`].
+const DAY_FIELDS: [usize; 2] = [3, 5];
+
 /// Translates a schedule: five fields, six with leading seconds, or a name such as `@daily`.
 ///
 /// # Errors
@@ -76,8 +79,17 @@ fn fields(words: &[&str], dialect: Dialect) -> Timing {
     let mut timing = Timing::default();
     let shift = BOUNDS.len() - words.len();
     let mut fields: Vec<String> = Vec::new();
-    for (word, bounds) in words.iter().zip(BOUNDS.iter().skip(shift)) {
-        let items: Vec<_> = word.split(',').map(|item| simplify_long_step(item, *bounds)).collect();
+    for (word, (at, bounds)) in words.iter().zip(BOUNDS.iter().enumerate().skip(shift)) {
+        let mut items: Vec<_> =
+            word.split(',').map(|item| simplify_long_step(item, *bounds)).collect();
+        // A leading `*` makes cron require both day fields. A step as long as the field keeps it.
+        if dialect == Dialect::Cron
+            && DAY_FIELDS.contains(&at)
+            && word.starts_with('*')
+            && let Some(item) = items.first_mut().filter(|item| !item.starts_with('*'))
+        {
+            *item = format!("*/{}", bounds.1 - bounds.0 + 1);
+        }
         if dialect == Dialect::Cron && items.iter().any(|item| is_open_step(item)) {
             timing.remark = Some(format!(
                 "`{word}` has a step but no end. Some crons reject this and some use only the first \
@@ -182,6 +194,8 @@ mod tests {
             ("*/90 * * * *", "0 * * * *"),
             ("0 */24 * * *", "0 */24 * * *"),
             ("5-59/70 * * * *", "5 * * * *"),
+            ("0 4 */32,1-7 * MON", "0 4 */31,1-7 * MON"),
+            ("0 4 1-7 * */100", "0 4 1-7 * */7"),
             ("@midnight", "@midnight"),
             ("@every_minute", "* * * * *"),
         ] {

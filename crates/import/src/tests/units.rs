@@ -110,6 +110,19 @@ fn an_environment_file_is_read_at_each_run() {
 }
 
 #[test]
+fn an_environment_file_can_have_windows_line_endings() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "; a comment\r\nA=shop\r\n\r\nB='two words'\r\n").unwrap();
+    let settings = format!("EnvironmentFile={}\nExecStart=printenv A B", file.path().display());
+    assert_eq!(service(&settings).run("/"), "shop\ntwo words\n");
+}
+
+#[test]
+fn a_missing_environment_file_stops_the_job() {
+    assert_eq!(service("EnvironmentFile=/no/such/file\nExecStart=printenv PATH").run("/"), "");
+}
+
+#[test]
 fn a_job_with_an_unknown_path_is_paused() {
     for settings in [
         "ExecStart=/bin/rm -r /var/log/%m/",

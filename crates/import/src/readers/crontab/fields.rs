@@ -55,7 +55,13 @@ pub(super) fn resolve(schedule: &str, cron: Cron, seed: &str) -> Fields {
             all.push(item);
         }
         whole.push(all.join(","));
-        ran.push(forward.join(","));
+        let forward = forward.join(",");
+        // A `*` that comes first only because a range was omitted would make both day fields apply.
+        ran.push(match (at, forward.strip_prefix('*')) {
+            (2, Some(rest)) if !word.starts_with('*') => format!("1-31{rest}"),
+            (4, Some(rest)) if !word.starts_with('*') => format!("0-6{rest}"),
+            _ => forward,
+        });
     }
     // If both day fields are restricted, cron runs when either one matches.
     if let [_, _, day, _, weekday] = ran.as_mut_slice() {
@@ -117,6 +123,7 @@ mod tests {
             ("0 22-6 * * *", Cron::Debian, "0 22-6 * * *", true),
             ("0 12,22-6/2 * * *", Cron::Debian, "0 12 * * *", false),
             ("0 0 * nov-feb *", Cron::Cronie, "0 0 * nov-feb *", true),
+            ("0 0 9-3,*/2 * 1", Cron::Debian, "0 0 1-31/2 * 1", false),
             ("0 0 1 * 5-1", Cron::Cronie, "0 0 1 * *", false),
             ("0 0 * * FRI-SUN", Cron::Debian, "0 0 * * FRI-SUN", true),
             ("0 0 * * FRI-SUN", Cron::Cronie, "0 0 * * 5-7", false),

@@ -14,6 +14,9 @@ use super::words::{self, Argument, Piece};
 /// The `PATH` of services. Debian 12 has the last two directories; elsewhere they are links to the others.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// Prints an `EnvironmentFile` for the shell. For systemd, a carriage return ends a line, and `;` starts a comment.
+const READ_VARIABLES: &str = r"command -p sed 's/\r$//; s/\r/\n/g; s/^[[:blank:]]*;/#/'";
+
 /// One command of a service.
 struct Command {
     arguments: Vec<Argument>,
@@ -167,7 +170,8 @@ impl Reader<'_> {
             let optional = value.strip_prefix('-');
             let file = shell::quoted(optional.unwrap_or(&value));
             let guard = optional.map(|_| format!("[ ! -e {file} ] || ")).unwrap_or_default();
-            self.prologue.push(format!("set -a; {guard}. {file}; set +a"));
+            self.prologue.push(format!("_variables=$({guard}{READ_VARIABLES} {file})"));
+            self.prologue.push("set -a; eval \"$_variables\"; set +a".to_owned());
             if value.contains(['*', '?']) {
                 self.unsupported
                     .add_and_pause(entry.display(), "patterns are not supported; name each file");
