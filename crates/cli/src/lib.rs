@@ -77,6 +77,10 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         Command::Apply(args) if args.offline => command::declarations::check(&args.file),
         Command::Apply(args) => block_on(command::declarations::apply(&caller()?, args))?,
         Command::Export(args) => block_on(command::declarations::export(&caller()?, args))?,
+        Command::Revision(args) => {
+            block_on(command::declarations::revision::run(&caller()?, args))?
+        }
+        Command::Schema => command::declarations::schema(),
         Command::Import(args) => command::import::run(args),
         Command::Dev(args) => {
             command::context::warn_if_current();

@@ -160,7 +160,8 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
     }
 }
 
-/// Summarizes a declaration by counting its changes, for example `jobs: +2 actions, -1 cron`.
+/// Summarizes a declaration by counting its changes, for example `jobs: +2 actions, -1 cron`. The summary of its
+/// revision adds their names.
 fn summary(new: &Declare) -> String {
     let mut counts = BTreeMap::new();
     for change in &new.changes {
@@ -175,6 +176,8 @@ fn summary(new: &Declare) -> String {
             DeclaredChange::RemoveCalendar { .. } => (3, "-", "calendar"),
             DeclaredChange::PutRule(_) => (4, "+", "rule"),
             DeclaredChange::RemoveRule(_) => (4, "-", "rule"),
+            DeclaredChange::Rename { .. } => (5, "", "rename"),
+            DeclaredChange::AddRevision(_) => continue,
         };
         *counts.entry(kind).or_insert(0_usize) += 1;
     }
@@ -182,7 +185,8 @@ fn summary(new: &Declare) -> String {
         format!("{sign}{count} {kind}{}", if *count == 1 { "" } else { "s" })
     };
     let counts: Vec<_> = counts.iter().map(describe).collect();
-    format!("{}: {}", named(&new.set), counts.join(", "))
+    let names = new.revisions().last().map(|it| format!(" ({})", it.note.summary));
+    format!("{}: {}{}", named(&new.set), counts.join(", "), names.unwrap_or_default())
 }
 
 /// Lists the IDs of the first jobs of a batch, and counts the rest.

@@ -15,6 +15,7 @@ use super::{
 };
 
 const COMMANDS: &str = include_str!("../tests/golden/commands.hex");
+const RENAMES: &str = include_str!("../tests/golden/renames.hex");
 const RULES: &str = include_str!("../tests/golden/rules.hex");
 const MACHINES: &str = include_str!("../tests/golden/machines.hex");
 const WORKFLOWS: &str = include_str!("../tests/golden/workflows.hex");
@@ -203,6 +204,12 @@ fn series_match_the_golden_file() {
 fn maintenance_matches_the_golden_file() {
     let commands = samples::maintenance::commands();
     assert_golden(MAINTENANCE, &of_level(Level::EIGHTH, commands, &samples::maintenance::parts()));
+}
+
+#[test]
+fn renames_match_the_golden_file() {
+    let commands = samples::renames::commands();
+    assert_golden(RENAMES, &of_level(Level::EIGHTH, commands, &samples::renames::parts()));
 }
 
 #[test]

@@ -48,6 +48,7 @@ pub use lines::{
     add_batch_time, compress_lines, decode_lines, decode_timed_lines, encode_batch, encode_lines,
     expand_lines, is_chunk,
 };
+pub use record::revision::{RevisionBody, decode_revisions, encode_revisions};
 pub use record::secret::{describe_secrets, secret_key_of};
 pub use record::stats::{decode_stats, encode_stats};
 pub use reply::{decode_answer, encode_answer};

@@ -38,6 +38,9 @@ pub(crate) const COMPRESSION_LEVEL: i32 = 2;
 /// entry including its log ID may take 16 MiB.
 pub const DECLARATIONS_BYTES_MAX: usize = 15 * KIB * KIB;
 
+/// The size limit of a revision's body before compression, which bounds decompression.
+pub(crate) const REVISION_TEXT_BYTES_MAX: usize = 32 * KIB * KIB;
+
 /// The size limit of an encoded refusal. A larger one quotes a long list or name, which is then truncated.
 pub(crate) const REFUSAL_BYTES_MAX: usize = 2 * KIB;
 

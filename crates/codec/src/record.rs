@@ -11,6 +11,7 @@ mod maintenance;
 mod members;
 mod offer;
 mod placement;
+pub(crate) mod revision;
 mod rule;
 pub(crate) mod secret;
 pub(crate) mod stats;

@@ -10,6 +10,7 @@ pub(crate) mod maintenance;
 mod members;
 pub(crate) mod periods;
 mod refusals;
+pub(crate) mod renames;
 mod replies;
 pub(crate) mod retries;
 pub(crate) mod rules;

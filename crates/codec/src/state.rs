@@ -156,6 +156,8 @@ impl Restored {
         extend(&mut parts.maintenances, chunk.maintenances)?;
         extend(&mut parts.workers, chunk.machines)?;
         extend(&mut parts.calendars, chunk.calendars)?;
+        extend(&mut parts.former_names, chunk.former_names)?;
+        extend(&mut parts.last_revisions, chunk.last_revisions)?;
         extend(&mut parts.rules, chunk.rules)?;
         extend(&mut parts.retained, chunk.retained_rules)?;
         extend(&mut parts.buckets, chunk.buckets)?;
@@ -248,6 +250,8 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(workers, |chunk| &mut chunk.machines),
         section(offers, |chunk| &mut chunk.declared_offers),
         section(parts.calendars, |chunk| &mut chunk.calendars),
+        section(parts.former_names, |chunk| &mut chunk.former_names),
+        section(parts.last_revisions, |chunk| &mut chunk.last_revisions),
         section(parts.rules, |chunk| &mut chunk.rules),
         section(parts.retained, |chunk| &mut chunk.retained_rules),
         section(parts.buckets, |chunk| &mut chunk.buckets),

@@ -13,5 +13,6 @@ pub(crate) mod persist;
 pub(crate) mod recent;
 mod replay_work;
 pub(crate) mod restored;
+mod revisions;
 pub(crate) mod run_stats;
 pub(crate) mod state_machine;

@@ -57,5 +57,5 @@ pub use replica::stats::RaftStats;
 pub use requests::backup::Backup;
 pub use requests::page::{JobPage, List, PageStart};
 pub use secret_keys::cipher::RecoveryKey;
-pub use stint_codec::{AuditRecord, Origin, VERSION, shorten};
+pub use stint_codec::{AuditRecord, Origin, RevisionBody, VERSION, shorten};
 pub use stint_storage::{Counter, Distribution, LatencyHistogram};

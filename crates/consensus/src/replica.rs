@@ -10,6 +10,7 @@ mod job_status;
 mod jobs;
 mod past_ticks;
 mod quotas;
+mod revisions;
 mod run_stats;
 pub(crate) mod runs;
 mod secrets;

@@ -83,6 +83,7 @@ impl Cli {
                     | Command::Repair(_)
                     | Command::Completion { .. }
                     | Command::Man(_)
+                    | Command::Schema
                     | Command::Import(_)
                     | Command::Worker(
                         worker::Command::RemoveContainers { .. } | worker::Command::Join(_)
@@ -207,6 +208,11 @@ pub enum Command {
     ///
     /// Requires an admin token.
     Export(declarations::Export),
+    /// List, show and roll back the changes that `stint apply` has made.
+    #[command(subcommand)]
+    Revision(declarations::RevisionCommand),
+    /// Print the JSON Schema of a jobs file, for editors.
+    Schema,
     /// Convert a crontab, systemd timer, Kubernetes cron job or Dkron job to a stint file.
     ///
     /// Prints the file and changes nothing. Anything that cannot be converted becomes a comment that explains

@@ -87,6 +87,7 @@ impl Exit {
                 | Code::NoSuchCheck
                 | Code::NoSuchNotifier
                 | Code::NotFound => Self::NotFound,
+                Code::Other(code) if code == "NO_SUCH_REVISION" => Self::NotFound,
                 Code::Other(code) if code == "NO_SUCH_INVITATION" => Self::NotFound,
                 Code::Other(code)
                     if ["NO_SUCH_SECRET", "NO_SUCH_MAINTENANCE"].contains(&code.as_str()) =>

@@ -84,6 +84,7 @@ impl State {
         }
         workflow::update_reply(self, &events, &mut reply);
         self.update_revision(&events);
+        self.update_former_names(&events);
         health::forget_gone(self, &events);
         rule::wake_if_limit_freed(self, &mut events);
         // This must come after `wake_if_limit_freed`: the last job of a removed action may have freed a slot in a

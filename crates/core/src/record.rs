@@ -47,6 +47,7 @@ mod policy;
 mod quota;
 mod remote;
 mod result;
+mod revision;
 mod rewind;
 mod rule;
 mod saturation;
@@ -135,6 +136,7 @@ pub use remote::{
     RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WorkerInvitation,
 };
 pub use result::JobResult;
+pub use revision::{LastRevision, NewRevision, Revision, RevisionNote};
 pub(crate) use rewind::Rewind;
 pub use rewind::{CronReset, TickRange, TimeJump, TimeReset};
 pub use rule::{DeclaredRule, Rule, RuleKey, SET_DEFAULT};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Calendar, Cron, Epoch, Event, Events, Generation, Job, JobId,
-    LeaseId, Level, QueuePause, Refusal, Settings, Status, TimeJump, Timestamp, Token, TokenId,
-    Worker, WorkerId,
+    LastRevision, LeaseId, Level, QueuePause, Refusal, SetName, Settings, Status, TimeJump,
+    Timestamp, Token, TokenId, Worker, WorkerId,
 };
 
 mod alarms;
@@ -20,6 +20,7 @@ mod declared;
 mod disconnected;
 mod family;
 mod flows;
+mod former_names;
 mod healths;
 mod index;
 pub mod invariant;
@@ -37,6 +38,7 @@ mod queue;
 mod quotas;
 mod recent;
 mod remote_workers;
+mod rename;
 mod reserve;
 mod retained;
 mod rewind;
@@ -66,6 +68,7 @@ use declared::Declared;
 pub(crate) use declared::Entries;
 use family::Family;
 use flows::{FlowKeys, Flows};
+use former_names::FormerNames;
 use healths::Healths;
 use index::Index;
 use limiters::Limiters;
@@ -75,6 +78,7 @@ use preference::Preferences;
 use queue::Queue;
 use recent::Recent;
 use remote_workers::RemoteWorkers;
+pub(crate) use rename::NewNames;
 use retained::Retained;
 use roster::Roster;
 use secrets::Secrets;
@@ -148,6 +152,8 @@ pub struct State {
     pub(crate) storms: Storms,
     pub(crate) declared_number: u64,
     pub(crate) revision: u64,
+    pub(crate) last_revisions: BTreeMap<SetName, LastRevision>,
+    pub(crate) former_names: FormerNames,
     pub(crate) settings: Settings,
     pub(crate) tokens: BTreeMap<TokenId, Arc<Token>>,
     /// Whether the cluster has ever had a token.

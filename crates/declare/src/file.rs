@@ -13,6 +13,7 @@ use crate::{Action, Sender};
 pub(crate) mod backup;
 mod calendar;
 mod differences;
+mod json_schema;
 mod read;
 mod rules;
 mod schedule;
@@ -21,6 +22,7 @@ mod warnings;
 mod write;
 
 pub use differences::{Difference, Subject, differences};
+pub use json_schema::json_schema;
 pub use read::read;
 pub use rules::{CHECK_OCCASIONS, misplaced};
 pub use write::write;
@@ -126,6 +128,7 @@ impl File {
             |rule: &Rule| matches!(rule, Rule::Alerts(_, it) if it.slow == Some(Slow::Auto));
         let own = Level::needed_for(&[
             (Feature::ScheduledBackups, self.has_backup()),
+            (Feature::Renames, rules().any(|rule| matches!(rule, Rule::RenamedFrom(..)))),
             (Feature::Prefetch, rules().any(has_prefetch)),
             (Feature::Quotas, rules().any(has_quotas)),
             (Feature::FailureStreaks, rules().any(Rule::has_notify_after)),

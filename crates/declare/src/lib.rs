@@ -20,6 +20,7 @@ mod sender;
 mod source;
 mod text;
 mod toml_text;
+mod unknown_key;
 
 pub use action::command_line::{BadCommand, CommandLine};
 pub use action::confinement::Confinement;
@@ -29,8 +30,8 @@ pub use action::{Action, OutputLimits, Raw as RawAction, action};
 pub use error::KeyError;
 pub use file::backup::{BACKUP_ACTION, REPLICA_LABEL, is_backup};
 pub use file::{
-    CHECK_OCCASIONS, Calendar, Difference, File, Schedule, Subject, differences, misplaced, read,
-    write,
+    CHECK_OCCASIONS, Calendar, Difference, File, Schedule, Subject, differences, json_schema,
+    misplaced, read, write,
 };
 pub use foreign::{Foreign, foreign};
 pub use memory::memory_to_read;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::error::KeyError;
+use crate::unknown_key::with_suggestion;
 
 /// An error in a file, with a position that a user can find in an editor.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +28,7 @@ impl Problem {
         let before = text.get(..err.place.start).unwrap_or(text);
         let line = before.matches('\n').count() + 1;
         let column = before.rsplit('\n').next().map_or(0, |text| text.chars().count()) + 1;
-        Self { file: file.to_owned(), line, column, message: err.message }
+        Self { file: file.to_owned(), line, column, message: with_suggestion(err.message) }
     }
 }
 

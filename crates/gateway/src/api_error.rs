@@ -43,6 +43,10 @@ pub(crate) enum ApiError {
     NoSuchSecret(String),
     #[error("maintenance {0}: no such maintenance, or it has ended")]
     NoSuchMaintenance(String),
+    #[error(
+        "set {set:?} has no revision {number}; `stint revision list` shows those that are kept"
+    )]
+    NoSuchRevision { set: String, number: u32 },
     #[error("token {0}: no such token")]
     NoSuchToken(String),
     #[error("replica {0}: no such member of this cluster")]
@@ -130,6 +134,7 @@ impl ApiError {
             Self::NoSuchAction(_) => ("NO_SUCH_ACTION", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchCheck(_) => ("NO_SUCH_CHECK", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchNotifier(_) => ("NO_SUCH_NOTIFIER", Http::NOT_FOUND, Grpc::NotFound),
+            Self::NoSuchRevision { .. } => ("NO_SUCH_REVISION", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchInvitation(_) => ("NO_SUCH_INVITATION", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchSecret(_) => ("NO_SUCH_SECRET", Http::NOT_FOUND, Grpc::NotFound),
             Self::NoSuchMaintenance(_) => ("NO_SUCH_MAINTENANCE", Http::NOT_FOUND, Grpc::NotFound),
@@ -208,6 +213,7 @@ impl ApiError {
             | RuleKey::Default(_)
             | RuleKey::Limits(_)
             | RuleKey::Exclusive(_)
+            | RuleKey::RenamedFrom(_)
             | RuleKey::Team(_)
             | RuleKey::Owner(_)
             | RuleKey::Cluster => Self::InvalidParameters(message),

@@ -94,6 +94,8 @@ operations! {
     DeleteActionConfig: ActionConfigs, DELETE "/action_configs/{id}", Operator;
     GetDeclarations: Declarations, GET "/declarations", Admin;
     Declare: Declarations, POST "/declarations", Admin;
+    ListRevisions: Declarations, GET "/revisions", Viewer;
+    GetRevision: Declarations, GET "/revisions/{id}", Admin;
     ListTeams: Declarations, GET "/teams", Viewer;
     GetAttention: Attention, GET "/attention", Viewer;
     ListChecks: Checks, GET "/checks", Viewer;

@@ -152,6 +152,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         deadline: text(job.spec.deadline.as_ref()),
         stop_timeout: text(job.spec.stop_timeout.as_ref()),
         attempt: job.extra().attempt_count,
+        revision: Some(job.extra().revision).filter(|number| *number > 0),
         attempts: latest(job).iter().map(|one| attempt(one, &view.hosts)).collect(),
         wait_reason: view.wait_reason.as_ref().map_or_else(String::new, ToString::to_string),
         line_count: job.extra().line_count,
@@ -296,6 +297,7 @@ fn with_limit(key: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
         | RuleKey::Default(_)
         | RuleKey::Alerts(_)
         | RuleKey::Exclusive(_)
+        | RuleKey::RenamedFrom(_)
         | RuleKey::Team(_)
         | RuleKey::Owner(_)
         | RuleKey::Cluster => detail,

@@ -91,6 +91,7 @@ mod tests {
             time_zone: None,
             policy: CronPolicy::default(),
             anchor: at(0),
+            jitter_hash: None,
             last_tick: None,
             next_run: first.ok(),
             pause: None,

@@ -95,6 +95,7 @@ pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
         ("run", Field::text(&job.run_id)),
         ("step", Field::text(&step_name(job))),
         ("action", Field::text(&job.action)),
+        ("revision", Field::Text(job.revision.map(|it| it.to_string()).unwrap_or_default())),
         ("status", Field::text(&job.status)),
         ("prefetched", Field::text_if(job.prefetched, "behind other jobs on its worker")),
         ("progress", Field::text(&progress(job))),

@@ -95,7 +95,7 @@ async function open() {
     const request = wanted();
     const planned = await send(() => declare({ ...request, dryRun: true }), look);
     if (!planned || area.value !== request.text) return;
-    if (!planned.changed) return void fill(outcome, h("p.pill.good", "The cluster already matches: nothing would change."));
+    if (!planned.changed) return void fill(outcome, h("p.pill.good", planned.remaining.length ? `Nothing would change. ${planned.remaining.join(". ")}.` : "The cluster already matches: nothing would change."));
     const go = h("button.primary", { type: "button" }, "Apply");
     go.addEventListener("click", async () => {
       const done = await send(() => declareAsShown(request, planned), go);

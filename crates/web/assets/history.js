@@ -5,9 +5,11 @@ import { get } from "./api.js";
 import { DAY, HOUR, chart, legend, segments } from "./chart.js";
 import { bytes, clock, counted, number, span } from "./format.js";
 import { tone } from "./outcomes.js";
+import { revisionNotes } from "./revisions.js";
 import { MEASURES, percentile, periodLines, runPoints } from "./series.js";
 
 /** @import { Percentiles, Run } from "./outcomes.js" */
+/** @import { Revision } from "./revisions.js" */
 /** @import { Measure, Period } from "./series.js" */
 
 /**
@@ -18,6 +20,7 @@ import { MEASURES, percentile, periodLines, runPoints } from "./series.js";
  * @property {Period} [hoursTotal]
  * @property {Period} [daysTotal]
  * @property {Percentiles} [usualDurationMs]
+ * @property {Revision[]} revisions Newest first.
  *
  * @typedef {"runs" | "hours" | "days"} Range
  */
@@ -95,7 +98,7 @@ function keyFigures({ start, runs, failures, canceled, cpuSeconds, durationMs, w
  */
 export function historyView(action) {
   /** @type {Stats} */
-  let stats = { runs: [], hours: [], days: [] };
+  let stats = { runs: [], hours: [], days: [], revisions: [] };
   /** @type {Range} */
   let range = "runs";
   let measure = MEASURES[0];
@@ -103,8 +106,9 @@ export function historyView(action) {
   const usual = () => (measure === MEASURES[0] ? stats.usualDurationMs?.median : undefined);
   const figures = h("div.figures");
   const key = h("p.swatches");
+  const edits = h("div.revisions.faint");
   const plot = chart((width) => {
-    const size = { measure, width, height: width < 500 ? 210 : 260 };
+    const size = { measure, revisions: stats.revisions, width, height: width < 500 ? 210 : 260 };
     const parts = stats[range].length === 0 ? []
       : range === "runs" ? runPoints({ runs: oldestFirst(), usual: usual(), ...size })
         : periodLines({ periods: stats[range], length: range === "days" ? DAY : HOUR, action, ...size });
@@ -114,12 +118,13 @@ export function historyView(action) {
     h("div.tools", h("h2", { id: "history-heading" }, "Recent runs"), h("span.push"),
       segments("Measure", MEASURES.map((it) => [it.name, it]), measure, (/** @type {Measure} */ it) => { measure = it; draw(); }),
       segments("Range", [["By run", "runs"], ["By hour", "hours"], ["By day", "days"]], range, (/** @type {Range} */ it) => { range = it; draw(); })),
-    figures, plot.element, key);
+    figures, plot.element, key, edits);
 
   function draw() {
     element.hidden = stats.runs.length === 0;
     if (element.hidden) return;
     plot.draw();
+    fill(edits, revisionNotes(stats.revisions));
     const total = range === "runs" ? totalOf(oldestFirst()) : stats[`${range}Total`];
     const durations = range === "runs" ? oldestFirst().flatMap((it) => (it.status === "done" ? it.durationMs ?? [] : [])) : stats[range].flatMap((it) => it.durationMs?.median ?? []);
     fill(figures, total && keyFigures(total, durations));
@@ -132,7 +137,8 @@ export function historyView(action) {
 
   /** @param {string} path */
   async function load(path) {
-    const fresh = { ...await get(path), at: undefined };
+    const [runs, { revisions }] = await Promise.all([get(path), get("/revisions", { action })]);
+    const fresh = { ...runs, revisions, at: undefined };
     if (JSON.stringify(fresh) !== JSON.stringify(stats)) {
       stats = fresh;
       draw();

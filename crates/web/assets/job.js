@@ -99,7 +99,7 @@ function draw() {
     row("Only on", job.pinnedWorkerID && workerLink(job.pinnedWorkerID, job.pinnedWorkerHost)),
     row("Capacity", job.capacityMap && amounts(job.capacityMap)),
     row("Deadline", job.deadline), row("Stop timeout", job.stopTimeout),
-    row("Priority", String(job.priority)), row("Unique key", job.uniqueKey && h("code", job.uniqueKey)),
+    row("Revision", job.revision && `r${job.revision}`), row("Priority", String(job.priority)), row("Unique key", job.uniqueKey && h("code", job.uniqueKey)),
     row("Retries", !job.role && `${job.retriesLeft} of ${job.retriesTotal} left`),
     row("Retry of", job.retryFromID !== id && link(job.retryFromID)),
     row("Retried by", job.retriedByID && link(job.retriedByID)),

@@ -5,9 +5,11 @@ import { query } from "./api.js";
 import { DAY, HOUR, MINUTE, dayName, mark, timeAxis } from "./chart.js";
 import { bytes, clock, counted, span, statusName } from "./format.js";
 import { tone } from "./outcomes.js";
+import { revisionLines } from "./revisions.js";
 import { fieldValue } from "./zone.js";
 
 /** @import { Percentiles, Run } from "./outcomes.js" */
+/** @import { Revision } from "./revisions.js" */
 
 /**
  * @typedef {object} Period The jobs that finished in one hour or day.
@@ -64,9 +66,9 @@ export const percentile = (values, share) => values.toSorted((a, b) => a - b)[Ma
 
 /**
  * Lays out both axes.
- * @param {{width: number, bottom: number, axisAt: number, from: number, until: number, values: number[], measure: Measure}} plot
+ * @param {{width: number, bottom: number, axisAt: number, from: number, until: number, values: number[], measure: Measure, revisions: Revision[]}} plot
  */
-function axes({ width, bottom, axisAt, from, until, values, measure }) {
+function axes({ width, bottom, axisAt, from, until, values, measure, revisions }) {
   const highest = Math.max(1, Math.min(Math.max(0, ...values), OUTLIER_FACTOR * (percentile(values, 0.9) || Infinity)));
   const step = measure.steps.find((it) => it * LINES_MAX >= highest) ?? Math.ceil(highest / LINES_MAX / DAY) * DAY;
   const lines = Math.ceil(highest / step);
@@ -76,7 +78,8 @@ function axes({ width, bottom, axisAt, from, until, values, measure }) {
   const rules = Array.from({ length: lines + 1 }, (_, line) => [
     s(line ? "line.rule" : "line.base", { x1: LEFT, x2: width - RIGHT, y1: y(line * step), y2: y(line * step) }),
     s("text", { x: LEFT - 8, y: y(line * step) + 4, "text-anchor": "end" }, line ? measure.format(line * step).replace(/\.0| 0+ \w$/, "").replace(" m ", "m ").replace(" h ", "h ") : "0")]);
-  return { x, y, top, grid: s("g", { "aria-hidden": "true" }, timeAxis({ from, until, x, top: TOP, bottom: axisAt }), rules) };
+  const area = { from, until, x, top: TOP, bottom: axisAt };
+  return { x, y, top, grid: s("g", { "aria-hidden": "true" }, timeAxis(area), rules, revisionLines(revisions, area)) };
 }
 
 /**
@@ -92,15 +95,15 @@ function symbol(kind, { x, y, radius, isOutlier }) {
 
 /**
  * Draws a point for each run at the time that it finished, and a line at `usual`.
- * @param {{runs: Run[], measure: Measure, usual?: number, width: number, height: number}} plot `runs` is oldest first.
+ * @param {{runs: Run[], measure: Measure, revisions: Revision[], usual?: number, width: number, height: number}} plot `runs` is oldest first.
  */
-export function runPoints({ runs, measure, usual, width, height }) {
+export function runPoints({ runs, measure, revisions, usual, width, height }) {
   const times = runs.map((it) => Date.parse(it.finishedAt));
   const [first, last] = [Math.min(...times), Math.max(...times)];
   const margin = Math.max(1000, (last - first) / 50);
   const bottom = height - AXIS_HEIGHT;
   const values = runs.flatMap((it) => measure.ofRun(it) ?? []);
-  const { x, y, top, grid } = axes({ width, bottom, axisAt: bottom, from: first - margin, until: last + margin, values, measure });
+  const { x, y, top, grid } = axes({ width, bottom, axisAt: bottom, from: first - margin, until: last + margin, values, measure, revisions });
   const radius = width / runs.length < 8 ? 2.5 : 4;
   const points = runs.map((run, index) => {
     const value = measure.ofRun(run) ?? 0;
@@ -117,16 +120,16 @@ export function runPoints({ runs, measure, usual, width, height }) {
 
 /**
  * Draws the median as a line, a band up to the 95th percentile, and below them a bar for each period's runs.
- * @param {{periods: Period[], length: number, action: string, measure: Measure, width: number, height: number}} plot
+ * @param {{periods: Period[], length: number, action: string, measure: Measure, revisions: Revision[], width: number, height: number}} plot
  */
-export function periodLines({ periods, length, action, measure, width, height }) {
+export function periodLines({ periods, length, action, measure, revisions, width, height }) {
   const starts = periods.map((it) => Date.parse(it.start));
   const [base, bottom] = [height - AXIS_HEIGHT, height - AXIS_HEIGHT - COUNTS_HEIGHT];
   const known = periods.flatMap((period, index) => {
     const value = measure.ofPeriod(period);
     return value ? [{ at: starts[index] + length / 2, low: value.median, high: value.p95 ?? value.median }] : [];
   });
-  const { x, y, grid } = axes({ width, bottom, axisAt: base, from: starts[0], until: Math.max(...starts) + length, values: known.map((it) => it.high), measure });
+  const { x, y, grid } = axes({ width, bottom, axisAt: base, from: starts[0], until: Math.max(...starts) + length, values: known.map((it) => it.high), measure, revisions });
   const line = known.map((it) => `${x(it.at)},${y(it.low)}`);
   const band = [...line, ...known.map((it) => `${x(it.at)},${y(it.high)}`).reverse()];
   const most = Math.max(...periods.map((it) => it.runs));

@@ -57,6 +57,7 @@ const ALL: &[Asset] = assets![
     "overview.js",
     "plot.js",
     "progress.js",
+    "revisions.js",
     "run.js",
     "series.js",
     "settings.js",

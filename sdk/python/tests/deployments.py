@@ -69,6 +69,7 @@ def deploying_warns_about_queued_jobs_that_break(cluster: Cluster, client: Clien
         assert f"{ids[3]}: its function no longer exists" in removed and expected in changed, (removed, changed)
     client.cancel(ids.pop())
     project(directory, "item: str, shop: str = ''")
+    assert "action discount; remove with --prune" in deploy(directory).stdout
     equal(deploy(directory, "--prune").stderr, "")
     assert "discount" not in client.export(set="store.jobs")
     for id in ids:

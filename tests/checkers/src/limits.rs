@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{ActionLimits, Event, Job, LeaseId, Limit, Rate, Rule, RuleKey};
+use stint_core::{ActionLimits, Event, Job, JobId, LeaseId, Limit, Rate, Rule, RuleKey};
 
 use crate::{Entry, History, Reporter, entries};
 
@@ -76,6 +76,11 @@ impl Limits {
             }
             self.start(job);
         }
+    }
+
+    /// Replaces the records of the running jobs, after a rename of their action.
+    pub fn reload_running(&mut self, find: impl Fn(JobId) -> Option<Arc<Job>>) {
+        self.running = self.running.iter().filter_map(|job| find(job.id)).collect();
     }
 
     /// Returns the limit that this job would exceed if it started now.

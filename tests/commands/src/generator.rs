@@ -13,6 +13,7 @@ mod crowds;
 mod declarations;
 mod jobs;
 mod maintenance;
+mod renames;
 mod rules;
 mod runs;
 mod time;
@@ -67,6 +68,7 @@ const MOVES: &[(u64, Feature, Move)] = &[
     (8, Feature::Crons, |it| it.fire()),
     (3, Feature::Configs, |it| it.configure_action()),
     (5, Feature::Declarations, |it| it.declare_something()),
+    (8, Feature::Renames, |it| it.rename()),
     (2, Feature::Retention, |it| it.put_settings()),
     (2, Feature::Retention, |it| it.compact()),
     (4, Feature::Tokens, |it| it.change_tokens()),

@@ -36,7 +36,7 @@ kinds! {
     bulk: Bulk { Cancel Delete Retry }
     change: DeclaredChange {
         PutAction RemoveAction PutCron DeleteCron PutActionConfig DeleteActionConfig
-        PutCalendar RemoveCalendar PutRule RemoveRule
+        PutCalendar RemoveCalendar PutRule RemoveRule Rename AddRevision
     }
     disconnect: Disconnect { Reconnect Expire ConfirmOff }
     exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter Snooze BadResult Unstarted }
@@ -44,8 +44,8 @@ kinds! {
     remote_workers: RemoteWorkersChange { Invite Admit Revoke Readmit }
     report: Report { Start Success Failure }
     result: JobResult { Inline Reference }
-    rule: Rule { Notifier Pool Default Limits Alerts Exclusive Cluster Team Owner }
-    rule_key: RuleKey { Notifier Pool Default Limits Alerts Exclusive Cluster Team Owner }
+    rule: Rule { Notifier Pool Default Limits Alerts Exclusive Cluster Team Owner RenamedFrom }
+    rule_key: RuleKey { Notifier Pool Default Limits Alerts Exclusive Cluster Team Owner RenamedFrom }
     secrets: SecretsChange { Put RefuseOversized Delete ReplaceKey DropKey }
     start: Start { After Resume Only }
 }

@@ -56,8 +56,12 @@ fn the_state_matches_the_model() {
 
 #[test]
 fn every_kind_of_command_keeps_the_promises() {
+    // The seeds from 800 have renames.
     // The last seeds delete a cron in a jobs file and fail a run of only one step, which few do.
-    let found = search(seeds_of(Scale::Small, 60).chain([102, 1_798_509_863_196]), Level::NEWEST);
+    let found = search(
+        seeds_of(Scale::Small, 60).chain(803..807).chain(813..817).chain([102, 1_798_509_863_196]),
+        Level::NEWEST,
+    );
     assert_eq!(found.coverage.missing_kinds(), [""; 0], "never generated, or always refused");
 }
 

@@ -40,6 +40,8 @@ pub(crate) enum Feature {
     Configs,
     Declarations,
     Calendars,
+    /// Renames, revisions and rollbacks.
+    Renames,
     Retention,
     Tokens,
     Members,
@@ -229,6 +231,10 @@ impl Plan {
         };
         if plan.has(Feature::Workflows) && plan.has(Feature::Extremes) {
             plan.features.push((Feature::LargeRuns, Level::SEVENTH));
+        }
+        // The low seeds keep the histories that tests and injected bugs rely on.
+        if seed % 1_000 >= 800 && pinned.is_none() && scale != Scale::Modeled {
+            plan.features.push((Feature::Renames, Level::EIGHTH));
         }
         if plan.has(Feature::Upgrades) && (scale == Scale::Modeled || rng.one_in(2)) {
             plan.first_level = Level::new(*rng.one_of(&[1, 2, 3, 4, 5, 6, 6, 6, 6]));

@@ -1,4 +1,4 @@
-//! `stint apply` and `stint export`.
+//! `stint apply`, `stint export` and `stint schema`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,6 +16,7 @@ use crate::print::{self, counted};
 
 mod calendars;
 mod duplicates;
+pub(crate) mod revision;
 
 pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit> {
     let text = caller.client.declarations(&args.set.unwrap_or_default()).await?;
@@ -23,6 +24,11 @@ pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit
         Output::Table => print::text(&text)?,
         Output::Json => print::json(&v0::GetDeclarationsResponse { text })?,
     }
+    Ok(Exit::Done)
+}
+
+pub(crate) fn schema() -> anyhow::Result<Exit> {
+    print::line(&format!("{:#}", stint_declare::json_schema()))?;
     Ok(Exit::Done)
 }
 
@@ -56,9 +62,20 @@ pub(crate) async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Ex
     let needs_confirmation = !dry_run && !yes && file != Path::new("-") && is_interactive();
     let text = input.sent.text.clone();
     let request = v0::DeclareRequest { text, set, dry_run, prune, take_over, ..Default::default() };
+    send(caller, request, &input, needs_confirmation).await
+}
+
+/// Sends a request, and prints its plan and its outcome.
+async fn send(
+    caller: &Caller,
+    request: v0::DeclareRequest,
+    input: &Input,
+    needs_confirmation: bool,
+) -> anyhow::Result<Exit> {
+    let dry_run = request.dry_run;
     let is_table = caller.printer.0 == Output::Table;
     let declared = if needs_confirmation {
-        apply_confirmed(caller, &request, &input).await?
+        apply_confirmed(caller, &request, input).await?
     } else {
         let declared =
             input.declare(caller, request).await.map_err(|error| input.explain(error))?;
@@ -107,6 +124,7 @@ async fn apply_confirmed(
             Ok(declared) => {
                 let mut unseen = declared.clone();
                 unseen.warnings.retain(|warning| !planned.warnings.contains(warning));
+                unseen.remaining.retain(|line| !planned.remaining.contains(line));
                 warn(&unseen);
                 return Ok(declared);
             }
@@ -224,7 +242,11 @@ fn is_self_contained(file: &File, source: &SourceFile) -> bool {
 
 fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
     if !planned.changed {
-        print::note("nothing to change: the cluster already matches the file");
+        print::note(if planned.remaining.is_empty() {
+            "nothing to change: the cluster already matches the file"
+        } else {
+            "nothing to change, but the cluster differs from the file"
+        });
         warn(planned);
         return Ok(());
     }
@@ -244,7 +266,7 @@ fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
 }
 
 fn warn(planned: &v0::DeclareResponse) {
-    for warning in &planned.warnings {
+    for warning in planned.warnings.iter().chain(&planned.remaining) {
         print::note(&format!("WARNING: {}", print::plain(warning)));
     }
 }

@@ -25,6 +25,37 @@ impl Client {
         Ok(self.send(self.failover(), limits::DECLARE_TIMEOUT, Retry::Safe, rpc).await?.text)
     }
 
+    /// Lists the recorded changes of sets, newest first.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// for revision in client.list_revisions(Default::default()).await? {
+    ///     println!("{} {}: {}", revision.set, revision.number, revision.summary);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn list_revisions(
+        &self,
+        request: v0::ListRevisionsRequest,
+    ) -> Result<Vec<v0::Revision>, Error> {
+        Ok(self.call(rpc!(DeclarationsClient.list_revisions(request))).await?.revisions)
+    }
+
+    /// Returns a revision with its differences and its whole set. Requires the `admin` role.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let text = client.revision("shop", 3).await?.text;
+    /// client.declare(stint_client::v0::DeclareRequest { text, rollback_of: Some(3), ..Default::default() }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn revision(&self, set: &str, number: u32) -> Result<v0::GetRevisionResponse, Error> {
+        let request = v0::GetRevisionRequest { set: set.to_owned(), number };
+        self.call(rpc!(DeclarationsClient.get_revision(request))).await
+    }
+
     /// Lists the caller's teams with their use of every quota.
     ///
     /// ```no_run

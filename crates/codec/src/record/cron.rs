@@ -34,6 +34,7 @@ record! {
         time_zone,
         policy,
         anchor: anchor_ms,
+        jitter_hash,
         last_tick: last_tick_ms,
         next_run: next_run_ms,
         pause,

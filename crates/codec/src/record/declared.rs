@@ -28,6 +28,8 @@ oneof! {
         RemoveCalendar { name } => RemoveCalendar,
         PutRule(rule) => PutRule,
         RemoveRule(key) => RemoveRule,
+        Rename { from, to } => Rename(Rename),
+        AddRevision(new) => AddRevision,
     }
 }
 

@@ -72,6 +72,7 @@ record! {
             flow,
             progress,
             first_day,
+            revision,
         },
     }
     JobSpec => JobSpec { action, parameters, capacity_map, deadline, stop_timeout }

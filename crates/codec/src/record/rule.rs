@@ -44,8 +44,17 @@ tagged! {
         10 => Team(name),
         11 => Owner(name),
     }
-    encode { Self::Alerts(subject) => subject.to_wire(), }
-    decode { 4..=6 | 9 => from_wire(wire).map(Self::Alerts), }
+    encode {
+        Self::Alerts(subject) => subject.to_wire(),
+        Self::RenamedFrom(subject) => {
+            let key: pb::RuleKey = subject.to_wire();
+            pb::RuleKey { kind: key.kind + 100, ..key }
+        }
+    }
+    decode {
+        4..=6 | 9 => from_wire(wire).map(Self::Alerts),
+        104..=106 | 109 => from_wire(pb::RuleKey { kind: wire.kind - 100, ..wire }).map(Self::RenamedFrom),
+    }
 }
 
 // A subject shares the numbers of `RuleKey`.
@@ -69,6 +78,7 @@ impl Convert<pb::Rule> for Rule {
             Self::Limits(_, limits) => limits.to_wire(),
             Self::Alerts(_, alerts) => alerts.to_wire(),
             Self::Exclusive(_) => empty,
+            Self::RenamedFrom(_, name) => pb::Rule { renamed_from: name.clone(), ..empty },
             Self::Team(_, team) => pb::Rule { team: Some(team.to_wire()), ..empty },
             Self::Owner(_, team) => pb::Rule { owner: team.to_wire(), ..empty },
             Self::Cluster(alerts) => pb::Rule { cluster: Some(alerts.to_wire()), ..empty },
@@ -87,6 +97,7 @@ impl Convert<pb::Rule> for Rule {
             RuleKey::Limits(action) => Self::Limits(action, from_wire(wire)?),
             RuleKey::Alerts(of) => Self::Alerts(of, Alerts { notify, ..from_wire(wire)? }),
             RuleKey::Exclusive(set) => Self::Exclusive(set),
+            RuleKey::RenamedFrom(of) => Self::RenamedFrom(of, wire.renamed_from),
             RuleKey::Team(name) => Self::Team(name, required(wire.team, "team")?),
             RuleKey::Owner(set) => Self::Owner(set, from_wire(wire.owner)?),
             RuleKey::Cluster => Self::Cluster(required(wire.cluster, "cluster alerts")?),

@@ -16,6 +16,7 @@ use crate::apply::events::Feed;
 use crate::apply::observer::{AppliedEntry, ApplyObserver};
 use crate::apply::recent::Position;
 use crate::apply::replay_work::ReplayWork;
+use crate::apply::revisions::PendingRevision;
 use crate::apply::run_stats::StatsBuffer;
 use crate::blocking::in_place;
 use crate::failure::Failure;
@@ -70,6 +71,8 @@ pub(crate) struct View {
     /// Audit records that are not yet written to disk, oldest first.
     pub(crate) audited: Vec<Audited>,
     pub(crate) stats: StatsBuffer,
+    /// Revisions that are written with the next statistics, oldest first.
+    pub(crate) revisions: Vec<PendingRevision>,
 }
 
 impl View {

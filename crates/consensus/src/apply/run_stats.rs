@@ -20,7 +20,7 @@ use crate::limits::{
     STATS_SWEEP_STEP_BYTES,
 };
 
-/// The first byte of a row's key. Current rows sort last.
+/// The first byte of a row's key. The rows of `revisions.rs` follow the current ones.
 const ARCHIVE: u8 = 0;
 const CURRENT: u8 = 1;
 
@@ -54,8 +54,9 @@ impl StatsBuffer {
 }
 
 impl Applied {
-    /// Writes the buffered jobs to their rows. The caller holds the history buffer, which pauses the applier.
-    pub(crate) fn try_flush_stats(&self, _paused: &HistoryBuffer) -> Result<(), Error> {
+    /// Writes the buffered jobs and revisions. The caller holds the history buffer, which pauses the applier.
+    pub(crate) fn try_flush_stats(&self, paused: &HistoryBuffer) -> Result<(), Error> {
+        self.try_flush_revisions(paused)?;
         let view = self.read();
         let (buffered, now) = (&view.stats.runs, view.state.cleanup_time());
         if buffered.is_empty() {
@@ -102,6 +103,20 @@ impl Applied {
         subjects: &[Subject],
         with_archive: bool,
     ) -> Result<Vec<Stats>, Error> {
+        let mut all = self.stats_by_name(subjects, with_archive)?;
+        for (subject, stats) in subjects.iter().zip(&mut all) {
+            let former: Vec<_> = self.read().state.former_subjects(subject).cloned().collect();
+            if !former.is_empty() {
+                for other in self.stats_by_name(&former, with_archive)? {
+                    stats.merge(other);
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    /// Like [`Self::run_stats`], but without the jobs that finished under a former name.
+    fn stats_by_name(&self, subjects: &[Subject], with_archive: bool) -> Result<Vec<Stats>, Error> {
         // Read the buffer first, so that a job that is flushed in between is found in at least one place.
         let (buffered, now) = {
             let view = self.read();
@@ -129,7 +144,8 @@ impl Applied {
         while !self.failure.is_stopping() {
             // Pause the applier, which could otherwise write a row between the check and its removal.
             let paused = self.history_buffer();
-            let rows = self.store().state.stats_page(Some(&after), STATS_SWEEP_STEP_BYTES)?;
+            let mut rows = self.store().state.stats_page(Some(&after), STATS_SWEEP_STEP_BYTES)?;
+            rows.retain(|row| row.key.first() == Some(&CURRENT));
             let Some(last) = rows.last() else { break };
             after.clone_from(&last.key);
             let view = self.read();
@@ -147,7 +163,7 @@ impl Applied {
             }
             MutexGuard::unlock_fair(paused);
         }
-        Ok(())
+        self.sweep_revisions()
     }
 }
 
@@ -183,6 +199,7 @@ fn decode(row: &StatsRow) -> Stats {
 }
 
 fn exists(state: &State, subject: &Subject) -> bool {
+    let subject = state.renamed_to(subject).unwrap_or(subject);
     if let Subject::Schedule(cron) = subject {
         return state.cron(cron.clone()).is_some();
     }

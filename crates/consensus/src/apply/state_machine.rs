@@ -18,9 +18,11 @@ use crate::apply::applied::{Applied, HistoryBuffer, View, restore_view};
 use crate::apply::caller_team::team_of_origin;
 use crate::apply::persist::changes_history;
 use crate::apply::recent::{Position, TeamPart};
+use crate::apply::revisions::PendingRevision;
 use crate::apply::state_machine::checkpoint::{Checkpointer, current};
 use crate::apply::state_machine::fatal::{decode_failed, guarded};
 use crate::blocking::{blocking, in_place};
+use crate::limits::history::REVISIONS_BUFFER_MAX;
 use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX, APPLY_BATCH_TYPICAL};
 use crate::raft_types::{Answer, Entry, LogId, StoredMembership, Types};
 use crate::snapshot::SnapshotData;
@@ -106,11 +108,15 @@ impl StateMachine {
         let (index, mut answer, mut events) = (entry.log_id.index, None, Vec::new());
         if let Some((at, command, origin)) = command {
             let team = origin.as_ref().and_then(|it| team_of_origin(&view.state, it)).cloned();
+            let revisions = PendingRevision::of(&view.state, at, &command, origin.as_ref());
             let audit = origin.map(|origin| AuditRecord::begin(index, at, origin, &command));
             let mut outcome = match &self.0.observer {
                 Some(observer) => view.state.apply_within(at, command, observer.budget()),
                 None => view.state.apply(at, command),
             };
+            if outcome.reply.is_ok() {
+                view.revisions.extend(revisions);
+            }
             shorten_answer(&mut outcome.reply);
             if let Some(mut audit) = audit {
                 audit.refusal = outcome.reply.as_ref().err().cloned();
@@ -152,7 +158,9 @@ impl StateMachine {
         if must_flush || buffer.is_full() {
             in_place(|| self.0.flush_history(buffer))?;
         }
-        if self.0.read().stats.is_full() {
+        let is_full =
+            |view: &View| view.stats.is_full() || view.revisions.len() >= REVISIONS_BUFFER_MAX;
+        if is_full(&self.0.read()) {
             in_place(|| self.0.retry_while_full("statistics", || self.0.try_flush_stats(buffer)))?;
         }
         Ok(())

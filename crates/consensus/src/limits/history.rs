@@ -65,3 +65,15 @@ pub(crate) const GROWTH_DAYS_MAX: usize = 7;
 
 /// The fewest days for that estimate, because one burst can touch two.
 pub(crate) const GROWTH_DAYS_MIN: usize = 3;
+
+/// The most revisions that a set keeps, about two years of weekly edits.
+pub(crate) const REVISIONS_MAX: usize = 100;
+
+/// The size limit of the compressed bodies of a set's revisions, which fits 16 of the largest.
+pub(crate) const SET_REVISIONS_BYTES_MAX: u64 = 16 << 20;
+
+/// The size limit of the revisions of all sets of one team, or of the cluster. A sweep enforces it.
+pub(crate) const OWNER_REVISIONS_BYTES_MAX: u64 = 256 << 20;
+
+/// The most revisions that wait in memory for the next write of statistics.
+pub(crate) const REVISIONS_BUFFER_MAX: usize = 16;

@@ -37,6 +37,16 @@ const _: () = {
     assert!(codec::PROPOSAL_BYTES_MAX <= storage::BATCH_BYTES_MAX);
 };
 
+// Revisions. The encoding of a revision's action names takes less than twice their size.
+const _: () = {
+    use stint_core::limits::{
+        REVISION_ACTIONS_BYTES_MAX, REVISION_BYTES_MAX, REVISION_SUMMARY_BYTES_MAX,
+    };
+    let listed = 2 * (REVISION_ACTIONS_BYTES_MAX + ENVELOPE_BYTES) + REVISION_SUMMARY_BYTES_MAX;
+    assert!(super::history::REVISIONS_MAX * listed <= storage::RECORD_BYTES_MAX);
+    assert!(REVISION_BYTES_MAX <= storage::RECORD_BYTES_MAX);
+};
+
 // The blocks of a backup: its description, a snapshot frame, and output.
 const _: () = {
     let about = codec::SECRET_NAMES_BYTES_MAX + MEMBERSHIP_BYTES_MAX + ENVELOPE_BYTES;

@@ -29,6 +29,7 @@ impl Replica {
     ) -> Result<Option<JobCounts>, Error> {
         let requests = self.requests();
         requests.barrier().await?;
+        let actions = actions.map(|all| self.with_state(|state| state.with_former_names(&all)));
         let applied = Arc::clone(&requests.node.applied);
         requests.node.blocking(move || applied.count_jobs(actions.as_ref())).await
     }

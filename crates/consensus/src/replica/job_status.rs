@@ -1,5 +1,7 @@
 //! Looks up the current status of jobs by ID, in the state or in history.
 
+use std::sync::Arc;
+
 use stint_core::{Job, JobId, Status};
 
 use crate::error::Error;
@@ -43,9 +45,12 @@ impl Replica {
         let live: Vec<_> = {
             let view = self.node().applied.read();
             let find = |id: &JobId| view.state.job(*id).or_else(|| view.leaving.get(id));
-            jobs.iter().map(|(_, id)| find(id).cloned()).collect()
+            jobs.iter()
+                .map(|(_, id)| find(id).map(|job| view.state.with_current_names(Arc::clone(job))))
+                .collect()
         };
-        let state = self.node().applied.store().state.clone();
+        let applied = Arc::clone(&self.node().applied);
+        let state = applied.store().state.clone();
         let found = self.node().blocking(move || {
             let ids: Vec<_> = jobs.iter().map(|(_, id)| id.to_bytes()).collect();
             let mut found = Vec::new();
@@ -55,7 +60,9 @@ impl Replica {
                 if let Some(job) = live {
                     found.push(Ok(map(slot, &job)));
                 } else if is_finished && let Some(body) = state.get(&id.to_bytes())? {
-                    found.push(decoded(&body).map(|job| map(slot, &job)));
+                    let job =
+                        decoded(&body).map(|job| applied.read().state.with_current_names(job));
+                    found.push(job.map(|job| map(slot, &job)));
                 }
             }
             Ok(found)

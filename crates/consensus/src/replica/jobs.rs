@@ -26,12 +26,13 @@ impl Replica {
         {
             let view = requests.node.applied.read();
             if let Some(job) = view.state.job(id).or_else(|| view.leaving.get(&id)) {
-                return Ok(Some(Arc::clone(job)));
+                return Ok(Some(view.state.with_current_names(Arc::clone(job))));
             }
         }
         let state = requests.node.applied.store().state.clone();
         let found = requests.node.blocking(move || state.get(&id.to_bytes())).await?;
-        found.map(|body| decoded(&body)).transpose()
+        let job = found.map(|body| decoded(&body)).transpose()?;
+        Ok(job.map(|job| self.with_state(|state| state.with_current_names(job))))
     }
 
     /// Returns whether the job is certainly absent from what this replica has applied so far.
@@ -80,6 +81,7 @@ impl Replica {
         let requests = self.requests();
         self.barrier().await?;
         let mut list = list.clone();
+        self.with_state(|state| state.include_former_names(&mut list.filter));
         if list.filter.is_failed {
             list.filter.repairs = self.with_state(|state| {
                 state.crons().map(|cron| (cron.id, Arc::clone(cron))).collect()
@@ -125,7 +127,8 @@ impl Replica {
         let mut page = self.page_jobs(list).await?;
         let mut all = Vec::new();
         while !page.is_at_end() {
-            all.extend(page.next().await?);
+            let jobs = page.next().await?.into_iter();
+            self.with_state(|state| all.extend(jobs.map(|job| state.with_current_names(job))));
         }
         Ok((all, page.rest()))
     }

@@ -41,6 +41,7 @@ impl Replica {
         node.flush_history().await?;
         let state = node.applied.store().state.clone();
         let before = before.map(|(at, id)| Ended { at: at.as_ms(), id: id.to_bytes() });
+        let actions = actions.map(|all| self.with_state(|state| state.with_former_names(all)));
         let actions = actions.map(|all| all.iter().map(String::from).collect());
         let query =
             Latest { actions, since: since.as_ms(), before, limit, bytes_max: FINISHED_PAGE_BYTES };
@@ -48,6 +49,9 @@ impl Replica {
             let bodies = state.latest(&query)?;
             Ok(bodies.iter().map(|body| decode_job(body)).collect::<Result<Vec<_>, _>>())
         };
-        node.blocking(read).await?.map_err(Error::failed)
+        let jobs = node.blocking(read).await?.map_err(Error::failed)?.into_iter().map(Arc::new);
+        Ok(self.with_state(|state| {
+            jobs.map(|job| Arc::unwrap_or_clone(state.with_current_names(job))).collect()
+        }))
     }
 }

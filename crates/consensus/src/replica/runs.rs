@@ -81,6 +81,7 @@ impl Replica {
                 return Ok(filter);
             };
             filter.action.get_or_insert_with(|| parent.spec.action.clone());
+            applied.read().state.include_former_names(&mut filter);
             let Some(mut until) = parent.finished_at() else { return Ok(filter) };
             // A retry that was canceled during its backoff is scheduled after the end.
             let failed =
@@ -133,8 +134,9 @@ pub(super) fn find_job(applied: &Applied, id: JobId) -> Result<Option<Arc<Job>>,
     {
         let view = applied.read();
         if let Some(job) = view.state.job(id).or_else(|| view.leaving.get(&id)) {
-            return Ok(Some(Arc::clone(job)));
+            return Ok(Some(view.state.with_current_names(Arc::clone(job))));
         }
     }
-    applied.store().state.get(&id.to_bytes())?.map(|body| decoded(&body)).transpose()
+    let job = applied.store().state.get(&id.to_bytes())?.map(|body| decoded(&body)).transpose()?;
+    Ok(job.map(|job| applied.read().state.with_current_names(job)))
 }

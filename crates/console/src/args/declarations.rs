@@ -1,8 +1,8 @@
-//! Arguments of `stint apply` and `stint export`.
+//! Arguments of `stint apply`, `stint export` and `stint revision`.
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, Subcommand};
 
 /// `stint apply`.
 #[derive(Debug, Args)]
@@ -37,6 +37,54 @@ pub struct Apply {
 pub struct Export {
     /// Only export this set. By default everything is exported, including schedules created with `stint cron
     /// put`.
+    #[arg(long, value_name = "NAME")]
+    pub set: Option<String>,
+}
+
+/// `stint revision ...`.
+#[derive(Debug, Subcommand)]
+pub enum RevisionCommand {
+    /// List who changed what and when, newest first.
+    List {
+        /// Only the revisions of this set.
+        #[arg(long, value_name = "NAME")]
+        set: Option<String>,
+        /// Only the revisions that changed this action or its schedules.
+        #[arg(long, value_name = "NAME")]
+        action: Option<String>,
+    },
+    /// Show the differences of a revision.
+    ///
+    /// Requires an admin token.
+    Show {
+        #[command(flatten)]
+        revision: RevisionName,
+        /// Print the whole set as a jobs file instead.
+        #[arg(long)]
+        file: bool,
+    },
+    /// Return a set to a revision, keeping its pauses and periods.
+    ///
+    /// This adds a new revision. Requires an admin token.
+    Rollback {
+        #[command(flatten)]
+        revision: RevisionName,
+        /// Only show the changes. Exits with 2 if there are any.
+        #[arg(long)]
+        dry_run: bool,
+        /// Do not ask for confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+/// One revision of a set.
+#[derive(Debug, Args)]
+pub struct RevisionName {
+    /// Number of the revision.
+    #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub number: u32,
+    /// Name of the set. Required if several sets have revisions.
     #[arg(long, value_name = "NAME")]
     pub set: Option<String>,
 }

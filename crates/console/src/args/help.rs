@@ -10,7 +10,10 @@ use clap::error::ErrorKind;
 /// The headings, each with its subcommands. Add a new subcommand's name to one line.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["dev", "login", "context"]),
-    ("Define jobs", &["apply", "export", "import", "action", "action-config", "secret"]),
+    (
+        "Define jobs",
+        &["apply", "export", "revision", "schema", "import", "action", "action-config", "secret"],
+    ),
     ("Run jobs", &["job", "cron", "queue", "maintenance"]),
     ("Monitor", &["status", "top", "watch", "check", "notifier"]),
     ("Manage access", &["token", "team", "sso", "audit"]),

@@ -67,7 +67,8 @@ struct TeamPart {
 }
 
 impl Batch {
-    fn add(&mut self, state: &State, new: NewJob) -> Result<Accepted, Refusal> {
+    fn add(&mut self, state: &State, mut new: NewJob) -> Result<Accepted, Refusal> {
+        state.resolve_alias(&mut new.spec.action);
         let key = new.policy.unique_key.clone().map(|key| (new.spec.action.clone(), key));
         let twin = key.as_ref().and_then(|key| {
             state.index.unique(&key.0, &key.1).or_else(|| self.unique.get(key).copied())

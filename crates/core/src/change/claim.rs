@@ -98,8 +98,10 @@ fn grant(
 ) -> Option<Arc<Job>> {
     state.last_lease = LeaseId(state.last_lease.0 + 1);
     let (id, lease, now) = (attempt.worker, state.last_lease, state.now);
+    let revision = state.revision_of_action(&state.jobs.get(&job)?.spec.action);
     let job = state.change(job, |job| {
         job.set_status(Status::Running, now);
+        job.extra_mut().revision = revision;
         job.begin_attempt(Attempt { number: job.extra().attempt_count + 1, lease, ..attempt });
         if series.is_some() {
             (job.extra_mut().series, job.extra_mut().alarm) = (series, Alarm::Off);

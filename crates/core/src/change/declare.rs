@@ -14,7 +14,9 @@ use crate::record::{
 use crate::state::State;
 
 mod dry_run;
+mod rename;
 pub(super) mod retain;
+mod revision;
 mod undo;
 
 use retain::Candidates;
@@ -25,9 +27,30 @@ use undo::Undo;
 /// The proposer computed the changes against a revision. If the declarations have changed since, the command
 /// is refused and the proposer recomputes it. This also makes a duplicate proposal harmless.
 pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> Answer {
+    if new.renames().next().is_none() {
+        return apply_changes(state, events, new);
+    }
+    // A rename touches most parts of the state and is rare, so a copy takes the place of an undo log.
+    let before = (state.clone(), events.clone());
+    let answer =
+        rename::apply(state, events, &new).and_then(|()| apply_changes(state, events, new));
+    if answer.is_err() {
+        (*state, *events) = before;
+    }
+    answer
+}
+
+/// Applies all changes other than renames, or none.
+fn apply_changes(state: &mut State, events: &mut Events, new: Declare) -> Answer {
     let number = state.revision + 1;
+    let set = new.set.clone();
+    let revisions = new.revisions().count();
     let owners = Owners::of(state);
     let Changed { candidates, undo_log, has_actions, has_rules } = apply_all(state, events, new)?;
+    revision::count_up(state, set, revisions);
+    for (key, _) in undo_log.iter().filter_map(Undo::rule) {
+        rename::adopt_former_name(state, key);
+    }
     let has_retained_changed = candidates.keep(state);
     if has_rules || has_retained_changed {
         rule::take_effect(state, events, undo_log.iter().filter_map(Undo::rule));
@@ -54,25 +77,27 @@ struct Changed {
     has_rules: bool,
 }
 
-/// Stores all changes or none. Every refusal of a declaration comes from here, so a dry run needs nothing else.
+/// Stores all changes or none. Every refusal after the renames comes from here, so a dry run needs nothing else.
 fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Changed, Refusal> {
     if new.revision != state.revision {
         return Err(Refusal::DeclarationsChanged { revision: state.revision });
     }
     at_most("length of the set name", new.set.len(), limits::NAME_BYTES_MAX)?;
+    revision::within_limits(&new)?;
+    let has_renames = new.renames().next().is_some();
     let candidates = Candidates::of(state, &new.changes)?;
     let removed = removed_actions(&new.changes);
     let used = DeclaredUse::before(state, &new);
     let mut undo_log = Vec::with_capacity(new.changes.len());
     let (last_generation, event_count) = (state.last_generation, events.len());
-    let (mut has_actions, number) = (false, state.revision + 1);
+    let (mut has_actions, number) = (has_renames, state.revision + 1);
     let mut made = new.changes.into_iter().try_for_each(|change| {
         let is_for_action = matches!(
             change,
             DeclaredChange::PutAction { .. } | DeclaredChange::RemoveAction { .. }
         );
         let subject = change.subject();
-        undo_log.push(Undo::of(state, &change));
+        undo_log.extend(Undo::of(state, &change));
         let is_change = apply_change(state, events, change, &new.set, number, &candidates)
             .map_err(|refusal| {
                 let of = subject.chars().take(limits::REFUSED_SUBJECT_CHARS_MAX).collect();
@@ -81,7 +106,7 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
         has_actions |= is_change && is_for_action;
         Ok(())
     });
-    let has_rules = undo_log.iter().any(|previous| previous.rule().is_some());
+    let has_rules = has_renames || undo_log.iter().any(|previous| previous.rule().is_some());
     if has_rules {
         made = made.and_then(|()| rule::check_consistent(state));
         let changed = undo_log.iter().filter_map(Undo::rule).map(|(key, _)| key);
@@ -157,6 +182,7 @@ fn apply_change(
             rule::put(state, DeclaredRule { set: set.clone(), rule: *new }).map(|()| Reply::Ok)
         }
         DeclaredChange::RemoveRule(key) => return Ok(state.rules.remove(&key)),
+        DeclaredChange::Rename { .. } | DeclaredChange::AddRevision(_) => return Ok(false),
     }?;
     Ok(true)
 }

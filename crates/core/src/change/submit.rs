@@ -13,7 +13,9 @@ use crate::record::{
 };
 use crate::state::{Shape, State};
 
-pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Answer {
+pub(crate) fn submit(state: &mut State, events: &mut Events, mut new: NewJob) -> Answer {
+    // The proposer may not have seen the rename yet.
+    state.resolve_alias(&mut new.spec.action);
     if let Some(reply) =
         find_duplicate(state, new.id, new.id_sequence, |job| job.matches_ignoring_time(&new))?
     {

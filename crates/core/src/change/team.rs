@@ -91,6 +91,9 @@ fn check_rule(state: &State, team: &TeamName, rule: &Rule) -> Result<(), Refusal
         Rule::Cluster(_) | Rule::Team(..) | Rule::Alerts(Subject::Condition(_), _) => {
             return Err(outside(team, "a table about the whole cluster".to_owned()));
         }
+        Rule::RenamedFrom(subject, _) => {
+            check_action(state, team, subject.action().unwrap_or_default())?
+        }
         Rule::Owner(..) => return Ok(()),
         Rule::Alerts(Subject::Check(_), _)
         | Rule::Pool(..)
@@ -179,6 +182,11 @@ fn accounts(state: &State) -> Vec<TeamAccount> {
     for action in state.declared_actions() {
         let names = approvals_of(action).chain([&action.name]);
         owners.extend(names.map(|name| (name, action.team.as_ref())));
+    }
+    for action in state.declared_actions() {
+        for name in state.former_names(&action.name) {
+            owners.entry(name).or_insert(action.team.as_ref());
+        }
     }
     for previous in state.teams.accounts() {
         let Some(account) = all.get_mut(&previous.name) else { continue };

@@ -75,6 +75,8 @@ pub struct Cron {
     /// The time from which the schedule counts. The ticks of `@every` are multiples of its interval from
     /// here.
     pub anchor: Timestamp,
+    /// The hash of its first name, if it was renamed. A new jitter could put the next tick past its window.
+    pub jitter_hash: Option<u64>,
     /// The last tick that was fired or skipped, or `None` before the first. It may belong to an earlier
     /// schedule of this cron.
     pub last_tick: Option<Timestamp>,
@@ -139,6 +141,7 @@ impl Cron {
             time_zone: new.time_zone,
             policy: new.policy,
             anchor: new.anchor,
+            jitter_hash: None,
             last_tick: None,
             next_run: Some(new.next_run),
             pause: None,
@@ -199,9 +202,20 @@ impl Cron {
         self.next_run.map(|tick| self.with_jitter(tick))
     }
 
-    /// Returns the time at which a tick is due, including jitter. See [`CronPolicy::with_jitter`].
+    /// Returns the time at which a tick is due, including jitter.
     pub fn with_jitter(&self, tick: Timestamp) -> Timestamp {
-        self.policy.with_jitter(&self.spec.action, self.name.as_deref(), tick)
+        self.policy.with_jitter(|| self.hash_for_jitter(), tick)
+    }
+
+    fn hash_for_jitter(&self) -> u64 {
+        self.jitter_hash
+            .unwrap_or_else(|| CronId::jitter_hash(&self.spec.action, self.name.as_deref()))
+    }
+
+    pub(crate) fn rename(&mut self, to: CronKey) {
+        self.jitter_hash = Some(self.hash_for_jitter());
+        self.spec.action = to.action;
+        self.name = to.name;
     }
 
     /// Checks whether a tick processed at `now` counts as missed: its window has passed, or it was due before
@@ -267,6 +281,7 @@ impl Cron {
         (self.id, self.pause) = (previous.id, previous.pause);
         self.history = previous.history.clone();
         self.last_tick = previous.last_tick;
+        self.jitter_hash = previous.jitter_hash;
         if let Some(record) = lost {
             self.last_tick = Some(record.last);
             self.history.add(record);

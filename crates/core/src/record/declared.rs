@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, ActionOffer, CronKey, Day, Feature, Firing, Level, NewCron, Rule,
-    RuleKey, SetName, TeamName, digest,
+    ActionConfig, ActionName, ActionOffer, CronKey, Day, Feature, Firing, Level, NewCron,
+    NewRevision, Rule, RuleKey, SetName, Subject, TeamName, digest,
 };
 
 /// An action stored in the cluster. Any worker that accepts it can run its jobs.
@@ -70,9 +70,28 @@ pub enum DeclaredChange {
     PutRule(Box<Rule>),
     /// Removes a rule.
     RemoveRule(RuleKey),
+    /// Renames an action of the set, or a schedule within its action. Actions are renamed first, then schedules, and
+    /// all other changes see the new names.
+    Rename { from: Subject, to: Subject },
+    /// Gives the set its next revision.
+    AddRevision(Box<NewRevision>),
 }
 
 impl Declare {
+    /// Returns the revisions that it adds, oldest first.
+    pub fn revisions(&self) -> impl Iterator<Item = &NewRevision> {
+        self.changes.iter().filter_map(|change| {
+            if let DeclaredChange::AddRevision(new) = change { Some(&**new) } else { None }
+        })
+    }
+
+    /// Returns the old and the new name of everything that it renames.
+    pub fn renames(&self) -> impl Iterator<Item = (&Subject, &Subject)> {
+        self.changes.iter().filter_map(|change| {
+            if let DeclaredChange::Rename { from, to } = change { Some((from, to)) } else { None }
+        })
+    }
+
     pub(crate) fn needs_level(&self) -> Level {
         self.changes
             .iter()
@@ -99,6 +118,13 @@ impl DeclaredChange {
                 Feature::Placement.level()
             }
             Self::PutCron(new) => new.needs_level(),
+            Self::Rename { .. } | Self::RemoveRule(RuleKey::RenamedFrom(_)) => {
+                Feature::Renames.level()
+            }
+            Self::PutRule(rule) if matches!(**rule, Rule::RenamedFrom(..)) => {
+                Feature::Renames.level()
+            }
+            Self::AddRevision(_) => Feature::Revisions.level(),
             Self::PutRule(rule) if matches!(&**rule, Rule::Limits(_, all) if all.prefetch.is_some()) => {
                 Feature::Prefetch.level()
             }
@@ -132,6 +158,8 @@ impl DeclaredChange {
             }
             Self::PutRule(rule) => rule.key().to_string(),
             Self::RemoveRule(key) => key.to_string(),
+            Self::Rename { from, .. } => from.to_string(),
+            Self::AddRevision(_) => "the revision".to_owned(),
             Self::PutCron(new) => new.key().in_reply(),
             Self::DeleteCron { cron, .. } => cron.in_reply(),
             Self::PutActionConfig(config) => format!("the action config of \"{}\"", config.action),

@@ -86,6 +86,8 @@ pub struct JobExtra {
     /// The number of times that its worker died while running it.
     pub reclaims: u32,
     pub attempt_count: u32,
+    /// The revision of its action's set at its last claim or, for a workflow run, at its submission. 0 if unknown.
+    pub revision: u64,
     /// All attempts, oldest first, at most [`ATTEMPTS_MAX`](crate::limits::ATTEMPTS_MAX).
     pub attempts: Vec<Attempt>,
     /// Its place in a series, while it has a lease as part of one.
@@ -148,6 +150,7 @@ impl JobExtra {
         retry_chain: None,
         reclaims: 0,
         attempt_count: 0,
+        revision: 0,
         attempts: Vec::new(),
         series: None,
         line_count: 0,

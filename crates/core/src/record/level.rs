@@ -118,6 +118,10 @@ pub enum Feature {
     FencingReports,
     /// Draining workers that finish the workflow runs whose workspaces they hold.
     WorkspaceDrains,
+    /// `renamed_from`.
+    Renames,
+    /// The numbered history of each set.
+    Revisions,
     /// History records of jobs with idempotency keys that are stored by time.
     RecordsByTime,
     /// `late` and `failure` for jobs that wait again after an attempt, and `late` for ticks that wait.
@@ -195,6 +199,8 @@ impl Feature {
             | Self::Maintenance
             | Self::FailureStreaks
             | Self::Submitters
+            | Self::Renames
+            | Self::Revisions
             | Self::RecordsByTime
             | Self::WaitAlarms
             | Self::LimitHolders => Level::EIGHTH,

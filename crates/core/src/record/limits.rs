@@ -1,5 +1,6 @@
 //! The size limits of the state, each with its reason.
 
+mod declarations;
 mod details;
 mod maintenance;
 mod secrets;
@@ -8,6 +9,7 @@ mod teams;
 mod time;
 mod workflows;
 
+pub use declarations::*;
 pub use details::*;
 pub use maintenance::*;
 pub use secrets::*;
@@ -137,12 +139,6 @@ pub const DECLARATIONS_MAX: usize = 64;
 /// The total size of the strings in a worker's offers. They must fit into one log entry, and every replica
 /// stores them for each worker.
 pub const OFFERS_BYTES_MAX: usize = 256 * 1024;
-
-/// The most declared actions, including removed ones that still have jobs. Each uses about 1 KiB.
-pub const DECLARED_ACTIONS_MAX: usize = 16_384;
-
-/// The total size of all declared actions, which are held on every replica and in every checkpoint.
-pub const DECLARED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The largest definition of one action. It leaves room for a script of [`VARIABLE_BYTES_MAX`] and some settings.
 pub const DEFINITION_BYTES_MAX: usize = 256 * 1024;

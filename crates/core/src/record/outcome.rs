@@ -375,7 +375,7 @@ pub enum Refusal {
     /// A workflow does not fit the other declarations.
     #[error("workflow \"{workflow}\": {error}")]
     BadStep { workflow: String, error: Box<StepError> },
-    /// A submission does not suit a workflow, or needs one.
+    /// A submission does not suit a workflow or needs one, or a rename is not possible.
     #[error("action \"{action}\": {problem}")]
     BadRun { action: String, problem: String },
     /// A new job may not wait for this job.

@@ -6,8 +6,8 @@
 use derive_more::Display;
 
 use crate::record::{
-    ActionLimits, ActionName, Alerts, ClusterAlerts, KeyPart, Limit, Notifier, Notify, SetName,
-    Subject, Team, TeamName,
+    ActionLimits, ActionName, Alerts, ClusterAlerts, CronKey, KeyPart, Limit, Notifier, Notify,
+    SetName, Subject, Team, TeamName,
 };
 
 /// A rule together with its target.
@@ -33,6 +33,9 @@ pub enum Rule {
     Team(TeamName, Team),
     /// The team that owns the named set.
     Owner(SetName, TeamName),
+    /// The `renamed_from` of an action or schedule, where an empty name is the unnamed schedule. It lets clients submit
+    /// an action's former name.
+    RenamedFrom(Subject, String),
 }
 
 /// The set for declarations that do not name one.
@@ -60,6 +63,8 @@ pub enum RuleKey {
     Team(TeamName),
     #[display("the set \"{_0}\"")]
     Owner(SetName),
+    #[display("the former name of {_0}")]
+    RenamedFrom(Subject),
 }
 
 /// A rule in the replicated state.
@@ -86,6 +91,7 @@ impl Rule {
             Self::Cluster(_) => RuleKey::Cluster,
             Self::Team(name, _) => RuleKey::Team(name.clone()),
             Self::Owner(set, _) => RuleKey::Owner(set.clone()),
+            Self::RenamedFrom(subject, _) => RuleKey::RenamedFrom(subject.clone()),
         }
     }
 
@@ -94,11 +100,26 @@ impl Rule {
         matches!(self, Self::Default(_, notify) | Self::Alerts(_, Alerts { notify, .. }) if notify.after.is_some())
     }
 
+    /// Returns the old and the new name if the rule is a `renamed_from`.
+    pub fn rename(&self) -> Option<(Subject, &Subject)> {
+        let Self::RenamedFrom(subject, name) = self else { return None };
+        let former = match subject {
+            Subject::Action(_) => Subject::Action(name.into()),
+            Subject::Schedule(key) => Subject::Schedule(CronKey {
+                action: key.action.clone(),
+                name: (!name.is_empty()).then(|| name.into()),
+            }),
+            Subject::Check(_) | Subject::Condition(_) => return None,
+        };
+        Some((former, subject))
+    }
+
     /// Returns all names in the rule, for size checks.
     pub(crate) fn names(&self) -> Vec<&str> {
         let (own, others): (Vec<&str>, Vec<&String>) = match self {
             Self::Notifier(name, notifier) => (vec![name, &notifier.action], Vec::new()),
             Self::Pool(name, _) => (vec![name], Vec::new()),
+            Self::RenamedFrom(subject, name) => (names_of(subject), vec![name]),
             Self::Exclusive(set) => (vec![set], Vec::new()),
             Self::Owner(set, team) => (vec![set, team], Vec::new()),
             Self::Team(name, team) => {
@@ -107,14 +128,7 @@ impl Rule {
             Self::Cluster(alerts) => (Vec::new(), alerts.notify.iter().collect()),
             Self::Default(set, notify) => (vec![set], notify.values().flatten().collect()),
             Self::Alerts(subject, Alerts { notify, .. }) => {
-                let own: Vec<&str> = match subject {
-                    Subject::Action(action) => vec![action],
-                    Subject::Check(name) | Subject::Condition(name) => vec![name],
-                    Subject::Schedule(cron) => {
-                        std::iter::once(cron.action.as_str()).chain(cron.name.as_deref()).collect()
-                    }
-                };
-                (own, notify.values().flatten().collect())
+                (names_of(subject), notify.values().flatten().collect())
             }
             Self::Limits(action, ActionLimits { per_key, uses, .. }) => {
                 let parts = per_key.iter().flat_map(|per_key| &per_key.key);
@@ -128,13 +142,27 @@ impl Rule {
     /// Returns the notifiers, shared limits and teams that the rule refers to, which must be declared.
     pub fn needs(&self) -> Vec<RuleKey> {
         match self {
-            Self::Notifier(..) | Self::Pool(..) | Self::Exclusive(_) | Self::Team(..) => Vec::new(),
+            Self::Notifier(..)
+            | Self::Pool(..)
+            | Self::Exclusive(_)
+            | Self::RenamedFrom(..)
+            | Self::Team(..) => Vec::new(),
             Self::Owner(_, team) => vec![RuleKey::Team(team.clone())],
             Self::Default(_, notify) | Self::Alerts(_, Alerts { notify, .. }) => {
                 notify.values().flatten().cloned().map(RuleKey::Notifier).collect()
             }
             Self::Limits(_, limits) => limits.uses.iter().cloned().map(RuleKey::Pool).collect(),
             Self::Cluster(alerts) => alerts.notify.iter().cloned().map(RuleKey::Notifier).collect(),
+        }
+    }
+}
+
+fn names_of(subject: &Subject) -> Vec<&str> {
+    match subject {
+        Subject::Action(action) => vec![action],
+        Subject::Check(name) | Subject::Condition(name) => vec![name],
+        Subject::Schedule(cron) => {
+            std::iter::once(cron.action.as_str()).chain(cron.name.as_deref()).collect()
         }
     }
 }

@@ -105,6 +105,18 @@ impl Stats {
         (self.hours, self.days) = (archive.hours, archive.days);
     }
 
+    /// Adds the statistics that the same subject has under another name.
+    pub fn merge(&mut self, other: Self) {
+        self.runs.extend(other.runs);
+        self.runs.make_contiguous().sort_by_key(|run| run.finished_at);
+        self.runs.drain(..self.runs.len().saturating_sub(Self::RUNS_MAX));
+        for (periods, mut all) in [(&mut self.hours, other.hours), (&mut self.days, other.days)] {
+            all.append(periods);
+            all.sort_by_key(|period| period.start);
+            append(periods, all);
+        }
+    }
+
     /// Drops the periods that are too old at `now`.
     pub fn trim(&mut self, now: Timestamp) {
         let is_kept = |period: &Period, span_ms: u64| now.since(period.start).as_ms() < span_ms;

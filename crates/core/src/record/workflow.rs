@@ -13,6 +13,7 @@ use crate::record::{ActionName, Feature, Level, Span, limits};
 mod adopt;
 mod json;
 mod only;
+mod rename;
 mod template;
 
 pub(crate) use adopt::Selection;

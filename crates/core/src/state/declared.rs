@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, ActionOffer, CronId, DeclaredAction, Event, Feature, Worker, bounds, limits,
+    ActionName, ActionOffer, CronId, DeclaredAction, Event, Feature, SetName, Worker, bounds,
+    limits,
 };
 use crate::state::State;
 use crate::state::queue::keys_after;
@@ -136,6 +137,21 @@ impl State {
     /// declared.
     pub fn declared_number(&self) -> u64 {
         self.declared_number
+    }
+
+    /// Returns the sets that have a revision.
+    pub fn revised_sets(&self) -> impl Iterator<Item = &SetName> {
+        self.last_revisions.keys()
+    }
+
+    /// Returns the number of a set's last revision, or 0 if it has none.
+    pub fn revision_of_set(&self, set: &str) -> u64 {
+        self.last_revisions.get(set).map_or(0, |last| last.number)
+    }
+
+    /// Returns the revision that a job of this action runs if it starts now, or 0 if no set declares the action.
+    pub(crate) fn revision_of_action(&self, action: &str) -> u64 {
+        self.declared.get(action).map_or(0, |action| self.revision_of_set(&action.set))
     }
 
     pub fn declared_action(&self, name: &str) -> Option<&Arc<DeclaredAction>> {

@@ -21,7 +21,7 @@ pub(crate) struct Flows {
     /// The steps that wait for a person.
     approvals: BTreeSet<JobId>,
     /// The `wait_for` steps that are waiting.
-    waits: BTreeSet<(AwaitedDay, JobId)>,
+    pub(super) waits: BTreeSet<(AwaitedDay, JobId)>,
     /// The unfinished predecessors in [`After`], each with the job that waits for it.
     pub(crate) dependencies: BTreeSet<(JobId, JobId)>,
     /// The runs that resume another one, each after the run that it resumes.

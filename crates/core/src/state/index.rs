@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{ActionName, CronId, Job, JobId, Status, WorkerId};
-use crate::state::maps::{decrement, remove_member};
+use crate::state::maps::{decrement, move_entry, remove_member};
 use crate::state::queue::keys_after;
 use crate::state::{ListKey, Shape};
 
@@ -103,6 +103,16 @@ impl Index {
         }
         self.set_running(&job.spec.action, job.counts_as_running(), false);
         self.set_status(&job.spec.action, Some(job.status), None);
+    }
+
+    /// Moves the jobs of an action to a name that has none.
+    pub(crate) fn rename(&mut self, from: &ActionName, to: &ActionName) {
+        move_entry(&mut self.by_action, from, to);
+        move_entry(&mut self.by_cron, from, to);
+        move_entry(&mut self.shapes, from, to);
+        move_entry(&mut self.unique, from, to);
+        move_entry(&mut self.running, from, to);
+        move_entry(&mut self.statuses_by_action, from, to);
     }
 
     /// Frees the unique key that the job has held until now.

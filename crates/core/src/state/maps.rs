@@ -27,3 +27,10 @@ pub(super) fn remove_member<K: Ord, T: Ord>(
         sets.remove(key);
     }
 }
+
+/// Moves the value of `from` to `to`, if there is one.
+pub(super) fn move_entry<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, from: &K, to: &K) {
+    if let Some(value) = map.remove(from) {
+        map.insert(to.clone(), value);
+    }
+}

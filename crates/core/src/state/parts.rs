@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
-    DeclaredRule, Generation, Health, Invitation, Job, JobId, LeaseId, Level, Maintenance,
-    QueuePause, RemovedWorker, SecretKey, Settings, StoredSecret, Storm, TeamAccount, TimeJump,
-    Timestamp, Token, Worker, WorkerId, WorkerInvitation,
+    DeclaredRule, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId, Level,
+    Maintenance, QueuePause, RemovedWorker, SecretKey, SetName, Settings, StoredSecret, Storm,
+    Subject, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::maintenance::Maintenances;
@@ -63,6 +63,9 @@ pub struct Parts {
     pub declared_number: u64,
     /// See [`State::revision`].
     pub revision: u64,
+    pub last_revisions: BTreeMap<SetName, LastRevision>,
+    /// The former names of actions and schedules, each with the current one.
+    pub former_names: Vec<(Subject, Subject)>,
     pub settings: Settings,
     pub tokens: Vec<Arc<Token>>,
     /// See [`State::is_closed`].
@@ -124,6 +127,8 @@ impl State {
             teams: self.teams.accounts().cloned().collect(),
             declared_number: self.declared_number,
             revision: self.revision,
+            last_revisions: self.last_revisions.clone(),
+            former_names: self.former_names.pairs().collect(),
             settings: self.settings.clone(),
             tokens: self.tokens.values().map(Arc::clone).collect(),
             is_closed: self.is_closed,
@@ -164,6 +169,7 @@ impl State {
             retained: Retained::from_parts(parts.retained),
             declared_number: parts.declared_number,
             revision: parts.revision,
+            last_revisions: parts.last_revisions,
             settings: parts.settings,
             is_closed: parts.is_closed,
             secrets: Secrets::from_parts(parts.secrets, parts.secret_key, parts.secrets_revision),
@@ -183,6 +189,7 @@ impl State {
                 return Err(Violation::DuplicateForAction(twin.spec.action.clone()));
             }
         }
+        parts.former_names.into_iter().for_each(|(from, to)| state.former_names.add(from, to));
         parts.backfills.into_iter().for_each(|backfill| state.backfills.put(backfill));
         for token in parts.tokens {
             if let Some(twin) = state.tokens.insert(token.id, token) {

@@ -247,6 +247,7 @@ impl State {
             | Rule::Default(..)
             | Rule::Alerts(..)
             | Rule::Exclusive(_)
+            | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)
             | Rule::Cluster(_) => None,

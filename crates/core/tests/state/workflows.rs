@@ -11,6 +11,7 @@ mod limits;
 mod maintenance;
 mod memory;
 mod periods;
+mod renames;
 mod results;
 mod resume;
 mod statistics;

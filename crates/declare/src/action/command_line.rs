@@ -99,7 +99,7 @@ impl CommandLine {
     }
 
     /// Returns the elements in their source form, with placeholders and escaped braces.
-    pub(crate) fn elements(&self) -> Vec<String> {
+    pub fn elements(&self) -> Vec<String> {
         let literal = |text: &str| text.replace('{', "{{").replace('}', "}}");
         let raw = |part: &Part| match part {
             Part::Text(text) => literal(text),

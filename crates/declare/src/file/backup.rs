@@ -32,7 +32,7 @@ const KEEP_DEFAULT: u32 = 14;
 
 /// The values of the table.
 #[derive(Default)]
-struct Backup {
+pub(super) struct Backup {
     schedule: String,
     time_zone: Option<String>,
     directory: String,
@@ -47,7 +47,7 @@ struct Backup {
 }
 
 schema::table! {
-    struct Raw for backup: Backup, default Backup::default();
+    pub(super) struct Raw for backup: Backup, default Backup::default();
     schedule: Spanned<String> = line(&backup.schedule),
     time_zone: Option<Spanned<String>> = backup.time_zone.as_deref().map(line),
     directory: Spanned<String> => directory,

@@ -128,6 +128,7 @@ impl From<&RuleKey> for Subject {
     fn from(key: &RuleKey) -> Self {
         use stint_core::Subject as Of;
         match key.clone() {
+            RuleKey::RenamedFrom(subject) => Self::from(&RuleKey::Alerts(subject)),
             RuleKey::Team(name) => Self::Team(name),
             RuleKey::Exclusive(set) | RuleKey::Owner(set) => Self::Set(set),
             RuleKey::Cluster | RuleKey::Alerts(Of::Condition(_)) => Self::Cluster,

@@ -28,7 +28,7 @@ use crate::schema::{ParameterValues, Value as _};
 use crate::source::SourceFile;
 use crate::{Action, Sender};
 
-mod defaults;
+pub(super) mod defaults;
 mod definition;
 mod rule_tables;
 mod sets;
@@ -263,6 +263,7 @@ impl Reader {
     ) {
         let place = value.span();
         let path = format!("actions.{action}.schedules");
+        let former = rule_tables::renamed_from(&value);
         let Some(Read { value, .. }) = table(&path, value, errors) else { return };
         let schedule = schedule::schedule(action, zone, value, &mut self.known);
         let Ok((schedule, alerts)) = schedule.map_err(|more| errors.extend(more)) else { return };
@@ -270,6 +271,8 @@ impl Reader {
             let rule = Rule::Alerts(Subject::Schedule(schedule.key()), alerts);
             self.rules.insert(rule.key(), rule);
         }
+        let former = former.map(|name| Rule::RenamedFrom(Subject::Schedule(schedule.key()), name));
+        self.rules.extend(former.map(|rule| (rule.key(), rule)));
         match self.schedules.entry((action.into(), schedule.name.clone())) {
             Entry::Vacant(entry) => {
                 entry.insert((schedule, (self.number, place)));

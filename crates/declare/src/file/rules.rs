@@ -29,6 +29,7 @@ pub(super) use values::{Period, SlowValue};
 
 /// The keys of an action's table that become rules and are not part of its definition.
 pub(super) const ACTION_RULE_KEYS: &[&str] = &[
+    "renamed_from",
     "max_running",
     "concurrency_key",
     "max_running_per_key",
@@ -48,7 +49,8 @@ pub const CHECK_OCCASIONS: [Occasion; 5] =
 
 schema::table! {
     /// The [`ACTION_RULE_KEYS`]. [`AlertsTable`] writes the last four.
-    struct ActionTable for all: ActionLimits, default ActionLimits::default();
+    pub(super) struct ActionTable for all: ActionLimits, default ActionLimits::default();
+    renamed_from: Option<Spanned<String>>,
     max_running: Option<Count> => own.max_running,
     rate: Option<RateValue> => own.rate,
     burst: Option<Count> = write_burst(&all.own),
@@ -65,7 +67,7 @@ schema::table! {
 
 schema::table! {
     /// A `[limits.NAME]` table.
-    struct LimitTable for limit: Limit, default Limit::default();
+    pub(super) struct LimitTable for limit: Limit, default Limit::default();
     max_running: Option<Count> => max_running,
     rate: Option<RateValue> => rate,
     burst: Option<Count> = write_burst(limit),
@@ -82,7 +84,7 @@ schema::table! {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CheckTable {
+pub(super) struct CheckTable {
     expect_every: Option<Period>,
     slow: Option<Spanned<SlowValue>>,
     notify: Option<Spanned<NotifyTable>>,
@@ -90,7 +92,7 @@ struct CheckTable {
 
 schema::table! {
     /// A notifier that runs an action. A sender's action is implied by its definition.
-    struct ActionNotifier for notifier: Notifier;
+    pub(super) struct ActionNotifier for notifier: Notifier;
     action: Spanned<String> = (!notifier.action.starts_with(SENDER_PREFIX)).then(|| line(&notifier.action)),
     parameters: Option<Spanned<ParameterValues>> =
         (!notifier.parameters.is_empty()).then(|| ParameterValues::write(&notifier.parameters)),
@@ -99,7 +101,7 @@ schema::table! {
 schema::table! {
     /// A notifier's `storm`. Both keys are written if either differs from its default.
     #[derive(Default)]
-    struct Storm for notifier: Notifier;
+    pub(super) struct Storm for notifier: Notifier;
     max: Option<Count> = Count::write(&notifier.storm_max),
     within: Option<Period> = Period::write(&notifier.storm_within),
 }
@@ -121,6 +123,7 @@ pub(super) fn keys(rule: &Rule) -> String {
         Rule::Default(_, notify) => keys.add("notify", NotifyTable::write(notify)),
         Rule::Team(_, declared) => keys = team::Raw::write(declared),
         Rule::Owner(_, owner) => keys.add("team", line(owner)),
+        Rule::RenamedFrom(_, name) => keys.add("renamed_from", line(name)),
         Rule::Exclusive(_) => keys.add("exclusive", true.to_string()),
     }
     keys.into_text()
@@ -137,6 +140,11 @@ pub(super) fn of_action(
     let prefetch = value.get_ref().get("prefetch").map(Spanned::span);
     check_burst_has_rate(path, &value, errors);
     let mut raw = table::<ActionTable>(path, value, errors)?.value;
+    if let Some(name) = &raw.renamed_from
+        && let Err(err) = is_name("action", name.get_ref(), &name.span())
+    {
+        errors.push(KeyError::new(&err.place, &format!("{path}.renamed_from: {}", err.message)));
+    }
     if let Some(count) = &raw.max_running_per_key {
         let mut err = |what: &str| {
             errors

@@ -19,6 +19,7 @@ table! {
     /// A schedule's table. [`AlertsTable`] writes the last four keys.
     pub(super) struct Raw for schedule: Schedule, default Schedule::default();
     name: Option<Spanned<String>> = schedule.name.as_deref().map(line),
+    renamed_from: Option<Spanned<String>>,
     schedule: Spanned<String> = line(&schedule.schedule),
     time_zone: Option<Spanned<String>> = schedule.time_zone.as_deref().map(line),
     except: Option<BTreeSet<String>> => policy.except,
@@ -59,6 +60,11 @@ pub(super) fn schedule(
 ) -> Result<(Schedule, Alerts), Vec<KeyError>> {
     let mut errors = Errors::new(format!("actions.{action}.schedules"));
     let name = errors.parse("name", &raw.name, |name| check_label(name).map(|()| name.into()));
+    errors.parse(
+        "renamed_from",
+        raw.renamed_from.as_ref().filter(|it| !it.get_ref().is_empty()),
+        check_label,
+    );
     let schedule = known.read(&raw, zone).map_err(|error| match (&error, &raw.time_zone) {
         (ScheduleError::UnknownTimeZone(_), Some(zone)) => {
             errors.report(zone, "time_zone", &error.to_string());

@@ -24,7 +24,11 @@ impl File {
             let of_steps = action.steps().iter().filter_map(move |step| {
                 Some(format!("step {}: {}", step.name, self.step_problem(action, step)?))
             });
-            let all = in_script(action).into_iter().chain(in_environment(action)).chain(of_steps);
+            let all = [in_script, ignored_shebang, in_environment, unexpanded_variable]
+                .map(|find| find(action))
+                .into_iter()
+                .flatten()
+                .chain(of_steps);
             all.map(move |problem| format!("action {name}: {problem}"))
         });
         self.crossed_limits().into_iter().chain(of_actions)
@@ -141,6 +145,34 @@ fn in_script(action: &Action) -> Option<String> {
         "write \"$STINT_PARAM_NAME\", with the parameter's name in capitals".to_owned()
     };
     Some(format!("{placeholder} stays literal text in `shell`; {fix}"))
+}
+
+/// Warns of a `#!` line that names another program than the one that reads the script, or that has options.
+fn ignored_shebang(action: &Action) -> Option<String> {
+    let (interpreter, script) = action.command.as_script()?;
+    let line = script.trim_start().lines().next()?.trim_end();
+    let words = line.strip_prefix("#!")?.split_whitespace();
+    let mut words = words.skip_while(|word| word.ends_with("/env") || *word == "-S");
+    let program = words.next()?;
+    let fix = if program.rsplit('/').next() == interpreter.rsplit('/').next() {
+        format!("set the option {} in the script instead", words.next()?)
+    } else {
+        format!("add interpreter = {program:?}")
+    };
+    Some(format!("the line {line:?} is ignored, and {interpreter} runs the script; {fix}"))
+}
+
+/// Warns of a value that refers to a variable of the table or to a well-known one. Any other `$` may be meant literally.
+fn unexpanded_variable(action: &Action) -> Option<String> {
+    action.environment.iter().find_map(|(name, value)| {
+        let mut used = value.split('$').skip(1).filter_map(|rest| {
+            rest.trim_start_matches('{').split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next()
+        });
+        let used = used.find(|it| action.environment.contains_key(*it) || ["PATH", "HOME", "USER", "PWD"].contains(it))?;
+        Some(format!(
+            "${used} stays literal text in environment.{name}; write the whole value, or export {name} in `shell`"
+        ))
+    })
 }
 
 fn in_environment(action: &Action) -> Option<String> {

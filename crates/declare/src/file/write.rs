@@ -42,7 +42,9 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
             }
             Rule::Pool(name, _) => table(&header("limits", name), &keys()),
             Rule::Alerts(Subject::Check(name), _) => table(&header("checks", name), &keys()),
-            Rule::Limits(action, _) | Rule::Alerts(Subject::Action(action), _) => {
+            Rule::Limits(action, _)
+            | Rule::Alerts(Subject::Action(action), _)
+            | Rule::RenamedFrom(Subject::Action(action), _) => {
                 actions.insert(action);
             }
             Rule::Alerts(Subject::Schedule(cron), _) => {
@@ -58,6 +60,7 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
             Rule::Team(name, _) => table(&header("teams", name), &keys()),
             Rule::Default(..)
             | Rule::Exclusive(_)
+            | Rule::RenamedFrom(..)
             | Rule::Owner(..)
             | Rule::Alerts(Subject::Condition(_), _) => {}
         }
@@ -89,6 +92,7 @@ fn write_actions(
     let action_keys = |name: &ActionName| {
         let action = file.actions.get(name).filter(|_| !is_written(name));
         let mut keys = action.map(crate::Action::keys).unwrap_or_default();
+        keys.extend(keys_of(RuleKey::RenamedFrom(Subject::Action(name.clone()))));
         keys.extend(keys_of(RuleKey::Limits(name.clone())));
         keys.extend(keys_of(RuleKey::Alerts(Subject::Action(name.clone()))));
         keys
@@ -105,6 +109,7 @@ fn write_actions(
         }
         while let Some(schedule) = schedules.next_if(|schedule| schedule.action == *name) {
             let mut keys = schedule.text();
+            keys.extend(keys_of(RuleKey::RenamedFrom(Subject::Schedule(schedule.key()))));
             keys.extend(keys_of(RuleKey::Alerts(Subject::Schedule(schedule.key()))));
             table(&format!("[[actions.{}.schedules]]", key(name)), &keys);
         }

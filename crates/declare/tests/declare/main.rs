@@ -2,6 +2,7 @@
 
 mod backup;
 mod canonical;
+mod hints;
 mod properties;
 mod reference;
 mod workflows;

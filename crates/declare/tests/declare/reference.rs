@@ -153,6 +153,40 @@ fn example_of_each_key_parses() {
     }
 }
 
+/// Checks the keys and types of a value against the parts of JSON Schema that `json_schema` uses.
+fn fits(value: &toml::Value, schema: &serde_json::Value, root: &serde_json::Value) -> bool {
+    let target = schema.get("$ref").and_then(|it| root.pointer(it.as_str()?.strip_prefix('#')?));
+    let part = |pointer: &str| target.unwrap_or(schema).pointer(pointer);
+    let fits_part = |value, part: Option<_>| part.is_some_and(|schema| fits(value, schema, root));
+    if let Some(forms) = part("/anyOf").and_then(|it| it.as_array()) {
+        forms.iter().any(|form| fits(value, form, root))
+    } else if let Some(values) = part("/enum").and_then(|it| it.as_array()) {
+        values.contains(&serde_json::json!(value))
+    } else if let Some(table) = value.as_table() {
+        let of_key =
+            |key| part(&format!("/properties/{key}")).or_else(|| part("/additionalProperties"));
+        table.iter().all(|(key, value)| fits_part(value, of_key(key)))
+    } else if let Some(items) = value.as_array() {
+        items.iter().all(|item| fits_part(item, part("/items")))
+    } else {
+        part("/type").is_some_and(|name| {
+            *name == value.type_str().replace("datetime", "string").replace("float", "number")
+        })
+    }
+}
+
+#[test]
+fn example_of_each_key_fits_the_schema() {
+    let page = page();
+    let schema = stint_declare::json_schema();
+    for section in SECTIONS {
+        for (_, example) in section.rows(&page) {
+            let file = section.file_with(&example);
+            assert!(fits(&toml::from_str(&file).unwrap(), &schema, &schema), "{file}");
+        }
+    }
+}
+
 #[test]
 fn introductory_example_parses() {
     let page = page();

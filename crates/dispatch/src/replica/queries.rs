@@ -32,14 +32,20 @@ pub(super) fn catalog(
         let receiver = state.worker(worker).map(Arc::as_ref);
         let jobs =
             receiver.into_iter().flat_map(|it| it.runs.keys()).filter_map(|id| state.job(*id));
-        let running = jobs.map(|job| &job.spec.action).collect();
+        let running: BTreeSet<_> = jobs.map(|job| &job.spec.action).collect();
         let all = all.filter(|(action, _)| state.is_sent_to(action, receiver, &running));
-        let mut rest: Vec<_> = all.filter(|(action, _)| action.name.as_str() > after).collect();
-        rest.sort_by_key(|&(action, _)| &action.name);
+        // The claim of a job that was renamed since may still be on its way, so the worker keeps that definition.
+        let all = all.flat_map(|(action, is_leaving)| {
+            let former = running.contains(&action.name).then(|| state.former_names(&action.name));
+            let former = former.into_iter().flatten().map(move |name| (name, action, true));
+            former.chain([(&action.name, action, is_leaving)])
+        });
+        let mut rest: Vec<_> = all.filter(|(name, ..)| name.as_str() > after).collect();
+        rest.sort_by_key(|&(name, ..)| name);
         let mut page =
             ActionCatalog { number: state.declared_number(), ..ActionCatalog::default() };
         let mut bytes = 0;
-        for (action, is_leaving) in rest {
+        for (name, action, is_leaving) in rest {
             if bytes > CATALOG_BYTES_MAX {
                 page.has_more = true;
                 break;
@@ -49,11 +55,11 @@ pub(super) fn catalog(
             let secrets = state.secrets_for_action(action);
             let secrets: Vec<_> = secrets.iter().map(|secret| secret.id.name.clone()).collect();
             bytes += secrets.iter().map(String::len).sum::<usize>();
-            bytes += action.name.len() + definition.as_ref().map_or(0, String::len);
+            bytes += name.len() + definition.as_ref().map_or(0, String::len);
             let both = action.offer.placement.as_ref().zip(state.worker(worker));
             let is_for_others = both.is_some_and(|(placement, worker)| !placement.allows(worker));
             page.actions.push(ActionCatalogEntry {
-                name: action.name.to_string(),
+                name: name.to_string(),
                 definition,
                 is_leaving,
                 is_for_others,

@@ -265,7 +265,12 @@ impl Api {
             name: format!("job:{}", job.id),
             team,
             first: job.first(),
-            submits: job.extra().submits.clone(),
+            submits: self.replica.with_state(|state| {
+                let current = |name: &String| {
+                    state.action_with_alias(name).map_or_else(|| name.clone(), String::from)
+                };
+                job.extra().submits.iter().map(current).collect()
+            }),
             has_children: job.extra().submits.is_empty()
                 || job.running_attempt()?.traits.has_children,
         })

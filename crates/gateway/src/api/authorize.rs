@@ -11,7 +11,7 @@ use stint_core::{CronKey, JobId, RuleKey, State, Subject, Token, WorkerId};
 
 use super::access::Auth;
 use super::foreign::HIDDEN_ID;
-use super::{Api, ApiError, Caller, View};
+use super::{Api, ApiError, Caller, Submission, View};
 use crate::admission::Slot;
 use crate::operation::Operation;
 use crate::parse::{shown, truncate_action};
@@ -235,6 +235,15 @@ impl Call {
             self.caller.set_job(id);
         }
         outcome.map(|()| (&self.api, &self.caller))
+    }
+
+    /// Replaces the former names of actions, so that each submission is authorized for the action that would run.
+    pub(crate) fn resolve_aliases(&self, jobs: &mut [Submission]) {
+        self.api.replica.with_state(|state| {
+            for job in jobs {
+                state.resolve_alias(&mut job.spec.action);
+            }
+        });
     }
 
     /// Resolves a full job id or a unique prefix, so that the job can be authorized.

@@ -55,6 +55,10 @@ impl Batch {
         &self.jobs
     }
 
+    pub(crate) fn jobs_mut(&mut self) -> &mut [Submission] {
+        &mut self.jobs
+    }
+
     pub(crate) fn with_key(self, key: Option<IdempotencyKey>) -> Self {
         Self { key, ..self }
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use stint_consensus::{Error, List, blocking};
 use stint_core::{
-    ActionName, Command, Declare, DeclaredChange, Filter, Refusal, Reply, Rule, SetName, Timestamp,
+    ActionName, Command, Declare, DeclaredChange, Feature, Filter, Refusal, Reply, Rule, SetName,
+    State, Timestamp,
 };
 use stint_declare::{File, Problem, SourceFile};
 use stint_proto::v0;
@@ -18,11 +19,14 @@ mod affected;
 mod collisions;
 mod current;
 mod guard;
+mod leftovers;
 mod notify_defaults;
 mod ownership;
 mod plan;
 mod references;
 mod refusals;
+mod renames;
+mod revisions;
 mod sets;
 
 use current::CurrentDeclarations;
@@ -99,11 +103,21 @@ impl Api {
             return Err(ApiError::field("text", "actions and schedules in TOML", "nothing"));
         }
         let (source, replica) = (Arc::new(SourceFile::of_text(NAME, &text)), self.replica.clone());
-        let (prune, view) =
-            (Prune::from_request(request.prune, request.action), caller.view().clone());
+        let rollback_of = request.rollback_of.map(u64::from);
+        let (prune, view) = (
+            Prune::from_request(request.prune || rollback_of.is_some(), request.action),
+            caller.view().clone(),
+        );
         let parse = move || {
             guard::check_memory(&source.text, replica.memory())?;
-            Ok(Arc::new(Request { file: wanted(&source, set)?, source, prune, take_over, view }))
+            Ok(Arc::new(Request {
+                file: wanted(&source, set)?,
+                source,
+                prune,
+                take_over,
+                rollback_of,
+                view,
+            }))
         };
         let request = self.run_blocking(caller, parse).await?;
         if request.file.sets.is_empty() {
@@ -125,12 +139,14 @@ impl Api {
         let (required_level, mut refusal) = (wanted.needs_level(), None);
         for _ in 0..limits::DECLARE_TRIES_MAX {
             self.barrier().await?;
-            let level = self.replica.with_state(stint_core::State::level);
+            let level = self.replica.with_state(State::level);
             if level < required_level {
                 return Err(Error::LevelTooLow { needs: required_level, has: level }.into());
             }
             let (plan, warnings) = self.plan(caller, &request, is_dry_run).await?;
-            let Plan { set, revision, differences, left_out, fingerprint, changes } = plan;
+            let Plan {
+                set, revision, differences, left_out, fingerprint, changes, remaining, ..
+            } = plan;
             // With no changes left, this may be a retry of a request whose response was lost.
             if !agreed.is_empty() && agreed != fingerprint && !changes.is_empty() {
                 return Err(ApiError::Conflict(PLAN_CHANGED.to_owned()));
@@ -143,6 +159,7 @@ impl Api {
                 left_out,
                 plan: fingerprint,
                 warnings,
+                remaining,
             };
             if changes.is_empty() {
                 return Ok(self.add_refusals(wanted, declared).await);
@@ -165,7 +182,7 @@ impl Api {
                 }
             }
         }
-        let revision = self.replica.with_state(stint_core::State::revision);
+        let revision = self.replica.with_state(State::revision);
         Err(refusal.unwrap_or(Refusal::DeclarationsChanged { revision }).into())
     }
 
@@ -191,7 +208,10 @@ impl Api {
         }
         let of_backup = super::backup::scheduled::warnings(&self.replica, &request.file);
         let (now, request) = (self.replica.now(), Arc::clone(request));
-        let plan = move || checked_plan(&current, &request, of_backup, now);
+        let replica = self.replica.clone();
+        let plan = move || {
+            checked_plan(&current, &request, of_backup, now, || replica.with_state(State::clone))
+        };
         let (plan, warnings, new_names) = self.run_blocking(caller, plan).await?;
         self.check_no_history(new_names).await?;
         Ok((plan, warnings))
@@ -226,15 +246,25 @@ impl Api {
     }
 }
 
-/// Returns the plan of a request, its warnings, and the action names that are new to its team.
+/// Returns the plan of a request, its warnings, and the action names that are new to its team. Only a rename calls
+/// `copy_state`.
 fn checked_plan(
     current: &CurrentDeclarations,
     request: &Request,
     backup_warnings: impl IntoIterator<Item = String>,
     now: Timestamp,
+    copy_state: impl FnOnce() -> State,
 ) -> Result<(Plan, Vec<String>, BTreeSet<ActionName>), ApiError> {
+    let request = &*revisions::with_current_owner(current, request);
     let Request { file, source, prune, take_over, .. } = request;
-    let owned = ownership::check(current, request)?;
+    let mut owned = ownership::check(current, request)?;
+    let renames = renames::find(current, request)?;
+    let renamed = renames::apply(current, &file.set, &renames, copy_state)?;
+    let original = current;
+    let current = renamed.as_ref().unwrap_or(original);
+    if request.rollback_of.is_some() {
+        revisions::prepare_rollback(current, owned.wanted.to_mut());
+    }
     let mut checked = collisions::check(current, &owned.wanted, prune, *take_over, source)?;
     checked.warnings.extend(file.warnings().take(limits::WARNINGS_PER_KIND_MAX));
     checked.warnings.extend(backup_warnings);
@@ -243,7 +273,22 @@ fn checked_plan(
             current.lost_grants(&owned.wanted).into_iter().take(limits::WARNINGS_PER_KIND_MAX),
         );
     }
-    let plan = Plan::new(current, &checked.wanted, prune, now, source)?;
+    let wanted = &*checked.wanted;
+    let previous = current.baseline_for(wanted, prune)?;
+    let mut plan = Plan::new(current, &previous, wanted, prune, &renames, now, source)?;
+    let kept = leftovers::kept(current, &previous, wanted, prune)?;
+    // The text of one action says nothing about the rest of its set.
+    if !matches!(prune, Prune::Action(_)) {
+        plan.remaining = leftovers::remaining(current, &kept, wanted);
+    }
+    checked.warnings.extend(leftovers::forgotten(current, &previous, wanted));
+    if current.level.supports(Feature::Renames) {
+        checked.warnings.extend(renames::suggestions(current, [&previous, &kept], wanted));
+    }
+    if current.level.supports(Feature::Revisions) && !plan.changes.is_empty() {
+        let whole = revisions::whole_set(current, kept, wanted);
+        revisions::record(original, &mut plan, &whole, request.rollback_of)?;
+    }
     Ok((plan, checked.warnings, owned.new_names.clone()))
 }
 

@@ -124,6 +124,8 @@ impl Api {
             // A different id means that an existing job has the same unique key. The same id may come from a
             // concurrent request with this idempotency key.
             Ok(Reply::Submitted(job)) if job.id != new.id => Ok(job),
+            // The action was renamed in the meantime, and the state machine has compared the submissions.
+            Ok(Reply::Submitted(job)) if job.spec.action != new.spec.action => Ok(job),
             Ok(Reply::Submitted(job)) => match_existing(job, new),
             Ok(Reply::SubmittedBefore(id)) => {
                 match self.replica.job(id).await.map_err(ApiError::from_read_error)? {

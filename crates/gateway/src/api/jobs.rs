@@ -75,7 +75,7 @@ impl JobsReader {
                 let to_view = |job: Arc<Job>| JobView {
                     wait_reason: scope.wait_reason(state, waits.why(&job)),
                     hosts: Hosts::of(state, &job),
-                    ..JobView::new(job)
+                    ..JobView::new(state.with_current_names(job))
                 };
                 let mut views: Vec<_> = jobs.into_iter().map(to_view).collect();
                 if let Some(own) = run {

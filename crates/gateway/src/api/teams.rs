@@ -67,6 +67,8 @@ const TEAM_OPERATIONS: &[Operation] = &[
     Operation::DeleteActionConfig,
     Operation::GetDeclarations,
     Operation::Declare,
+    Operation::ListRevisions,
+    Operation::GetRevision,
     Operation::ListTeams,
     Operation::GetAttention,
     Operation::ListChecks,

@@ -35,6 +35,7 @@ impl ApiError {
             | Self::NoSuchAction(_)
             | Self::NoSuchCheck(_)
             | Self::NoSuchNotifier(_)
+            | Self::NoSuchRevision { .. }
             | Self::NoSuchSecret(_)
             | Self::NoSuchMaintenance(_)
             | Self::NotAuthenticated(_)

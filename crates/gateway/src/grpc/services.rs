@@ -119,6 +119,8 @@ services! {
     declarations_server::Declarations {
         get_declarations(GetDeclarationsRequest) -> v0::GetDeclarationsResponse;
         declare(DeclareRequest) -> v0::DeclareResponse;
+        list_revisions(ListRevisionsRequest) -> v0::ListRevisionsResponse;
+        get_revision(GetRevisionRequest) -> v0::GetRevisionResponse;
         list_teams(ListTeamsRequest) -> v0::ListTeamsResponse;
     }
     attention_server::Attention {

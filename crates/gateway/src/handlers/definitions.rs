@@ -160,6 +160,23 @@ impl Call {
         api.declare(caller, request).await
     }
 
+    pub(crate) async fn list_revisions(
+        &self,
+        request: v0::ListRevisionsRequest,
+    ) -> Result<v0::ListRevisionsResponse> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        Ok(v0::ListRevisionsResponse { revisions: api.list_revisions(caller, request).await? })
+    }
+
+    /// A set that was pruned to nothing has no owner, so each revision names the team that may read it.
+    pub(crate) async fn get_revision(
+        &self,
+        request: v0::GetRevisionRequest,
+    ) -> Result<v0::GetRevisionResponse> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        api.get_revision(caller, request).await
+    }
+
     pub(crate) async fn list_checks(
         &self,
         request: v0::ListChecksRequest,

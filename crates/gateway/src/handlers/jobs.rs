@@ -14,7 +14,8 @@ impl Call {
         api.list_jobs(caller, request).await
     }
 
-    pub(crate) async fn submit_job(&self, request: Submission) -> Result<v0::Job> {
+    pub(crate) async fn submit_job(&self, mut request: Submission) -> Result<v0::Job> {
+        self.resolve_aliases(std::slice::from_mut(&mut request));
         let (api, caller) = self.authorize(Resource::Action(&request.spec.action)).await?;
         let wait = request.wait;
         let mut view = if request.after.is_some() {
@@ -28,7 +29,8 @@ impl Call {
         Ok(shape::job(&view))
     }
 
-    pub(crate) async fn submit_jobs(&self, request: Batch) -> Result<v0::SubmitJobsResponse> {
+    pub(crate) async fn submit_jobs(&self, mut request: Batch) -> Result<v0::SubmitJobsResponse> {
+        self.resolve_aliases(request.jobs_mut());
         for job in request.jobs() {
             self.authorize(Resource::Action(&job.spec.action)).await?;
         }

@@ -99,6 +99,8 @@ pub(super) async fn dispatch(
         Operation::DeleteActionConfig => respond!(empty, delete_action_config),
         Operation::GetDeclarations => respond!(json, get_declarations),
         Operation::Declare => respond!(json, declare, body),
+        Operation::ListRevisions => respond!(json, list_revisions),
+        Operation::GetRevision => respond!(json, get_revision),
         Operation::ListTeams => respond!(json, list_teams),
         Operation::GetAttention => respond!(json, get_attention),
         Operation::ListChecks => list::of("checks", call.list_checks(input.read()?).await?),

@@ -159,7 +159,7 @@ fn viewers_are_read_only_and_tokens_need_admin() {
         let is_for_all =
             [Operation::GetSettings, Operation::GetClusterStatus, Operation::GetAuthority]
                 .contains(&operation);
-        let is_inner = ["/tokens", "/audit", "/meta", "/declarations"]
+        let is_inner = ["/tokens", "/audit", "/meta", "/declarations", "/revisions/"]
             .iter()
             .any(|inner| path.starts_with(inner));
         let is_admin_only = is_inner && !is_for_all

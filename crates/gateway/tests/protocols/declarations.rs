@@ -94,7 +94,11 @@ async fn apply_is_atomic_and_idempotent() {
     let declared = audit["records"].as_array().expect("a list").iter();
     let declared: Vec<_> = declared.filter(|record| record["operation"] == "Declare").collect();
     assert_eq!(declared.len(), 1, "{audit}");
-    assert_eq!(declared[0]["object"], "shop: +1 action, +2 crons, +1 action config");
+    let object = declared[0]["object"].as_str().unwrap();
+    assert!(
+        object.starts_with("shop: +1 action, +2 crons, +1 action config (+ action "),
+        "{object}"
+    );
     cluster.stop().await;
 }
 

@@ -221,6 +221,9 @@ impl Agent {
         } else if job.spec.action == COMPACTION_ACTION {
             let sink = OutputSink::of(self.cluster(), job.id, attempt);
             self.runs.spawn(compaction::compact(sink, Arc::clone(job), orders))
+        } else if job.extra().revision > 0 {
+            // A declared action was renamed while this worker's connection was down, and after the claim.
+            return self.give_back(run_id);
         } else {
             let reason = format!("this worker does not offer \"{}\"", job.spec.action);
             self.inventory.report(run_id, run::could_not_start(reason));

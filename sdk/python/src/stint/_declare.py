@@ -17,7 +17,7 @@ from ._values import duration
 from ._workflow import Step, Workflow
 
 # The keys that apply to the jobs of an action as a whole, and that a step's own command cannot have.
-NOT_FOR_STEPS = {"schedules", "notify", "late", "slow", "expect_every"}
+NOT_FOR_STEPS = {"schedules", "notify", "late", "slow", "expect_every", "renamed_from"}
 
 
 @dataclass(frozen=True)

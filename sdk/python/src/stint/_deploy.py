@@ -38,6 +38,8 @@ def deploy(
         print(difference.text.rstrip("\n"))
     if response.left_out:
         print(f"and {response.left_out} more changes")
+    for line in response.remaining:
+        print(f"! {line}")
     for warning in [*response.warnings, *warnings]:
         print(f"warning: {warning}", file=sys.stderr)
     outcome = "dry run, nothing was changed" if dry_run else "deployed; new jobs start in new processes"
@@ -47,8 +49,9 @@ def deploy(
 
 def find_broken_jobs(client: Client, set: str, functions: Mapping[str, Function[..., Any, Any]]) -> Iterator[str]:
     pages = client.pages(rpc.Actions.ListActions, v0.ListActionsRequest())
+    renamed = {function.keys.get("renamed_from"): function for function in functions.values()}
     for action in [action for page in pages for action in page.actions]:
-        function = functions.get(action.name)
+        function = functions.get(action.name, renamed.get(action.name))
         # A workflow has no signature, and neither has the action WORKFLOW.STEP of one of its steps.
         was_function = action.set == set and action.only_declared and not action.steps
         if function is None and not was_function:

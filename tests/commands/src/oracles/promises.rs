@@ -26,7 +26,7 @@ pub(crate) struct Observer {
     capacities: Capacities,
     statuses: Statuses,
     limits: Limits,
-    /// `None` if alerts can change, which the checker does not describe.
+    /// `None` if alerts or names can change, which the checker does not describe.
     notifications: Option<PendingNotifications>,
     last_generation: Generation,
     generations: BTreeMap<CronKey, Generation>,
@@ -56,7 +56,8 @@ impl Observer {
             sequence: parts.sequence,
             leases: Leases::after(parts.last_lease),
             last_generation: parts.last_generation,
-            notifications: (!plan.has(Feature::ChangingAlerts)).then(PendingNotifications::default),
+            notifications: (!plan.has(Feature::ChangingAlerts) && !plan.has(Feature::Renames))
+                .then(PendingNotifications::default),
             ..Self::default()
         }
     }
@@ -65,6 +66,9 @@ impl Observer {
     pub(crate) fn watch(&mut self, command: &Command, outcome: &Outcome, after: &State) -> Checked {
         if matches!(command, Command::ResetTime(_)) && outcome.reply.is_ok() {
             self.rewind(after);
+        }
+        if matches!(command, Command::Declare(new) if new.renames().next().is_some()) {
+            self.follow_renames(outcome, after);
         }
         ensure(after.now() >= self.now, || format!("time went back from {:?}", self.now))?;
         self.now = after.now();
@@ -82,6 +86,19 @@ impl Observer {
         watch_definitions(outcome, after)?;
         watch_waking(after)?;
         Ok(())
+    }
+
+    /// Moves crons and running jobs to their new names. All other promises must hold across a rename.
+    fn follow_renames(&mut self, outcome: &Outcome, after: &State) {
+        self.limits.reload_running(|id| after.job(id).cloned());
+        for event in &outcome.events {
+            let Event::CronChanged(cron) = event else { continue };
+            if self.crons.values().any(|known| *known == cron.generation) {
+                self.crons.retain(|_, known| *known != cron.generation);
+                self.crons.insert(cron.key(), cron.generation);
+                self.generations.insert(cron.key(), cron.generation);
+            }
+        }
     }
 
     /// Forgets the times that a reset of log time has changed.

@@ -90,6 +90,7 @@ mod tests {
             time_zone: None,
             policy: CronPolicy { jitter, ..CronPolicy::default() },
             anchor: at(0),
+            jitter_hash: None,
             last_tick: None,
             next_run: Some(at(10)),
             pause: None,

@@ -25,6 +25,15 @@ impl State {
             secrets: self.secrets.clone(),
             ..Self::default()
         };
-        move |new| super::apply_all(&mut copy, &mut Events::new(), new).map(drop)
+        move |new| {
+            copy.try_renames(&new)?;
+            super::apply_all(&mut copy, &mut Events::new(), new).map(drop)
+        }
+    }
+
+    /// Applies only the renames of a declaration to a copy of the state, against which a proposer can plan the other
+    /// changes. The copy is unusable after a refusal.
+    pub fn try_renames(&mut self, new: &Declare) -> Result<(), Refusal> {
+        super::rename::apply(self, &mut Events::new(), new)
     }
 }

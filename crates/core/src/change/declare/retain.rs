@@ -90,12 +90,15 @@ fn candidate(state: &State, change: &DeclaredChange) -> Option<RetainedRule> {
             RuleKey::Alerts(_)
             | RuleKey::Default(_)
             | RuleKey::Exclusive(_)
+            | RuleKey::RenamedFrom(_)
             | RuleKey::Cluster
             | RuleKey::Team(_)
             | RuleKey::Owner(_),
         )
         | DeclaredChange::PutAction { .. }
         | DeclaredChange::PutCron(_)
+        | DeclaredChange::Rename { .. }
+        | DeclaredChange::AddRevision(_)
         | DeclaredChange::PutActionConfig(_)
         | DeclaredChange::DeleteActionConfig { .. }
         | DeclaredChange::PutCalendar { .. }
@@ -162,6 +165,7 @@ fn release_with_dependencies(state: &mut State, mut keys: Vec<RuleKey>) {
             Rule::Alerts(subject, _) => health::forget_if_gone(state, subject),
             Rule::Default(..)
             | Rule::Exclusive(_)
+            | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)
             | Rule::Cluster(_) => {}

@@ -18,8 +18,9 @@ pub(super) enum Undo {
 }
 
 impl Undo {
-    pub(super) fn of(state: &State, change: &DeclaredChange) -> Self {
-        match change {
+    pub(super) fn of(state: &State, change: &DeclaredChange) -> Option<Self> {
+        Some(match change {
+            DeclaredChange::Rename { .. } | DeclaredChange::AddRevision(_) => return None,
             DeclaredChange::PutAction { name, .. } | DeclaredChange::RemoveAction { name } => {
                 Self::Action(name.clone(), state.declared.entries(name))
             }
@@ -32,7 +33,7 @@ impl Undo {
             DeclaredChange::PutCalendar { name, .. } | DeclaredChange::RemoveCalendar { name } => {
                 Self::Calendar(name.clone(), state.calendars.get(name).cloned())
             }
-        }
+        })
     }
 
     fn of_cron(state: &State, key: CronKey) -> Self {

@@ -56,6 +56,7 @@ pub(crate) fn prepare(state: &State, job: &mut Job, only: Option<&str>) -> Resul
         }
     }
     job.flow_mut().role = new_run(workflow);
+    job.extra_mut().revision = state.revision_of_action(&job.spec.action);
     job.workflow_run_mut().is_partial = only.is_some();
     if state.level.supports(Feature::Repairs) {
         resume::check_not_being_resumed(state, job)?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::record::{CronId, Span, Timeout, Timestamp, limits};
+use crate::record::{Span, Timeout, Timestamp, limits};
 
 named_enum! {
     /// The policy for missed ticks. A tick is missed if it could not be processed within its window, or if the
@@ -68,13 +68,13 @@ impl CronPolicy {
         self.window.as_ref().map_or(limits::WINDOW_DEFAULT, Timeout::span)
     }
 
-    /// Adds the cron's jitter to a tick. The offset is fixed for each action and name, so the intervals
+    /// Adds the cron's jitter to a tick. The offset is fixed for each cron, so the intervals
     /// between ticks still match the schedule.
-    pub fn with_jitter(&self, action: &str, name: Option<&str>, tick: Timestamp) -> Timestamp {
+    pub(super) fn with_jitter(&self, hash: impl FnOnce() -> u64, tick: Timestamp) -> Timestamp {
         match self.jitter.as_ref().map_or(0, |jitter| jitter.span().as_ms()) {
             0 => tick,
             jitter_ms => {
-                let spread = CronId::jitter_hash(action, name) % jitter_ms.saturating_add(1);
+                let spread = hash() % jitter_ms.saturating_add(1);
                 tick.plus(Span::from_ms(spread))
             }
         }

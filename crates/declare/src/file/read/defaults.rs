@@ -17,7 +17,7 @@ use crate::text::Time;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct DefaultsTable {
+pub(in crate::file) struct DefaultsTable {
     time_zone: Option<Spanned<String>>,
     notify: Option<Spanned<NotifyTable>>,
     r#where: Option<Choice<Selector>>,

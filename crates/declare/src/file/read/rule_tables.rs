@@ -143,6 +143,14 @@ impl Reader {
         errors: &mut Vec<KeyError>,
     ) {
         let action = name.get_ref();
+        if let Some(former) = renamed_from(&value) {
+            self.rule(
+                Rule::RenamedFrom(Subject::Action(action.into()), former),
+                path,
+                name,
+                errors,
+            );
+        }
         let definition = self.actions.get(action.as_str()).map(|(definition, _)| definition);
         let Some((limits, alerts)) = rules::of_action(path, definition, value, errors) else {
             return;
@@ -164,6 +172,7 @@ impl Reader {
             | Rule::Default(..)
             | Rule::Alerts(..)
             | Rule::Exclusive(_)
+            | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)
             | Rule::Cluster(_) => "it",
@@ -175,6 +184,11 @@ impl Reader {
             ));
         }
     }
+}
+
+/// Returns the `renamed_from` of an action's or schedule's table. The table's own reader validates it.
+pub(super) fn renamed_from(table: &Spanned<DeValue<'_>>) -> Option<String> {
+    table.get_ref().get("renamed_from")?.get_ref().as_str().map(str::to_owned)
 }
 
 /// Validates a table's name and returns its dotted path. The name is used unescaped in URLs and commands.

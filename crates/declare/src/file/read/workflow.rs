@@ -25,7 +25,8 @@ const WORKFLOW_KEYS: &[&str] = &["description", "tags", "parameters", "only_decl
 const COMMAND_KEYS: [&str; 3] = ["shell", "command", "container"];
 
 /// The keys of an action that a step's own command cannot have.
-const NOT_FOR_STEPS: [(&str, &str); 4] = [
+const NOT_FOR_STEPS: [(&str, &str); 5] = [
+    ("renamed_from", "a step cannot be renamed; set this on the workflow to rename that"),
     ("tags", "a step has the tags of its workflow; set them there"),
     ("schedules", "a step cannot have a schedule; schedule its workflow"),
     ("steps", "to nest a workflow, declare it as an action and name it with `action`"),

@@ -27,7 +27,7 @@ const DEFAULT: ClusterAlerts = ClusterAlerts {
 };
 
 schema::table! {
-    pub(super) struct Raw for alerts: ClusterAlerts, default DEFAULT;
+    pub(in crate::file) struct Raw for alerts: ClusterAlerts, default DEFAULT;
     notify: Option<Names<{ limits::NOTIFY_NAMES_MAX }>> => notify,
     grace: Option<Period> => grace,
     heartbeat: Option<Spanned<String>> => heartbeat,

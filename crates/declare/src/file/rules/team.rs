@@ -14,7 +14,7 @@ use crate::text::{Size, format_size};
 use crate::toml_text::{Keys, line};
 
 schema::table! {
-    pub(super) struct Raw for team: Team, default Team::default();
+    pub(in crate::file) struct Raw for team: Team, default Team::default();
     workers: Option<Spanned<String>> = team.workers.as_ref().map(|selector| line(selector.text())),
     users: Option<Spanned<BTreeSet<String>>> => users,
     max_running: Option<Count> => max_running,

@@ -37,6 +37,11 @@ pub(super) struct CurrentDeclarations {
     removed: teams::Removed,
     /// The tokens that name actions.
     tokens: Vec<Arc<Token>>,
+    /// The current name for each former name of an action or schedule.
+    pub(super) past_renames: BTreeMap<stint_core::Subject, stint_core::Subject>,
+    pub(super) paused_queues: BTreeSet<ActionName>,
+    /// The sets that have a revision.
+    pub(super) revised_sets: BTreeSet<SetName>,
 }
 
 impl CurrentDeclarations {
@@ -57,6 +62,9 @@ impl CurrentDeclarations {
             senders,
             workers: state.workers().cloned().collect(),
             unfinished: unfinished.collect(),
+            past_renames: state.past_renames().collect(),
+            paused_queues: state.paused().map(|(action, _)| action.into()).collect(),
+            revised_sets: state.revised_sets().cloned().collect(),
             removed: teams::Removed::from_state(state),
             tokens: state.tokens().filter(|it| !it.grants.actions.is_empty()).cloned().collect(),
         }

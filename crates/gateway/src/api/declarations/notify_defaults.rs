@@ -66,6 +66,7 @@ fn subjects(file: &File) -> BTreeSet<Subject> {
         | RuleKey::Pool(_)
         | RuleKey::Default(_)
         | RuleKey::Exclusive(_)
+        | RuleKey::RenamedFrom(_)
         | RuleKey::Team(_)
         | RuleKey::Owner(_)
         | RuleKey::Cluster => None,
@@ -101,6 +102,7 @@ fn notify(rule: &Rule) -> Option<&Notify> {
         | Rule::Pool(..)
         | Rule::Limits(..)
         | Rule::Exclusive(_)
+        | Rule::RenamedFrom(..)
         | Rule::Team(..)
         | Rule::Owner(..)
         | Rule::Cluster(_) => None,

@@ -16,11 +16,14 @@ use super::{Prune, problems_error};
 use crate::api::{ApiError, View};
 
 /// A request to apply a file.
+#[derive(Clone)]
 pub(super) struct Request {
     pub(super) file: File,
     pub(super) source: Arc<SourceFile>,
     pub(super) prune: Prune,
     pub(super) take_over: bool,
+    /// The revision that the file is the text of, if this is a rollback.
+    pub(super) rollback_of: Option<u64>,
     pub(super) view: View,
 }
 
@@ -57,7 +60,13 @@ pub(super) fn check<'a>(
         problems.extend(check_team_file(current, request, team));
         let is_new = |name: &&ActionName| current.team_of_action(name) != Some(team);
         let names = file.actions.keys().chain(new_approvals(current, file).map(|(_, name)| name));
-        let names = names.filter(|name| is_new(name) && current.action(name).is_none());
+        let former = file.rules.values().filter_map(|rule| {
+            let (stint_core::Subject::Action(name), _) = rule.rename()? else { return None };
+            Some(name)
+        });
+        let former: Vec<_> = former.collect();
+        let names =
+            names.chain(&former).filter(|name| is_new(name) && current.action(name).is_none());
         owned.new_names = names.filter(|_| !request.may_move()).cloned().collect();
     }
     if problems.is_empty() {

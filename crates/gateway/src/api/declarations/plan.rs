@@ -13,6 +13,7 @@ use stint_schedule::{ScheduleError, day_of};
 use uuid::Uuid;
 
 use super::current::CurrentDeclarations;
+use super::renames::Rename;
 use super::{Prune, affected, references};
 use crate::api::ApiError;
 use crate::limits;
@@ -29,34 +30,44 @@ pub(super) struct Plan {
     /// A hash of all differences. Unlike the revision, it is not affected by unrelated changes.
     pub(super) fingerprint: String,
     pub(super) changes: Vec<DeclaredChange>,
+    /// The actions of all differences, including omitted ones.
+    pub(super) actions: BTreeSet<ActionName>,
+    /// The ways in which the cluster will still differ from the file.
+    pub(super) remaining: Vec<String>,
 }
 
 impl Plan {
-    /// Plans the changes. `source` provides the line numbers for errors.
+    /// Plans the changes. `current` already has the `renames`, and `previous` is the part of it that the file replaces or
+    /// prunes. `source` provides the line numbers for errors.
     pub(super) fn new(
         current: &CurrentDeclarations,
+        previous: &File,
         wanted: &File,
         prune: &Prune,
+        renames: &[Rename],
         now: Timestamp,
         source: &SourceFile,
     ) -> Result<Self, ApiError> {
-        let previous = current.baseline_for(wanted, prune)?;
-        references::check(current, &previous, wanted, source)?;
+        references::check(current, previous, wanted, source)?;
         // `exclusive = false` and `team = ""` remove a rule without pruning.
         let removes = *prune != Prune::Nothing
             || wanted.exclusive == Some(false)
             || wanted.is_given_to_cluster();
-        let found = differences(&previous, wanted, removes);
+        let found = differences(previous, wanted, removes);
         let found = found.into_iter().map(|difference| (difference.subject.clone(), difference));
         // The order of `Subject` puts calendars and actions before the declarations that refer to them.
         let mut found: BTreeMap<Subject, stint_declare::Difference> = found.collect();
         take_over(current, wanted, &mut found);
         let (mut listed, mut omitted, mut bytes) = (Vec::new(), 0, 0);
-        let mut changes = Vec::with_capacity(found.len());
+        let mut changes: Vec<_> = renames.iter().map(Rename::change).collect();
         let anchor = now.max(current.now);
         let mut first_runs = FirstRuns::new();
         let mut digest = Sha256::new_with_prefix(wanted.set.as_str());
-        for difference in found.values() {
+        let renamed: Vec<_> = renames.iter().map(Rename::difference).collect();
+        let all = renamed.iter().chain(found.values());
+        let actions =
+            all.clone().filter_map(|it| it.subject.action()).map(ActionName::from).collect();
+        for (index, difference) in all.enumerate() {
             add_to(&mut digest, difference);
             if !difference.is_rules_only {
                 changes.extend(change(
@@ -72,19 +83,31 @@ impl Plan {
                 continue;
             }
             // Job counts are not in the fingerprint, because they change while the user reviews the plan.
-            let jobs = affected::jobs(current, &previous, wanted, &difference.subject);
-            let difference = describe(difference, jobs);
+            let jobs = affected::jobs(current, previous, wanted, &difference.subject);
+            let mut difference = describe(difference, jobs);
+            if let Some(rename) = renames.get(index) {
+                difference.text = rename.to_string();
+            }
             bytes += difference.text.len();
             listed.push(difference);
         }
-        changes.extend(rule_changes(current, &previous, wanted));
+        changes.extend(rule_changes(current, previous, wanted));
         // Remove calendars last, when no schedule refers to them any more.
         changes.sort_by_key(|change| matches!(change, DeclaredChange::RemoveCalendar { .. }));
         let (set, revision) = (wanted.set.clone(), current.revision);
         let number =
             digest.finalize().iter().take(16).fold(0, |sum, byte| sum << 8 | u128::from(*byte));
         let fingerprint = format!("{number:032x}");
-        Ok(Self { set, revision, differences: listed, left_out: omitted, fingerprint, changes })
+        Ok(Self {
+            set,
+            revision,
+            differences: listed,
+            left_out: omitted,
+            fingerprint,
+            changes,
+            actions,
+            remaining: Vec::new(),
+        })
     }
 }
 
@@ -204,7 +227,7 @@ pub(super) fn owned_by_other_sets<'a>(
     actions.chain(schedules).chain(calendars)
 }
 
-fn subject(schedule: &Schedule) -> Subject {
+pub(super) fn subject(schedule: &Schedule) -> Subject {
     Subject::Schedule { action: schedule.action.clone(), name: schedule.name.clone() }
 }
 

@@ -101,6 +101,7 @@ impl<'a> ReferenceCheck<'a> {
         let (table, notify) = match rule {
             Rule::Pool(..)
             | Rule::Exclusive(_)
+            | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)
             | Rule::Alerts(Subject::Condition(_), _) => return,

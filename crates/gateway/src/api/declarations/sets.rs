@@ -99,8 +99,10 @@ impl Trial {
             return Err(Refusal::NoSuchTeam(team.to_string()).into());
         }
         let current = CurrentDeclarations::from_state(state);
-        let (plan, warnings, new_names) = checked_plan(&current, request, None, now)?;
-        let Plan { set, revision, differences, left_out, fingerprint, changes } = plan;
+        let (plan, warnings, new_names) =
+            checked_plan(&current, request, None, now, || state.clone())?;
+        let Plan { set, revision, differences, left_out, fingerprint, changes, remaining, .. } =
+            plan;
         if !changes.is_empty() {
             let command = Command::Declare(Box::new(Declare { set, revision, changes }));
             state.apply(now, command).reply.map_err(|refusal| located(refusal, file, source))?;
@@ -109,6 +111,7 @@ impl Trial {
         self.fingerprints.update(fingerprint);
         self.new_names.extend(new_names);
         self.response.warnings.extend(warnings);
+        self.response.remaining.extend(remaining);
         self.response.changed |= !differences.is_empty();
         self.response.left_out += left_out;
         for difference in differences {
@@ -132,7 +135,14 @@ fn split(whole: &Request) -> Vec<Arc<Request>> {
     let request = |file| {
         let (source, prune, view) =
             (Arc::clone(&whole.source), whole.prune.clone(), whole.view.clone());
-        Arc::new(Request { file, source, prune, take_over: whole.take_over, view })
+        Arc::new(Request {
+            file,
+            source,
+            prune,
+            take_over: whole.take_over,
+            rollback_of: None,
+            view,
+        })
     };
     files.into_iter().map(request).collect()
 }

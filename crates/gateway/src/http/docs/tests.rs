@@ -114,7 +114,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
         Backfill StartBackfillResponse
         RunStats ListRunSummariesResponse Overview GetTimelineResponse
         Action ListActionsResponse ActionConfig ListActionConfigsResponse ClusterSettings
-        GetDeclarationsResponse DeclareResponse ListTeamsResponse
+        GetDeclarationsResponse DeclareResponse ListRevisionsResponse GetRevisionResponse ListTeamsResponse
         GetAttentionResponse Check ListChecksResponse CreateCheckUrlResponse ListNotifiersResponse
         ListJobNotificationsResponse SubmitJobsResponse InviteWorkerResponse
         GetClusterStatusResponse GetStatisticsResponse DiagnosticsResponse InviteReplicaResponse

@@ -46,6 +46,7 @@ fn begin(new: &NewCron, generation: Generation) -> Cron {
         time_zone: new.time_zone.clone(),
         policy: new.policy.clone(),
         anchor: new.anchor,
+        jitter_hash: None,
         last_tick: None,
         next_run: Some(new.next_run),
         pause: None,

@@ -98,6 +98,9 @@ impl Model {
                 Ok(Reply::Ok)
             }
             DeclaredChange::RemoveCalendar { name } => self.remove_calendar(name),
+            DeclaredChange::Rename { .. } | DeclaredChange::AddRevision(_) => {
+                unreachable!("renames and revisions are not modeled")
+            }
             DeclaredChange::PutRule(_) | DeclaredChange::RemoveRule(_) => {
                 unreachable!("rules are not modeled")
             }

@@ -1,6 +1,6 @@
 //! The owners of declarations, as a snapshot has them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
@@ -178,6 +178,9 @@ impl CurrentDeclarations {
             unfinished: BTreeMap::new(),
             removed: Removed::default(),
             tokens: Vec::new(),
+            past_renames: BTreeMap::new(),
+            paused_queues: BTreeSet::new(),
+            revised_sets: BTreeSet::new(),
         }
     }
 }

@@ -1,0 +1,98 @@
+//! Encodes renames and the revisions of sets.
+
+use prost::Message as _;
+use stint_core::limits::REVISION_BYTES_MAX;
+use stint_core::{LastRevision, NewRevision, Revision, RevisionNote, SetName, Subject};
+use stint_proto::log::v1 as pb;
+use zlib_rs::{DeflateConfig, InflateConfig, ReturnCode};
+
+use crate::convert::{Convert, from_wire, or_default};
+use crate::limits::{COMPRESSION_LEVEL, REVISION_TEXT_BYTES_MAX};
+use crate::{Decoded, decode};
+
+/// The texts of a revision.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RevisionBody {
+    /// The whole set as a jobs file. Empty if it was too large.
+    pub text: String,
+    /// The differences, as `stint apply` has shown them.
+    pub differences: String,
+}
+
+record! {
+    (Subject, Subject) => Rename (from, to)
+    RevisionNote => RevisionNote { summary, actions, team, rollback_of, is_baseline }
+    Revision => Revision { set, number, at: at_ms, user, note, body_bytes }
+    RevisionBody => RevisionBody { text, differences }
+}
+
+convert! {
+    RevisionNote => Option<pb::RevisionNote> { |note| Some(note.to_wire()), |wire| or_default(wire) }
+    NewRevision => pb::NewRevision {
+        |new| pb::NewRevision { note: new.note.to_wire(), body: new.body.clone() },
+        |wire| Ok(Self { note: from_wire(wire.note)?, body: wire.body }),
+    }
+    (SetName, LastRevision) => pb::LastRevision {
+        |(set, last)| pb::LastRevision { set: set.to_wire(), number: last.number, sequence: last.sequence },
+        |wire| Ok((wire.set.into(), LastRevision { number: wire.number, sequence: wire.sequence })),
+    }
+}
+
+impl RevisionBody {
+    /// Compresses the body to at most [`REVISION_BYTES_MAX`], if necessary without its text.
+    pub fn encode(self) -> Vec<u8> {
+        self.compress()
+            .or_else(|| Self { text: String::new(), ..self }.compress())
+            .unwrap_or_default()
+    }
+
+    /// Decompresses a body. Returns `None` if it is absent or invalid.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let (size, data) = bytes.split_first_chunk()?;
+        let size = usize::try_from(u32::from_be_bytes(*size)).ok()?;
+        let mut buffer = vec![0; size.min(REVISION_TEXT_BYTES_MAX)];
+        let (plain, ReturnCode::Ok) =
+            zlib_rs::decompress_slice(&mut buffer, data, InflateConfig::default())
+        else {
+            return None;
+        };
+        decode::<pb::RevisionBody>("revision", plain).and_then(from_wire).ok()
+    }
+
+    fn compress(&self) -> Option<Vec<u8>> {
+        let plain = Convert::<pb::RevisionBody>::to_wire(self).encode_to_vec();
+        if plain.len() > REVISION_TEXT_BYTES_MAX {
+            return None;
+        }
+        let mut buffer = vec![0; zlib_rs::compress_bound(plain.len())];
+        let (data, code) =
+            zlib_rs::compress_slice(&mut buffer, &plain, DeflateConfig::new(COMPRESSION_LEVEL));
+        let mut body = u32::try_from(plain.len()).ok()?.to_be_bytes().to_vec();
+        body.extend_from_slice(data);
+        (code == ReturnCode::Ok && body.len() <= REVISION_BYTES_MAX).then_some(body)
+    }
+}
+
+/// Encodes the list of a set's revisions.
+pub fn encode_revisions(all: &[Revision]) -> Vec<u8> {
+    pb::Revisions { revisions: all.iter().map(Convert::to_wire).collect() }.encode_to_vec()
+}
+
+/// Decodes the list of a set's revisions.
+pub fn decode_revisions(bytes: &[u8]) -> Decoded<Vec<Revision>> {
+    from_wire(decode::<pb::Revisions>("revisions", bytes)?.revisions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_that_is_too_large_keeps_its_differences() {
+        let body = |text: String| RevisionBody { text, differences: "+ action a".to_owned() };
+        let small = body("set = 'a'".to_owned());
+        assert_eq!(RevisionBody::decode(&small.clone().encode()), Some(small));
+        let large = body("x".repeat(REVISION_TEXT_BYTES_MAX));
+        assert_eq!(RevisionBody::decode(&large.encode()), Some(body(String::new())));
+    }
+}

@@ -1,0 +1,96 @@
+//! Renames of actions that have unfinished jobs.
+
+use stint_core::{
+    Command, CronId, CronPolicy, DeclaredChange, JobSpec, NewCron, Refusal, Status, Subject,
+    Timeout, Timestamp, limits,
+};
+
+use super::cluster::{Cluster, FLOW, WORK, max_running, put_script, step};
+
+fn rename(from: &str, to: &str) -> DeclaredChange {
+    DeclaredChange::Rename { from: Subject::Action(from.into()), to: Subject::Action(to.into()) }
+}
+
+fn cluster() -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.declare(vec![put_script("dump", "a"), max_running("dump", 1)]);
+    cluster
+}
+
+#[test]
+fn a_running_job_counts_against_the_renamed_limit() {
+    let mut cluster = cluster();
+    let [first, second] = ["dump"; 2].map(|action| cluster.start(action));
+    cluster.claim();
+    cluster.declare(vec![rename("dump", "export")]);
+    assert_eq!(cluster.claim(), []);
+    cluster.exit(first, 0, "");
+    assert_eq!(cluster.claim()[0].id, second);
+    assert_eq!(cluster.job(second).spec.action, "export");
+}
+
+#[test]
+fn a_run_continues_with_the_new_names() {
+    let mut cluster = Cluster::with(vec![step("a", &[]), step("b", &["a"])]);
+    cluster.declare(vec![put_script(WORK, "a")]);
+    let run = cluster.start(FLOW);
+    cluster.run(run, "a", 0, "");
+    cluster.declare(vec![rename(FLOW, "load"), rename(WORK, "copy")]);
+    cluster.run(run, "b", 0, "");
+    assert_eq!(cluster.job(run).status, Status::Done);
+    let next = cluster.start("load");
+    assert_eq!(cluster.step(next, "a").spec.action, "copy");
+}
+
+#[test]
+fn a_refused_declaration_renames_nothing() {
+    let mut cluster = cluster();
+    let job = cluster.start("dump");
+    for other in [put_script("sleep", "a"), rename("dump", "third")] {
+        cluster.try_declare(vec![rename("dump", "export"), other]).unwrap_err();
+        assert_eq!(cluster.job(job).spec.action, "dump");
+    }
+}
+
+#[test]
+fn a_rename_needs_an_unused_name() {
+    let mut cluster = cluster();
+    for name in ["dump", "noop", WORK] {
+        let refusal = cluster.try_declare(vec![rename("dump", name)]);
+        assert!(matches!(refusal, Err(Refusal::BadRun { .. })), "{name}: {refusal:?}");
+    }
+}
+
+#[test]
+fn a_renamed_schedule_keeps_its_jitter() {
+    let mut cluster = cluster();
+    cluster.ok(Command::PutCron(Box::new(NewCron {
+        id: CronId::from_bytes([1; 16]),
+        name: None,
+        set: None,
+        paused: None,
+        spec: JobSpec::of("dump"),
+        retries: None,
+        schedule: "@daily".to_owned(),
+        time_zone: None,
+        policy: CronPolicy { jitter: Timeout::parse("1h").unwrap(), ..CronPolicy::default() },
+        anchor: Timestamp::from_ms(cluster.now_ms),
+        next_run: Timestamp::from_ms(cluster.now_ms + 1_000),
+        undecided: None,
+    })));
+    let due = cluster.state.next_cron_due();
+    cluster.declare(vec![rename("dump", "export")]);
+    assert_eq!(cluster.state.cron("export").unwrap().due(), due);
+}
+
+#[test]
+fn an_action_keeps_its_last_unused_names() {
+    let mut cluster = cluster();
+    cluster.declare(vec![rename("dump", "0")]);
+    for number in 0..20 {
+        cluster.declare(vec![rename(&number.to_string(), &(number + 1).to_string())]);
+    }
+    cluster.declare(vec![put_script("19", "another")]);
+    assert_eq!(cluster.state.former_names(&"20".into()).count(), limits::FORMER_NAMES_MAX - 1);
+    assert_eq!(cluster.state.new_name_of("19"), None);
+}

@@ -1,0 +1,92 @@
+//! Describes what a set has and its file lacks: what stays without a prune, and what a prune forgets.
+
+use std::collections::BTreeSet;
+
+use stint_core::SENDER_PREFIX;
+use stint_declare::{File, Subject};
+
+use super::Prune;
+use super::current::CurrentDeclarations;
+use super::plan::subject;
+use crate::api::ApiError;
+
+/// The most declarations that one message names.
+const NAMED_MAX: usize = 20;
+
+/// Returns the declarations of the set that the file neither replaces nor prunes. `previous` has the others.
+pub(super) fn kept(
+    current: &CurrentDeclarations,
+    previous: &File,
+    wanted: &File,
+    prune: &Prune,
+) -> Result<File, ApiError> {
+    if *prune == Prune::All {
+        return Ok(File::default());
+    }
+    let mut kept = current.baseline_for(wanted, &Prune::All)?;
+    kept.actions.retain(|name, _| !previous.actions.contains_key(name));
+    kept.schedules.retain(|it| previous.schedule(&it.action, it.name.as_deref()).is_none());
+    kept.action_configs.retain(|name, _| !previous.action_configs.contains_key(name));
+    kept.calendars.retain(|name, _| !previous.calendars.contains_key(name));
+    kept.rules.retain(|key, _| !previous.rules.contains_key(key));
+    kept.senders.retain(|name, _| !previous.senders.contains_key(name));
+    Ok(kept)
+}
+
+/// Returns the ways in which the cluster differs from the file even after it is applied.
+pub(super) fn remaining(current: &CurrentDeclarations, kept: &File, wanted: &File) -> Vec<String> {
+    let mut others: BTreeSet<_> = kept.rules.keys().map(Subject::from).collect();
+    others.extend(kept.actions.keys().cloned().map(Subject::Action));
+    others.extend(kept.calendars.keys().cloned().map(Subject::Calendar));
+    others.extend(kept.schedules.iter().map(subject));
+    others.retain(|it| {
+        !matches!(it, Subject::Set(_))
+            && it.action().is_none_or(|name| kept.workflow_of_step(name).is_none())
+    });
+    let running = kept.schedules.iter().filter(|it| it.paused != Some(true)).map(subject);
+    let running: BTreeSet<_> = running.collect();
+    let unset = wanted.schedules.iter().filter(|it| it.paused.is_none());
+    let paused = unset.filter(|it| current.cron(&it.key()).is_some_and(|cron| cron.is_paused()));
+    let queues = current.paused_queues.iter().filter(|name| {
+        wanted.actions.contains_key(*name)
+            || name.strip_prefix(SENDER_PREFIX).is_some_and(|it| wanted.senders.contains_key(it))
+    });
+    let set = &wanted.set;
+    let all = [
+        listed(running.iter()).map(|all| format!("not in the file, but still starting jobs in the set \"{set}\": {all}; remove with --prune")),
+        listed(others.difference(&running)).map(|all| format!("not in the file, but still in the set \"{set}\": {all}; remove with --prune")),
+        listed(paused.map(subject)).map(|all| format!("still paused: {all}; resume with `stint cron resume` or `paused = false`")),
+        listed(queues).map(|all| format!("still paused: the queue of {all}; resume with `stint queue resume`")),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// Returns warnings about the state that is lost with the pruned schedules.
+pub(super) fn forgotten(
+    current: &CurrentDeclarations,
+    previous: &File,
+    wanted: &File,
+) -> Vec<String> {
+    let pruned = previous
+        .schedules
+        .iter()
+        .filter(|it| wanted.schedule(&it.action, it.name.as_deref()).is_none());
+    let pruned = pruned.filter_map(|it| Some((subject(it), current.cron(&it.key())?)));
+    let paused = pruned.clone().filter(|(_, cron)| cron.is_paused());
+    let recorded = pruned.filter(|(_, cron)| !cron.history.periods.all.is_empty());
+    let all = [
+        listed(paused.map(|(name, _)| name)).map(|all| format!("the prune forgets the pause of: {all}")),
+        listed(recorded.map(|(name, _)| name)).map(|all| {
+            format!("the prune forgets which periods have succeeded or failed, so a later backfill repeats them, for: {all}")
+        }),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// Joins the first names and counts the others. Returns `None` if there are none.
+fn listed(mut all: impl Iterator<Item: ToString>) -> Option<String> {
+    let mut names: Vec<_> = all.by_ref().take(NAMED_MAX).map(|it| it.to_string()).collect();
+    let more = all.count();
+    names.extend((more > 0).then(|| format!("and {more} more")));
+    (!names.is_empty()).then(|| names.join(", "))
+}
