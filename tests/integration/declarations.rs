@@ -12,6 +12,7 @@ use crate::support::records::output_lines;
 use crate::support::{Cluster, Options, wait_for};
 
 mod calendars;
+mod changes;
 mod exclusive;
 mod limits;
 mod rules;

@@ -6,6 +6,7 @@ mod isolation;
 mod jobs;
 mod maintenance;
 mod quotas;
+mod renames;
 mod reserves;
 mod routes;
 mod shared_worker;

@@ -64,7 +64,7 @@ def held(job: Variables) -> int:
 
 
 def tick(job: Variables) -> int:
-    return finish(job, f"{job['STINT_ACTION']}/{job['STINT_SCHEDULED_AT'][:16]}")
+    return finish(job, f"{job.get('WORK', job['STINT_ACTION'])}/{job['STINT_SCHEDULED_AT'][:16]}")
 
 
 def step(job: Variables) -> int:

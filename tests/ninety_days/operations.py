@@ -14,6 +14,7 @@ from contextlib import contextmanager
 import stint
 from harness import REPLICA_CONFIG, Replica, run, wait_until
 
+from changes import rename_and_roll_back
 from company import REPLICA_SETTINGS, Company
 from judges import judge_history
 from maintenance import maintain
@@ -109,6 +110,7 @@ OPERATIONS: list[Operation] = [
     add_replica,
     maintain,
     read_old_output,
+    rename_and_roll_back,
     back_up,
     restore,
     shorten_retention,

@@ -39,8 +39,10 @@ def recent_runs_are_charted_and_lead_to_their_jobs(cluster: Cluster, browser: Br
     finish(cluster, cluster.submit("noop"))
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"], "/actions/bake")
     until("three points", lambda: links(browser, "#history .datum.ok") == ticks)
+    cluster.call("POST", "/declarations", {"text": BAKERY.replace("tags =", 'description = "Bakes."\ntags =')})
     failed = finish(cluster, cluster.submit("bake", parameters={"CODE": "3"}))
     until("the failure to appear", lambda: links(browser, "#history .datum.failed") == [failed])
+    assert browser.has("#history .revision line") and "~ action bake" in browser.text("#history .revisions")
     assert "75%" in browser.text("[data-name=Succeeded]")
     fit(browser, "history")
 

@@ -109,6 +109,7 @@ fn required_role(operation: &ApiOperation) -> &'static str {
         "/audit",
         "/meta",
         "/declarations",
+        "/revisions/{id}",
         "/checks/{id}/url",
         "/workers/invitations",
         "/workers/{id}/revoke",

@@ -230,6 +230,8 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
         | "ReportCheck"
         | "CreateCheckUrl"
         | "ListNotifiers"
+        | "ListRevisions"
+        | "GetRevision"
         | "ListTeams"
         | "TestNotifier"
         | "ListJobNotifications" => attention::for_operation(operation, cluster),

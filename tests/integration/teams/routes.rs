@@ -109,7 +109,8 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
         "SetSecret" => named(json!({"name": of.name("key"), "team": of.team, "value": "new"})),
         "DeleteSecret" => named(json!({"name": of.name("key"), "team": of.team})),
         "Declare" => named(json!({"text": format!("set = '{}'", of.name("set")), "prune": true})),
-        "ListJobs" | "GetDeclarations" => filtered(json!({"action": task})),
+        "GetRevision" => named(json!({"set": of.name("set")})),
+        "ListJobs" | "GetDeclarations" | "ListRevisions" => filtered(json!({"action": task})),
         "ListRuns" => Class::Filtered(vec![
             json!({}),
             json!({"action": flow}),

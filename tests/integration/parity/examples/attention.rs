@@ -22,6 +22,12 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
     match operation {
         // A warning may contain a changing number, such as the free disk space.
         "GetAttention" => vec![both(empty_request()).ignoring(&["at", "description"])],
+        "ListRevisions" => {
+            vec![both(empty_request()), both(query([("set", "alarms"), ("action", "false")]))]
+        }
+        "GetRevision" => {
+            vec![both(with_id("alarms")), both(with_id("none")).fails_with("NO_SUCH_REVISION")]
+        }
         "ListTeams" => {
             cluster.apply("set = 'teams'\n[teams.data]\nmax_running = 2");
             // The default limits of storage and memory follow the host's free space.

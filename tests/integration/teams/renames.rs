@@ -1,0 +1,45 @@
+//! A rename or a rollback gives no token more than it had.
+
+use serde_json::json;
+
+use super::{User, assert_refused, cluster};
+
+#[test]
+fn a_token_follows_only_its_own_action() {
+    let cluster = cluster();
+    cluster.apply(
+        "actions.dump.shell = 'true'\nactions.export.shell = 'true'\nactions.gone.shell = 'true'",
+    );
+    let [own, stale, gone] =
+        ["dump", "export", "gone"].map(|it| User::with_options(&cluster, it, &["--action", it]));
+    cluster.try_apply("actions.dump.shell = 'true'", &["--prune"]).assert_code(0);
+    cluster.apply("actions.export = { shell = 'true', renamed_from = 'dump' }\nactions.pay = { shell = 'true', renamed_from = 'gone' }");
+    let job = own.submit("dump");
+    assert_eq!(own.get(&format!("/jobs/{job}")).status, 200);
+    for (user, action) in [(&stale, "export"), (&stale, "dump"), (&gone, "gone"), (&gone, "pay")] {
+        assert_eq!(user.post("/jobs", &json!({"action": action})).status, 403, "{action}");
+    }
+}
+
+#[test]
+fn a_team_cannot_rename_the_action_of_another() {
+    let cluster = cluster();
+    let [amber, cobalt] = ["amber", "cobalt"].map(|team| User::of_team(&cluster, team, "admin"));
+    amber.apply("set = 'a'\nactions.dump.shell = 'true'", &[]).assert_code(0);
+    amber.submit("dump");
+    let file = "set = 'c'\nactions.mine = { shell = 'true', renamed_from = 'dump' }";
+    assert_refused(&cobalt.apply(file, &[]), "only its own set");
+    amber.apply("set = 'a'", &["--prune"]).assert_code(0);
+    assert_refused(&cobalt.apply(file, &[]), "from outside the team");
+}
+
+#[test]
+fn a_team_can_undo_the_prune_of_its_whole_set() {
+    let cluster = cluster();
+    let amber = User::of_team(&cluster, "amber", "admin");
+    amber.apply("set = 'a'\nactions.dump.shell = 'true'", &[]).assert_code(0);
+    amber.apply("set = 'a'", &["--prune"]).assert_code(0);
+    amber.stint(&["revision", "rollback", "1", "--yes"]).assert_code(0);
+    amber.submit("dump");
+    assert_eq!(amber.get("/revisions").json()["revisions"][0]["user"], "admin");
+}
