@@ -211,6 +211,7 @@ fn backfill(change: &BackfillChange) -> (&'static str, String) {
         }
         BackfillChange::Cancel(of) => ("CancelBackfill", cron(of)),
         BackfillChange::Extend(ticks) => ("ExtendBackfill", cron(&ticks.cron)),
+        BackfillChange::Dismiss { cron: of, .. } => ("DismissHoles", cron(of)),
         BackfillChange::Forget(_) => ("ForgetPeriods", String::new()),
     }
 }

@@ -26,6 +26,7 @@ const RETRIES: &str = include_str!("../tests/golden/retries.hex");
 const TIME: &str = include_str!("../tests/golden/time.hex");
 const MAINTENANCE: &str = include_str!("../tests/golden/maintenance.hex");
 const PERIODS: &str = include_str!("../tests/golden/periods.hex");
+const HOLES: &str = include_str!("../tests/golden/holes.hex");
 const JOB: &str = include_str!("../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../tests/golden/checkpoint.hex");
 
@@ -222,6 +223,14 @@ fn resets_of_log_time_match_the_golden_file() {
 fn retry_control_matches_the_golden_file() {
     let (commands, parts) = (samples::retries::commands(), samples::retries::parts());
     assert_golden(RETRIES, &of_level(Level::SEVENTH, commands, &parts));
+}
+
+#[test]
+fn holes_match_the_golden_file() {
+    assert_golden(
+        HOLES,
+        &of_level(Level::EIGHTH, samples::holes::commands(), &samples::holes::parts()),
+    );
 }
 
 #[test]

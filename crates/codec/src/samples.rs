@@ -5,6 +5,7 @@ pub(crate) mod backfills;
 mod configuration;
 mod declared;
 pub(crate) mod disconnect;
+pub(crate) mod holes;
 pub(crate) mod machines;
 pub(crate) mod maintenance;
 mod members;

@@ -9,6 +9,7 @@ pub(crate) mod maintenance;
 pub(crate) mod output_upkeep;
 pub(crate) mod purge;
 pub(crate) mod refill;
+pub(crate) mod shifts;
 pub(crate) mod sweep;
 pub(crate) mod ticker;
 pub(crate) mod waits;

@@ -56,6 +56,7 @@ mod series;
 mod settings;
 mod submit;
 mod team;
+mod tick_expiry;
 mod time;
 mod token;
 mod workflow;

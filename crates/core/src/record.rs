@@ -87,9 +87,9 @@ pub use command::{Bulk, Command, Exit, ExitCause, Finished, NewJob, Offer, Regis
 pub use compaction::{COMPACTION_ACTION, Compaction, Retention};
 pub use consequence::{Budget, Consequence, ConsequenceKind};
 pub use cron::{
-    Cron, CronKey, CronPolicy, Firing, Missed, NewCron, Overlap, Passed, Pause, PeriodOutcome,
-    Periods, Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickPeriod, TickRecord,
-    Ticked,
+    Cron, CronKey, CronPolicy, Firing, Holes, Missed, NewCron, Overlap, Passed, Pause,
+    PeriodOutcome, Periods, Shift, Skip, SkipReason, TickCounts, TickHistory, TickOutcome,
+    TickPeriod, TickRecord, Ticked, TimeRange,
 };
 pub use declaration::{Declaration, Declarations, Mismatch};
 pub(crate) use declaration::{InvalidParameter, ParameterProblem};
@@ -160,6 +160,6 @@ pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use usage::{Progress, ReportedProgress, Usage};
 pub use worker::{Draining, Fencing, Profile, Worker, WorkerStatus};
 pub use workflow::{
-    Adopted, ForEach, Repairs, Resume, Step, StepError, StepKind, Template, When, Workflow,
+    Adopted, ForEach, Repairs, Resume, Step, StepError, StepKind, Template, WaitBy, When, Workflow,
 };
 pub(crate) use workflow::{BoundTemplate, JsonReader, Scope, Selection, digest, items_of};

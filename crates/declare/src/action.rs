@@ -1,7 +1,7 @@
 //! The definition of an action: its command and the settings for running it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stint_core::{
@@ -81,6 +81,9 @@ pub struct Action {
     pub workflow: Option<Arc<Workflow>>,
 }
 
+/// The first component of a `working_dir` in the workspace of a run.
+pub(crate) const WORKSPACE: &str = "{workspace}";
+
 /// The default interpreter for `shell`.
 const SHELL: &str = "/bin/sh";
 
@@ -110,7 +113,9 @@ impl Action {
         let mut keys = Raw::write(self);
         keys.add(
             "workspace",
-            self.workflow.as_ref().filter(|it| it.has_workspace()).map(|_| true.to_string()),
+            self.workflow.as_ref().filter(|it| it.has_workspace()).map(|it| {
+                if it.frees_workspace() { "\"until_success\"" } else { "true" }.to_owned()
+            }),
         );
         keys.into_text()
     }
@@ -128,6 +133,11 @@ impl Action {
         })
     }
 
+    /// Returns its working directory relative to the run's workspace, if it is in there.
+    pub fn dir_in_workspace(&self) -> Option<&Path> {
+        self.working_dir.as_ref()?.strip_prefix(WORKSPACE).ok()
+    }
+
     /// Returns its steps. There are none unless it is a workflow.
     pub fn steps(&self) -> &[Step] {
         self.workflow.as_deref().map_or(&[], Workflow::steps)
@@ -139,6 +149,7 @@ impl Action {
         let script = self.command.as_script().map_or("", |(_, script)| script);
         let of_workflow = self.workflow.as_deref().map_or(Level::FIRST, Workflow::needs_level);
         of_workflow.max(Level::needed_for(&[
+            (Feature::Pipelines, self.dir_in_workspace().is_some()),
             (Feature::BackgroundProcesses, self.leaves_background),
             (Feature::Tags, !self.tags.is_empty()),
             (Feature::FollowUps, !self.submits.is_empty()),

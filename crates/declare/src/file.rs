@@ -14,6 +14,7 @@ pub(crate) mod backup;
 mod calendar;
 mod differences;
 mod json_schema;
+mod pipelines;
 mod read;
 mod rules;
 mod schedule;
@@ -133,6 +134,10 @@ impl File {
             (Feature::Quotas, rules().any(has_quotas)),
             (Feature::FailureStreaks, rules().any(Rule::has_notify_after)),
             (Feature::TimeFormats, given.flatten().any(|(_, it)| ScheduledTime::has_format(it))),
+            (
+                Feature::TickPolicies,
+                policies().any(|it| it.expires.is_some() || it.shift.is_some()),
+            ),
             (Feature::WaitingTicks, policies().any(|policy| policy.overlap == Overlap::Wait)),
             (Feature::ClusterAlerts, self.rules.contains_key(&RuleKey::Cluster)),
             (Feature::Teams, self.rules.keys().any(|key| matches!(key, RuleKey::Team(_)))),

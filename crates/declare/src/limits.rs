@@ -104,3 +104,9 @@ pub(crate) const INHERITED_BYTES_MAX: u64 = 32 << 20;
 
 /// The most `[sets.NAME]` tables in one file: four for each team. Each is planned and applied separately.
 pub(crate) const SETS_MAX: usize = 1_024;
+
+/// The most pairs of schedules that one file's check for hopeless `wait_for` steps compares.
+pub(crate) const WAIT_SCHEDULES_CHECKED_MAX: usize = 512;
+
+/// The days with ticks that it samples for each pair, which include every day of the week.
+pub(crate) const WAIT_DAYS_CHECKED: usize = 7;

@@ -6,7 +6,7 @@ use prost_types::Timestamp as ProtoTimestamp;
 use stint_core::limits::{CRON_NAME_BYTES_MAX, NAME_BYTES_MAX, TIMEOUT_BYTES_MAX};
 use stint_core::{
     CapacityMap, CronKey, CronPolicy, JobId, JobOptions, Missed, Order, Overlap, Parameters,
-    ParseTimeoutError, Priority, Role, ScheduleName, Selector, Timeout, Timestamp, TokenId,
+    ParseTimeoutError, Priority, Role, ScheduleName, Selector, Shift, Timeout, Timestamp, TokenId,
     WorkerId, WorkerStatus,
 };
 use stint_proto::v0;
@@ -133,15 +133,29 @@ pub(crate) fn label(field: &str, text: &str) -> Result<Option<String>, ApiError>
 
 /// Parses a cron's policy for missed ticks, overlap, jitter and calendars. Empty values select the defaults.
 pub(crate) fn cron_policy(request: &v0::PutCronRequest) -> Result<CronPolicy, ApiError> {
-    Ok(CronPolicy {
+    let expires = timeout("expires", &request.expires)?;
+    if expires.as_ref().is_some_and(|it| it.span().as_ms() == 0) {
+        return Err(ApiError::field("expires", "a duration above zero", quoted(&request.expires)));
+    }
+    let policy = CronPolicy {
         missed: one_of("missed", Missed::ALL.map(|one| (one.name(), one)), &request.missed)?,
         window: timeout("missedWindow", &request.missed_window)?,
         overlap: one_of("overlap", Overlap::ALL.map(|one| (one.name(), one)), &request.overlap)?,
         jitter: timeout("jitter", &request.jitter)?,
         except: request.except.iter().cloned().collect(),
         only: request.only.iter().cloned().collect(),
+        shift: shift(&request.shift)?,
+        expires,
         everywhere: request.everywhere,
-    })
+    };
+    match stint_schedule::Schedule::shift_problem(&request.schedule, &policy) {
+        Some(problem) => Err(ApiError::invalid_value("shift", problem.to_owned())),
+        None => Ok(policy),
+    }
+}
+
+pub(crate) fn shift(text: &str) -> Result<Option<Shift>, ApiError> {
+    one_of("shift", Shift::ALL.map(|one| (one.name(), Some(one))), text)
 }
 
 /// Parses the options that submissions and crons share.

@@ -162,6 +162,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         scheduled_for: job.extra().scheduled.map(|time| timestamp(time.at)),
         scheduled_date: job.extra().scheduled.map_or_else(String::new, |time| time.date()),
         backfill: job.is_backfill(),
+        trial: job.is_trial(),
         parent_id: or_empty(job.extra().parent),
         children_left: has_children(job).then_some(job.extra().children.left),
         children_failed: has_children(job).then_some(job.extra().children.failed),

@@ -166,7 +166,7 @@ impl Unsupported {
     /// example with an incomplete path.
     pub(crate) fn add_and_pause(&mut self, what: impl Into<String>, why: &str) {
         self.needs_pause = true;
-        self.add(what, &format!("{why}. The schedules are paused until you remove `paused`"));
+        self.add(what, &format!("{why}. The schedules are paused until you set `paused = false`"));
     }
 
     /// Returns one warning per reason.

@@ -42,6 +42,7 @@ const ORDER: &[&str] = &[
     "overlap",
     "missed",
     "missed_window",
+    "expires",
     "jitter",
     "paused",
 ];

@@ -8,6 +8,8 @@ use crate::error::{ScheduleError, truncated};
 use crate::field::{Dialect, Field};
 use crate::values::Values;
 
+mod shift;
+
 /// The wall-clock times that a cron expression matches, without a time zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Calendar {
@@ -17,6 +19,7 @@ pub(crate) struct Calendar {
     time_fields: Box<[Values; 3]>,
     is_interval: bool,
     needs_newer_level: bool,
+    shifted: Option<Box<shift::ShiftedDays>>,
 }
 
 /// One expression for the `cron` crate, in which all fields must match.
@@ -79,7 +82,7 @@ impl Calendar {
             return Err(ScheduleError::NeverFires { days, months });
         }
         let time_fields = Box::new([hours, minutes, seconds]);
-        Ok(Self { branches, time_fields, is_interval, needs_newer_level })
+        Ok(Self { branches, time_fields, is_interval, needs_newer_level, shifted: None })
     }
 
     /// Checks whether the expression is an interval and not a fixed time: its seconds, minutes or hours start
@@ -95,10 +98,16 @@ impl Calendar {
 
     /// Returns the first matching time after `after`, or `None` if there is none before the calendar ends.
     pub(crate) fn next(&self, after: NaiveDateTime) -> Option<NaiveDateTime> {
+        if let Some(shifted) = &self.shifted {
+            return shifted.next(self, after);
+        }
         self.branches.iter().filter_map(|branch| branch.next(after)).min()
     }
 
     pub(crate) fn contains(&self, time: NaiveDateTime) -> bool {
+        if let Some(shifted) = &self.shifted {
+            return shifted.contains(self, time);
+        }
         self.branches.iter().any(|branch| branch.contains(time))
     }
 

@@ -64,6 +64,7 @@ use crate::zone::Zone;
 
 mod count;
 mod days;
+mod stored;
 mod timeline;
 mod words;
 
@@ -82,6 +83,7 @@ pub struct Schedule {
     zone: Zone,
     ticks: Ticks,
     needs: Level,
+    stand_ins: Vec<stored::StandIn>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,6 +136,7 @@ impl Schedule {
                     zone,
                     ticks: Ticks::Every(every),
                     needs,
+                    stand_ins: Vec::new(),
                 });
             }
             [name, ..] if name.starts_with('@') => {
@@ -158,7 +161,7 @@ impl Schedule {
         let needs =
             if needs_newer_level { Feature::ExtendedCronSyntax.level() } else { Level::FIRST };
         let ticks = Ticks::Calendar(calendar);
-        Ok(Self { text: text.to_owned(), time_zone, zone, ticks, needs })
+        Ok(Self { text: text.to_owned(), time_zone, zone, ticks, needs, stand_ins: Vec::new() })
     }
 
     /// Returns the first tick of a cron that is created at `anchor`, which the proposer needs for
@@ -193,6 +196,16 @@ impl Schedule {
     ///
     /// The result uses the time zone rules from when the schedule was parsed.
     pub fn next_after(&self, after: Timestamp, anchor: Timestamp) -> Option<Timestamp> {
+        let mut next = self.next_by_rules(after, anchor);
+        while let Some(replaced) = next.filter(|at| self.stand_ins.iter().any(|it| it.tick == *at))
+        {
+            next = self.next_by_rules(replaced, anchor);
+        }
+        self.stand_ins.iter().map(|it| it.stored).filter(|at| *at > after).chain(next).min()
+    }
+
+    /// Like [`Self::next_after`], without the ticks that a cron has stored.
+    fn next_by_rules(&self, after: Timestamp, anchor: Timestamp) -> Option<Timestamp> {
         match &self.ticks {
             Ticks::Every(every) => next_every(*every, after, anchor),
             Ticks::Calendar(calendar) => {

@@ -11,7 +11,7 @@ use crate::schedule::Schedule;
 /// The count of due ticks is capped at [`limits::UNDECIDED_COUNTED_MAX`].
 pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, ScheduleError> {
     let Some(cursor) = cron.next_run else { return Ok(None) };
-    let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
+    let (schedule, _) = Schedule::of_cron(cron, None)?;
     let is_due = |tick: &Timestamp| cron.with_jitter(*tick) <= now;
     let after = |tick: Timestamp| schedule.next_after(tick, cron.anchor);
     let (mut passed, mut next) = (None, Some(cursor));

@@ -11,6 +11,7 @@ mod schedule {
     mod months;
     mod oracle;
     mod seeds;
+    mod stored;
     mod timeline;
     mod times;
     mod wall;

@@ -127,6 +127,7 @@ pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
         ("tick", Field::Time(job.cron_tick.as_ref())),
         ("scheduled date", Field::text(&job.scheduled_date)),
         ("backfill", Field::text_if(job.backfill, "yes")),
+        ("trial", Field::text_if(job.trial, "yes")),
         ("priority", Field::Text(job.priority.to_string())),
         ("unique key", Field::text(&job.unique_key)),
         ("unique until", Field::text(&job.unique_until)),

@@ -75,6 +75,7 @@ function row(item) {
       h("span.why", since && ["since ", time(since), ago(since, { before: " (", after: ")" })],
         item.maintenance && progressOf(item.maintenance),
         health?.lastSuccess && [", last success ", time(health.lastSuccess)]),
+      item.holes?.map((it) => h("span.why", h("code", `stint cron backfill ${item.action}${item.name ? ` --name ${item.name}` : ""} --from ${it.from} --to ${it.to} --holes`))),
       item.jobID && ["failing", "failed"].includes(kind) && errorLine(item.jobID)),
     h("div.buttons", { role: "group", "aria-label": description }, links(item), buttons(item)));
 }

@@ -59,7 +59,7 @@ export function ticksOf({ ticks, timeZone, inWords: words }) {
 function written(it) {
   const keys = {
     schedule: it.schedule, time_zone: it.timeZone, capacity: it.capacityMap, retries: it.retries, deadline: it.deadline, stop_timeout: it.stopTimeout,
-    missed: it.missed, missed_window: it.missedWindow ?? "10s", overlap: it.overlap, jitter: it.jitter, paused: it.paused || undefined,
+    missed: it.missed, missed_window: it.missedWindow ?? "10s", overlap: it.overlap, jitter: it.jitter, expires: it.expires, shift: it.shift, paused: it.paused || undefined,
     except: it.except?.length ? it.except : undefined, only: it.only?.length ? it.only : undefined, everywhere: it.everywhere || undefined,
   };
   const said = Object.entries(keys).filter(([, value]) => value !== undefined && value !== null && value !== "");
@@ -103,9 +103,11 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
       select("missed", "Missed runs", cron?.missed ?? "one", [["one", "run once"], ["skip", "skip"], ["all", "run each"]]),
       field("missedWindow", "Missed after", cron?.missedWindow, { placeholder: "10s" }),
       select("overlap", "On overlap", cron?.overlap ?? "allow", [["allow", "run anyway"], ["skip", "skip the new run"], ["replace", "cancel the previous job"], ["wait", "wait for the previous job"]]),
+      field("expires", "Skip if not started within", cron?.expires, { placeholder: "no limit" }),
       field("jitter", "Jitter", cron?.jitter, { placeholder: "none" }),
       field("except", "Skip days in these calendars", cron?.except?.join(", "), { placeholder: "holidays" }),
       field("only", "Only days in these calendars", cron?.only?.join(", "), { placeholder: "workdays" }),
+      select("shift", "On an excluded day", cron?.shift ?? "", [["", "skip"], ["next", "run on the next allowed day"], ["previous", "run on the previous allowed day"]]),
       field("capacityMap", "Capacity", Object.entries(cron?.capacityMap ?? {}).map(([name, amount]) => `${name}=${amount}`).join(", "), { placeholder: "scan=1" }),
       field("retries", "Retries (empty: action default)", cron?.noRetries ? 0 : cron?.retries || "", { type: "number", min: 0 }),
       field("deadline", "Deadline", cron?.deadline), field("stopTimeout", "Stop timeout", cron?.stopTimeout)),
@@ -119,7 +121,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
   function read() {
     const data = new FormData(form);
     const value = { action: data.get("action"), schedule: data.get("schedule").trim(), missed: data.get("missed"), overlap: data.get("overlap") };
-    for (const name of ["name", "timeZone", "missedWindow", "jitter", "deadline", "stopTimeout"]) if (data.get(name).trim()) value[name] = data.get(name).trim();
+    for (const name of ["name", "timeZone", "missedWindow", "expires", "shift", "jitter", "deadline", "stopTimeout"]) if (data.get(name).trim()) value[name] = data.get(name).trim();
     for (const name of ["except", "only"]) if (calendars(name).length) value[name] = calendars(name);
     if (data.has("everywhere")) value.everywhere = true;
     value.retries = whole(form.elements.retries);
@@ -145,7 +147,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     const mine = round;
     const data = new FormData(form);
     compare();
-    const asked = { schedule: data.get("schedule"), timeZone: data.get("timeZone"), except: calendars("except").join(), only: calendars("only").join() };
+    const asked = { schedule: data.get("schedule"), timeZone: data.get("timeZone"), except: calendars("except").join(), only: calendars("only").join(), shift: data.get("shift") };
     for (const name of Object.keys(asked)) form.elements[name].removeAttribute("aria-invalid");
     try {
       const next = await get("/schedules/next", { ...asked, n: 10 });

@@ -200,6 +200,8 @@ function one() {
       row("Missed runs", { one: "run once", skip: "skip", all: "run each" }[cron.missed]), row("Missed after", cron.missedWindow),
       row("On overlap", { allow: "run anyway", skip: "skip the new run", replace: "cancel the previous job", wait: "wait for the previous job" }[cron.overlap]), row("Jitter", cron.jitter),
       row("Skips days in", cron.except?.join(", ")), row("Only days in", cron.only?.join(", ")),
+      row("On an excluded day", cron.shift && `run on the ${cron.shift} allowed day`), row("Expires after", cron.expires),
+      row("Holes", cron.holes?.map((it) => `${it.from} to ${it.to}`).join(", ")),
       row("Parameters", parameters(cron.parameters)), row("Capacity", cron.capacityMap && amounts(cron.capacityMap)), row("Retries", cron.noRetries ? "none" : cron.retries ? String(cron.retries) : "action default"),
       row("Jobs", h("a", { href: `/jobs?action=${encodeURIComponent(chosen)}` }, "view those of the action")), row("Ticks fired", number(cron.fired)), row("Skipped", skipped(cron))));
     fill(next, h("h2", "Upcoming runs"), cron.isPaused && h("p.warn", "This schedule is paused and creates no jobs until it is resumed."),

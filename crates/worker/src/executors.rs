@@ -39,7 +39,7 @@ use process::ProcessRun;
 pub(crate) async fn command(
     mut context: Context,
     ClaimedJob { job, attempt }: ClaimedJob,
-    action: Arc<Action>,
+    mut action: Arc<Action>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let mut current = *orders.borrow_and_update();
@@ -63,7 +63,7 @@ pub(crate) async fn command(
         let (lease, names) = (attempt.lease, secret_names(&action));
         secrets::complete(&mut context.secrets, &context.cluster, job.id, lease, names).await?;
         let mut fetched = input::fetch(&context, &job, lease, &action).await?;
-        access.extend(workspace::enter(&context, &action, &mut fetched).await?);
+        access.extend(workspace::enter(&context, &mut action, &mut fetched).await?);
         input::share_ca(&context, lease, &action, &mut access, &mut fetched.files).await?;
         Ok::<_, String>(fetched)
     });

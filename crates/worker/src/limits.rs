@@ -374,6 +374,9 @@ pub(crate) const WARM_REPLY_BYTES_MAX: usize = 64;
 /// The maximum size of a result file. It is copied before the job finishes.
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
 
+/// The most files of a workspace that are listed before a step cleans up, starting with those nearest to the top.
+pub(crate) const WORKSPACE_FILES_LISTED_MAX: usize = 10_000;
+
 /// The pause between two searches for workspaces whose runs were removed, and the workspaces that each one checks.
 pub(crate) const WORKSPACE_SWEEP_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) const WORKSPACES_PER_SWEEP_MAX: usize = 128;

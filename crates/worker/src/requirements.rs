@@ -28,11 +28,19 @@ pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
         return Vec::new();
     }
     let dir = action.working_dir.as_deref().unwrap_or(Path::new("/"));
-    let dir_exists = !is_missing(dir) && !dir.is_file();
+    // A workspace, and any program in it, exists only during a run.
+    let is_in_workspace = action.dir_in_workspace().is_some();
+    let dir_exists = is_in_workspace || !is_missing(dir) && !dir.is_file();
     let no_dir = || ("working_dir", format!("directory not found: {}", dir.display()));
     let path = action.environment.get("PATH").map_or(PATH_DEFAULT, String::as_str);
     let program = find(action.command.program(), path)
-        .and_then(|program| can_start(&dir.join(program)))
+        .and_then(|program| {
+            if is_in_workspace && program.is_relative() {
+                Ok(())
+            } else {
+                can_start(&dir.join(program))
+            }
+        })
         .map_err(|why| ("command", why));
     let key = if action.confinement.user.is_some() { "user" } else { "group" };
     let account = account::resolve(&action.confinement).map_err(|why| (key, why));

@@ -32,7 +32,7 @@ kinds! {
         PutSettings Compact Close ResetAdmin ResetAfterRecovery CreateToken RevokeToken Secrets
         Members RemoteWorkers RaiseLevel ResetTime RedateJobs ClaimExempt
     }
-    backfill: BackfillChange { Start Extend Cancel Forget }
+    backfill: BackfillChange { Start Extend Cancel Forget Dismiss }
     bulk: Bulk { Cancel Delete Retry }
     change: DeclaredChange {
         PutAction RemoveAction PutCron DeleteCron PutActionConfig DeleteActionConfig

@@ -21,6 +21,8 @@ pub(crate) enum Feature {
     BusyOutages,
     /// Periods of schedules, repairs of resumed runs, `none_failed`, date formats, waits and workspaces.
     Repairs,
+    /// Holes, trials, ticks that expire or shift, and the keys of workflows that came with them.
+    Holes,
     /// Follow-ups, retry control, relative delays, `unique_until` and trace contexts.
     Applications,
     Upgrades,
@@ -218,6 +220,12 @@ impl Plan {
         if has_maintenance && pinned.is_none() && scale != Scale::Modeled {
             features.push((Feature::Maintenance, Level::EIGHTH));
         }
+        if scale != Scale::Modeled
+            && pinned.is_none()
+            && Rng::for_case(seed, u64::MAX - 20).one_in(2)
+        {
+            features.push((Feature::Holes, Level::EIGHTH));
+        }
         let mut plan = Self {
             seed,
             scale,
@@ -270,6 +278,7 @@ fn every_pair_of_features_occurs() {
         Feature::BusyOutages,
         Feature::Extremes,
         Feature::LargeRuns,
+        Feature::Holes,
         Feature::Crowds,
     ]);
     for one in all.clone() {

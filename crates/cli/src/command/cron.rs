@@ -35,12 +35,22 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Delete(one) => cron_of(caller, one).delete().await?,
         Command::Pause(one) => show(&cron_of(caller, one).pause().await?)?,
         Command::Resume(one) => show(&cron_of(caller, one).resume().await?)?,
-        Command::Run(RunCron { one, follow, params, at }) => {
+        Command::Run(RunCron { one, follow, params, at, trial }) => {
             let parameters = Some(v0::StringMap { entries: parameters(params)? })
                 .filter(|map| !map.entries.is_empty());
-            let request =
-                v0::RunCronRequest { parameters, at: at.unwrap_or_default(), ..Default::default() };
+            let may_be_test = parameters.is_some() && at.is_some() && !trial;
+            let request = v0::RunCronRequest {
+                parameters,
+                at: at.unwrap_or_default(),
+                trial,
+                ..Default::default()
+            };
             let job = cron_of(caller, one).run_with(request).await?;
+            if may_be_test {
+                print::note(
+                    "a run at a past tick counts as that tick's job, whatever its parameters; use --trial for a test",
+                );
+            }
             if follow {
                 return job::follow(caller, &job.id).await;
             }
@@ -79,7 +89,7 @@ fn cron_of(caller: &Caller, One { action, name }: One) -> OneCron {
 }
 
 fn preview(args: Next) -> v0::PreviewScheduleRequest {
-    let Next { what, count, zone, name, except, only } = args;
+    let Next { what, count, zone, name, except, only, shift } = args;
     let is_schedule = what.starts_with('@') || what.trim().contains(char::is_whitespace);
     let (action, schedule) =
         if is_schedule { (String::new(), what) } else { (what, String::new()) };
@@ -93,6 +103,7 @@ fn preview(args: Next) -> v0::PreviewScheduleRequest {
         name,
         except,
         only,
+        shift: shift.unwrap_or_default(),
     }
 }
 
@@ -116,6 +127,8 @@ fn put_request(args: Put) -> Result<v0::PutCronRequest, Usage> {
         paused: args.paused.then_some(true),
         except: args.except,
         only: args.only,
+        shift: args.shift.unwrap_or_default(),
+        expires: args.expires.unwrap_or_default(),
         everywhere: args.everywhere,
     })
 }
@@ -188,6 +201,7 @@ mod tests {
             except: vec!["holidays".into(), "closed".into()],
             only: vec!["workdays".into()],
             everywhere: true,
+            ..Default::default()
         };
         assert_eq!(cron, expected);
     }

@@ -137,6 +137,13 @@ fn commands(item: &v0::AttentionItem, is_run: bool) -> Vec<String> {
         ("failing" | "missing", _) if has_cron => {
             vec![format!("cron history {cron}"), format!("cron run {cron}")]
         }
+        ("hole", _) => {
+            let fill = |it: &v0::Hole| {
+                let [from, to] = [&it.from, &it.to].map(|day| shell_word(day));
+                format!("cron backfill {cron} --from {from} --to {to} --holes --wait")
+            };
+            item.holes.iter().map(fill).collect()
+        }
         ("approval", _) if has_job => {
             ["get", "approve", "reject"].map(|verb| format!("job {verb} {job}")).into()
         }

@@ -108,6 +108,9 @@ impl Client {
         if !cron.name.is_empty() || cron.paused.is_some() || has_calendars {
             self.require_named_crons().await?;
         }
+        if !cron.expires.is_empty() || !cron.shift.is_empty() {
+            self.needs_level(level::HOLES, "schedules with `expires` or `shift`").await?;
+        }
         if cron.everywhere {
             self.needs_level(level::PLACEMENT, "schedules that run everywhere").await?;
         }

@@ -26,6 +26,9 @@ pub(crate) const WORKFLOWS: u32 = 6;
 /// The feature level that added parameters and marked steps to a resume, and runs of one step.
 pub(crate) const REPAIRS: u32 = 7;
 
+/// The feature level that added `expires`, `shift`, trial runs and holes.
+pub(crate) const HOLES: u32 = 8;
+
 /// The feature level that added `delay` and `unique_until`.
 const DELAYS: u32 = 7;
 

@@ -2,7 +2,7 @@
 
 use stint_core::{
     Backfill, BackfillChange, BackfillCounts, BackfillStatus, BackfillTicks, CronKey, CronPeriod,
-    NewBackfill, Origin, Rerun, RunOptions, ScheduledTime, TickPeriod,
+    NewBackfill, Origin, Rerun, RunOptions, ScheduledTime, TickPeriod, TimeRange,
 };
 use stint_proto::log::v1 as pb;
 
@@ -10,7 +10,7 @@ use crate::DecodeError;
 use crate::convert::{from_wire, required};
 
 record! {
-    ScheduledTime => ScheduledTime { at: at_ms, day, previous: previous_ms, is_backfill, is_period }
+    ScheduledTime => ScheduledTime { at: at_ms, day, previous: previous_ms, is_backfill, is_period, is_trial }
     Origin => JobOrigin { cron, time }
     RunOptions => RunOptions { time, parameters, submitter }
     NewBackfill => NewBackfill {
@@ -46,6 +46,7 @@ oneof! {
         Extend(ticks) => Extend,
         Cancel(cron) => Cancel,
         Forget(periods) => Forget(ForgetPeriods),
+        Dismiss { cron: (action, name), range as TimeRange { after: after_ms, until: until_ms } } => Dismiss(DismissHoles),
     }
 }
 

@@ -1,8 +1,9 @@
 //! Encodes crons: their commands, their checkpoint records and their due ticks.
 
 use stint_core::{
-    Cron, CronKey, CronPolicy, Firing, Missed, NewCron, Overlap, Passed, Pause, PeriodOutcome,
-    Periods, Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickPeriod, TickRecord,
+    Cron, CronKey, CronPolicy, Firing, Holes, Missed, NewCron, Overlap, Passed, Pause,
+    PeriodOutcome, Periods, Shift, Skip, SkipReason, TickCounts, TickHistory, TickOutcome,
+    TickPeriod, TickRecord, TimeRange,
 };
 use stint_proto::log::v1 as pb;
 
@@ -43,7 +44,7 @@ record! {
             counts as TickCounts { fired, skipped },
             fired_early,
             held,
-            periods as Periods { all: periods, end: periods_end_ms },
+            periods as Periods { all: periods, end: periods_end_ms, holes },
         },
     }
     Firing => Firing {
@@ -57,9 +58,10 @@ record! {
         day,
         times,
     }
-    CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, everywhere }
+    CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, shift, expires, everywhere }
     TickRecord => TickRecord { first: first_ms, last: last_ms, count, at: at_ms, fate: (reason, job), worker }
-    TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, outcome, has_failed }
+    TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, outcome, has_failed, repeats_success }
+    TimeRange => TimeRange { after: after_ms, until: until_ms }
     Pause => Pause { from: from_ms, until: until_ms }
     Passed => Passed { last: last_ms, count }
 }
@@ -67,6 +69,7 @@ record! {
 numbered! {
     PeriodOutcome, "period outcome" { Succeeded = 0, Failed = 1, Canceled = 2, Unfinished = 3 }
     Missed, "missed tick policy" { One = 0, Skip = 1, All = 2 }
+    Shift, "shift" { Next = 0, Previous = 1 }
     Overlap, "overlap policy" { Allow = 0, Skip = 1, Replace = 2, Wait = 3 }
     // Numbers start at 1, because 0 means that the tick created a job.
     SkipReason, "skip reason" {
@@ -87,6 +90,7 @@ numbered! {
         WorkerDraining = 14,
         NoWorker = 15,
         FiredEarly = 16,
+        Expired = 17,
     }
 }
 
@@ -97,6 +101,7 @@ const RETRIES: Format<Option<u32>, (u32, bool)> = Format {
 };
 
 convert! {
+    Holes => Vec<pb::TimeRange> { |holes| holes.all.to_wire(), |wire| Ok(Self { all: from_wire(wire)? }) }
     CronKey => (String, String) {
         |Self { action, name }| (action.to_wire(), name.to_wire()),
         |(action, name)| Ok(Self { action: from_wire(action)?, name: from_wire(name)? }),

@@ -6,8 +6,8 @@ use stint_core::{
     Adopted, After, Approval, AwaitedDay, Conclusion, Consequence, ConsequenceKind, DayWait,
     Decision, EndKind, EndReason, FanOut, Flow, ForEach, Item, ItemCounts, Items, JobRole, Names,
     PendingItems, Predecessor, Resume, Start, Step, StepContext, StepError, StepFailure, StepKind,
-    StepLink, StepRecord, StepState, StepVersion, Template, When, Workflow, WorkflowRun, Workspace,
-    WorkspaceLink,
+    StepLink, StepRecord, StepState, StepVersion, Template, WaitBy, When, Workflow, WorkflowRun,
+    Workspace, WorkspaceLink,
 };
 use stint_proto::log::v1 as pb;
 
@@ -16,7 +16,7 @@ use crate::convert::{Convert, from_wire, or_default, required};
 
 record! {
     Step => Step { name, kind, action, after, when, may_fail, skip_exit_codes, parameters, for_each }
-    ForEach => ForEach { items, max_running }
+    ForEach => ForEach { items, max_running, max_failures }
     Flow => Flow {
         role: (run, fan_out, approval, wait),
         step,
@@ -51,9 +51,9 @@ record! {
         workspace,
         is_partial,
     }
-    Workspace => Workspace { worker, is_used }
-    WorkspaceLink => WorkspaceLink { owner, id, is_used }
-    DayWait => DayWait { awaited as AwaitedDay { action, day, is_own }, times_out_at: times_out_at_ms }
+    Workspace => Workspace { worker, is_used, checks_files }
+    WorkspaceLink => WorkspaceLink { owner, id, is_used, checks_files, is_optional }
+    DayWait => DayWait { awaited as AwaitedDay { action, day, is_own, period }, times_out_at: times_out_at_ms }
     StepRecord => StepRecord {
         state,
         job,
@@ -82,6 +82,7 @@ record! {
 }
 
 numbered! {
+    WaitBy, "unit of a wait" { Date = 0, Period = 1 }
     When, "condition" { Success = 0, Failure = 1, Always = 2, NoneFailed = 3 }
     Conclusion, "conclusion" { Succeeded = 0, Failed = 1, Skipped = 2 }
     StepState, "step state" {
@@ -123,7 +124,7 @@ tagged! {
         0 => Action {},
         1 => Command {},
         2 => Approval { timeout: timeout_ms, message },
-        3 => Wait { action, days_before, timeout: timeout_ms },
+        3 => Wait { action, days_before, by, timeout: timeout_ms },
     }
 }
 
@@ -145,15 +146,17 @@ convert! {
         |workflow| pb::Workflow {
             steps: workflow.steps().iter().map(Convert::to_wire).collect(),
             has_workspace: workflow.has_workspace(),
+            frees_workspace: workflow.frees_workspace(),
+            has_defaults: workflow.has_defaults(),
         },
-        |wire| Self::new(from_wire(wire.steps)?)
-            .map(|workflow| workflow.with_workspace(wire.has_workspace))
+        |wire| Self::new(decode_steps(wire.steps, wire.has_defaults)?)
+            .map(|workflow| workflow.with_workspace(wire.has_workspace).freeing_workspace(wire.frees_workspace))
             .map_err(|error| DecodeError::new("workflow", error)),
     }
     Workflow => Option<pb::Workflow> { |own| Some(own.to_wire()), |wire| required(wire, "workflow") }
     Template => String {
         |template| template.text().to_owned(),
-        |text| Self::parse(&text).map_err(|problem| DecodeError::new("template", problem)),
+        |text| Self::parse_without_defaults(&text).map_err(|problem| DecodeError::new("template", problem)),
     }
     JobRole => Roles {
         |role| match role {
@@ -197,11 +200,35 @@ convert! {
     }
 }
 
+/// Decodes steps. Earlier releases stored the syntax of a default as literal text, which it has to remain.
+fn decode_steps(wire: Vec<pb::Step>, has_defaults: bool) -> Result<Vec<Step>, DecodeError> {
+    let mut steps: Vec<Step> = from_wire(wire)?;
+    if has_defaults {
+        for step in &mut steps {
+            let list = step.for_each.iter_mut().map(|it| &mut it.items);
+            for template in list.chain(step.parameters.values_mut()) {
+                *template = Template::parse(template.text())
+                    .map_err(|problem| DecodeError::new("template", problem))?;
+            }
+        }
+    }
+    Ok(steps)
+}
+
 #[cfg(test)]
 mod tests {
     use stint_core::{ConsequenceKind, JobId, Parts};
 
+    use super::{Workflow, from_wire, pb};
     use crate::encode_chunks;
+
+    #[test]
+    fn a_default_from_an_earlier_release_stays_text() {
+        let parameters = [("x".to_owned(), "{result:none|default=0}".to_owned())].into();
+        let steps = vec![pb::Step { name: "a".to_owned(), parameters, ..Default::default() }];
+        let workflow: Workflow = from_wire(pb::Workflow { steps, ..Default::default() }).unwrap();
+        assert!(!workflow.has_defaults());
+    }
 
     #[test]
     fn consequences_keep_their_stored_form() {

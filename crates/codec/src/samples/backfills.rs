@@ -16,6 +16,7 @@ const TIME: ScheduledTime = ScheduledTime {
     previous: Some(Timestamp::from_ms(8_000)),
     is_backfill: true,
     is_period: false,
+    is_trial: false,
 };
 
 fn request() -> NewBackfill {

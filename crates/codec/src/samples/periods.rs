@@ -5,7 +5,7 @@ use std::sync::Arc;
 use stint_core::{
     Adopted, After, AwaitedDay, Command, Day, DayWait, EndKind, JobRole, JobSpec, Level, NewJob,
     Origin, Parts, PeriodOutcome, Periods, Resume, ScheduledTime, Span, Start, Step, StepContext,
-    StepKind, StepRecord, StepVersion, TickPeriod, When, WorkerId, Workflow, Workspace,
+    StepKind, StepRecord, StepVersion, TickPeriod, WaitBy, When, WorkerId, Workflow, Workspace,
     WorkspaceLink,
 };
 
@@ -15,7 +15,8 @@ use crate::at;
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let new = NewJob::new(JOB, 3, JobSpec::of("w"));
     let submit = |start| Command::Submit(NewJob { start: Some(Box::new(start)), ..new.clone() });
-    let workspace = Some(Workspace { worker: WorkerId::new(1), is_used: true });
+    let workspace =
+        Some(Workspace { worker: WorkerId::new(1), is_used: true, checks_files: false });
     let record = Some(StepRecord { reason: Some(EndKind::MarkedDone), ..StepRecord::new(JOB) });
     let steps = vec![Adopted { record, list: Some(5), workspace, ..Adopted::default() }];
     let origin = Origin {
@@ -46,7 +47,13 @@ pub(crate) fn parts() -> Parts {
         let failed_steps = Some("[]".into());
         if let Some(link) = &mut flow.step {
             let version = Some(StepVersion { action: 1, templates: 2, inherited: 3 });
-            let workspace = Some(WorkspaceLink { owner: JOB, id: JOB, is_used: true });
+            let workspace = Some(WorkspaceLink {
+                owner: JOB,
+                id: JOB,
+                is_used: true,
+                checks_files: false,
+                is_optional: false,
+            });
             link.context = StepContext {
                 first_run: Some(JOB),
                 is_read: true,
@@ -60,6 +67,7 @@ pub(crate) fn parts() -> Parts {
             let kind = StepKind::Wait {
                 action: "a".into(),
                 days_before: 1,
+                by: WaitBy::Date,
                 timeout: Some(Span::from_ms(2)),
             };
             let graph = Workflow::new(vec![Step::new("a", kind, "w.a")]).expect("a valid graph");
@@ -68,7 +76,8 @@ pub(crate) fn parts() -> Parts {
         } else if let JobRole::FanOut(fan_out) = &mut flow.role {
             fan_out.list = Some(5);
         } else if matches!(flow.role, JobRole::Approval(_)) {
-            let awaited = AwaitedDay { action: "a".into(), day: Day(3), is_own: true };
+            let awaited =
+                AwaitedDay { action: "a".into(), day: Day(3), is_own: true, period: None };
             flow.role = JobRole::Wait(Box::new(DayWait { awaited, times_out_at: Some(at(4)) }));
         }
     }
@@ -84,8 +93,9 @@ pub(crate) fn parts() -> Parts {
         day: Day(-1),
         outcome,
         has_failed: outcome == PeriodOutcome::Failed,
+        repeats_success: false,
     });
     let mut cron = super::machines::cron();
-    cron.history.periods = Periods { all: all.collect(), end: Some(at(9)) };
+    cron.history.periods = Periods { all: all.collect(), end: Some(at(9)), ..Periods::default() };
     Parts { level: Level::SEVENTH, jobs, crons: vec![Arc::new(cron)], ..Parts::default() }
 }

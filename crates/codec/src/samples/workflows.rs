@@ -27,6 +27,7 @@ fn workflow() -> Arc<Workflow> {
         for_each: Some(ForEach {
             items: template("{result:list}"),
             max_running: NonZeroU32::new(8),
+            max_failures: None,
         }),
         ..Step::new("export", StepKind::Action, "encode")
     };

@@ -199,7 +199,18 @@ fn of_cron(cron: &Cron) -> usize {
         retries: _,
         schedule,
         time_zone,
-        policy: CronPolicy { missed: _, window, overlap: _, jitter, except, only, everywhere: _ },
+        policy:
+            CronPolicy {
+                missed: _,
+                window,
+                overlap: _,
+                jitter,
+                except,
+                only,
+                shift: _,
+                expires,
+                everywhere: _,
+            },
         anchor: _,
         jitter_hash: _,
         last_tick: _,
@@ -213,10 +224,11 @@ fn of_cron(cron: &Cron) -> usize {
         + of_strings(name)
         + of_strings(set)
         + of_strings(time_zone.iter().chain(except).chain(only))
-        + of_timeouts([window, jitter])
+        + of_timeouts([window, jitter, expires])
         + history.records.len() * size_of::<TickRecord>()
         + size_of_val(history.fired_early.as_slice())
         + size_of_val(history.periods.all.as_slice())
+        + size_of_val(history.periods.holes.all.as_slice())
 }
 
 fn of_worker(worker: &Worker) -> usize {
@@ -330,7 +342,7 @@ fn of_labels(labels: &Labels) -> usize {
     of_strings(labels.keys().chain(labels.values()))
 }
 
-fn of_timeouts(timeouts: [&Option<Timeout>; 2]) -> usize {
+fn of_timeouts<const N: usize>(timeouts: [&Option<Timeout>; N]) -> usize {
     of_strings(timeouts.into_iter().flatten().map(Timeout::text))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{Conclusion, Filter, Item, Job, JobId, Status};
+use stint_core::{Conclusion, Filter, Item, Job, JobId, Status, StepKind};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
@@ -37,13 +37,18 @@ impl Replica {
         .await
     }
 
-    /// Returns those of the runs that were deleted or have left history, and that no unfinished run resumes.
+    /// Returns those of the runs that were deleted, have left history or have freed their workspaces, and
+    /// that no unfinished run resumes.
     pub async fn removed_runs(&self, runs: Vec<JobId>) -> Result<Vec<JobId>, Error> {
         self.read_jobs(move |applied| {
             let mut removed = Vec::new();
             for id in runs {
-                let is_gone =
-                    find_job(applied, id)?.is_none_or(|run| run.status == Status::Deleted);
+                let is_gone = match find_job(applied, id)?
+                    .filter(|run| run.status != Status::Deleted)
+                {
+                    Some(run) => frees_workspaces(applied, &run)? && has_succeeded(applied, run)?,
+                    None => true,
+                };
                 removed
                     .extend((is_gone && !applied.read().state.is_being_resumed(id)).then_some(id));
             }
@@ -139,4 +144,31 @@ pub(super) fn find_job(applied: &Applied, id: JobId) -> Result<Option<Arc<Job>>,
     }
     let job = applied.store().state.get(&id.to_bytes())?.map(|body| decoded(&body)).transpose()?;
     Ok(job.map(|job| applied.read().state.with_current_names(job)))
+}
+
+/// Checks whether a finished run, or else each of its nested runs that has a workspace, has `until_success`.
+fn frees_workspaces(applied: &Applied, job: &Job) -> Result<bool, Error> {
+    let Some(run) = job.workflow_run().filter(|_| job.is_finished()) else { return Ok(false) };
+    if run.workflow.has_workspace() {
+        return Ok(run.workflow.frees_workspace());
+    }
+    for (_, record) in run.records().filter(|(step, _)| step.kind == StepKind::Action) {
+        if let Some(nested) =
+            find_job(applied, record.job)?.filter(|it| it.workflow_run().is_some())
+            && !frees_workspaces(applied, &nested)?
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Checks whether a run has succeeded, or one of the resumes and retries that continue it.
+fn has_succeeded(applied: &Applied, mut run: Arc<Job>) -> Result<bool, Error> {
+    while run.status != Status::Done {
+        let next = run.extra().retried_by.map(|id| find_job(applied, id)).transpose()?.flatten();
+        let Some(next) = next.filter(|next| next.sequence > run.sequence) else { return Ok(false) };
+        run = next;
+    }
+    Ok(true)
 }

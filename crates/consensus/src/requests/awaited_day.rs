@@ -1,11 +1,11 @@
-//! Finds out whether an action has succeeded for a scheduled date.
+//! Finds out whether an action has succeeded for a scheduled date or period.
 //!
-//! That needs all ticks of the date. Where one job is a whole day's work, a job that was started by hand counts too.
+//! The records of its schedules decide that. Only an action that has no such record is judged by its latest job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status, Timestamp};
+use stint_core::{AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status, TimeRange, Timestamp};
 use stint_schedule::Timeline;
 use stint_storage::{Filter, Key, StateStore};
 
@@ -23,9 +23,11 @@ struct DayCheck {
     /// The action's jobs that are not in history yet.
     recent: Vec<Arc<Job>>,
     store: StateStore,
+    /// Whether the action has a schedule with `everywhere`.
+    runs_everywhere: bool,
 }
 
-/// The ticks of one schedule that a date needs.
+/// The ticks of one schedule that a date or period needs.
 struct DayTicks {
     cron: Arc<Cron>,
     timeline: Timeline,
@@ -36,7 +38,7 @@ struct DayTicks {
 impl Requests {
     /// Checks whether the steps that wait for this day can succeed. This reads local data.
     pub(crate) async fn has_succeeded(&self, awaited: AwaitedDay) -> Result<bool, Error> {
-        let (crons, recent) = {
+        let (crons, recent, runs_everywhere) = {
             let (view, action) = (self.node.applied.read(), &awaited.action);
             let crons = || view.state.crons_of(action).filter(|cron| !cron.policy.everywhere);
             let are_paused = crons().all(|cron| cron.is_paused());
@@ -47,14 +49,22 @@ impl Requests {
             let filter = stint_core::Filter { action: Some(action.clone()), ..Default::default() };
             let mut recent = view.state.list(&filter, None, WAIT_JOBS_MAX);
             recent.extend(view.leaving.values().filter(|job| job.spec.action == *action).cloned());
-            (crons, recent)
+            (crons, recent, view.state.crons_of(action).any(|cron| cron.policy.everywhere))
         };
-        let check = DayCheck { awaited, recent, store: self.node.applied.store().state.clone() };
+        let check = DayCheck {
+            awaited,
+            recent,
+            store: self.node.applied.store().state.clone(),
+            runs_everywhere,
+        };
         let decide = move || {
             let mut all = Vec::new();
             for (cron, days) in crons {
                 let timeline = Timeline::of(&cron, days).map_err(Error::failed)?;
-                all.push(DayTicks::new(cron, timeline, check.awaited.day));
+                all.push(match check.awaited.period {
+                    Some(TimeRange { after, until }) => DayTicks { cron, timeline, after, until },
+                    None => DayTicks::new(cron, timeline, check.awaited.day),
+                });
             }
             check.has_succeeded(all)
         };
@@ -64,22 +74,14 @@ impl Requests {
 
 impl DayCheck {
     fn has_succeeded(&self, mut all: Vec<DayTicks>) -> Result<bool, Error> {
-        if self.recent.iter().any(|job| self.counts(job) && !job.is_finished()) {
-            return Ok(false);
+        if all.is_empty() {
+            let is_busy = self.recent.iter().any(|job| self.counts(job) && !job.is_finished());
+            return Ok(!is_busy && self.latest_job()? == Some(true));
         }
-        let count = all.iter().flat_map(|it| it.timeline.ticks(it.after, it.until)).take(2).count();
-        if count == 0 {
-            all = all
-                .into_iter()
-                .filter_map(DayTicks::previous)
-                .max_by_key(|it| it.until)
-                .into_iter()
-                .collect();
-        }
-        if count < 2
-            && let Some(has_succeeded) = self.latest_job()?
-        {
-            return Ok(has_succeeded);
+        if all.iter().all(|it| it.timeline.ticks(it.after, it.until).next().is_none()) {
+            all = all.into_iter().filter_map(|it| it.previous(&self.awaited)).collect();
+            let latest = all.iter().map(|it| it.until).max();
+            all.retain(|it| Some(it.until) == latest);
         }
         for ticks in &all {
             if !self.have_succeeded(ticks)? {
@@ -90,7 +92,11 @@ impl DayCheck {
     }
 
     fn counts(&self, job: &Job) -> bool {
-        job.scheduled_time().day == self.awaited.day
+        let time = job.scheduled_time();
+        let period = self.awaited.period.filter(|it| it.after < it.until);
+        period.map_or(time.day == self.awaited.day, |it| it.after < time.at && time.at <= it.until)
+            && (job.extra().cron.is_some() || !self.runs_everywhere)
+            && !job.is_trial()
             && job.status != Status::Deleted
             && job.only_step().is_none()
             && job.step().is_none_or(|link| link.item.is_none())
@@ -124,8 +130,12 @@ impl DayCheck {
         let midnight = u64::try_from(self.awaited.day.0).unwrap_or(0) * DAY_MS;
         let filter = Filter { action: Some(self.awaited.action.to_string()), worker: None };
         let mut ids = BTreeSet::new();
-        for start in [midnight.saturating_sub(DAY_MS), midnight, midnight + DAY_MS] {
-            let end = Key { scheduled_at: start + DAY_MS, id: [0; 16] };
+        let days = [midnight.saturating_sub(DAY_MS), midnight, midnight + DAY_MS]
+            .map(|start| (start, start + DAY_MS));
+        let period =
+            self.awaited.period.map(|it| (it.after.as_ms(), it.until.as_ms().saturating_add(1)));
+        for (start, end) in days.into_iter().chain(period) {
+            let end = Key { scheduled_at: end, id: [0; 16] };
             let keys = self.store.list(&filter, Some(end), WAIT_JOBS_MAX)?;
             ids.extend(
                 keys.iter()
@@ -136,7 +146,8 @@ impl DayCheck {
         let mut latest = BTreeMap::new();
         let mut add = |job: &Job| {
             self.counts(job).then_some(())?;
-            let own = (job.sequence, job.status == Status::Done);
+            // A canceled job says nothing about the work of another.
+            let own = ((job.status != Status::Cancel, job.sequence), job.status == Status::Done);
             let known = latest.entry(job.extra().cron.and(job.policy.pinned_to())).or_insert(own);
             *known = own.max(*known);
             job.extra().retried_by
@@ -158,10 +169,17 @@ impl DayTicks {
         Self { cron, timeline, after, until }
     }
 
-    /// Returns the last earlier date that has ticks, for a date that has none.
-    fn previous(self) -> Option<Self> {
-        let tick = self.timeline.time_of(self.until, None).previous?;
-        let day = self.timeline.time_of(tick, None).day;
+    /// Returns the last earlier date that has ticks, or the last earlier tick for a wait by period.
+    fn previous(self, awaited: &AwaitedDay) -> Option<Self> {
+        let until = self.timeline.latest(self.until)?;
+        if awaited.period.is_some() {
+            return Some(Self {
+                after: Timestamp::from_ms(until.as_ms().saturating_sub(1)),
+                until,
+                ..self
+            });
+        }
+        let day = self.timeline.day(until);
         Some(Self::new(self.cron, self.timeline, day))
     }
 }

@@ -55,7 +55,9 @@ impl SpaceClass {
             Command::Backfill(change) => match **change {
                 BackfillChange::Start(_) => Self::Memory(WorkSource::Clients),
                 BackfillChange::Extend(_) => Self::Memory(WorkSource::Schedules),
-                BackfillChange::Cancel(_) | BackfillChange::Forget(_) => Self::Essential,
+                BackfillChange::Cancel(_)
+                | BackfillChange::Forget(_)
+                | BackfillChange::Dismiss { .. } => Self::Essential,
             },
             Command::Secrets(change) => when(matches!(**change, SecretsChange::Delete { .. })),
             Command::Bulk(bulk) => unless(WorkSource::Clients, !matches!(**bulk, Bulk::Retry(_))),

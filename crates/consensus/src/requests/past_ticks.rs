@@ -98,7 +98,8 @@ impl CronJobs {
 
     /// Records a job, and returns whether it belongs to the cron.
     fn add(&mut self, job: &Job) -> bool {
-        let is_own = job.extra().cron.is_some_and(|link| link.id == self.cron.id);
+        let is_own =
+            job.extra().cron.is_some_and(|link| link.id == self.cron.id) && !job.is_trial();
         if is_own && job.status != Status::Deleted {
             let own =
                 (if job.is_finished() { job.sequence } else { u64::MAX }, PeriodOutcome::of(job));

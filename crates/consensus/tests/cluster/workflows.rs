@@ -16,7 +16,7 @@ use crate::harness::{Cluster, SHORT, timing, until};
 async fn declare(replica: &Replica, count: usize) {
     until("the level", async || replica.with_state(State::level) >= Level::SIXTH).await;
     let items = Template::parse(&format!("{:?}", vec![0; count])).expect("a template");
-    let for_each = Some(ForEach { items, max_running: None });
+    let for_each = Some(ForEach { items, max_running: None, max_failures: None });
     let each = Step { for_each, ..Step::new("each", StepKind::Action, "say") };
     let last =
         Step { after: vec!["each".to_owned()], ..Step::new("last", StepKind::Action, "say") };

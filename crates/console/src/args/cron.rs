@@ -58,6 +58,9 @@ pub struct Next {
     /// With a schedule: only include the days in this calendar. Can be repeated.
     #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
     pub only: Vec<String>,
+    /// Move a tick on an excluded day to the next or previous allowed day, instead of skipping it.
+    #[arg(long, value_parser = ["next", "previous"])]
+    pub shift: Option<String>,
     #[command(flatten)]
     pub zone: Zone,
     #[command(flatten)]
@@ -103,10 +106,14 @@ pub struct RunCron {
     /// The scheduled time that the job sees: an RFC 3339 time, or a date for that day's first tick [default: now].
     #[arg(long, value_name = "DATE|TIME", value_parser = date_parser())]
     pub at: Option<String>,
+    /// Only try the job out. It does not count as the job of its tick, or for alarms and statistics.
+    #[arg(long)]
+    pub trial: bool,
 }
 
 /// `stint cron backfill`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a command line flag")]
 pub struct Backfill {
     #[command(flatten)]
     pub one: One,
@@ -125,6 +132,12 @@ pub struct Backfill {
     /// List the ticks that would run, and change nothing.
     #[arg(long, requires = "from", conflicts_with = "wait")]
     pub dry_run: bool,
+    /// Run only from the first hole on these days to the last, as `stint status` lists them.
+    #[arg(long, requires = "from", conflicts_with = "rerun")]
+    pub holes: bool,
+    /// Run nothing, and stop listing the holes on these days.
+    #[arg(long, requires = "from", conflicts_with_all = ["rerun", "max_running", "dry_run", "wait", "cancel"])]
+    pub dismiss: bool,
     /// Cancel the running backfill and its unfinished jobs.
     #[arg(long, conflicts_with_all = ["from", "to", "rerun", "max_running", "dry_run"])]
     pub cancel: bool,
@@ -151,6 +164,9 @@ pub struct Put {
     /// How late a tick can be before it counts as missed [default: 10s].
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub missed_window: Option<String>,
+    /// Skip a tick whose job has not started within this time.
+    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
+    pub expires: Option<String>,
     /// What to do while the previous job is unfinished: allow, skip, wait or replace [default: allow].
     #[arg(long, value_name = "POLICY")]
     pub overlap: Option<String>,
@@ -163,6 +179,9 @@ pub struct Put {
     /// Only run on the days in this calendar. Can be repeated.
     #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
     pub only: Vec<String>,
+    /// Move a tick on an excluded day to the next or previous allowed day, instead of skipping it.
+    #[arg(long, value_parser = ["next", "previous"])]
+    pub shift: Option<String>,
     #[command(flatten)]
     pub options: JobFlags,
     /// On each tick, create one job for every worker that can run the action.

@@ -10,7 +10,7 @@ use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Backfill, BackfillChange, BackfillCounts, BackfillStatus, BackfillTicks, Cron, CronKey,
     CronLink, CronPeriod, Event, Events, Feature, JobId, NewBackfill, NewJob, Origin, Policy,
-    Priority, Quota, Refusal, Reply, ScheduledTime, SkipReason, limits,
+    Priority, Quota, Refusal, Reply, ScheduledTime, SkipReason, TimeRange, limits,
 };
 use crate::state::State;
 
@@ -20,6 +20,10 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: BackfillChan
         BackfillChange::Extend(ticks) => extend(state, ticks)?,
         BackfillChange::Cancel(cron) => cancel(state, events, &cron),
         BackfillChange::Forget(all) => forget(state, all)?,
+        BackfillChange::Dismiss { cron, range } => {
+            state.crons.get(&cron).ok_or_else(|| Refusal::NoSuchCron(cron.truncated()))?;
+            state.crons.change(&cron, |cron| cron.history.periods.holes.remove(range));
+        }
     }
     Ok(Reply::Ok)
 }
@@ -143,6 +147,10 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
     let status = if !is_unchanged(cron, &backfill.request) {
         BackfillStatus::Stopped(SkipReason::Replaced)
     } else if backfill.is_complete() {
+        if backfill.counts.canceled == 0 {
+            let range = TimeRange { after: backfill.request.after, until: backfill.request.until };
+            state.crons.change(key, |cron| cron.history.periods.close_holes(range));
+        }
         BackfillStatus::Done
     } else if let Some(tick) = backfill.startable() {
         // A job may have covered the tick since the leader selected it.

@@ -2,7 +2,7 @@
 
 use crate::change::ending;
 use crate::record::{
-    ConsequenceKind, EndKind, Event, Events, Job, JobId, Phrase, Status, StepState, When,
+    ConsequenceKind, EndKind, Event, Events, Job, JobId, Phrase, Status, Step, StepState, When,
 };
 use crate::state::State;
 
@@ -53,11 +53,18 @@ pub(crate) fn stop_children(state: &mut State, id: JobId) {
 /// Handles [`ConsequenceKind::CancelChildren`]. The blocked steps of a started run are skipped in their turn.
 pub(crate) fn cancel_children(state: &mut State, id: JobId) {
     let started = state.jobs.get(&id).filter(|job| job.is_started_workflow());
+    let has_yet_to_report = |step: &Step, job: JobId| {
+        step.reports_failure(state.level)
+            && started.is_some_and(|run| !run.is_unwanted())
+            && state.jobs.get(&job).is_some_and(|job| job.started_at().is_none())
+    };
     let children: Vec<_> = match started.and_then(|job| job.workflow_run()) {
         Some(run) => run
             .records()
             .filter(|(step, record)| {
-                record.state == StepState::Waiting && step.when != When::Always
+                record.state == StepState::Waiting
+                    && step.when != When::Always
+                    && !has_yet_to_report(step, record.job)
             })
             .map(|(_, record)| record.job)
             .collect(),

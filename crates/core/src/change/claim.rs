@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::change::{consequence, disconnect, ending, workflow};
+use crate::change::{consequence, disconnect, ending, tick_expiry, workflow};
 use crate::record::{
     Alarm, Answer, Attempt, Epoch, Event, Events, Exemption, Feature, Job, JobId, LeaseId, Refusal,
     Reply, SeriesPlace, Status, Worker, WorkerId, limits,
@@ -107,6 +107,7 @@ fn grant(
             (job.extra_mut().series, job.extra_mut().alarm) = (series, Alarm::Off);
         }
     })?;
+    let job = tick_expiry::work_started(state, job)?;
     state.change_worker(id, |worker| {
         worker.runs.insert(job.id, lease);
         worker.capacity_in_use.take(&job.held_capacity());

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, dependants, health, retry};
+use crate::change::{alarm, dependants, health, retry, tick_expiry};
 use crate::record::{Conclusion, Ending, Events, Job, JobId, JobRole, PendingItems, Status};
 use crate::state::State;
 
@@ -43,6 +43,7 @@ fn complete_one(
         None => health::job_ended(state, events, &ended),
     }
     alarm::record_duration(state, &ended);
+    tick_expiry::job_ended(state, &ended);
     dependants::job_ended(state, &ended);
     // `status` is from before a requested deletion, which does not undo a success.
     let is_skipped = ended.conclusion() == Conclusion::Skipped;

@@ -7,7 +7,7 @@ use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
     Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, NewCron, Refusal, Reply,
-    ScheduledTime, SkipReason, Span, Timeout, limits,
+    ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
 };
 use crate::state::State;
 
@@ -61,6 +61,13 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
             if keeps {
                 cron.take_over(&previous, lost)?;
             }
+            let periods = &mut cron.history.periods;
+            if let Some((record, last)) = lost.zip(periods.all.last())
+                && state.level.supports(Feature::Holes)
+            {
+                let after = periods.end.unwrap_or_else(|| last.until.max(previous.anchor));
+                periods.skip(TimeRange { after, until: record.last });
+            }
             if state.level.supports(Feature::Periods)
                 && (lost.is_some() || cron.history.periods.end.is_none())
             {
@@ -108,7 +115,8 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     let zone_bytes = new.time_zone.as_ref().map_or(0, String::len);
     at_most("length of the time zone name", zone_bytes, limits::NAME_BYTES_MAX)?;
     calendar::check_exist(state, new)?;
-    let CronPolicy { window, jitter, .. } = &new.policy;
+    let CronPolicy { window, jitter, expires, .. } = &new.policy;
+    span_within("expires in milliseconds", expires.as_ref(), limits::EXPIRES_MAX)?;
     span_within("window in milliseconds", window.as_ref(), limits::WINDOW_MAX)?;
     span_within("jitter in milliseconds", jitter.as_ref(), limits::JITTER_MAX)?;
     if new.next_run <= new.anchor {

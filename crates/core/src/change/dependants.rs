@@ -78,7 +78,14 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
             run.failure = Some(failure_of(level, job, link.name.clone()));
         }
         if record.state.is_failure() && level.supports(Feature::StepControl) {
-            run.list_failure(&failure_of(level, job, link.name.clone()));
+            let mut failure = failure_of(level, job, link.name.clone());
+            if run.is_past_deadline
+                && job.status == Status::Cancel
+                && level.supports(Feature::FailureReports)
+            {
+                failure.detail = Phrase::run_past_deadline().store(level);
+            }
+            run.list_failure(&failure);
         }
         run.limit_results(link.index, has_space);
     });
@@ -93,6 +100,10 @@ fn item_ended(state: &mut State, job: &Job, link: &StepLink, index: usize) {
         let own = parent.fan_out_mut();
         if let Some(retry) = job.extra().retried_by {
             return own.items.set(index, Item { job: Some(retry), conclusion: None });
+        }
+        // An item that `max_failures` has kept from starting has no outcome.
+        if job.end_reason().is_some_and(|reason| reason.kind == EndKind::UpstreamFailed) {
+            return;
         }
         let conclusion = job.conclusion();
         own.items.set(index, Item { job: Some(job.id), conclusion: Some(conclusion) });

@@ -14,6 +14,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     if !state.level.supports(Feature::Health)
         || job.status == Status::Deleted
         || job.only_step().is_some()
+        || job.is_trial()
     {
         return;
     }

@@ -86,7 +86,7 @@ pub(crate) fn alarms_of(state: &State, job: &Job) -> Option<(Alarm, Option<Span>
     let is_due_tick = state.level.supports(Feature::WaitAlarms)
         && job.extra().cron.is_some()
         && job.after().is_some();
-    if state.has_no_rules() || job.is_blocked() && !is_due_tick {
+    if state.has_no_rules() || job.is_trial() || job.is_blocked() && !is_due_tick {
         return None;
     }
     let subject = state.subject_of(job);

@@ -141,7 +141,9 @@ pub(crate) fn forget_absent(state: &mut State, events: &mut Events) {
 fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
     let worker = state.take_worker(id).expect("the caller checked that the worker exists");
     for job in state.index.pinned_to(id).collect::<Vec<_>>() {
-        if state.jobs.get(&job).is_some_and(|job| job.is_claimable()) {
+        if state.jobs.get(&job).is_some_and(|job| job.is_claimable())
+            && !state.unpin_failure_step(events, job)
+        {
             state.consequences.push(ConsequenceKind::Cancel.of(job));
         }
     }

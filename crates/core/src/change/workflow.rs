@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::change::{cancellation, ending};
-use crate::record::{Answer, Event, Events, JobId, Reply};
+use crate::record::{Answer, ConsequenceKind, Event, Events, JobId, Reply};
 use crate::state::State;
 
 pub(super) mod after;
@@ -36,7 +36,7 @@ pub(crate) fn review(state: &mut State, events: &mut Events, id: JobId) {
     }
 }
 
-/// Handles a blocked job that expires, an approval or wait that times out, or a run that reaches its deadline.
+/// Handles a blocked job that expires, an approval or wait that times out, or a run that expires or reaches its deadline.
 pub(crate) fn time_out(state: &mut State, events: &mut Events, id: JobId) {
     let Some(job) = state.jobs.get(&id) else { return };
     if job.is_blocked() {
@@ -45,8 +45,16 @@ pub(crate) fn time_out(state: &mut State, events: &mut Events, id: JobId) {
         approval::time_out(state, events, id);
     } else if job.day_wait().is_some() {
         wait::time_out(state, events, id);
+    } else if job.tick_expires_at().is_some_and(|at| at <= state.now) {
+        // No step has started, so there is nothing to clean up.
+        state.change(id, |job| job.extra_mut().is_expired = true);
+        cancellation::stop(state, events, id);
+        state.consequences.push(ConsequenceKind::CancelDescendants.of(id));
     } else {
         state.change(id, |job| job.workflow_run_mut().is_past_deadline = true);
+        for step in state.children(id).collect::<Vec<_>>() {
+            state.unpin_failure_step(events, step);
+        }
         cancellation::stop_children(state, id);
     }
 }

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use crate::record::{
-    BackfillId, CronKey, Day, Generation, JobId, ScheduledTime, SkipReason, TickPeriod, Timestamp,
-    limits,
+    BackfillId, CronKey, Day, Generation, JobId, ScheduledTime, SkipReason, TickPeriod, TimeRange,
+    Timestamp, limits,
 };
 
 /// A command that concerns a backfill.
@@ -21,6 +21,8 @@ pub enum BackfillChange {
     Cancel(CronKey),
     /// Removes periods from the records of their crons, so that a backfill runs the ticks of deleted jobs again.
     Forget(Vec<CronPeriod>),
+    /// Gives up on the cron's holes within a range.
+    Dismiss { cron: CronKey, range: TimeRange },
 }
 
 /// The period of a cron's finished job.

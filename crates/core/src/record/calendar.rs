@@ -71,7 +71,9 @@ pub struct AllowedDays {
 impl AllowedDays {
     /// Checks whether the cron runs on this day.
     pub fn has(&self, day: Day) -> bool {
-        self.first_from(day) == Some(day)
+        let has_day = |calendar: &Arc<Calendar>| calendar.days.contains(&day);
+        !self.except.iter().any(has_day)
+            && self.only.as_ref().is_none_or(|all| all.iter().any(has_day))
     }
 
     /// Returns the first allowed day on or after `day`.

@@ -10,15 +10,17 @@ use crate::record::{
 };
 
 mod firing;
+mod holes;
 mod key;
 mod periods;
 mod policy;
 mod tick;
 
 pub use firing::{Firing, Passed};
+pub use holes::{Holes, TimeRange};
 pub use key::CronKey;
 pub use periods::{PeriodOutcome, Periods, TickPeriod};
-pub use policy::{CronPolicy, Missed, Overlap};
+pub use policy::{CronPolicy, Missed, Overlap, Shift};
 pub use tick::{Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickRecord, Ticked};
 
 /// A request to create or replace a cron.
@@ -106,6 +108,7 @@ impl NewCron {
         let values = || self.spec.parameters.iter().flatten().map(|(_, value)| value);
         let has_times = values().any(|value| ScheduledTime::EXAMPLE.expand(value) != value);
         Level::needed_for(&[
+            (Feature::TickPolicies, self.policy.expires.is_some() || self.policy.shift.is_some()),
             (Feature::WaitingTicks, self.policy.overlap == Overlap::Wait),
             (Feature::TimeFormats, values().any(ScheduledTime::has_format)),
             (Feature::ScheduledTimes, has_times),

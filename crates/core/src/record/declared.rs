@@ -102,13 +102,14 @@ impl Declare {
 
 impl DeclaredChange {
     fn needs_level(&self) -> Level {
-        if matches!(self, Self::PutAction { offer, .. } if !offer.tags.is_empty()) {
-            return Feature::Tags.level();
-        }
         if let Self::PutAction { offer, .. } = self
             && let Some(workflow) = &offer.workflow
         {
-            return workflow.needs_level();
+            let of_tags = Level::needed_for(&[(Feature::Tags, !offer.tags.is_empty())]);
+            return workflow.needs_level().max(of_tags);
+        }
+        if matches!(self, Self::PutAction { offer, .. } if !offer.tags.is_empty()) {
+            return Feature::Tags.level();
         }
         match self {
             Self::PutAction { offer, .. } if offer.traits.disconnect_timeout.is_some() => {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    AttemptEnd, Job, JobId, JobResult, MaintenanceId, Names, Resume, Span, Status, Step, Timestamp,
-    When, Workflow, limits,
+    AttemptEnd, Job, JobId, JobResult, MaintenanceId, Names, Resume, Span, Status, Step, Timeout,
+    Timestamp, When, Workflow, limits,
 };
 
 mod context;
@@ -333,8 +333,10 @@ impl Job {
             JobRole::WorkflowRun(run)
                 if self.status == Status::Running && !run.is_past_deadline =>
             {
-                let deadline = self.spec.deadline.as_ref()?.span();
-                flow.started_at.filter(|_| deadline > Span::ZERO).map(|at| at.plus(deadline))
+                let started_at = flow.started_at?;
+                let deadline = self.spec.deadline.as_ref().map(Timeout::span);
+                let deadline = deadline.filter(|it| *it > Span::ZERO).map(|it| started_at.plus(it));
+                deadline.into_iter().chain(self.tick_expires_at()).min()
             }
             JobRole::WorkflowRun(_) | JobRole::FanOut(_) | JobRole::Process => None,
         }

@@ -131,6 +131,14 @@ pub enum Feature {
     FailureStreaks,
     /// The user who submitted a job.
     Submitters,
+    /// The record of the time that no job has covered, trial runs, and `wait_for` by period.
+    Holes,
+    /// `expires` and `shift` on schedules.
+    TickPolicies,
+    /// `max_failures`, defaults for results, `until_success`, and `{workspace}`.
+    Pipelines,
+    /// `failure` steps that run after a deadline or without their workspace, and resumes that check its files.
+    FailureReports,
     /// Workflow runs that continue while their team is full, because they hold a limit of the cluster.
     LimitHolders,
 }
@@ -201,6 +209,10 @@ impl Feature {
             | Self::Submitters
             | Self::Renames
             | Self::Revisions
+            | Self::Holes
+            | Self::TickPolicies
+            | Self::Pipelines
+            | Self::FailureReports
             | Self::RecordsByTime
             | Self::WaitAlarms
             | Self::LimitHolders => Level::EIGHTH,

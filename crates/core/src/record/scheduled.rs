@@ -23,6 +23,8 @@ pub struct ScheduledTime {
     /// Whether the cron records the time from `previous` to `at` in its [`crate::Periods`]. It does for the job of a tick
     /// from feature level 7, but not for a manual run between ticks or with `everywhere`.
     pub is_period: bool,
+    /// Whether the job only tries the schedule out. It counts for no period, `overlap`, alarm or statistics.
+    pub is_trial: bool,
 }
 
 /// The cron and the scheduled time that a new job belongs to.
@@ -53,11 +55,12 @@ impl ScheduledTime {
         previous: None,
         is_backfill: false,
         is_period: false,
+        is_trial: false,
     };
 
     /// Returns the scheduled time of a job that has no schedule, and therefore no time zone.
     pub fn utc(at: Timestamp) -> Self {
-        Self { at, day: Day::utc(at), previous: None, is_backfill: false, is_period: false }
+        Self { at, day: Day::utc(at), ..Self::EXAMPLE }
     }
 
     /// Returns the value of `{scheduled:date}`, such as `2026-01-31`.
@@ -154,6 +157,18 @@ impl Job {
     /// Checks whether a backfill created this job, or the job that it retries or descends from.
     pub fn is_backfill(&self) -> bool {
         self.extra().scheduled.is_some_and(|time| time.is_backfill)
+    }
+
+    /// Checks whether the job is a trial run of a cron, or retries or descends from one.
+    pub fn is_trial(&self) -> bool {
+        self.extra().scheduled.is_some_and(|time| time.is_trial)
+    }
+
+    /// Returns the time at which the job of a tick expires, until its work starts.
+    pub fn tick_expires_at(&self) -> Option<Timestamp> {
+        let at = self.policy.expires_at?;
+        self.extra().cron?.tick?;
+        (self.retry_from == self.id).then_some(at)
     }
 
     /// Checks whether an operator asked for this job of a past tick. It is listed at that tick, but has only been

@@ -163,7 +163,7 @@ impl FinishedRun {
     /// Summarizes a finished job. Returns `None` for a fan-out, whose items count instead, and for a run of
     /// only one step, which says nothing about its workflow.
     pub fn of(job: &Job) -> Option<Self> {
-        if job.fan_out().is_some() || job.only_step().is_some() {
+        if job.fan_out().is_some() || job.only_step().is_some() || job.is_trial() {
             return None;
         }
         let last = job.extra().attempts.last();

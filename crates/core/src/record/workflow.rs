@@ -11,6 +11,7 @@ use crate::record::bounds::truncated;
 use crate::record::{ActionName, Feature, Level, Span, limits};
 
 mod adopt;
+mod graph;
 mod json;
 mod only;
 mod rename;
@@ -29,6 +30,7 @@ pub struct Workflow {
     /// The edges of each step, derived from `steps`.
     links: Vec<Links>,
     has_workspace: bool,
+    frees_workspace: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -79,6 +81,7 @@ pub enum StepKind {
         action: ActionName,
         /// The number of days by which that date is before the run's own.
         days_before: u32,
+        by: WaitBy,
         /// The time after which the step fails.
         timeout: Option<Span>,
     },
@@ -100,6 +103,16 @@ named_enum! {
     }
 }
 
+/// The ticks of the other action that a `wait_for` step needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum WaitBy {
+    /// Those on the run's date.
+    #[default]
+    Date,
+    /// Those within the run's period.
+    Period,
+}
+
 /// The settings of a step that runs one job for each item of a list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ForEach {
@@ -107,6 +120,8 @@ pub struct ForEach {
     pub items: Template,
     /// The most unfinished items. `None` means [`limits::ITEMS_AT_ONCE_DEFAULT`].
     pub max_running: Option<NonZeroU32>,
+    /// The number of failed items above which no further item starts.
+    pub max_failures: Option<u32>,
 }
 
 /// A problem with the definition of a workflow.
@@ -133,9 +148,9 @@ impl Workflow {
             step.check()?;
             step.check_references(&by_name)?;
         }
-        let steps = sorted(steps)?;
-        let links = links_of(&steps);
-        Ok(Self { steps, links, has_workspace: false })
+        let steps = graph::sorted(steps)?;
+        let links = graph::links_of(&steps);
+        Ok(Self { steps, links, has_workspace: false, frees_workspace: false })
     }
 
     /// Sets whether the steps of each run share one worker and one directory.
@@ -146,6 +161,21 @@ impl Workflow {
 
     pub fn has_workspace(&self) -> bool {
         self.has_workspace
+    }
+
+    /// Sets whether the workspace is deleted as soon as its run has succeeded.
+    #[must_use]
+    pub fn freeing_workspace(self, frees_workspace: bool) -> Self {
+        Self { frees_workspace, ..self }
+    }
+
+    pub fn frees_workspace(&self) -> bool {
+        self.frees_workspace
+    }
+
+    /// Checks whether a template has a default for a result.
+    pub fn has_defaults(&self) -> bool {
+        self.steps.iter().flat_map(Step::templates).any(|(_, template)| template.has_default())
     }
 
     /// Returns the steps, each after its predecessors.
@@ -190,11 +220,16 @@ impl Workflow {
                 || matches!(step.kind, StepKind::Wait { .. })
                 || step.templates().any(|(_, it)| it.has_format())
         };
-        if self.has_workspace || self.steps.iter().any(is_new) {
-            Feature::StepControl.level()
-        } else {
-            Feature::Workflows.level()
-        }
+        let is_by_period =
+            |step: &Step| matches!(step.kind, StepKind::Wait { by: WaitBy::Period, .. });
+        let mut fan_outs = self.steps.iter().filter_map(|step| step.for_each.as_ref());
+        Level::needed_for(&[
+            (Feature::Holes, self.steps.iter().any(is_by_period)),
+            (Feature::Pipelines, self.frees_workspace || self.has_defaults()),
+            (Feature::Pipelines, fan_outs.any(|it| it.max_failures.is_some())),
+            (Feature::StepControl, self.has_workspace || self.steps.iter().any(is_new)),
+            (Feature::Workflows, true),
+        ])
     }
 
     /// Returns the index of the fan-out whose gathered results this template stands for.
@@ -233,6 +268,11 @@ impl Step {
     /// Checks whether it is an approval or a `wait_for` step.
     pub fn only_waits(&self) -> bool {
         matches!(self.kind, StepKind::Approval { .. } | StepKind::Wait { .. })
+    }
+
+    /// Checks whether the step may still start after the deadline of its run, or without the files of its workspace.
+    pub(crate) fn reports_failure(&self, level: Level) -> bool {
+        self.when == When::Failure && !self.only_waits() && level.supports(Feature::FailureReports)
     }
 
     /// Returns the other action that it runs or waits for.
@@ -322,6 +362,11 @@ impl Step {
             StepKind::Approval { message, timeout } => {
                 ("approval", "an approval", message.as_str(), timeout)
             }
+            StepKind::Wait { by: WaitBy::Period, days_before: 1.., .. } => {
+                return Err(
+                    self.error("wait_for", "`offset` selects a date; remove it, or remove `by`")
+                );
+            }
             StepKind::Wait { timeout, .. } => ("wait_for", "a `wait_for` step", "", timeout),
             StepKind::Action | StepKind::Command => return Ok(()),
         };
@@ -382,60 +427,6 @@ fn check_size(steps: &[Step]) -> Result<(), StepError> {
         return Ok(());
     };
     Err(StepError::of_workflow(problem))
-}
-
-/// Sorts the steps topologically, or names a cycle.
-fn sorted(mut rest: Vec<Step>) -> Result<Vec<Step>, StepError> {
-    let (mut steps, mut placed) = (Vec::with_capacity(rest.len()), BTreeSet::new());
-    while !rest.is_empty() {
-        let is_ready = |step: &Step| step.references().all(|(_, name)| placed.contains(name));
-        let Some(next) = rest.iter().position(is_ready) else { return Err(cycle_in(&rest)) };
-        let step = rest.remove(next);
-        placed.insert(step.name.clone());
-        steps.push(step);
-    }
-    Ok(steps)
-}
-
-/// Describes a cycle among steps of which each waits for another one.
-fn cycle_in(steps: &[Step]) -> StepError {
-    let find = |name: &str| steps.iter().find(|step| step.name == name);
-    let mut path: Vec<(&Step, &str)> = Vec::new();
-    let mut step = steps.first().expect("a cycle has steps");
-    loop {
-        let mut cycle = path.iter().skip_while(|(seen, _)| seen.name != step.name).peekable();
-        if let Some((_, key)) = cycle.peek().copied() {
-            let names: Vec<_> = cycle.map(|(step, _)| step.name.as_str()).collect();
-            let (names, first) = (names.join(" -> "), &step.name);
-            return step.error(key, format!("these steps wait for each other: {names} -> {first}"));
-        }
-        let next = step.references().find_map(|(key, name)| Some((key, find(name)?)));
-        let (key, next) = next.expect("a step that cannot be placed waits for another such step");
-        path.push((step, key));
-        step = next;
-    }
-}
-
-fn links_of(steps: &[Step]) -> Vec<Links> {
-    let indexes: BTreeMap<_, _> = steps.iter().map(|step| step.name.as_str()).zip(0..).collect();
-    let mut links = vec![Links::default(); steps.len()];
-    for (index, step) in steps.iter().enumerate() {
-        let mut predecessors = BTreeSet::new();
-        for (key, name) in step.references() {
-            let source: usize = *indexes.get(name).expect("the references were checked");
-            predecessors.insert(source);
-            if let Some(source) = links.get_mut(source) {
-                source.is_read |= key != "after";
-                source.lists_items |= key == "for_each";
-            }
-        }
-        if let Some(own) = links.get_mut(index) {
-            own.predecessors = predecessors.into_iter().collect();
-            own.templates =
-                digest(step.parameters.iter().flat_map(|(name, it)| [name.as_str(), it.text()]));
-        }
-    }
-    links
 }
 
 /// Hashes texts with FNV-1a, to notice that they have changed. Digests are stored, so this function cannot change.

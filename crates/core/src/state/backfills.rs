@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{Backfill, Cron, CronKey, CronPeriod, Job, PeriodOutcome, TickPeriod, limits};
+use crate::record::{
+    Backfill, Cron, CronKey, CronPeriod, Feature, Job, PeriodOutcome, TickPeriod, limits,
+};
 use crate::state::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -79,6 +81,7 @@ impl State {
             day: time.day,
             outcome,
             has_failed: job.counts_as_failure(self.level),
+            repeats_success: false,
         };
         Some(CronPeriod { cron: self.cron_of(job)?.key(), period })
     }
@@ -88,7 +91,15 @@ impl State {
         let Some(CronPeriod { cron: key, period }) = self.period_of(job) else { return };
         let backfill = self.backfill(&key).filter(|backfill| backfill.is_running());
         let needed = backfill.map(|backfill| backfill.request.after..=backfill.request.until);
-        self.crons.change(&key, |cron| cron.history.periods.put(period, needed.as_ref()));
+        let has_holes = self.level.supports(Feature::Holes);
+        let has_started = job.started_at().is_some() || job.retries_left < job.retries_total;
+        self.crons.change(&key, |cron| {
+            if has_holes {
+                cron.history.periods.put_with_holes(period, has_started, needed.as_ref());
+            } else {
+                cron.history.periods.put(period, needed.as_ref());
+            }
+        });
     }
 
     /// Checks whether the leader should propose more ticks for a backfill. It waits for the jobs in its range that are

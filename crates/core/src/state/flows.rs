@@ -217,8 +217,7 @@ impl State {
         let mut previous: Option<AwaitedDay> = None;
         while let Some((day, steps)) = self.next_awaited_day(previous.as_ref()) {
             let team = self.team_of_action(&day.action).cloned().unwrap_or_default();
-            let last_of_action =
-                AwaitedDay { action: day.action.clone(), day: Day(i32::MAX), is_own: true };
+            let last_of_action = AwaitedDay { day: Day(i32::MAX), is_own: true, ..day.clone() };
             let cursor = cursors.get(&team).filter(|cursor| **cursor >= day);
             let taken = all.entry(team).or_default();
             previous = Some(if let Some(cursor) = cursor {

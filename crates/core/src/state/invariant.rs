@@ -283,7 +283,7 @@ fn check_policy(state: &State, job: &Job) -> Result<(), Violation> {
         job.policy.expires_at.is_some_and(|at| state.expiring.contains(&(at, job.id)));
     let is_right = is_expiring == (job.is_claimable() && job.policy.expires_at.is_some());
     if is_right
-        && (!job.extra().is_expired || job.extra().ending.is_some())
+        && (!job.extra().is_expired || job.extra().ending.is_some() || job.is_started_workflow())
         && job.extra().retried_by.is_none()
     {
         Ok(())

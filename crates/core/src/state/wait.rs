@@ -108,7 +108,7 @@ impl fmt::Display for WaitReason {
             },
             Self::Approval { .. } => f.write_str("it waits for an approval"),
             Self::Day(DayWait { awaited, .. }) => {
-                write!(f, "it waits until \"{}\" has succeeded for {}", awaited.action, awaited.day)
+                write!(f, "it waits until \"{}\" has succeeded for {}", awaited.action, awaited.moment())
             }
             Self::Memory => f.write_str(
                 "the steps and lists of other workflow runs use all memory for workflows; it starts when some finish",

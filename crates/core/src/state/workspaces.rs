@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::record::{
-    CapacityMap, Feature, Job, JobId, Placement, Worker, WorkerId, Workspace, WorkspaceLink,
+    CapacityMap, Event, Events, Feature, Job, JobId, Placement, Worker, WorkerId, WorkerStatus,
+    Workspace, WorkspaceLink,
 };
 use crate::state::{State, WaitReason};
 
@@ -50,7 +51,11 @@ impl State {
     /// Returns a step that keeps the worker from taking the workspace of the job `id`.
     pub(super) fn step_unfit_for(&self, id: JobId, worker: &Worker) -> Option<&Job> {
         let capacity = worker.capacity();
-        self.workspace_users(self.jobs.get(&id)?.workspace()?.owner, false).find(|step| {
+        let link = self.jobs.get(&id)?.workspace()?;
+        if link.is_optional && self.workspace(link).worker.is_some() {
+            return None;
+        }
+        self.workspace_users(link.owner, false).find(|step| {
             !self.may_run(worker, &step.spec.action)
                 || !capacity.fits(&CapacityMap::default(), &step.need())
         })
@@ -80,6 +85,26 @@ impl State {
             });
         }
         refusal
+    }
+
+    /// Lets another worker run a step that reports a failure, if the worker with its workspace was removed, or is
+    /// unavailable after the run's deadline. Returns whether it did.
+    pub(crate) fn unpin_failure_step(&mut self, events: &mut Events, id: JobId) -> bool {
+        let Some(job) = self.jobs.get(&id).filter(|job| job.is_unstarted()) else { return false };
+        let pinned = job.workspace().filter(|link| link.is_optional).and(job.policy.pinned_to());
+        let Some(pinned) = pinned else { return false };
+        let is_overdue =
+            self.ancestors(id).any(|it| it.workflow_run().is_some_and(|run| run.is_past_deadline));
+        let action = &job.spec.action;
+        let moves = self
+            .worker(pinned)
+            .is_none_or(|it| is_overdue && it.status != WorkerStatus::Running)
+            && self.workers_of_action(action).any(|it| it.id != pinned && self.may_run(it, action));
+        if moves {
+            self.set_placement(id, None);
+            events.push(Event::LimitFreed);
+        }
+        moves
     }
 
     /// Replaces the placement of a job that has no lease, and moves it to the subqueue for the new one.

@@ -11,6 +11,7 @@ mod limits;
 mod maintenance;
 mod memory;
 mod periods;
+mod pipelines;
 mod renames;
 mod results;
 mod resume;

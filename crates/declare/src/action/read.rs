@@ -9,7 +9,7 @@ use stint_core::{ActionOffer, DISCONNECT_TIMEOUT_MAX, Declaration, Declarations,
 use toml::Spanned;
 
 use super::raw::{Parameter, Raw};
-use super::{Action, SHELL, check_backoff, parameters};
+use super::{Action, SHELL, WORKSPACE, check_backoff, parameters};
 use crate::CommandLine;
 use crate::error::{Errors, KeyError};
 use crate::limits::REUSE_MAX;
@@ -159,7 +159,11 @@ fn check_container(errors: &mut Errors, raw: &Raw) {
     if let (Some(group), None) = (&raw.group, &raw.user) {
         errors.report(group, "group", "in a container, this also requires `user`");
     }
-    if let Some(dir) = raw.working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute()) {
+    if let Some(dir) = raw
+        .working_dir
+        .as_ref()
+        .filter(|dir| !dir.get_ref().is_absolute() && !dir.get_ref().starts_with(WORKSPACE))
+    {
         errors.report(dir, "working_dir", "must be an absolute path inside the container");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use serde::{Deserialize, Deserializer};
-use stint_core::{ForEach, Span, Step, StepKind, Template, When};
+use stint_core::{ForEach, Span, Step, StepKind, Template, WaitBy, When};
 use toml::Spanned;
 
 use crate::error::Errors;
@@ -25,6 +25,8 @@ table! {
     for_each: Option<Spanned<String>> = step.for_each.as_ref().map(|it| line(it.items.text())),
     max_running: Option<Spanned<u32>> =
         step.for_each.as_ref().and_then(|it| Some(it.max_running?.to_string())),
+    max_failures: Option<Spanned<u32>> =
+        step.for_each.as_ref().and_then(|it| Some(it.max_failures?.to_string())),
     parameters: Option<Spanned<ParameterValues>> = write_templates(step),
 }
 
@@ -38,10 +40,11 @@ table! {
 }
 
 table! {
-    /// A step's `wait_for`: the action, the number of days before, and the timeout.
+    /// A step's `wait_for`: the action, the number of days before, the timeout, and the unit.
     #[serde(expecting = "a table like { action = \"orders\", timeout = \"6h\" }")]
-    struct WaitTable for wait: (String, u32, Option<Span>);
+    struct WaitTable for wait: (String, u32, Option<Span>, WaitBy);
     action: String = Some(line(&wait.0)),
+    by: Option<WaitByName> = (wait.3 != WaitBy::Date).then(|| WaitByName::write(&wait.3)),
     offset: Option<Spanned<String>> = (wait.1 > 0).then(|| line(&format!("-{}d", wait.1))),
     timeout: Option<Delay> = wait.2.as_ref().map(Delay::write),
 }
@@ -60,6 +63,7 @@ impl<'de> Deserialize<'de> for StepNames {
     }
 }
 
+variants!(WaitByName => WaitBy { Date, Period });
 variants!(WhenName => When { Success, Failure, Always, NoneFailed });
 value!(StepNames => Vec<String>, |names| names.0, |names| list(names));
 value!(
@@ -79,6 +83,7 @@ impl StepTable {
         "may_fail",
         "skip_exit_codes",
         "for_each",
+        "max_failures",
         "parameters",
     ];
 
@@ -92,10 +97,15 @@ impl StepTable {
             }
             (None, None) => Step::new(name, StepKind::Command, &own),
         };
-        if let Some(WaitTable { action, offset, timeout }) = self.wait_for.take() {
+        if let Some(WaitTable { action, by, offset, timeout }) = self.wait_for.take() {
             let days_before = errors.parse("wait_for.offset", &offset, read_offset).unwrap_or(0);
             let timeout = timeout.read().or(Some(WAIT_TIMEOUT_DEFAULT));
-            step.kind = StepKind::Wait { action: action.into(), days_before, timeout };
+            step.kind = StepKind::Wait {
+                action: action.into(),
+                days_before,
+                by: by.read().unwrap_or_default(),
+                timeout,
+            };
         }
         if let (Some(count), None) = (&self.max_running, &self.for_each) {
             let what =
@@ -108,8 +118,12 @@ impl StepTable {
             1..=stint_core::limits::ITEMS_AT_ONCE_MAX,
         );
         let max_running = self.max_running.take().read().and_then(NonZeroU32::new);
+        if let (Some(count), None) = (&self.max_failures, &self.for_each) {
+            errors.report(count, "max_failures", "this requires `for_each`");
+        }
+        let max_failures = self.max_failures.take().read();
         let items = errors.parse("for_each", &self.for_each, Template::parse);
-        step.for_each = items.map(|items| ForEach { items, max_running });
+        step.for_each = items.map(|items| ForEach { items, max_running, max_failures });
         if let Some(all) = self.parameters.take() {
             let place = all.span();
             for (name, text) in &all.read().unwrap_or_default() {
@@ -128,8 +142,8 @@ fn write_approval(kind: &StepKind) -> Option<String> {
 }
 
 fn write_wait(kind: &StepKind) -> Option<String> {
-    let StepKind::Wait { action, days_before, timeout } = kind else { return None };
-    Some(WaitTable::write(&(action.to_string(), *days_before, *timeout)).into_inline())
+    let StepKind::Wait { action, days_before, by, timeout } = kind else { return None };
+    Some(WaitTable::write(&(action.to_string(), *days_before, *timeout, *by)).into_inline())
 }
 
 /// Returns the number of days that an offset goes back.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Alerts, Missed, Overlap, limits};
+use stint_core::{Alerts, Missed, Overlap, Shift, limits};
 use stint_schedule::ScheduleError;
 use toml::Spanned;
 
@@ -24,6 +24,7 @@ table! {
     time_zone: Option<Spanned<String>> = schedule.time_zone.as_deref().map(line),
     except: Option<BTreeSet<String>> => policy.except,
     only: Option<BTreeSet<String>> => policy.only,
+    shift: Option<Spanned<ShiftName>> => policy.shift,
     everywhere: Option<bool> => policy.everywhere,
     parameters: Option<ParameterValues> => parameters,
     capacity: Option<Amounts> => options.capacity_map,
@@ -31,6 +32,7 @@ table! {
     missed: Option<MissedName> => policy.missed,
     overlap: Option<OverlapName> => policy.overlap,
     missed_window: Option<Spanned<Time>> => policy.window,
+    expires: Option<Spanned<Time>> => policy.expires,
     jitter: Option<Spanned<Time>> => policy.jitter,
     deadline: Option<Time> => options.deadline,
     stop_timeout: Option<Time> => options.stop_timeout,
@@ -42,6 +44,7 @@ table! {
 }
 
 variants!(MissedName => Missed { Skip, One, All });
+variants!(ShiftName => Shift { Next, Previous });
 variants!(OverlapName => Overlap { Allow, Skip, Replace, Wait });
 
 impl Schedule {
@@ -74,12 +77,16 @@ pub(super) fn schedule(
     errors.check_range("retries", raw.retries.as_ref(), 0..=limits::RETRIES_MAX);
     for (key, time, most) in [
         ("missed_window", &raw.missed_window, limits::WINDOW_MAX),
+        ("expires", &raw.expires, limits::EXPIRES_MAX),
         ("jitter", &raw.jitter, limits::JITTER_MAX),
     ] {
         if let Some(time) = time.as_ref().filter(|time| time.get_ref().0.span() > most) {
             let (found, hours) = (&time.get_ref().0, most.as_ms() / 3_600_000);
             errors.report(time, key, &format!("{found} exceeds the maximum of {hours}h"));
         }
+    }
+    if let Some(time) = raw.expires.as_ref().filter(|time| time.get_ref().0.span().as_ms() == 0) {
+        errors.report(time, "expires", "must be longer than zero, or no job could start");
     }
     check_capacity(&mut errors, raw.capacity.as_ref());
     let Some((schedule, time_zone)) = schedule.ok().filter(|_| errors.all.is_empty()) else {
@@ -89,7 +96,14 @@ pub(super) fn schedule(
     let alerts = AlertsTable { late, slow, expect_every, notify: raw.notify.take() };
     let schedule =
         Schedule { action: action.into(), name, schedule, time_zone, ..Schedule::default() };
-    Ok((raw.read(schedule), alerts.read(Alerts::default())))
+    let shift = raw.shift.clone();
+    let schedule = raw.read(schedule);
+    let problem = stint_schedule::Schedule::shift_problem(&schedule.schedule, &schedule.policy);
+    if let Some((shift, problem)) = shift.zip(problem) {
+        errors.report(&shift, "shift", problem);
+        return Err(errors.all);
+    }
+    Ok((schedule, alerts.read(Alerts::default())))
 }
 
 /// A schedule expression and its time zone.

@@ -31,7 +31,7 @@ impl File {
                 .chain(of_steps);
             all.map(move |problem| format!("action {name}: {problem}"))
         });
-        self.crossed_limits().into_iter().chain(of_actions)
+        self.crossed_limits().into_iter().chain(of_actions).chain(self.pipeline_warnings())
     }
 
     fn step_problem(&self, workflow: &Action, step: &Step) -> Option<String> {

@@ -172,6 +172,7 @@ fn schedules() -> impl Strategy<Value = BTreeMap<Key, Schedule>> {
                     except: if is_free { ["free".to_owned()].into() } else { BTreeSet::new() },
                     only: BTreeSet::new(),
                     everywhere: retries == Some(1),
+                    ..CronPolicy::default()
                 },
                 paused,
             }

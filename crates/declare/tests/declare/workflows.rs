@@ -116,7 +116,7 @@ fn errors_have_the_line_of_their_key() {
         ("action = 'x'\nfor_each = ['a']", 5, "for_each: write the list as JSON in a string"),
         ("wait_for = { action = 'x', offset = '1d' }", 4, "not a number of days back"),
         ("wait_for.action = 'x'\nparameters.a = 'b'", 5, "runs no command"),
-        ("action = 'x'\n[actions.w]\nworkspace = 'yes'", 6, "expected true or false"),
+        ("action = 'x'\n[actions.w]\nworkspace = 'yes'", 6, "expected true, false or"),
         ("approval = true", 4, "steps.b.approval: invalid type"),
         ("action = 'x'\n[actions.w]\nretries = 1", 6, "a workflow cannot have the key \"retries\""),
         ("action = 'x'\n[actions.'w.a']\nshell = 'x'", 5, "the step \"a\" of the workflow \"w\""),
@@ -205,5 +205,54 @@ fn steps_that_cannot_work_get_a_warning() {
         let warnings: Vec<_> = parse(&format!("[actions.w]\n{text}")).unwrap().warnings().collect();
         assert_eq!(warnings.len(), usize::from(expected.is_some()), "{text}: {warnings:?}");
         assert!(warnings.concat().contains(expected.unwrap_or_default()), "{warnings:?}");
+    }
+}
+
+#[test]
+fn pipeline_keys_are_written_as_they_were_read() {
+    let text = "set = \"etl\"\n\n[actions.w]\nworkspace = \"until_success\"\n\n[actions.w.steps.a]\n\
+        wait_for = { action = \"x\", by = \"period\", timeout = \"2h\" }\n\n[actions.w.steps.b]\n\
+        for_each = \"[1]\"\nmax_failures = 0\nshell = \"true\"\nworking_dir = \"{workspace}/in\"\n";
+    let file = parse(text).unwrap();
+    assert_eq!((write(&file).as_str(), file.needs_level()), (text, Level::EIGHTH));
+}
+
+#[test]
+fn misplaced_pipeline_keys_are_rejected() {
+    for (keys, expected) in [
+        ("steps.a = { shell = 'a', max_failures = 0 }", "requires `for_each`"),
+        ("steps.a.wait_for = { action = 'x', by = 'period', offset = '-1d' }", "selects a date"),
+        ("steps.a = { shell = 'a', working_dir = '{workspace}x' }", "absolute path"),
+        ("schedules = [{ schedule = '@daily', shift = 'next' }]", "add `except` or `only`"),
+        (
+            "schedules = [{ schedule = '@every 1h', shift = 'next', only = ['a'] }]",
+            "no time of day",
+        ),
+        ("schedules = [{ schedule = '@daily', expires = '0s' }]", "zero"),
+    ] {
+        let error = parse(&format!("[actions.w]\n{keys}")).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn hopeless_pipelines_get_a_warning() {
+    let start = "[actions.x]\nshell = 'x'\nschedules = [{ schedule = '@hourly' }]\n\
+        [actions.w]\nworkspace = true\nschedules = [{ schedule = '@hourly' }]\n\
+        steps.a = { shell = 'a', skip_exit_codes = [9] }\n[actions.w.steps.b]\n";
+    for (keys, expected) in [
+        ("wait_for = { action = 'x', timeout = '2h' }", "up to 23h after"),
+        ("wait_for = { action = 'x', timeout = '2h', by = 'period' }", ""),
+        ("wait_for = { action = 'x', timeout = '2h', offset = '-1d' }", ""),
+        ("shell = 'b'\nwhen = 'none_failed'\nparameters.x = '{result:a}'", "|default=VALUE}"),
+        ("shell = 'b'\nwhen = 'none_failed'\nparameters.x = '{result:a|default=}'", ""),
+        ("shell = 'rm a'\nwhen = 'always'\nworking_dir = '{workspace}'", "until_success"),
+        ("shell = 'ls $STINT_WORKSPACE'\nwhen = 'always'", ""),
+    ] {
+        let found: String = parse(&format!("{start}{keys}")).unwrap().warnings().collect();
+        assert!(
+            found.contains(expected) && found.is_empty() == expected.is_empty(),
+            "{keys}: {found}"
+        );
     }
 }

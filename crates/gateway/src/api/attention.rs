@@ -5,6 +5,7 @@
 
 mod forecasts;
 mod held;
+mod holes;
 mod runs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,7 @@ enum ProblemKind {
     Missing,
     Failed,
     Stuck,
+    Hole,
     Late,
     Slow,
     Dead,
@@ -95,6 +97,7 @@ impl Api {
                 let item = || for_cluster(text);
                 all.add_up_to(ATTENTION_PER_KIND_MAX / 2, ProblemKind::Warning, item);
             }
+            self.add_holes(&mut all).await?;
             self.clear_removed_job_ids(&mut all).await?;
         } else if health::no_leader(&status).is_none() {
             return Err(ApiError::NoLeader("a leader has just been elected; try again".to_owned()));

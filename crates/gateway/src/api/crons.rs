@@ -17,6 +17,7 @@ use super::{Api, ApiError, Caller};
 use crate::limits;
 use crate::parse::{self, quoted, truncate_action};
 
+pub(super) mod holes;
 mod next;
 mod past;
 mod view;
@@ -186,6 +187,7 @@ impl Api {
         key: CronKey,
         request: v0::PreviewScheduleRequest,
     ) -> Result<v0::PreviewScheduleResponse, ApiError> {
+        let shift = parse::shift(&request.shift)?;
         let v0::PreviewScheduleRequest { schedule, time_zone, count, except, only, .. } = request;
         let (except, only) = (except.into_iter().collect(), only.into_iter().collect());
         let policy = CronPolicy { except, only, ..CronPolicy::default() };
@@ -200,25 +202,24 @@ impl Api {
             key.action.is_empty(),
             schedule.is_empty(),
         ) {
-            (false, true) if policy.has_calendars() => {
-                let reason = "`except` and `only` require `schedule`: an existing schedule uses its own calendars";
+            (false, true) if policy.has_calendars() || shift.is_some() => {
+                let reason = "`shift`, `except` and `only` require `schedule`: an existing schedule uses its own calendars";
                 return Err(ApiError::InvalidParameters(reason.to_owned()));
             }
             (false, true) => {
                 let cron = self.get_cron(caller, &key).await?.cron;
-                let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
-                let is_past = |tick: &Timestamp| *tick <= now;
-                let first = match cron.next_run.filter(is_past) {
-                    Some(_) => schedule.next_after(now, cron.anchor),
-                    None => cron.next_run,
-                };
                 let days = self.replica.with_state(|state| state.allowed_days(&cron.policy));
+                let (schedule, next_run) = Schedule::of_cron(&cron, days.as_ref())?;
+                let is_past = next_run.is_some_and(|tick| tick <= now);
+                let first = if is_past { schedule.next_after(now, cron.anchor) } else { next_run };
                 (schedule, cron.anchor, first, Some(cron), days)
             }
             (true, false) => {
                 let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
+                let days = self.calendar_days(caller, &policy).await?;
+                let schedule = schedule.shifted(shift, days.as_ref());
                 let first = schedule.first_run(now)?;
-                (schedule, now, Some(first), None, self.calendar_days(caller, &policy).await?)
+                (schedule, now, Some(first), None, days)
             }
             (true, true) | (false, false) => {
                 let expected = "either a schedule or the `action` of an existing one";

@@ -267,6 +267,9 @@ fn checked_plan(
     }
     let mut checked = collisions::check(current, &owned.wanted, prune, *take_over, source)?;
     checked.warnings.extend(file.warnings().take(limits::WARNINGS_PER_KIND_MAX));
+    checked
+        .warnings
+        .extend(current.wait_warnings(file).into_iter().take(limits::WARNINGS_PER_KIND_MAX));
     checked.warnings.extend(backup_warnings);
     if request.view.is_all() {
         checked.warnings.extend(

@@ -218,10 +218,9 @@ fn upcoming(
     from: Timestamp,
     until: Timestamp,
 ) -> Option<(Timestamp, v0::UpcomingRuns)> {
-    let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref()).ok()?;
+    let (schedule, next_run) = Schedule::of_cron(cron, days).ok()?;
     // After an outage, the next tick can be long ago.
-    let mut next = cron
-        .next_run
+    let mut next = next_run
         .filter(|tick| cron.with_jitter(*tick) > from)
         .or_else(|| schedule.next_after(from, cron.anchor));
     let (mut first, mut ticks) = (None, 0);

@@ -121,6 +121,9 @@ impl Jobs {
                 let metrics = self.for_action(&job.spec.action);
                 *metrics.ended.entry(job.status.name()).or_default() += 1;
                 metrics.failed += u64::from(job.has_failed_permanently());
+                if job.extra().is_expired && job.tick_expires_at().is_some() {
+                    *metrics.ticks.skipped.entry(SkipReason::Expired.name()).or_default() += 1;
+                }
             }
             Event::LinesAppended { job, first, .. } if job.extra().worker.is_some_and(&counts) => {
                 self.for_action(&job.spec.action).lines += job.extra().line_count - first;

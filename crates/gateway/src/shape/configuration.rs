@@ -46,6 +46,9 @@ pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
         only: cron.policy.only.iter().cloned().collect(),
         health: runs.health.as_deref().map(health_message),
         everywhere: cron.policy.everywhere,
+        shift: or_empty(cron.policy.shift),
+        expires: text(cron.policy.expires.as_ref()),
+        holes: runs.holes.clone(),
         backfill: runs.backfill.as_deref().map(super::backfill),
     }
 }

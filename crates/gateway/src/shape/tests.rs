@@ -158,6 +158,8 @@ static POLICY: CronPolicy = CronPolicy {
     except: BTreeSet::new(),
     only: BTreeSet::new(),
     everywhere: false,
+    shift: None,
+    expires: None,
 };
 
 /// The fields that stint adds after the documented ones.

@@ -203,6 +203,10 @@ impl Reader<'_> {
         if skips_overlap {
             schedule.keys.set("overlap", "skip");
         }
+        // A job that waited for a lock under cron waits for a limit here, for however long that takes.
+        if skips_overlap || keys.get("max_running").or_else(|| keys.get("uses")).is_none() {
+            schedule.keys.set("expires", MISSED_WINDOW);
+        }
         if fields.never_ran {
             schedule.keys.set("paused", Value::True);
         }
@@ -270,8 +274,7 @@ impl Reader<'_> {
             );
         }
         notes.push(
-            "Unlike under cron, a run waits while no worker is available, and starts again if its worker \
-             is lost. See `overlap` and `on_worker_loss`."
+            "Unlike under cron, a run starts again if its worker is lost. See `on_worker_loss`."
                 .to_owned(),
         );
         Ok(self.plan)

@@ -191,6 +191,7 @@ fn schedule(
         .map_err(|what| format!("{place}: the schedule of {id}: {what}"))?;
     schedule.keys.set("missed", "skip");
     schedule.keys.set("missed_window", "1m");
+    schedule.keys.set("expires", "5m");
     timing.put(&mut schedule.keys);
     action.schedules.push(schedule);
     Ok(())

@@ -199,6 +199,8 @@ impl Reader<'_> {
             let place = self.source.lines(line, line);
             keys.set("missed", "skip");
             keys.set("missed_window", duration::format(seconds.min(WINDOW_MAX)));
+            let expires_max = stint_core::limits::EXPIRES_MAX.as_ms() / 1_000;
+            keys.set("expires", duration::format(seconds.clamp(1, expires_max)));
             self.comments.move_to(keys, "missed_window", line);
             if seconds > WINDOW_MAX {
                 let what = format!(

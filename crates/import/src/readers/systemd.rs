@@ -364,6 +364,8 @@ fn schedules(
         schedule.keys.set("overlap", overlap);
         if !is_persistent {
             schedule.keys.set("missed", "skip");
+            // A tick that waits for the previous job needs more time.
+            schedule.keys.set("expires", if overlap == "wait" { "1h" } else { "5m" });
         }
         if let Some(seconds) = jitter {
             schedule.keys.set("jitter", duration::format(seconds.min(jitter_max)));

@@ -1,9 +1,9 @@
 //! Maps ticks to local dates, and finds the next tick that calendars allow.
 
-use chrono::NaiveDate;
+use chrono::{DateTime, NaiveDate, TimeDelta, Utc};
 use stint_core::{AllowedDays, Day, Timestamp};
 
-use super::{Schedule, truncate_to_second};
+use super::{Schedule, Ticks, truncate_to_second};
 
 /// The most days with ticks to search for an allowed one: ten years of weekly ticks. A run beyond that is of
 /// no practical interest.
@@ -12,9 +12,15 @@ const SEARCH_DAYS_MAX: usize = 512;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 impl Schedule {
-    /// Returns the date of `at` in the schedule's time zone.
+    /// Returns the date of `at` in the schedule's time zone. A tick that the zone's rules have moved across midnight keeps
+    /// its date.
     pub fn day(&self, at: Timestamp) -> Day {
-        let shown = truncate_to_second(at).map(|at| day_of(self.zone.local(at).date()));
+        let at = self.stand_ins.iter().find(|it| it.stored == at).map_or(at, |it| it.tick);
+        let date = |second| {
+            let skipped = at.as_ms().is_multiple_of(1_000).then(|| self.skipped_date(second));
+            skipped.flatten().unwrap_or_else(|| self.zone.local(second).date())
+        };
+        let shown = truncate_to_second(at).map(|second| day_of(date(second)));
         shown.unwrap_or(Day(i32::try_from(at.as_ms() / DAY_MS).unwrap_or(i32::MAX)))
     }
 
@@ -39,10 +45,25 @@ impl Schedule {
         None
     }
 
-    /// Returns the last millisecond before `day` starts.
+    /// Returns the last millisecond before `day` starts, or before the ticks that carry its date.
     pub fn before(&self, day: Day) -> Option<Timestamp> {
         let begins = self.zone.start_of(date_of(day)?).timestamp_millis();
-        Some(Timestamp::from_ms(u64::try_from(begins).ok()?.saturating_sub(1)))
+        let begins = Timestamp::from_ms(u64::try_from(begins).ok()?);
+        let before = |at: Timestamp| Timestamp::from_ms(at.as_ms().saturating_sub(1));
+        let moved = self.stand_ins.iter().map(|it| it.stored).chain([begins]);
+        Some(moved.fold(before(begins), |end, at| {
+            if self.day(at) < day { end.max(at) } else { end.min(before(at)) }
+        }))
+    }
+
+    /// Returns the date of the fixed time that a clock change at `at` has skipped, and that therefore fires at `at`.
+    fn skipped_date(&self, at: DateTime<Utc>) -> Option<NaiveDate> {
+        let Ticks::Calendar(calendar) = &self.ticks else { return None };
+        let second = TimeDelta::seconds(1);
+        let change = self.zone.next_change(at - second, at)?;
+        let time = calendar.next(change.from - second)?;
+        (time < change.to && !calendar.is_interval() && !calendar.contains(change.to))
+            .then(|| time.date())
     }
 }
 

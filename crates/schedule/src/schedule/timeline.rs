@@ -19,7 +19,7 @@ pub struct Timeline {
 impl Timeline {
     /// Parses the cron's schedule. `days` are the days that its calendars allow, if it has any.
     pub fn of(cron: &Cron, days: Option<AllowedDays>) -> Result<Self, ScheduleError> {
-        let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
+        let schedule = Schedule::of_record(cron, days.as_ref())?;
         Ok(Self::new(schedule, cron.anchor, days))
     }
 
@@ -54,6 +54,16 @@ impl Timeline {
             let previous = previous.replace(at).or_else(|| self.previous(at, None));
             Some(ScheduledTime { day: self.schedule.day(at), previous, ..ScheduledTime::utc(at) })
         })
+    }
+
+    /// Returns the last tick at or before `at`.
+    pub fn latest(&self, at: Timestamp) -> Option<Timestamp> {
+        self.previous(Timestamp::from_ms(at.as_ms().saturating_add(1)), None)
+    }
+
+    /// Returns the date that the job of a tick carries.
+    pub fn day(&self, tick: Timestamp) -> Day {
+        self.schedule.day(tick)
     }
 
     /// Returns the last millisecond before `day` starts in the schedule's time zone, or `None` before 1970.

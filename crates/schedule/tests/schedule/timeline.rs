@@ -5,12 +5,12 @@ use std::sync::Arc;
 use stint_core::{AllowedDays, Calendar, Day, ScheduledTime, Timestamp};
 use stint_schedule::{Schedule, Timeline, date_of, day_of};
 
-fn at(text: &str) -> Timestamp {
+pub(super) fn at(text: &str) -> Timestamp {
     let time = chrono::DateTime::parse_from_rfc3339(text).expect("a time");
     Timestamp::from_ms(u64::try_from(time.timestamp_millis()).expect("a time after 1970"))
 }
 
-fn day(text: &str) -> Day {
+pub(super) fn day(text: &str) -> Day {
     day_of(text.parse().expect("a date"))
 }
 

@@ -203,6 +203,8 @@ pub(super) fn action(
         let first = errors.first().expect("the list of errors is never empty");
         source.at(first)
     })?;
-    action.working_dir = action.working_dir.map(|dir| relative_to(source.file, &dir));
+    if action.dir_in_workspace().is_none() {
+        action.working_dir = action.working_dir.map(|dir| relative_to(source.file, &dir));
+    }
     Ok(action)
 }

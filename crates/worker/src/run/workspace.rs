@@ -25,10 +25,15 @@ use crate::host::wait::blocking;
 use crate::host::{account, service};
 use crate::limits::{WORKSPACE_SWEEP_PAUSE, WORKSPACES_PER_SWEEP_MAX};
 
+mod inventory;
+
 const VARIABLE: &str = "STINT_WORKSPACE";
 const CONTAINER_DIR: &str = "/run/stint/workspace";
 const FILES: &str = "files";
 const ELSEWHERE: &str = "elsewhere";
+
+/// The file in a record whose directory was lost, and then created again for a step that reports the failure.
+const LOST: &str = "lost";
 
 /// The file in a record that has the name of its team.
 const TEAM: &str = "team";
@@ -44,20 +49,25 @@ pub(crate) struct Workspaces {
     shares: DiskShares,
 }
 
-/// Opens the workspace of a job, if it has one, and returns the variable with its path.
+/// Opens the workspace of a job, if it has one, and returns the variable with its path. Fills that path into the
+/// action's `working_dir`.
 pub(crate) async fn enter(
     context: &Context,
-    action: &Arc<Action>,
+    declared: &mut Arc<Action>,
     fetched: &mut Fetched,
 ) -> Result<Option<(String, String)>, String> {
     let Some((link, run)) = fetched.job.workspace().zip(fetched.job.step().map(|step| step.root))
     else {
+        if declared.dir_in_workspace().is_some() {
+            return Err("`working_dir` names the workspace, but the job is not a step of a workflow that has one".to_owned());
+        }
         return Ok(None);
     };
-    let (all, is_container) = (Arc::clone(&context.workspaces), action.container.is_some());
-    let (action, team) = (Arc::clone(action), context.secrets.scope.team.clone());
+    let (all, is_container) = (Arc::clone(&context.workspaces), declared.container.is_some());
+    let (action, team) = (Arc::clone(declared), context.secrets.scope.team.clone());
     let is_item = fetched.job.step().is_some_and(|step| step.item.is_some());
     let checks_item = is_item && context.watched.is_shared();
+    let follows_failure = fetched.job.step().is_some_and(|it| it.context.failed_steps.is_some());
     let open = move || {
         let account = if is_container {
             all.creator(link, action.confinement.user.as_deref())
@@ -69,6 +79,7 @@ pub(crate) async fn enter(
                 Some(team) => all.check_item(team, &files).map(|()| files),
                 None => Ok(files),
             })
+            .and_then(|files| all.track_files(link, run, follows_failure).map(|()| files))
             .map_err(|error| format!("cannot use the run's workspace: {error}"))
     };
     let mut path = blocking(open).await?.to_string_lossy().into_owned();
@@ -80,6 +91,9 @@ pub(crate) async fn enter(
             options: MountOptions::default(),
         });
     }
+    if let Some(dir) = declared.dir_in_workspace().map(|dir| Path::new(&path).join(dir)) {
+        Arc::make_mut(declared).working_dir = Some(dir.components().collect());
+    }
     Ok(Some((VARIABLE.to_owned(), path)))
 }
 
@@ -90,6 +104,22 @@ impl Workspaces {
             opening: Mutex::default(),
             shares: DiskShares::default(),
         }
+    }
+
+    /// Lists the files before a step that follows a failure, and looks for them before the other steps of a resumed run.
+    fn track_files(
+        &self,
+        link: WorkspaceLink,
+        run: JobId,
+        follows_failure: bool,
+    ) -> io::Result<()> {
+        let _opening = self.opening.lock();
+        let record = self.record_of(link);
+        if follows_failure {
+            inventory::take(&record, &files_in(&record), run);
+            return Ok(());
+        }
+        inventory::settle(&record, &files_in(&record), run, link.checks_files)
     }
 
     /// Refuses a new workspace to a team that is over its share. Runs that have one continue, and can clean up.
@@ -166,12 +196,18 @@ impl Workspaces {
         DirBuilder::new().recursive(true).mode(0o700).create(&record)?;
         fs::write(record.join(run.to_string()), "")?;
         let mut files = files_in(&record);
-        if !files.try_exists()? {
-            if link.is_used {
+        let exists = files.try_exists()?;
+        if !link.is_used {
+            fs::remove_file(record.join(LOST)).ok();
+        } else if !exists || record.join(LOST).exists() {
+            if !link.is_optional {
                 return Err(io::Error::other(
                     "it was deleted, with the files of earlier steps; retry the whole run",
                 ));
             }
+            fs::write(record.join(LOST), "")?;
+        }
+        if !exists {
             files = create(&record, account)?;
         }
         let owner = fs::metadata(&files)?.uid();
@@ -269,7 +305,13 @@ mod tests {
     use super::*;
 
     const RUNS: [JobId; 2] = [JobId::from_bytes([1; 16]), JobId::from_bytes([2; 16])];
-    const LINK: WorkspaceLink = WorkspaceLink { owner: RUNS[0], id: RUNS[0], is_used: false };
+    const LINK: WorkspaceLink = WorkspaceLink {
+        owner: RUNS[0],
+        id: RUNS[0],
+        is_used: false,
+        checks_files: false,
+        is_optional: false,
+    };
 
     #[test]
     fn a_workspace_stays_until_its_last_run_is_removed() {

@@ -31,6 +31,8 @@ class Crons(Calls):
         jitter: values.Duration | None = None,
         only: str | Iterable[str] = (),
         except_: str | Iterable[str] = (),
+        shift: Literal["next", "previous"] | None = None,
+        expires: values.Duration | None = None,
         paused: bool | None = None,
         everywhere: bool = False,
     ) -> v0.Cron:
@@ -51,6 +53,8 @@ class Crons(Calls):
             overlap=overlap,
             jitter=values.duration(jitter),
             only=values.string_list(only),
+            shift=shift,
+            expires=values.duration(expires),
             paused=paused,
             everywhere=everywhere,
         )
@@ -83,16 +87,19 @@ class Crons(Calls):
         *,
         parameters: Mapping[str, str] | None = None,
         at: date | None = None,
+        trial: bool = False,
     ) -> v0.Job:
         """Runs a cron now and returns the job. Raises `OutcomeUnknown` if the response is lost.
 
         `at` is the scheduled time that the job sees: a `datetime`, or a `date` for that day's first tick.
+        A `trial` does not count as the job of that tick.
         """
         if isinstance(at, datetime):
             values.timestamp(at)
         request = v0.RunCronRequest(
             action=action, name=name, parameters=values.parameters(parameters), at=at.isoformat() if at else ""
         )
+        request.trial = trial
         return await self.call(rpc.Crons.RunCron, request)
 
     async def backfill(

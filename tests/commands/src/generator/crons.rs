@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use stint_core::{
     BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronKey, CronPolicy, Day,
     Firing, Generation, Level, Missed, NewBackfill, NewCron, Overlap, Passed, Rerun, RunOptions,
-    ScheduledTime, Timeout, Timestamp, limits,
+    ScheduledTime, Shift, TimeRange, Timeout, Timestamp, limits,
 };
 
 use super::Generator;
@@ -25,7 +25,7 @@ impl Generator<'_> {
             (2 | 3, _) => Command::ResumeCron { cron },
             (4 | 5, _) => {
                 let options = self.uses(Feature::Backfills, 2).then(|| RunOptions {
-                    time: self.period(self.now() - self.below(100_000)),
+                    time: self.manual_time(),
                     parameters: self.parameters(limits::PARAMETER_BYTES_MAX),
                     submitter: self.submitter(),
                 });
@@ -35,6 +35,12 @@ impl Generator<'_> {
             (6 | 7, Some(known)) => Command::PutCron(Box::new(self.cron_again(known))),
             _ => Command::PutCron(Box::new(self.new_cron())),
         });
+    }
+
+    fn manual_time(&self) -> ScheduledTime {
+        let time = self.period(self.now() - self.below(100_000));
+        let is_trial = self.uses(Feature::Holes, 3);
+        ScheduledTime { is_trial, is_period: time.is_period && !is_trial, ..time }
     }
 
     /// Returns a scheduled time whose period may overlap others, as after a schedule has moved.
@@ -119,6 +125,12 @@ impl Generator<'_> {
             jitter: span(if self.is_faulty(30) { "25h" } else { self.one_of(&["", "", "200ms"]) }),
             except: calendars(),
             only: calendars(),
+            shift: self.uses(Feature::Holes, 3).then(|| self.one_of(&Shift::ALL)),
+            expires: span(if self.has(Feature::Holes) {
+                self.one_of(&["", "0s", "300ms", "2s", "1h"])
+            } else {
+                ""
+            }),
             everywhere: self.uses(Feature::Placement, 3),
         }
     }
@@ -149,7 +161,21 @@ impl Generator<'_> {
                 _ => firing.cron = "unknown".into(),
             }
         }
+        if let Some(firing) = all.last_mut()
+            && self.uses(Feature::Holes, 5)
+        {
+            (firing.ticks, firing.passed) = (Vec::new(), None);
+            firing.next_run = Some(at(firing.cursor.as_ms() + self.below(400) - 200));
+        }
         self.propose(Command::Fire(all));
+        if self.uses(Feature::Holes, 4) {
+            let [after, until] = [2_000, 500].map(|most| at(self.now() - self.below(most)));
+            let change = BackfillChange::Dismiss {
+                cron: self.cron_key(),
+                range: TimeRange { after, until },
+            };
+            self.propose(Command::Backfill(Box::new(change)));
+        }
     }
 
     /// Lists up to `count` ticks from the cron's next one, and with `are_due` only those that are due.

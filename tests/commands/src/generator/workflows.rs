@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, Command, Decision, DeclaredChange, ForEach, Job, JobSpec, Level, NewJob, Repairs,
-    Start, Step, StepKind, Template, When, Workflow, limits,
+    Start, Step, StepKind, Template, WaitBy, When, Workflow, limits,
 };
 
 use super::Generator;
@@ -22,15 +22,19 @@ fn template(text: &str) -> Template {
     Template::parse(text).expect("a valid template")
 }
 
-/// Returns `None` if the workflow exceeds a limit, for which `stint apply` rejects it.
-fn put_workflow(number: usize, steps: Vec<Step>, has_workspace: bool) -> Option<DeclaredChange> {
-    let workflow = Some(Arc::new(Workflow::new(steps).ok()?.with_workspace(has_workspace)));
-    let offer = Box::new(ActionOffer { workflow, ..ActionOffer::default() });
-    let (name, definition) = (workflow_name(number).into(), String::new());
-    Some(DeclaredChange::PutAction { name, definition, offer })
-}
-
 impl Generator<'_> {
+    /// Returns `None` if the workflow exceeds a limit, for which `stint apply` rejects it.
+    fn put_workflow(&self, number: usize, steps: Vec<Step>) -> Option<DeclaredChange> {
+        let has_workspace = self.uses(Feature::Repairs, 2);
+        let workflow = Workflow::new(steps).ok()?.with_workspace(has_workspace);
+        let workflow = Some(Arc::new(
+            workflow.freeing_workspace(has_workspace && self.uses(Feature::Holes, 2)),
+        ));
+        let offer = Box::new(ActionOffer { workflow, ..ActionOffer::default() });
+        let (name, definition) = (workflow_name(number).into(), String::new());
+        Some(DeclaredChange::PutAction { name, definition, offer })
+    }
+
     /// Declares workflows together with the actions of their steps, or prunes them.
     pub(super) fn declare_workflows(&mut self) {
         if self.state().workflow(&workflow_name(0)).is_some() && self.one_in(8) {
@@ -46,7 +50,7 @@ impl Generator<'_> {
             let steps = self.graph(number, number + 1 < depth);
             let own = steps.iter().filter(|step| step.kind == StepKind::Command);
             changes.extend(own.map(|step| self.put_action(step.action.clone())));
-            let Some(change) = put_workflow(number, steps, self.uses(Feature::Repairs, 2)) else {
+            let Some(change) = self.put_workflow(number, steps) else {
                 return;
             };
             changes.push(change);
@@ -68,7 +72,7 @@ impl Generator<'_> {
         self.stretch = 0;
         let own = steps.iter().filter(|step| step.kind == StepKind::Command);
         let mut changes: Vec<_> = own.map(|step| self.put_action(step.action.clone())).collect();
-        let Some(change) = put_workflow(0, steps, self.uses(Feature::Repairs, 2)) else { return };
+        let Some(change) = self.put_workflow(0, steps) else { return };
         changes.push(change);
         self.declare(changes);
         self.start_some_worker();
@@ -140,7 +144,8 @@ impl Generator<'_> {
                 let items = template(&list.unwrap_or_else(|| self.item_list(bytes_max)));
                 let max_running = self.maybe(2, || self.positive(3, limits::ITEMS_AT_ONCE_MAX));
                 let max_running = max_running.or(NonZeroU32::new(self.one_of(&[0, 2])));
-                step.for_each = Some(ForEach { items, max_running });
+                let max_failures = self.uses(Feature::Holes, 2).then(|| self.one_of(&[0, 0, 1]));
+                step.for_each = Some(ForEach { items, max_running, max_failures });
                 let value =
                     self.repeated(self.one_of(&["{item}", "{item}", "{item.0}"]), bytes_max / 2);
                 step.parameters.insert(self.one_of(&["a", "x"]).to_owned(), template(&value));
@@ -150,6 +155,9 @@ impl Generator<'_> {
                     if self.has(Feature::Repairs) { "{scheduled:date-1mo|%Y%m}" } else { "b" };
                 let other = || self.one_of(&["{scheduled:time}", date, "b", "{a}"]).to_owned();
                 let read = |step: &Step| match step.for_each {
+                    None if self.uses(Feature::Holes, 2) => {
+                        format!("{{result:{}|default=1}}", step.name)
+                    }
                     None if self.one_in(2) => {
                         self.repeated(&format!("{{result:{}.0}}", step.name), bytes_max)
                     }
@@ -164,7 +172,9 @@ impl Generator<'_> {
             (7, _) if self.has(Feature::Repairs) => {
                 let action = std::mem::replace(&mut step.action, own_action);
                 let (days_before, timeout) = (self.one_of(&[0, 1, u32::MAX]), Some(self.span()));
-                step.kind = StepKind::Wait { action, days_before, timeout };
+                let is_by_period = days_before == 0 && self.uses(Feature::Holes, 2);
+                let by = if is_by_period { WaitBy::Period } else { WaitBy::Date };
+                step.kind = StepKind::Wait { action, days_before, by, timeout };
             }
             _ => step.skip_exit_codes = [9].into(),
         }

@@ -212,7 +212,7 @@ fn as_reported(event: &Event, level: Level) -> Option<Event> {
         job.retry_from != job.id || level > Level::SEVENTH && job.extra().attempt_count > 0
     };
     match event {
-        Event::Ended(job) if job.step().is_some() => None,
+        Event::Ended(job) if job.step().is_some() || job.is_trial() => None,
         Event::Ended(job) if job.extra().is_expired && was_tried(job) && !job.is_backfill() => {
             let status = if job.status == Status::Deleted { job.status } else { Status::Error };
             Some(Event::Ended(Arc::new(Job { status, ..Job::clone(job) })))

@@ -104,7 +104,9 @@ impl Steps {
     pub(super) fn check(&self, jobs: &Jobs) {
         for job in jobs.values() {
             self.check_run(jobs, job);
-            if let Some(link) = job.workspace() {
+            if let Some(link) =
+                job.workspace().filter(|it| !it.is_optional || job.policy.pinned_to().is_some())
+            {
                 let worker = jobs[&link.owner].workflow_run().and_then(|run| run.workspace?.worker);
                 let is_inside =
                     job.extra().attempts.iter().all(|attempt| Some(attempt.worker) == worker);

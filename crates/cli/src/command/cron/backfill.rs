@@ -11,7 +11,8 @@ use crate::print;
 
 /// Starts, cancels or shows a backfill, and waits for it if asked to.
 pub(super) async fn run(caller: &Caller, args: Backfill) -> anyhow::Result<Exit> {
-    let Backfill { one, from, to, rerun, max_running, dry_run, cancel, wait } = args;
+    let Backfill { one, from, to, rerun, max_running, dry_run, holes, dismiss, cancel, wait } =
+        args;
     let action = one.action.clone();
     let cron = super::cron_of(caller, one);
     let mut backfill = if let Some((from, to)) = from.zip(to) {
@@ -22,9 +23,15 @@ pub(super) async fn run(caller: &Caller, args: Backfill) -> anyhow::Result<Exit>
             rerun,
             max_running,
             dry_run,
+            dismiss,
+            holes,
             ..Default::default()
         };
         let plan = cron.start_backfill(request).await?;
+        if dismiss {
+            caller.printer.done("the holes on these days are no longer listed");
+            return Ok(Exit::Done);
+        }
         for warning in &plan.warnings {
             print::note(&format!("warning: {}", print::plain(warning)));
         }

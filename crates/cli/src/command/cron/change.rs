@@ -59,6 +59,8 @@ fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
         text("missed", &existing.missed, &wanted.missed, "one"),
         text("missed window", &existing.missed_window, &wanted.missed_window, "10s"),
         text("overlap", &existing.overlap, &wanted.overlap, "allow"),
+        text("expires", &existing.expires, &wanted.expires, "never"),
+        text("shift", &existing.shift, &wanted.shift, "none"),
         text("jitter", &existing.jitter, &wanted.jitter, "none"),
         ("everywhere", existing.everywhere.to_string(), wanted.everywhere.to_string()),
         ("except", names(&existing.except), names(&wanted.except)),

@@ -63,14 +63,19 @@ pub(crate) fn cron(cron: &v0::Cron) -> String {
     for (reason, count) in &cron.skipped {
         fields.push(("skipped", Field::text(&format!("{count} ({reason})"))));
     }
+    for hole in &cron.holes {
+        fields.push(("hole", Field::text(&format!("{} to {}", hole.from, hole.to))));
+    }
     let everywhere = "one job on each worker that can run the action";
     fields.extend([
         ("missed", Field::text(&format!("{}, within {}", cron.missed, cron.missed_window))),
         ("overlap", Field::text(&cron.overlap)),
         ("everywhere", Field::text_if(cron.everywhere, everywhere)),
+        ("expires", Field::text(&cron.expires)),
         ("jitter", Field::text(&cron.jitter)),
         ("except", Field::text(&cron.except.join(", "))),
         ("only", Field::text(&cron.only.join(", "))),
+        ("shift", Field::text(&cron.shift)),
         ("retries", Field::Text(retries(cron))),
         ("capacity", Field::amounts(cron.capacity_map.as_ref())),
         ("parameter", Field::parameters(cron.parameters.as_ref())),

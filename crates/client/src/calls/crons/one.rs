@@ -118,7 +118,9 @@ impl OneCron {
     /// # }
     /// ```
     pub async fn run_with(&self, request: v0::RunCronRequest) -> Result<v0::Job, Error> {
-        if request.at.is_empty() && request.parameters.is_none() {
+        if request.trial {
+            self.client.needs_level(level::HOLES, "trial runs").await?;
+        } else if request.at.is_empty() && request.parameters.is_none() {
             return self.run().await;
         }
         self.client
@@ -144,6 +146,9 @@ impl OneCron {
         request: v0::StartBackfillRequest,
     ) -> Result<v0::StartBackfillResponse, Error> {
         self.client.needs_level(level::BACKFILLS, "backfills").await?;
+        if request.dismiss || request.holes {
+            self.client.needs_level(level::HOLES, "backfills of holes").await?;
+        }
         let (action, name) = self.names();
         let retry = if request.dry_run { Retry::Safe } else { Retry::Unsafe };
         let request = v0::StartBackfillRequest { action, name, ..request };

@@ -20,6 +20,7 @@ use crate::limits::{FIRE_BYTES_MAX, FIRING_TICKS_MAX, LEASE_CHECK_INTERVAL, SCHE
 use crate::requests::disk_space::SpaceClass;
 use crate::requests::handle::Requests;
 use crate::requests::memory::WorkSource;
+use crate::tasks::shifts;
 
 /// A due cron, and the days that its calendars allow, if it has any.
 type Due = (Arc<Cron>, Option<AllowedDays>);
@@ -156,7 +157,10 @@ fn plan_firing(
     now: Timestamp,
     ticks_max: usize,
 ) -> Result<Firing, ScheduleError> {
-    let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
+    let (schedule, next_run) = Schedule::of_cron(cron, days)?;
+    if let Some(moved) = shifts::move_to(cron, next_run) {
+        return Ok(moved);
+    }
     let cursor = cron.next_run.unwrap_or(now);
     let jitter_ms = cron.with_jitter(Timestamp::ZERO).as_ms();
     let due_until = Timestamp::from_ms(now.as_ms().saturating_sub(jitter_ms));
@@ -197,7 +201,8 @@ fn add_times(firings: &mut [Firing], due: &[Due]) {
         let Some((cron, days)) = due.find(|(cron, _)| cron.generation == firing.generation) else {
             return;
         };
-        let Ok(timeline) = Timeline::of(cron, days.clone()) else { continue };
+        let Ok((schedule, _)) = Schedule::of_cron(cron, days.as_ref()) else { continue };
+        let timeline = Timeline::new(schedule, cron.anchor, days.clone());
         let mut hint = cron.last_tick;
         firing.times =
             firing.ticks.iter().map(|tick| timeline.time_of(*tick, hint.replace(*tick))).collect();

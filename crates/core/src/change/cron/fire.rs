@@ -6,9 +6,10 @@ use std::sync::Arc;
 use crate::change::{cancel, everywhere, expected, new_job, notify, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
-    After, Answer, Cron, CronLink, Detail, Events, Feature, Firing, JobId, Missed, NewJob,
-    Notification, Occasion, Origin, Overlap, Passed, Phrase, Predecessor, Reply, ScheduledTime,
-    Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, Timestamp, When, WorkerId, limits,
+    After, Answer, Cron, CronLink, Detail, Event, Events, Feature, Firing, JobId, Missed, NewJob,
+    Notification, Occasion, Origin, Overlap, Passed, Phrase, Policy, Predecessor, Reply,
+    ScheduledTime, Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, TimeRange, Timestamp,
+    When, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -27,7 +28,10 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     let mut budget = JobsLeft::FULL;
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
-        if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
+        if cron.as_ref().is_some_and(|cron| firing.moves(cron)) {
+            let moved = state.crons.change(&firing.cron, |cron| cron.next_run = firing.next_run);
+            events.push(Event::CronChanged(moved));
+        } else if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
             && budget.admits(state, &cron, &mut firing)
         {
             execute(state, events, &cron, &firing);
@@ -58,7 +62,12 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
         expected::update_workers(state, &schedule.whole());
         expected::update_workers(state, &schedule);
     }
+    let has_holes = state.level.supports(Feature::Holes) && !cron.policy.everywhere;
+    let holes = if has_holes { holes_of(cron, firing, &records) } else { Vec::new() };
     state.crons.change(&firing.cron, |cron| {
+        for hole in holes {
+            cron.history.periods.skip(hole);
+        }
         cron.last_tick = firing.last();
         cron.next_run = firing.next_run;
         cron.history.periods.end = period_end.or(cron.history.periods.end);
@@ -66,6 +75,26 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
             cron.history.add(record);
         }
     });
+}
+
+/// Returns the periods of the skipped ticks. A schedule that was paused before its first job has not begun yet.
+fn holes_of(cron: &Cron, firing: &Firing, records: &[TickRecord]) -> Vec<TimeRange> {
+    let periods = &cron.history.periods;
+    let is_hole = |reason| {
+        !matches!(reason, SkipReason::Calendar | SkipReason::FiredEarly)
+            && (cron.history.counts.fired > 0 && !periods.all.is_empty()
+                || reason != SkipReason::Paused && !firing.times.is_empty())
+    };
+    let start = periods.end.or_else(|| firing.time_of(firing.cursor)?.previous);
+    let mut after = start.or(cron.last_tick).unwrap_or(cron.anchor);
+    let mut holes = Vec::new();
+    for record in records {
+        if matches!(record.fate, TickOutcome::Skipped(skip) if is_hole(skip.reason)) {
+            holes.push(TimeRange { after, until: record.last });
+        }
+        after = record.last;
+    }
+    holes
 }
 
 /// Returns the notification for skipped ticks, or `None` if the operator asked for the skip.
@@ -201,6 +230,11 @@ fn start(
     tick: Tick,
     worker: Option<WorkerId>,
 ) -> TickOutcome {
+    let due = cron.with_jitter(tick.at);
+    let expires_at = cron.policy.expires.as_ref().map(|expires| due.plus(expires.span()));
+    if expires_at.is_some_and(|at| at <= state.now) {
+        return TickOutcome::skip(SkipReason::Expired);
+    }
     let after = match apply_overlap_policy(state, events, cron, worker) {
         Ok(after) => after,
         Err(job) => {
@@ -213,11 +247,11 @@ fn start(
     let id = new_job::free_id(state, base, tick.at, format!("tick of {}{on}", cron.generation));
     let link = CronLink { id: cron.id, tick: Some(tick.at) };
     let new = NewJob {
-        scheduled_at: Some(cron.with_jitter(tick.at)),
+        scheduled_at: Some(due),
         origin: Some(Box::new(Origin { cron: Some(link), time: tick.time })),
         retries: cron.retries,
         start: after.map(|after| Box::new(Start::After(after))),
-        policy: everywhere::policy(worker),
+        policy: Policy { expires_at, ..everywhere::policy(worker) },
         ..NewJob::new(id, state.sequence, cron.spec.clone())
     };
     match submit::admit(state, events, new) {
@@ -226,7 +260,7 @@ fn start(
     }
 }
 
-/// Applies the overlap policy to the cron's unfinished jobs, except those of a backfill. Returns the jobs that the
+/// Applies the overlap policy to the cron's unfinished jobs, except backfills and trials. Returns the jobs that the
 /// tick waits for, or fails with a job that it is skipped for.
 fn apply_overlap_policy(
     state: &mut State,
@@ -241,7 +275,8 @@ fn apply_overlap_policy(
     let pinned =
         worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
     let previous = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
-    let overlaps = |id: &&JobId| state.jobs.get(id).is_some_and(|job| !job.is_backfill());
+    let overlaps =
+        |id: &&JobId| state.jobs.get(id).is_some_and(|job| !job.is_backfill() && !job.is_trial());
     let first = previous.iter().filter_map(|jobs| jobs.iter().find(overlaps)).min();
     let Some(first) = first.copied() else { return Ok(None) };
     if cron.policy.overlap == Overlap::Skip {

@@ -10,7 +10,7 @@ use crate::change::{new_job, offer};
 use crate::record::{
     Adopted, Approval, AwaitedDay, Day, DayWait, Events, FanOut, Feature, Flow, Item, Job, JobId,
     JobRole, JobSpec, Policy, Refusal, Step, StepContext, StepKind, StepLink, StepRecord,
-    Timestamp, Workflow, WorkflowRun, Workspace, limits,
+    TimeRange, Timestamp, WaitBy, Workflow, WorkflowRun, Workspace, limits,
 };
 use crate::state::State;
 
@@ -206,11 +206,14 @@ fn add_context(state: &State, parent: &Job, inherited: u64, step: &mut Flow) {
 fn role_of(state: &State, run: &Job, step: &Step, part: Option<&Adopted>) -> JobRole {
     if let StepKind::Approval { message, .. } = &step.kind {
         JobRole::Approval(Box::new(Approval { message: message.clone(), ..Approval::default() }))
-    } else if let StepKind::Wait { action, days_before, .. } = &step.kind {
+    } else if let StepKind::Wait { action, days_before, by, .. } = &step.kind {
         let day = Day(run.scheduled_time().day.0.saturating_sub_unsigned(*days_before).max(0));
         let is_own = *action == run.spec.action
             || state.ancestors(run.id).any(|it| it.spec.action == *action);
-        let awaited = AwaitedDay { action: action.clone(), day, is_own };
+        let time = run.scheduled_time();
+        let period = TimeRange { after: time.previous.unwrap_or(time.at), until: time.at };
+        let period = (*by == WaitBy::Period).then_some(period);
+        let awaited = AwaitedDay { action: action.clone(), day, is_own, period };
         JobRole::Wait(Box::new(DayWait { awaited, times_out_at: None }))
     } else if step.for_each.is_some() {
         let items = part.into_iter().flat_map(|part| &part.items).take(limits::ITEMS_MAX);

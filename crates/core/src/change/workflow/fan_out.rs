@@ -8,8 +8,8 @@ use crate::change::{ending, new_job, offer};
 use crate::record::bounds::count;
 use crate::record::{
     ConsequenceKind, EndKind, Event, Events, FanOut, Feature, Flow, ForEach, Item, ItemCounts,
-    Items, Job, JobId, JsonReader, Parameters, Phrase, Quota, Scope, Status, Step, StepLink,
-    digest, items_of, limits,
+    Items, Job, JobId, JsonReader, Parameters, PendingItems, Phrase, Quota, Scope, Status, Step,
+    StepLink, digest, items_of, limits,
 };
 use crate::state::State;
 
@@ -63,6 +63,9 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
         state.meter.charge(0, source.bind_bytes);
         create_items(state, events, id, &source);
     }
+    if let Some(most) = exceeded_failures(state, id) {
+        drop_unstarted_items(state, events, id, most);
+    }
     let idle = state.jobs.get(&id).filter(|job| job.extra().children.left == 0);
     let Some(own) = idle.and_then(|job| job.fan_out()) else { return };
     if is_canceled {
@@ -75,6 +78,32 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
             )
         });
         ending::without_process(state, events, id, failure);
+    }
+}
+
+/// Returns the `max_failures` of a fan-out, if more items than that have failed.
+fn exceeded_failures(state: &State, id: JobId) -> Option<u32> {
+    let job = state.jobs.get(&id)?;
+    let link = job.step()?;
+    let step = state.workflow_run(link.run)?.workflow.steps().get(link.index)?;
+    let most = step.for_each.as_ref()?.max_failures?;
+    (job.fan_out()?.counts.failed > most).then_some(most)
+}
+
+/// Forgets the items that have no job, and skips those that wait for their first start. A resume runs both kinds.
+fn drop_unstarted_items(state: &mut State, events: &mut Events, id: JobId, most: u32) {
+    state.change(id, |job| job.fan_out_mut().pending = PendingItems::default());
+    let items = state.children(id).filter_map(|item| state.jobs.get(&item));
+    let unstarted =
+        items.filter(|it| it.is_claimable() && it.started_at().is_none() && it.retry_from == it.id);
+    for item in unstarted.map(|item| item.id).collect::<Vec<_>>() {
+        state.meter.charge(1, 0);
+        let reason = ending::reason(EndKind::UpstreamFailed, Phrase::too_many_failures(most));
+        // The end of an item queues the next review.
+        ending::skip(state, events, item, reason);
+        if state.meter.is_used_up() {
+            return;
+        }
     }
 }
 
@@ -114,6 +143,7 @@ impl ItemSource {
 
 fn create_items(state: &mut State, events: &mut Events, id: JobId, source: &ItemSource) {
     while let Some(parent) = state.jobs.get(&id)
+        && exceeded_failures(state, id).is_none()
         && let Some((index, value)) = parent.fan_out().and_then(|own| own.pending.iter().next())
     {
         // A fan-out with an unfinished item needs no other reason to be reviewed again. One without gets an item even

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{ending, new_job};
+use crate::change::{ending, new_job, tick_expiry};
 use crate::record::{Alarm, EndKind, Event, Events, JobId, Phrase};
 use crate::state::{ListKey, State};
 
@@ -15,6 +15,9 @@ pub(super) fn release(state: &mut State, events: &mut Events, id: JobId) {
         (flow.is_blocked, flow.released_at) = (false, Some(now));
     });
     let Some(job) = job else { return };
+    if job.approval().is_some() || job.day_wait().is_some() {
+        return events.extend(tick_expiry::work_started(state, job).map(Event::Released));
+    }
     if !job.is_claimable() {
         return events.push(Event::Released(job));
     }

@@ -41,16 +41,18 @@ impl State {
             jobs,
             graph_of: &|action| self.workflow(action).cloned(),
             from: repairs.from,
+            checks_files: repairs.from.is_none() && self.level.supports(Feature::FailureReports),
             done: repairs.done.clone(),
             changed: new
                 .filter(|(name, value)| old.get(name) != Some(*value))
                 .map(|(name, _)| name)
                 .collect(),
         };
+        let workspace = selection.workspace_of(earlier);
         let steps = workflow.adopt(earlier, &selection)?;
         let first = (self.level.supports(Feature::Repairs)).then(|| run.first_run());
         let is_exclusive = first.is_some() && repairs.from.is_none();
-        Ok((spec, Resume { steps, first, is_exclusive, workspace: earlier.workspace }))
+        Ok((spec, Resume { steps, first, is_exclusive, workspace }))
     }
 
     /// Returns the spec for a manual retry. A run also gets the parameters that were declared since, because its steps

@@ -8,8 +8,8 @@ use crate::change::workflow::{approval, fan_out, version, wait};
 use crate::change::{cancellation, ending};
 use crate::record::bounds::count;
 use crate::record::{
-    Alarm, Conclusion, ConsequenceKind, EndKind, Event, Events, FanOut, Job, JobId, Phrase, Span,
-    Status, Step, StepFailure, StepKind, StepRecord, StepState, When, WorkflowRun,
+    Alarm, Conclusion, ConsequenceKind, EndKind, Event, Events, FanOut, Job, JobId, Level, Phrase,
+    Span, Status, Step, StepFailure, StepKind, StepRecord, StepState, When, WorkflowRun,
 };
 use crate::state::State;
 
@@ -100,9 +100,10 @@ fn judge(
     index: usize,
     step: &Step,
 ) -> bool {
+    state.unpin_failure_step(events, id);
     let Some((parent, job)) = state.jobs.get(&run).zip(state.jobs.get(&id)) else { return true };
     let now = state.now;
-    if let Some(reason) = obstacle(parent, index, step) {
+    if let Some(reason) = obstacle(state.level, parent, index, step) {
         state.meter.charge(1, 0);
         ending::skip(state, events, id, reason);
         return true;
@@ -205,9 +206,10 @@ fn is_stopping(run: &Job) -> bool {
 }
 
 /// Returns the reason for not running a step whose predecessors have finished.
-fn obstacle(job: &Job, index: usize, step: &Step) -> Option<ending::Reason> {
+fn obstacle(level: Level, job: &Job, index: usize, step: &Step) -> Option<ending::Reason> {
     let run = job.workflow_run()?;
-    if step.when != When::Always && is_stopping(job) {
+    let reports = step.reports_failure(level) && !job.extra().cancel_requested;
+    if step.when != When::Always && !reports && is_stopping(job) {
         return Some(cancellation::canceled_with(job));
     }
     let predecessors = run.workflow.predecessors(index).iter();

@@ -3,9 +3,7 @@
 use crate::change::ending;
 use crate::change::workflow::release;
 use crate::record::bounds::at_most;
-use crate::record::{
-    Answer, AwaitedDay, EndKind, Events, JobId, JobRole, Phrase, Reply, Span, limits,
-};
+use crate::record::{Answer, EndKind, Events, JobId, JobRole, Phrase, Reply, Span, limits};
 use crate::state::State;
 
 pub(super) fn release(state: &mut State, events: &mut Events, id: JobId, timeout: Option<Span>) {
@@ -31,7 +29,7 @@ pub(crate) fn end(state: &mut State, events: &mut Events, jobs: &[JobId]) -> Ans
 
 pub(super) fn time_out(state: &mut State, events: &mut Events, id: JobId) {
     let Some(wait) = state.jobs.get(&id).and_then(|job| job.day_wait()) else { return };
-    let AwaitedDay { action, day, .. } = &wait.awaited;
-    let reason = ending::reason(EndKind::WaitTimeout, Phrase::wait_timeout(action, *day));
+    let phrase = Phrase::wait_timeout(&wait.awaited.action, &wait.awaited.moment());
+    let reason = ending::reason(EndKind::WaitTimeout, phrase);
     ending::without_process(state, events, id, Some(reason));
 }

@@ -10,10 +10,18 @@ use crate::state::State;
 /// Gives a new step the workspace of its run `parent`, if that has one and the step can use it.
 pub(super) fn link(state: &State, parent: &Job, step: &mut Job) {
     let own = || {
-        parent.workflow_run()?.workspace?;
-        Some(WorkspaceLink { owner: parent.id, id: parent.first_run(), is_used: false })
+        let checks_files = parent.workflow_run()?.workspace?.checks_files;
+        Some(WorkspaceLink {
+            owner: parent.id,
+            id: parent.first_run(),
+            is_used: false,
+            checks_files,
+            is_optional: false,
+        })
     };
-    let Some(link) = parent.workspace().or_else(own) else { return };
+    let Some(mut link) = parent.workspace().or_else(own) else { return };
+    let declared = step.step().and_then(|it| parent.workflow_run()?.workflow.steps().get(it.index));
+    link.is_optional |= declared.is_some_and(|it| it.reports_failure(state.level));
     let is_built_in = BUILT_IN_ACTIONS.contains(&step.spec.action.as_str());
     match &mut step.flow_mut().role {
         JobRole::WorkflowRun(nested) => nested.workspace = None,
@@ -40,7 +48,11 @@ pub(super) fn take_over(
                 .worker(*id)
                 .is_some_and(|it| it.is_ready() && !(avoids_drains && it.draining.is_some()))
         };
-        *own = Workspace { worker: earlier.worker.filter(|id| is_used || is_ready(id)), is_used };
+        *own = Workspace {
+            worker: earlier.worker.filter(|id| is_used || is_ready(id)),
+            is_used,
+            checks_files: is_used && earlier.checks_files,
+        };
     }
 }
 

@@ -21,6 +21,12 @@ impl Command {
             Self::RunCron { options: Some(options), .. } if options.submitter.is_some() => {
                 Feature::Submitters.level()
             }
+            Self::RunCron { options: Some(options), .. } if options.time.is_trial => {
+                Feature::Holes.level()
+            }
+            Self::Backfill(change) if matches!(**change, BackfillChange::Dismiss { .. }) => {
+                Feature::Holes.level()
+            }
             Self::RunCron { options: Some(options), .. } if options.time.is_period => {
                 Feature::Periods.level()
             }
@@ -188,6 +194,7 @@ impl NewJob {
             (Feature::SubmitOptions, self.extra.is_some()),
             (Feature::Submitters, self.extra.as_ref().is_some_and(|it| it.submitter.is_some())),
             (Feature::SubmitOptions, self.policy.unique_until == UniqueUntil::Started),
+            (Feature::Holes, time.is_some_and(|time| time.is_trial)),
             (Feature::Periods, time.is_some_and(|time| time.is_period)),
             (Feature::ScheduledTimes, self.origin.is_some()),
             (Feature::Placement, self.policy.placement.is_some()),

@@ -6,7 +6,7 @@ use crate::record::{Cron, CronKey, Day, Feature, Generation, Level, ScheduledTim
 /// The due ticks of one cron, as computed by the leader.
 ///
 /// A firing is valid only if it starts at the cron's next tick. So a duplicate is ignored, as is a firing for
-/// a cron that has since been replaced or paused.
+/// a cron that has since been replaced or paused. A firing without ticks moves the next tick of a cron with `shift`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Firing {
     pub cron: CronKey,
@@ -79,6 +79,14 @@ impl Firing {
             && (self.passed.is_none() || self.ticks.first().is_none_or(|tick| *tick > after))
             && self.ticks.is_sorted_by(|previous, latter| previous < latter)
             && self.last().is_some_and(|last| self.next_run.is_none_or(|next| next > last))
+    }
+
+    /// Checks whether the firing validly moves the next tick of `cron`, as after a change of its calendars.
+    pub(crate) fn moves(&self, cron: &Cron) -> bool {
+        cron.policy.shift.is_some()
+            && self.last().is_none()
+            && (cron.generation, cron.next_run) == (self.generation, Some(self.cursor))
+            && self.next_run > cron.last_tick.max(Some(cron.anchor))
     }
 
     /// Checks that the firing is still valid for `cron`, and that all its ticks are due.

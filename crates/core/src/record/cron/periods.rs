@@ -5,7 +5,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::record::{Day, Job, Rerun, ScheduledTime, Status, Timestamp, limits};
+use crate::record::{Day, Holes, Job, Rerun, ScheduledTime, Status, TimeRange, Timestamp, limits};
 
 /// The periods of one cron. Empty below feature level 7.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -14,6 +14,7 @@ pub struct Periods {
     pub all: Vec<TickPeriod>,
     /// The last tick on a day that the calendars allowed, whether or not it ran. The next period starts here.
     pub end: Option<Timestamp>,
+    pub holes: Holes,
 }
 
 /// The time that one job covered, or several consecutive ones that succeeded or are unfinished.
@@ -28,6 +29,8 @@ pub struct TickPeriod {
     pub outcome: PeriodOutcome,
     /// Whether a job has failed for it and none has succeeded since. An unfinished or canceled repair does not clear it.
     pub has_failed: bool,
+    /// Whether its unfinished job repeats a success, which stands if that job never starts. From feature level 8.
+    pub repeats_success: bool,
 }
 
 /// The outcome of the latest job for a period. A full record drops the earlier variants first, because repeating such a
@@ -106,6 +109,54 @@ impl Periods {
         self.keep(all, needed);
     }
 
+    /// Like [`Self::put`], and also updates the holes. `has_started` is whether the period's job has done any work.
+    pub(crate) fn put_with_holes(
+        &mut self,
+        mut new: TickPeriod,
+        has_started: bool,
+        needed: Option<&RangeInclusive<Timestamp>>,
+    ) {
+        let is_done = self.all.iter().any(|it| {
+            (it.outcome == PeriodOutcome::Succeeded || it.repeats_success)
+                && it.after <= new.after
+                && new.until <= it.until
+        });
+        new.repeats_success = is_done && new.outcome == PeriodOutcome::Unfinished;
+        if is_done && !has_started && new.outcome == PeriodOutcome::Canceled {
+            (new.outcome, new.has_failed) = (PeriodOutcome::Succeeded, false);
+        }
+        if new.outcome == PeriodOutcome::Canceled {
+            self.holes.add(new.range());
+        } else {
+            self.holes.remove(new.range());
+        }
+        self.put(new, needed);
+    }
+
+    /// Records the time of skipped ticks as a hole, except where a job has covered it.
+    pub(crate) fn skip(&mut self, range: TimeRange) {
+        let mut after = range.after;
+        for period in self.all.iter().filter(|it| it.outcome != PeriodOutcome::Canceled) {
+            if after < period.until && period.after < range.until {
+                self.holes.add(TimeRange { after, until: period.after });
+                after = period.until;
+            }
+        }
+        self.holes.add(TimeRange { after, ..range });
+    }
+
+    /// Removes the holes in which a complete backfill has found nothing more to run, such as joined ones.
+    pub(crate) fn close_holes(&mut self, range: TimeRange) {
+        let is_open = |it: &TickPeriod| {
+            it.outcome == PeriodOutcome::Canceled
+                && it.after < range.until
+                && range.after < it.until
+        };
+        if !self.all.iter().any(is_open) {
+            self.holes.remove(range);
+        }
+    }
+
     /// Removes a period, unless a later job has given it another outcome.
     pub(crate) fn forget(&mut self, old: TickPeriod) {
         let has_it = |it: &TickPeriod| {
@@ -137,11 +188,16 @@ impl Periods {
     /// Checks that the periods are in order and within their limit.
     pub(crate) fn is_valid(&self) -> bool {
         self.all.len() <= limits::PERIODS_MAX
+            && self.holes.is_valid()
             && self.all.is_sorted_by(|previous, next| previous.until <= next.after)
     }
 }
 
 impl TickPeriod {
+    const fn range(&self) -> TimeRange {
+        TimeRange { after: self.after, until: self.until }
+    }
+
     fn is_decided(&self) -> bool {
         self.has_failed || self.outcome == PeriodOutcome::Succeeded
     }
@@ -150,6 +206,7 @@ impl TickPeriod {
     fn absorb(&mut self, next: &Self) -> bool {
         let fits = self.until == next.after
             && (self.outcome, self.has_failed) == (next.outcome, next.has_failed)
+            && self.repeats_success == next.repeats_success
             && !Rerun::Failed.repeats(self.outcome);
         if fits {
             (self.until, self.day) = (next.until, next.day);
@@ -197,6 +254,7 @@ mod tests {
             day: Day(0),
             outcome,
             has_failed: outcome == PeriodOutcome::Failed,
+            repeats_success: false,
         }
     }
 

@@ -35,6 +35,15 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// The direction in which a tick moves if the calendars exclude its day.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum Shift {
+        Next = "next",
+        Previous = "previous",
+    }
+}
+
 /// The options of a cron, other than its job and schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CronPolicy {
@@ -48,6 +57,10 @@ pub struct CronPolicy {
     pub except: BTreeSet<String>,
     /// If not empty, only ticks on days in these calendars fire.
     pub only: BTreeSet<String>,
+    /// `None` skips the ticks of excluded days. The leader computes the moved ticks.
+    pub shift: Option<Shift>,
+    /// The time within which the job of a due tick has to start for the first time.
+    pub expires: Option<Timeout>,
     /// Whether each tick creates one job per eligible worker. `overlap` then applies to each worker
     /// separately.
     pub everywhere: bool,

@@ -42,7 +42,7 @@ impl TickOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Skip {
     pub reason: SkipReason,
-    /// The unfinished job that blocked the tick, if any.
+    /// The unfinished job that blocked the tick, or the tick's own job that has expired.
     pub job: Option<JobId>,
 }
 
@@ -84,6 +84,8 @@ named_enum! {
         NoWorker = "no_worker",
         /// The tick has already fired while log time was ahead of the clocks.
         FiredEarly = "fired_early",
+        /// The tick's job did not start within `expires`.
+        Expired = "expired",
     }
 }
 
@@ -140,6 +142,7 @@ impl fmt::Display for Skip {
             (SkipReason::WorkerGone, _) => f.write_str("the worker was dead or stopped"),
             (SkipReason::WorkerDraining, _) => f.write_str("the worker was draining"),
             (SkipReason::FiredEarly, _) => f.write_str("it had fired before log time was reset"),
+            (SkipReason::Expired, _) => f.write_str("it did not start before it expired"),
             (SkipReason::NoWorker, _) => {
                 f.write_str("no worker offered the action and matched its `where`")
             }
@@ -200,6 +203,18 @@ impl TickHistory {
         while self.records.len() > self.records_max() {
             self.records.pop_front();
         }
+    }
+
+    /// Turns the tick of an expired job into a skipped one.
+    pub(crate) fn expire(&mut self, job: JobId) {
+        let reason = SkipReason::Expired;
+        if let Some(record) = self.records.iter_mut().find(|it| it.fate == TickOutcome::Fired(job))
+        {
+            record.fate = TickOutcome::Skipped(Skip { reason, job: Some(job) });
+        }
+        self.counts.fired = self.counts.fired.saturating_sub(1);
+        let count = self.counts.skipped.entry(reason).or_default();
+        *count = count.saturating_add(1);
     }
 
     /// Returns the number of records to keep, which is higher while they all belong to one `everywhere` tick.

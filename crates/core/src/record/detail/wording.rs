@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::Phrase;
-use crate::record::{Day, JobId, Span, WorkerId};
+use crate::record::{JobId, Span, WorkerId};
 
 /// Defines a constructor for each phrase, and the function that words them.
 macro_rules! phrases {
@@ -114,12 +114,13 @@ phrases! {
     73 result_dropped(bytes: u64, run: usize, all: u64)
         "has {bytes} bytes, too many to pass on: a whole run can keep {run}, and all unfinished jobs \
          can hold {all} of parameters and results"
-    74 wait_timeout(action: &str, day: Day) "\"{action}\" did not succeed for {day} in time"
+    74 wait_timeout(action: &str, day: &str) "\"{action}\" did not succeed for {day} in time"
     75 workspace_lost(worker: WorkerId)
         "its workspace was on worker {worker}, which was removed; retry the whole run"
     76 step_changed()
         "its command and its parameters were both changed during the run; resume the run to use the \
          new ones"
+    110 too_many_failures(most: u32) "more than {most} items had failed"
     77 expired_snoozing(attempt: u32) "the job expired after it snoozed in attempt {attempt}"
     78 expired_after_loss() "the job lost its worker, and expired before it started again"
     79 late_snoozing(after: Span) "snoozed, and still waiting {after} after it was due"
@@ -143,4 +144,4 @@ macro_rules! notations {
     )*};
 }
 
-notations!(Day, JobId, Span, WorkerId);
+notations!(JobId, Span, WorkerId);

@@ -1,6 +1,6 @@
 //! A `wait_for` step, which waits until another action has succeeded for a date.
 
-use crate::record::{ActionName, Day, Job, JobRole, Status, Timestamp};
+use crate::record::{ActionName, Day, Job, JobRole, ScheduledTime, Status, TimeRange, Timestamp};
 
 /// The state of a `wait_for` step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +18,15 @@ pub struct AwaitedDay {
     pub day: Day,
     /// Whether the action is the step's own workflow, whose first run has nothing to wait for.
     pub is_own: bool,
+    /// The period of the step's run, if the step waits by period. It is empty if the run has no previous tick.
+    pub period: Option<TimeRange>,
+}
+
+impl AwaitedDay {
+    /// Returns the date, or the end of the period.
+    pub(crate) fn moment(&self) -> String {
+        self.period.map_or_else(|| self.day.to_string(), |it| ScheduledTime::utc(it.until).time())
+    }
 }
 
 impl Job {

@@ -9,6 +9,8 @@ pub struct Workspace {
     pub worker: Option<WorkerId>,
     /// Whether a step has succeeded in it, so that later steps depend on its files.
     pub is_used: bool,
+    /// Whether the steps of a resumed run fail if a step that ran after the failure has removed files.
+    pub checks_files: bool,
 }
 
 /// The reference from a step to its workspace.
@@ -20,6 +22,10 @@ pub struct WorkspaceLink {
     pub id: JobId,
     /// [`Workspace::is_used`] at the step's claim. If it is set, a missing directory means lost work.
     pub is_used: bool,
+    /// A copy of [`Workspace::checks_files`].
+    pub checks_files: bool,
+    /// Whether the step reports a failure, and therefore gets an empty directory if the workspace is lost.
+    pub is_optional: bool,
 }
 
 impl Job {

@@ -22,3 +22,9 @@ pub const EARLY_RANGES_MAX: usize = 8;
 
 /// The longest time from a client's "now" to the creation of its job.
 pub const SUBMIT_DELAY_MAX: Span = Span::from_ms(60_000);
+
+/// The longest `expires` of a schedule.
+pub const EXPIRES_MAX: Span = Span::from_ms(365 * 24 * 60 * 60 * 1_000);
+
+/// The most separate holes that a cron remembers. Beyond that, the oldest are joined.
+pub const HOLES_MAX: usize = 64;

@@ -61,11 +61,15 @@ pub(crate) struct Selection<'a> {
     pub(crate) done: BTreeSet<&'a str>,
     /// The parameters of the run that have another value now.
     pub(crate) changed: BTreeSet<&'a str>,
+    /// The value for [`Workspace::checks_files`].
+    pub(crate) checks_files: bool,
 }
 
 impl Resume {
     pub(crate) fn needs_level(&self) -> Level {
-        if self.first.is_some() || self.is_exclusive {
+        if checks_files(self.workspace, &self.steps) {
+            Feature::FailureReports.level()
+        } else if self.first.is_some() || self.is_exclusive {
             Feature::Repairs.level()
         } else {
             Feature::Workflows.level()
@@ -74,6 +78,10 @@ impl Resume {
 }
 
 impl Selection<'_> {
+    pub(crate) fn workspace_of(&self, earlier: &WorkflowRun) -> Option<Workspace> {
+        Some(Workspace { checks_files: self.checks_files, ..earlier.workspace? })
+    }
+
     /// Checks whether a template has the same value as its earlier form, if the results that it reads are the same.
     fn is_unchanged(&self, old: Option<&Template>, new: Option<&Template>) -> bool {
         old == new && !new.is_some_and(|it| it.parameters().any(|name| self.changed.contains(name)))
@@ -87,6 +95,7 @@ impl Selection<'_> {
             |name: &&str| !self.is_unchanged(old.parameters.get(*name), step.parameters.get(*name));
         Selection {
             jobs: self.jobs,
+            checks_files: self.checks_files,
             graph_of: self.graph_of,
             from: self.from.and_then(inner),
             done: self.done.iter().copied().filter_map(inner).collect(),
@@ -175,7 +184,7 @@ impl Workflow {
                 return Ok(None);
             };
             adopted.steps = graph.adopt(nested, &below)?;
-            adopted.workspace = nested.workspace;
+            adopted.workspace = with.workspace_of(nested);
         } else if names_inner {
             return Err(step.error("steps", "it is not a nested workflow, so it has no steps"));
         } else if let Some(fan_out) = job.fan_out() {
@@ -193,6 +202,11 @@ impl Workflow {
             template.can_read(&source.name, record.result.as_deref(), key == "for_each")
         })
     }
+}
+
+fn checks_files(workspace: Option<Workspace>, steps: &[Adopted]) -> bool {
+    workspace.is_some_and(|it| it.checks_files)
+        || steps.iter().any(|step| checks_files(step.workspace, &step.steps))
 }
 
 fn first_name(path: &str) -> &str {

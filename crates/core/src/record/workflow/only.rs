@@ -34,7 +34,9 @@ impl Workflow {
                 )
             })?;
         }
-        Ok(Self::new(vec![step])?.with_workspace(self.has_workspace))
+        Ok(Self::new(vec![step])?
+            .with_workspace(self.has_workspace)
+            .freeing_workspace(self.frees_workspace))
     }
 
     pub(super) fn no_such_step(&self, name: &str) -> StepError {

@@ -8,7 +8,7 @@ use crate::record::{Feature, Level, Parameters, Phrase, ScheduledTime, WorkflowR
 
 /// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
 /// `{scheduled:time}`, and `{NAME}` for a parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so
-/// JSON needs no escaping.
+/// JSON needs no escaping. A result may end with `|default=TEXT`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Template {
     text: String,
@@ -26,6 +26,8 @@ enum Part {
     Result {
         step: String,
         path: Vec<String>,
+        /// The value if the step has no result.
+        default: Option<String>,
     },
     Item {
         path: Vec<String>,
@@ -52,6 +54,15 @@ enum BoundPart {
 impl Template {
     /// Parses a template. The error describes the first unknown placeholder.
     pub fn parse(text: &str) -> Result<Self, String> {
+        Self::read(text, true)
+    }
+
+    /// Parses a template from below feature level 8, in which a result with a default is text.
+    pub fn parse_without_defaults(text: &str) -> Result<Self, String> {
+        Self::read(text, false)
+    }
+
+    fn read(text: &str, has_defaults: bool) -> Result<Self, String> {
         let (mut parts, mut literal, mut rest) = (Vec::new(), String::new(), text);
         while let Some((before, after)) = rest.split_once('{') {
             literal.push_str(before);
@@ -59,7 +70,7 @@ impl Template {
             if let Some((name, after)) = escaped {
                 literal.extend(["{", name, "}"]);
                 rest = after;
-            } else if let Some((part, after)) = Part::read(after)? {
+            } else if let Some((part, after)) = Part::read(after, has_defaults)? {
                 parts.extend(
                     (!literal.is_empty()).then(|| Part::Text(std::mem::take(&mut literal))),
                 );
@@ -94,9 +105,26 @@ impl Template {
         })
     }
 
+    /// Returns the steps whose results it reads without a default.
+    pub fn required_results(&self) -> impl Iterator<Item = &str> {
+        self.parts.iter().filter_map(|part| {
+            if let Part::Result { step, default: None, .. } = part {
+                Some(step.as_str())
+            } else {
+                None
+            }
+        })
+    }
+
+    pub(super) fn has_default(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::Result { default: Some(_), .. }))
+    }
+
     /// Returns the step if the template is exactly `{result:STEP}`.
     pub(super) fn whole_result(&self) -> Option<&str> {
-        let [Part::Result { step, path }] = self.parts.as_slice() else { return None };
+        let [Part::Result { step, path, default: None }] = self.parts.as_slice() else {
+            return None;
+        };
         path.is_empty().then_some(step)
     }
 
@@ -106,10 +134,12 @@ impl Template {
         let needs_array = is_list && self.parts.len() == 1;
         let mut reader = JsonReader::default();
         self.parts.iter().all(|part| {
-            let Part::Result { step: source, path } = part else { return true };
+            let Part::Result { step: source, path, default } = part else { return true };
             let is_valid = |value: String| !needs_array || json::items_of(&value).is_ok();
             source != step
-                || result.is_some_and(|text| read(&mut reader, text, path).is_ok_and(is_valid))
+                || result.map_or(default.is_some(), |text| {
+                    read(&mut reader, text, path).is_ok_and(is_valid)
+                })
         })
     }
 
@@ -161,7 +191,9 @@ impl Template {
                 Part::ScheduledDate => scope.time.date(),
                 Part::ScheduledTime => scope.time.time(),
                 Part::Formatted(text) => scope.time.expand_at(scope.level, text).into_owned(),
-                Part::Result { step, path } => scope.result(reader, step, path)?,
+                Part::Result { step, path, default } => {
+                    scope.result(reader, step, path, default.as_deref())?
+                }
                 Part::Item { path } => {
                     parts.push(BoundPart::Item { path: path.clone() });
                     continue;
@@ -190,12 +222,27 @@ fn check_length(bytes: usize) -> Result<(), Phrase> {
 
 impl Part {
     /// Reads a placeholder from the text after an opening brace, and returns it with the text after it.
-    fn read(text: &str) -> Result<Option<(Self, &str)>, String> {
+    fn read(text: &str, has_defaults: bool) -> Result<Option<(Self, &str)>, String> {
+        if has_defaults && let Some(found) = Self::read_with_default(text) {
+            return Ok(Some(found));
+        }
         if let Some((_, rest)) = ScheduledTime::EXAMPLE.read_format(text) {
             let (written, _) = text.split_at(text.len() - rest.len());
             return Ok(Some((Self::Formatted(format!("{{{written}")), rest)));
         }
         name_before(text, "}").map(|(name, rest)| Ok((Self::named(name)?, rest))).transpose()
+    }
+
+    /// Reads `result:STEP|default=TEXT}`. The only default with braces is the empty JSON object.
+    fn read_with_default(text: &str) -> Option<(Self, &str)> {
+        let (name, rest) = name_before(text, "|default=")?;
+        let Self::Result { step, path, .. } = Self::named(name).ok()? else { return None };
+        let end = if rest.starts_with("{}") { "{}".len() } else { rest.find(['{', '}'])? };
+        let (default, rest) = rest.split_at(end);
+        Some((
+            Self::Result { step, path, default: Some(default.to_owned()) },
+            rest.strip_prefix('}')?,
+        ))
     }
 
     fn named(name: &str) -> Result<Self, String> {
@@ -204,7 +251,9 @@ impl Part {
         let path: Vec<_> = names.collect();
         let is_complete = !first.is_empty() && path.iter().all(|name| !name.is_empty());
         match name.split_once(':') {
-            Some(("result", _)) if is_complete => Ok(Self::Result { step: first, path }),
+            Some(("result", _)) if is_complete => {
+                Ok(Self::Result { step: first, path, default: None })
+            }
             Some(("scheduled", "date")) => Ok(Self::ScheduledDate),
             Some(("scheduled", "time")) => Ok(Self::ScheduledTime),
             None if first == "item" && is_complete => Ok(Self::Item { path }),
@@ -229,6 +278,7 @@ impl<'a> Scope<'a> {
         reader: &mut JsonReader<'a>,
         step: &str,
         path: &[String],
+        default: Option<&str>,
     ) -> Result<String, Phrase> {
         let index = self.run.workflow.position(step);
         let record = index.and_then(|index| self.run.steps.get(index));
@@ -238,7 +288,9 @@ impl<'a> Scope<'a> {
             if is_list { limits::ITEM_LIST_BYTES_MAX } else { limits::RESULT_BYTES_MAX };
         let value = match &record.result {
             Some(text) => read(reader, text, path),
-            None if record.result_bytes == 0 => Err(Phrase::no_result()),
+            None if record.result_bytes == 0 => {
+                default.map(str::to_owned).ok_or_else(Phrase::no_result)
+            }
             // From level 7, a result is also dropped if the cluster is full.
             None if self.level.supports(Feature::WorkflowBounds)
                 && record.result_bytes <= count(bytes_max) =>

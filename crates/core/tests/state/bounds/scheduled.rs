@@ -16,6 +16,7 @@ const TIME: ScheduledTime = ScheduledTime {
     previous: Some(Timestamp::from_ms(1)),
     is_backfill: false,
     is_period: false,
+    is_trial: false,
 };
 
 fn parameters(all: &[(&str, &str)]) -> Parameters {

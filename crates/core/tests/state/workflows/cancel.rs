@@ -110,6 +110,9 @@ fn a_deadline_fails_the_run_after_its_cleanup() {
     assert_eq!(cluster.step(run, "a").status, Status::Running);
     cluster.wait(1);
     cluster.stop(run, "a");
+    let failures = cluster.step(run, "alert").worded().step().unwrap().context.failed_steps.clone();
+    assert!(failures.unwrap().contains("its run reached its deadline"));
+    cluster.run(run, "alert", 0, "");
     cluster.run(run, "clean", 0, "");
     assert_eq!(cluster.job(run).status, Status::Error);
     assert_eq!(cluster.detail(run), "stopped at its deadline");

@@ -66,7 +66,11 @@ pub(crate) fn reading(name: &str, text: &str) -> Step {
 
 /// Returns a step that runs once for each item of `list`, which it gets as the parameter `x`.
 pub(crate) fn fan_out(name: &str, list: &str, max_running: u32) -> Step {
-    let for_each = ForEach { items: template(list), max_running: NonZeroU32::new(max_running) };
+    let for_each = ForEach {
+        items: template(list),
+        max_running: NonZeroU32::new(max_running),
+        max_failures: None,
+    };
     Step { for_each: Some(for_each), ..reading(name, "{item}") }
 }
 

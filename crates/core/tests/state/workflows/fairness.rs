@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 
 use stint_core::{
     ActionOffer, Command, Declare, DeclaredChange, Notifier, Parameters, Quota, Refusal, Rule,
-    Span, Step, StepKind, Team, limits,
+    Span, Step, StepKind, Team, WaitBy, limits,
 };
 
 use super::cluster::{Cluster, FLOW, WORK, put, put_workflow};
@@ -39,7 +39,7 @@ fn each_round_has_awaited_days_of_every_team() {
     let steps = [("busy", 0), ("busy", 1), ("busy", 2), (WORK, 3)].map(|(action, days_before)| {
         let (name, kind) = (
             format!("s{days_before}"),
-            StepKind::Wait { action: action.into(), days_before, timeout: None },
+            StepKind::Wait { action: action.into(), by: WaitBy::Date, days_before, timeout: None },
         );
         Step::new(&name, kind, &Step::own_action(FLOW, &name))
     });

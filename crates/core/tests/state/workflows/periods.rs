@@ -12,6 +12,8 @@ use stint_test_rng::Rng;
 
 use super::cluster::{Cluster, FLOW, WORK, parameter, put_script, put_workflow, step, template};
 
+mod holes;
+
 const INTERVAL_MS: u64 = 1_000;
 /// The start of the oldest backfill, a few ticks before the cron is created.
 const START_MS: u64 = 994_000;
@@ -40,6 +42,10 @@ impl Cluster {
     }
 
     fn move_schedule(&mut self, offset_ms: u64) {
+        self.put_schedule(offset_ms, CronPolicy::default());
+    }
+
+    fn put_schedule(&mut self, offset_ms: u64, policy: CronPolicy) {
         let next_run = (self.now_ms - offset_ms + 1).next_multiple_of(INTERVAL_MS) + offset_ms;
         self.ok(Command::PutCron(Box::new(NewCron {
             id: CronId::from_bytes([1; 16]),
@@ -50,7 +56,7 @@ impl Cluster {
             retries: None,
             schedule: offset_ms.to_string(),
             time_zone: None,
-            policy: CronPolicy::default(),
+            policy,
             anchor: at(self.now_ms),
             next_run: at(next_run),
             undecided: None,

@@ -1,12 +1,16 @@
 //! Tests `wait_for` steps.
 
-use stint_core::{Command, Span, Step, StepKind};
+use stint_core::{Command, Span, Step, StepKind, WaitBy};
 
 use super::cluster::{Cluster, FLOW, WORK, put_workflow, remove, step};
 
 fn wait(action: &str, after: &[&str]) -> Step {
-    let kind =
-        StepKind::Wait { action: action.into(), days_before: 0, timeout: Some(Span::from_ms(500)) };
+    let kind = StepKind::Wait {
+        action: action.into(),
+        by: WaitBy::Date,
+        days_before: 0,
+        timeout: Some(Span::from_ms(500)),
+    };
     Step { kind, action: "flow.wait".into(), ..step("wait", after) }
 }
 

@@ -7,7 +7,7 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::Action;
-use crate::action::{Defaults, Raw};
+use crate::action::{Defaults, Raw, WORKSPACE};
 use crate::error::KeyError;
 use crate::file::rules::ACTION_RULE_KEYS;
 use crate::file::tables::{Read, table};
@@ -33,8 +33,11 @@ pub(super) fn action(
     errors.iter_mut().skip(before).for_each(add_expected_rule_keys);
     let Read { mut value, is_partial } = read?;
     value.get_mut().inherit(defaults);
-    if let Some(dir) =
-        value.get_ref().working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute())
+    if let Some(dir) = value
+        .get_ref()
+        .working_dir
+        .as_ref()
+        .filter(|dir| !dir.get_ref().is_absolute() && !dir.get_ref().starts_with(WORKSPACE))
         && value.get_ref().container.is_none()
     {
         let what = format!(

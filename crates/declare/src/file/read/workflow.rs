@@ -49,15 +49,19 @@ impl Reader {
         let tables = keys.remove("steps")?;
         let defaults =
             keys.remove("defaults").and_then(|it| self.step_defaults(&path, it, &tables, errors));
-        let has_workspace = keys.remove("workspace").is_some_and(|it| {
-            it.get_ref().as_bool().unwrap_or_else(|| {
-                errors.push(KeyError::new(
-                    &it.span(),
-                    &format!("{path}.workspace: expected true or false"),
-                ));
-                false
-            })
-        });
+        let workspace = keys.remove("workspace");
+        let is_freed =
+            workspace.as_ref().is_some_and(|it| it.get_ref().as_str() == Some("until_success"));
+        let has_workspace = is_freed
+            || workspace.is_some_and(|it| {
+                it.get_ref().as_bool().unwrap_or_else(|| {
+                    errors.push(KeyError::new(
+                        &it.span(),
+                        &format!("{path}.workspace: expected true, false or \"until_success\""),
+                    ));
+                    false
+                })
+            });
         let action = run_keys(name, &path, value, errors);
         let (mut steps, mut places) = (Vec::new(), Places::new());
         for_each(tables, &format!("{path}.steps"), errors, |step, mut value, errors| {
@@ -89,7 +93,9 @@ impl Reader {
             errors.push(KeyError::new(place.unwrap_or(&name.span()), &what));
         }
         Some(Action {
-            workflow: Some(Arc::new(workflow.ok()?.with_workspace(has_workspace))),
+            workflow: Some(Arc::new(
+                workflow.ok()?.with_workspace(has_workspace).freeing_workspace(is_freed),
+            )),
             ..action
         })
     }
@@ -317,7 +323,7 @@ fn run_keys(
 fn result_in<'a>(text: &'a str, workflow: &Workflow) -> Option<&'a str> {
     text.match_indices("{result:").find_map(|(start, prefix)| {
         let (before, rest) = text.split_at(start);
-        let name = rest.strip_prefix(prefix)?.split(['.', '}']).next()?;
+        let name = rest.strip_prefix(prefix)?.split(['.', '|', '}']).next()?;
         (!before.ends_with('$') && workflow.position(name).is_some()).then_some(name)
     })
 }

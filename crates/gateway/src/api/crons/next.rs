@@ -34,13 +34,13 @@ impl Api {
 
 fn next_run(cron: &Cron, days: Option<&AllowedDays>) -> Option<Timestamp> {
     let due = cron.due()?;
-    let (Some(days), Some(tick)) = (days, cron.next_run) else { return Some(due) };
+    let Some(days) = days else { return Some(due) };
     // A schedule written by a newer version may not parse here.
-    let Ok(schedule) = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref()) else {
+    let Ok((schedule, Some(tick))) = Schedule::of_cron(cron, Some(days)) else {
         return Some(due);
     };
     if days.has(schedule.day(tick)) {
-        return Some(due);
+        return Some(cron.with_jitter(tick));
     }
     schedule.next_on(days, tick, cron.anchor).map(|tick| cron.with_jitter(tick))
 }

@@ -7,13 +7,13 @@ use stint_consensus::{Error, blocking};
 use stint_core::limits::{BACKFILL_RUNNING_MAX, BACKFILL_TICKS_MAX};
 use stint_core::{
     Backfill, BackfillChange, BackfillId, Command, Cron, CronKey, Day, Feature, JobId, JobSpec,
-    NewBackfill, Rerun, RunOptions, ScheduledTime, State, Timestamp,
+    NewBackfill, Rerun, RunOptions, ScheduledTime, State, TimeRange, Timestamp,
 };
 use stint_proto::v0;
 use stint_schedule::{Timeline, day_of};
 use uuid::Uuid;
 
-use super::{checked_key, truncated_key};
+use super::{checked_key, holes, truncated_key};
 use crate::api::jobs::check_spec_size;
 use crate::api::patterns::Patterns;
 use crate::api::{Api, ApiError, Caller, JobView};
@@ -42,7 +42,7 @@ impl Api {
         let key = checked_key(key)?;
         let at = RunAt::parse(&request.at)?;
         let parameters = parse::parameters(request.parameters).filter(|all| !all.is_empty());
-        let has_options = !request.at.is_empty() || parameters.is_some();
+        let has_options = !request.at.is_empty() || parameters.is_some() || request.trial;
         self.barrier().await?;
         let level = self.replica.with_state(State::level);
         let options = if has_options || level.supports(Feature::ScheduledTimes) {
@@ -50,7 +50,9 @@ impl Api {
             let ((cron, timeline), now) = (self.timeline(&key)?, self.replica.now());
             let time = blocking(move || at.resolve(&timeline, now)).await;
             let mut time = time.map_err(|_| Error::ShuttingDown)?;
-            time.is_period &= level.supports(Feature::Periods) && !cron.policy.everywhere;
+            time.is_period &=
+                level.supports(Feature::Periods) && !cron.policy.everywhere && !request.trial;
+            time.is_trial = request.trial;
             let parameters = spec.parameters.clone().unwrap_or_default();
             time.expand_parameters(level, &mut spec, |_| true);
             check_spec_size("request", &spec)?;
@@ -74,11 +76,7 @@ impl Api {
         let (from, to) = days(&request)?;
         let rerun =
             parse::one_of("rerun", Rerun::ALL.map(|one| (one.name(), one)), &request.rerun)?;
-        let max_running = request.max_running.unwrap_or(1);
-        if !(1..=BACKFILL_RUNNING_MAX).contains(&max_running) {
-            let expected = format!("an integer from 1 to {BACKFILL_RUNNING_MAX}");
-            return Err(ApiError::field("maxRunning", expected, max_running.to_string()));
-        }
+        let max_running = max_running(&request)?;
         self.barrier().await?;
         let (cron, timeline) = self.timeline(&key)?;
         if cron.policy.everywhere {
@@ -87,8 +85,24 @@ impl Api {
             return Err(ApiError::InvalidParameters(reason.to_owned()));
         }
         let slot = self.acquire_page_slot(caller).await?;
+        if request.dismiss {
+            let range = blocking(move || holes::range_of(&timeline, from, to)).await;
+            let change = BackfillChange::Dismiss {
+                cron: key,
+                range: range.map_err(|_| Error::ShuttingDown)?,
+            };
+            if !request.dry_run {
+                self.execute(caller, Command::Backfill(Box::new(change))).await?;
+            }
+            return Ok((v0::StartBackfillResponse::default(), None));
+        }
         let (next_run, now) = (cron.next_run, self.replica.now());
-        let range = blocking(move || Range::new(&timeline, from, to, next_run, now)).await;
+        let holes = request.holes.then(|| cron.history.periods.holes.clone());
+        let range = blocking(move || {
+            let within = holes.map(|it| holes::extent(&it, &timeline, from, to)).transpose()?;
+            Range::new(&timeline, from, to, within, next_run, now)
+        })
+        .await;
         let range = range.map_err(|_| Error::ShuttingDown)??;
         let warnings = self.backfill_warnings(&cron, &range, rerun).await?;
         let Range { after, until, total, first, .. } = range;
@@ -213,16 +227,19 @@ pub(crate) fn created_at(cron: &Cron) -> Timestamp {
 }
 
 impl Range {
-    /// Lists the ticks on the days from `from` to `to`, up to now and before the cron's next tick.
+    /// Lists the ticks on the days from `from` to `to`, or only those `within` a part of them, up to now and before
+    /// the cron's next tick.
     fn new(
         timeline: &Timeline,
         from: Day,
         to: Day,
+        within: Option<TimeRange>,
         next_run: Option<Timestamp>,
         now: Timestamp,
     ) -> Result<Self, ApiError> {
         let [after, end] =
             [from, Day(to.0 + 1)].map(|day| timeline.before(day).unwrap_or_default());
+        let (after, end) = within.map_or((after, end), |it| (it.after, it.until));
         let decided =
             next_run.map_or(now, |next| Timestamp::from_ms(next.as_ms().saturating_sub(1)));
         let until = end.min(now).min(decided);
@@ -243,8 +260,19 @@ impl Range {
         }
         let first = timeline.times(after, until).take(BACKFILL_CHECKED_MAX).collect();
         let undecided = timeline.ticks(until, end).next();
+        // The range is exactly the periods of its ticks, because a complete backfill closes the holes in it.
+        let [after, until] = [after, until].map(|at| timeline.latest(at).unwrap_or(at));
         Ok(Self { after, until, total, first, undecided })
     }
+}
+
+fn max_running(request: &v0::StartBackfillRequest) -> Result<u32, ApiError> {
+    let count = request.max_running.unwrap_or(1);
+    if !(1..=BACKFILL_RUNNING_MAX).contains(&count) {
+        let expected = format!("an integer from 1 to {BACKFILL_RUNNING_MAX}");
+        return Err(ApiError::field("maxRunning", expected, count.to_string()));
+    }
+    Ok(count)
 }
 
 /// Parses the first and last day of a backfill.

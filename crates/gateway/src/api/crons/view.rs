@@ -6,6 +6,7 @@ use stint_core::{
     Backfill, Cron, Generation, Health, JobId, Maintenance, NewCron, Pause, State, Status, Subject,
     TickOutcome, TickRecord, Timestamp,
 };
+use stint_proto::v0;
 
 use crate::api::{Api, ApiError, tags};
 
@@ -24,6 +25,8 @@ pub(crate) struct CronRuns {
     pub(crate) tags: Vec<String>,
     /// The job status for each tick in the history, newest first. Empty in lists.
     pub(crate) ticks: Vec<Option<Status>>,
+    /// Empty in lists.
+    pub(crate) holes: Vec<v0::Hole>,
 }
 
 impl CronRuns {
@@ -38,6 +41,7 @@ impl CronRuns {
             maintenance: None,
             tags: Vec::new(),
             ticks: Vec::new(),
+            holes: Vec::new(),
         }
     }
 
@@ -86,7 +90,17 @@ impl Api {
             let ticks = Vec::new();
             let tags = self.tags_of(&cron);
             let maintenance = self.maintenance_of(&cron);
-            CronRuns { cron, next_run, last, health, backfill, maintenance, tags, ticks }
+            CronRuns {
+                cron,
+                next_run,
+                last,
+                health,
+                backfill,
+                maintenance,
+                tags,
+                ticks,
+                holes: Vec::new(),
+            }
         });
         Ok(runs.collect())
     }
@@ -101,7 +115,8 @@ impl Api {
         let (health, backfill) = self.replica.with_state(|state| health_and_backfill(state, &cron));
         let tags = self.tags_of(&cron);
         let maintenance = self.maintenance_of(&cron);
-        Ok(CronRuns { cron, next_run, last, health, backfill, maintenance, tags, ticks })
+        let holes = self.holes_of(&cron).await?;
+        Ok(CronRuns { cron, next_run, last, health, backfill, maintenance, tags, ticks, holes })
     }
 
     fn maintenance_of(&self, cron: &Cron) -> Option<Arc<Maintenance>> {

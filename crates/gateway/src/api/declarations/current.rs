@@ -94,6 +94,16 @@ impl CurrentDeclarations {
         at.ok().and_then(|at| self.crons.get(at))
     }
 
+    /// Returns the warnings about the file's waits for schedules that it does not declare itself.
+    pub(super) fn wait_warnings(&self, file: &File) -> Vec<String> {
+        let awaited: BTreeSet<_> = file.awaited_actions().collect();
+        let others = self.crons.iter().filter(|cron| {
+            awaited.contains(cron.spec.action.as_str())
+                && file.schedule(&cron.spec.action, cron.name.as_deref()).is_none()
+        });
+        file.wait_warnings(&others.map(|cron| schedule(cron)).collect::<Vec<_>>())
+    }
+
     pub(super) fn calendar(&self, name: &str) -> Option<&Arc<Calendar>> {
         let at = self.calendars.binary_search_by(|calendar| calendar.name.as_str().cmp(name));
         at.ok().and_then(|at| self.calendars.get(at))

@@ -126,7 +126,7 @@ fn latest_periods(
 ) -> Vec<RunPeriod> {
     let continued: BTreeSet<_> =
         runs.iter().filter(|run| run.retry_from != run.id).map(|run| run.retry_from).collect();
-    runs.retain(|run| !continued.contains(&run.id));
+    runs.retain(|run| !continued.contains(&run.id) && !run.is_trial());
     runs.sort_by_key(|run| (!run.is_finished(), run.last_updated, run.sequence));
     let (mut by_cron, mut others) = (BTreeMap::<CronId, RunsByTime>::new(), Vec::new());
     for run in runs {

@@ -1,0 +1,129 @@
+//! Waits that follow the record of periods, holes, and ticks that expire or shift.
+
+use std::fs;
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use super::{DAILY, id_of, run_until, start, touch};
+use crate::support::{Cluster, Options, text, wait_for};
+
+fn stint(cluster: &Cluster, command: &str) -> String {
+    cluster.stint_ok(&command.split(' ').collect::<Vec<_>>()).out
+}
+
+#[test]
+fn only_the_job_of_a_tick_decides_a_wait() {
+    let cluster = start(Options::one_replica(), &DAILY.replace("TICKS", "0 1 * * *"));
+    touch(&cluster, "2020-01-02");
+    run_until(&cluster, "cron run orders --at 2020-01-02", "error");
+    run_until(&cluster, "cron run orders --at 2020-01-03", "done");
+    fs::remove_file(cluster.dir().join("2020-01-02")).unwrap();
+    run_until(&cluster, "cron run orders --at 2020-01-02 --trial", "done");
+    run_until(&cluster, "cron run orders --at 2020-01-02T09:00:00+13:00", "done");
+    stint(&cluster, "queue pause orders");
+    for at in ["2020-01-03", "2020-01-03T09:00:00+13:00"] {
+        let extra = id_of(&cluster, &format!("cron run orders --at {at}"));
+        stint(&cluster, &format!("job cancel {extra}"));
+    }
+
+    let failed_day = id_of(&cluster, "cron run load --at 2020-01-02");
+
+    // The leader checks the dates in order.
+    run_until(&cluster, "cron run load --at 2020-01-03", "done");
+    assert_eq!(cluster.job(0, &failed_day)["status"], "running");
+}
+
+#[test]
+fn a_wait_by_period_needs_only_the_same_hour() {
+    let file = "[actions.noop]\nschedules = [{ schedule = '0,30 * * * *', paused = true }]\n\
+        [actions.model]\nschedules = [{ schedule = '10 * * * *', paused = true }]\n\
+        steps.wait.wait_for = { action = 'noop', by = 'period' }";
+    let cluster = start(Options::one_replica(), file);
+    let run =
+        |action, time| id_of(&cluster, &format!("cron run {action} --at 2020-01-02T{time}:00Z"));
+    let [first, second] = ["09:10", "10:10"].map(|time| run("model", time));
+
+    for time in ["09:00", "09:30", "10:00"] {
+        run("noop", time);
+    }
+
+    cluster.wait_for_status(0, &second, "done");
+    assert!(stint(&cluster, &format!("job steps {first}")).contains("for 2020-01-02T09:10:00Z"));
+    run("noop", "08:30");
+    cluster.wait_for_status(0, &first, "done");
+}
+
+#[test]
+fn status_names_the_command_that_fills_expired_ticks() {
+    let action = "[actions.sync]\nshell = 'echo $STINT_SCHEDULED_AT >> DIR/runs'";
+    let cluster = start(Options::one_replica(), action);
+    stint(&cluster, "queue pause sync");
+    cluster.stint_ok(&[
+        "cron",
+        "set",
+        "sync",
+        "* * * * * *",
+        "--expires",
+        "1s",
+        "--missed-window",
+        "1h",
+    ]);
+    let cron = || cluster.get_with_retry(0, "/api/v0/crons/sync");
+    wait_for("an expiry", || cron()["skipped"]["expired"].as_u64().ok_or("none"));
+    stint(&cluster, "cron pause sync");
+    wait_for("the last expiry", || if cron()["fired"] == 0 { Ok(()) } else { Err("a job waits") });
+    stint(&cluster, "queue resume sync");
+
+    let status = cluster.stint(&["status"]).out;
+    let command = status.lines().find_map(|line| line.trim().strip_prefix("stint cron backfill"));
+    stint(&cluster, &format!("--timeout 1m cron backfill{}", command.expect(&status)));
+
+    let runs = fs::read_to_string(cluster.dir().join("runs")).unwrap();
+    assert_eq!(cron()["skipped"]["expired"], runs.lines().count());
+    assert!(!cluster.stint(&["status"]).out.contains("hole"));
+}
+
+#[test]
+fn a_hole_is_listed_only_while_it_matters() {
+    let cluster = start(
+        Options::one_replica(),
+        "actions.noop.schedules = [{ schedule = '0 2 * * *', paused = true }]",
+    );
+    stint(&cluster, "queue pause noop");
+    for day in ["2020-01-02", "2020-01-03"] {
+        let job = id_of(&cluster, &format!("cron run noop --at {day}"));
+        stint(&cluster, &format!("job cancel {job}"));
+    }
+    let status = || cluster.stint(&["status"]).out;
+    assert!(!status().contains("hole"));
+
+    cluster.apply("set = 'other'\nactions.load.steps.wait.wait_for.action = 'noop'");
+
+    assert!(status().contains("--from 2020-01-02 --to 2020-01-03"));
+    stint(&cluster, "cron backfill noop --from 2020-01-02 --to 2020-01-02 --dismiss");
+    assert!(status().contains("--from 2020-01-03 --to 2020-01-03"));
+}
+
+#[test]
+fn a_new_holiday_moves_the_next_tick_to_today() {
+    let holiday = |at: DateTime<Utc>| format!("calendars.off.dates = ['{}']", at.format("%F"));
+    let cluster = start(Options::one_replica(), &holiday(DateTime::UNIX_EPOCH));
+    let now = DateTime::<Utc>::from(std::time::SystemTime::now());
+    // In one of these zones, the date does not change during the test.
+    let (zone, hours) =
+        if now.format("%H").to_string() == "23" { ("Etc/GMT-2", 2) } else { ("UTC", 0) };
+    let today = now + TimeDelta::hours(hours);
+    let tomorrow = today + TimeDelta::days(1);
+    let schedule = tomorrow.format("* * * %d %m *").to_string();
+    cluster.stint_ok(&[
+        "cron", "set", "noop", &schedule, "--tz", zone, "--except", "off", "--shift", "previous",
+    ]);
+
+    cluster.apply(&holiday(tomorrow));
+
+    let job = wait_for("a tick", || {
+        let cron = cluster.get_with_retry(0, "/api/v0/crons/noop");
+        cron["lastJobID"].as_str().map(str::to_owned).ok_or("none")
+    });
+    assert_eq!(text(&cluster.job(0, &job)["scheduledDate"]), today.format("%F").to_string());
+}
