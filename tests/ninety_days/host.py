@@ -2,6 +2,7 @@
 
 import mmap
 import shlex
+import struct
 import time
 from pathlib import Path
 from typing import NamedTuple
@@ -11,9 +12,10 @@ from harness import run
 DAY_SECONDS = 86_400
 # The clock starts this many days ago, so that the data is never ahead of the real clock.
 DAYS_MAX = 120
+ZONE = "Branch"
 WRAPPER = """#!/bin/sh
 case $1 in serve | restore) export NINETY_DAYS_COUNTED=1 ;; esac
-NINETY_DAYS_HOST={shared} LD_PRELOAD={library} exec {program} "$@"
+TZDIR={zones} NINETY_DAYS_HOST={shared} LD_PRELOAD={library} exec {program} "$@"
 """
 
 
@@ -34,6 +36,10 @@ class Host:
         self.program = directory / "stint"
         self._start = (int(time.time()) // DAY_SECONDS - DAYS_MAX) * DAY_SECONDS
         paths = {"program": program, "shared": f"{directory}/host", "library": f"{directory}/host.so"}
+        self._zones = directory / "zones"
+        self._zones.mkdir()
+        self.set_zone(0)
+        paths["zones"] = str(self._zones)
         source = str(Path(__file__).with_suffix(".c"))
         run(["cc", "-O2", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", paths["library"], source, "-ldl"])
         self.program.write_text(WRAPPER.format_map({name: shlex.quote(path) for name, path in paths.items()}))
@@ -60,6 +66,11 @@ class Host:
         """Sets the clock to just after the midnight at which a day begins."""
         assert day < DAYS_MAX, f"day {day} is in the future: raise DAYS_MAX"
         self._shared[0] = int(self.time_of(day) - time.time()) + 2
+
+    def set_zone(self, offset_seconds: int) -> None:
+        """Gives ZONE a fixed offset, in version 1 of the TZif format. A replica reads it when it starts."""
+        rules = struct.pack(">4s16x6LlBB4s", b"TZif", 0, 0, 0, 0, 1, 4, offset_seconds, 0, 0, b"BRA")
+        (self._zones / ZONE).write_bytes(rules)
 
     def cost(self) -> Cost:
         """Returns the total I/O of the replicas."""

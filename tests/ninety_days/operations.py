@@ -18,6 +18,7 @@ from changes import rename_and_roll_back
 from company import REPLICA_SETTINGS, Company
 from judges import judge_history
 from maintenance import maintain
+from periods import turn_host_off, update_time_zone
 from rollout import roll_out
 
 Operation = Callable[[Company], None]
@@ -111,6 +112,8 @@ OPERATIONS: list[Operation] = [
     maintain,
     read_old_output,
     rename_and_roll_back,
+    turn_host_off,
+    update_time_zone,
     back_up,
     restore,
     shorten_retention,
