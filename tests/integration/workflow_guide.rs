@@ -55,6 +55,11 @@ fn every_command_of_the_daily_load_does_what_it_shows() {
     follow("docs/guides/daily-load.md");
 }
 
+#[test]
+fn the_backfill_guide_exports_every_day() {
+    follow("docs/guides/backfill.md");
+}
+
 fn follow(page: &str) {
     let cluster =
         Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
