@@ -48,6 +48,7 @@ fn commands() -> [(&'static str, Command); 3] {
             result: None,
             usage: None,
             output: None,
+            error_line: None,
         })
         .collect();
     [

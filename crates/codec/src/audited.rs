@@ -73,6 +73,7 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         Command::Bulk(bulk) => match &**bulk {
             Bulk::Cancel(jobs) => ("BulkCancel", jobs_of(jobs)),
             Bulk::Delete(jobs) => ("BulkDelete", jobs_of(jobs)),
+            Bulk::Dismiss(jobs) => ("Dismiss", jobs_of(jobs)),
             Bulk::Retry(jobs) => {
                 let ids: Vec<_> = jobs.iter().filter_map(|new| new.retry_from).collect();
                 ("BulkRetry", jobs_of(&ids))

@@ -10,6 +10,7 @@ const STATUS: u8 = 0;
 const RETRIED: u8 = 1;
 const PARENT: u8 = 2;
 const CRON: u8 = 3;
+const UNDONE: u8 = 4;
 
 /// An indexed property of a finished job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub enum Facet {
     Parent(JobId),
     /// The job's schedule.
     Cron(CronId),
+    /// A canceled job without a retry that may be failed work: it has expired, or has an error.
+    Undone,
 }
 
 impl Facet {
@@ -32,6 +35,7 @@ impl Facet {
             Self::Retried(status) => vec![RETRIED, kind_of_status(status)],
             Self::Parent(id) => tagged(PARENT, &id.to_bytes()),
             Self::Cron(id) => tagged(CRON, &id.to_bytes()),
+            Self::Undone => vec![UNDONE],
         }
     }
 }
@@ -43,6 +47,12 @@ pub fn facets_of_job(bytes: &[u8]) -> (u8, Vec<Vec<u8>>) {
     let mut facets = Vec::new();
     if kind != kind_of_status(Status::Done) {
         facets.push(vec![if job.retried_by.is_empty() { STATUS } else { RETRIED }, kind]);
+    }
+    if kind == kind_of_status(Status::Cancel)
+        && job.retried_by.is_empty()
+        && (job.is_expired || !job.last_error.is_empty())
+    {
+        facets.push(vec![UNDONE]);
     }
     if !job.parent.is_empty() {
         facets.push(tagged(PARENT, &job.parent));
@@ -71,4 +81,8 @@ struct IndexedFields {
     cron: Option<pb::CronLink>,
     #[prost(bytes = "vec", tag = "82")]
     retried_by: Vec<u8>,
+    #[prost(bool, tag = "81")]
+    is_expired: bool,
+    #[prost(bytes = "vec", tag = "1200")]
+    last_error: Vec<u8>,
 }

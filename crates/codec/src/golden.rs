@@ -23,6 +23,7 @@ const BACKFILLS: &str = include_str!("../tests/golden/backfills.hex");
 const SECRETS: &str = include_str!("../tests/golden/secrets.hex");
 const SERIES: &str = include_str!("../tests/golden/series.hex");
 const RETRIES: &str = include_str!("../tests/golden/retries.hex");
+const FAILURES: &str = include_str!("../tests/golden/failures.hex");
 const TIME: &str = include_str!("../tests/golden/time.hex");
 const MAINTENANCE: &str = include_str!("../tests/golden/maintenance.hex");
 const PERIODS: &str = include_str!("../tests/golden/periods.hex");
@@ -193,6 +194,12 @@ fn fencing_results_keep_their_numbers() {
         let encoded = of_level(Level::EIGHTH, commands, &samples::series::parts());
         assert!(hex(&encoded[0].1).contains(field), "{fencing}");
     }
+}
+
+#[test]
+fn failures_match_the_golden_file() {
+    let parts = samples::failures::parts();
+    assert_golden(FAILURES, &of_level(Level::EIGHTH, samples::failures::commands(), &parts));
 }
 
 #[test]

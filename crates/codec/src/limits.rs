@@ -66,7 +66,7 @@ pub const JOB_BYTES_MAX: usize = SPEC_BYTES_MAX
     + if RUN_BYTES_MAX > FAN_OUT_BYTES_MAX { RUN_BYTES_MAX } else { FAN_OUT_BYTES_MAX }
     + INPUTS_BYTES_MAX
     + 2 * limits::FAILED_STEPS_BYTES_MAX
-    + 2 * limits::DETAIL_BYTES_MAX
+    + 3 * limits::DETAIL_BYTES_MAX
     + 32 * KIB;
 
 /// A blocked step has the parameters of its action config and the defaults of its action. Expanding their

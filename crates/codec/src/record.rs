@@ -4,6 +4,7 @@ mod backfill;
 mod configuration;
 mod cron;
 mod declared;
+mod failures;
 mod health;
 mod job;
 mod machines;

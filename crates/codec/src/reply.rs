@@ -104,6 +104,7 @@ tagged! {
         703 => PredecessorEnded(job),
         704 => NotAwaitingApproval(job),
         705 => BeingResumed(job),
+        1200 => AlreadyHandled(job),
         800 => BackfillRunning(cron: (text, texts)),
         850 => NoRole(text),
         900 => NoSuchTeam(text),

@@ -6,6 +6,7 @@ mod configuration;
 mod declared;
 pub(crate) mod disconnect;
 pub(crate) mod holes;
+pub(crate) mod failures;
 pub(crate) mod machines;
 pub(crate) mod maintenance;
 mod members;
@@ -67,6 +68,7 @@ fn exit(cause: ExitCause) -> Finished {
         result: None,
         usage: None,
         output: None,
+        error_line: None,
     }
 }
 
@@ -137,6 +139,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
             Bulk::Cancel(_) => "bulk_cancel",
             Bulk::Delete(_) => "bulk_delete",
             Bulk::Retry(_) => "bulk_retry",
+            Bulk::Dismiss(_) => "dismiss",
         },
         Command::PauseQueue { .. } => "pause_queue",
         Command::ResumeQueue { .. } => "resume_queue",

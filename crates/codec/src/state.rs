@@ -169,6 +169,8 @@ impl Restored {
         extend(&mut parts.reserved, chunk.patient)?;
         extend(&mut parts.last_workers, chunk.last_workers)?;
         extend(&mut parts.short_actions, chunk.short_actions)?;
+        extend(&mut parts.failures, chunk.failures)?;
+        extend(&mut parts.removed_work, chunk.removed_work)?;
         for declared in chunk.declared {
             let (is_leaving, action) = from_wire(declared)?;
             if is_leaving { parts.leaving.push(action) } else { parts.declared.push(action) }
@@ -262,6 +264,8 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.reserved, |chunk| &mut chunk.patient),
         section(parts.last_workers, |chunk| &mut chunk.last_workers),
         section(parts.short_actions, |chunk| &mut chunk.short_actions),
+        section(parts.failures, |chunk| &mut chunk.failures),
+        section(parts.removed_work, |chunk| &mut chunk.removed_work),
         section(parts.backfills, |chunk| &mut chunk.backfills),
         section(parts.secrets, |chunk| &mut chunk.secrets),
         section(parts.teams, |chunk| &mut chunk.teams),

@@ -136,6 +136,7 @@ impl Bench {
                 result: None,
                 usage: None,
                 output: None,
+                error_line: None,
             })
         };
         self.apply(command).events.iter().filter_map(finished).collect()

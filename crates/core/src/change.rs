@@ -31,6 +31,7 @@ mod ending;
 mod everywhere;
 mod expansion;
 mod expected;
+mod failures;
 mod family;
 mod finish;
 mod health;

@@ -23,6 +23,7 @@ mod disconnect;
 mod environment;
 mod event;
 mod exemption;
+mod failure;
 mod family;
 mod flow;
 #[cfg(test)]
@@ -105,6 +106,7 @@ pub(crate) use environment::unpassable_parameter;
 pub use environment::{check_environment, variable_name};
 pub use event::{Event, Topic};
 pub use exemption::Exemption;
+pub use failure::{CauseId, FailedJob, FailureGroup, FailureKey, LastError, RemovedWork};
 pub use family::{Children, Ending, Parent};
 pub use flow::{
     After, Approval, AwaitedDay, Conclusion, DayWait, Decision, EndKind, EndReason, FanOut, Flow,

@@ -12,12 +12,14 @@ use crate::record::{
 mod alarms;
 mod backfills;
 mod background;
+mod backlog;
 mod calendars;
 mod consequences;
 mod crons;
 mod deadlock;
 mod declared;
 mod disconnected;
+mod failures;
 mod family;
 mod flows;
 mod former_names;
@@ -66,6 +68,7 @@ pub(crate) use consequences::Meter;
 use crons::Crons;
 use declared::Declared;
 pub(crate) use declared::Entries;
+use failures::Failures;
 use family::Family;
 use flows::{FlowKeys, Flows};
 use former_names::FormerNames;
@@ -130,6 +133,7 @@ pub struct State {
     /// The actions whose last run was short.
     pub(crate) short_actions: BTreeSet<ActionName>,
     pub(crate) recent: Recent,
+    pub(crate) failures: Failures,
     pub(crate) family: Family,
     pub(crate) flows: Flows,
     pub(crate) consequences: Consequences,

@@ -197,16 +197,25 @@ pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog)
 }
 
 pub(crate) fn compacted(step: Compacted) -> pb::Compacted {
-    let Removed { jobs, tombstones, lines, bytes } = step.removed;
+    let Removed { jobs, unresolved, tombstones, lines, bytes } = step.removed;
     let Retention { to_keep, max_age } = step.rule.unwrap_or_default();
     let (is_enabled, max_age_ms) = (step.rule.is_some(), max_age.map(Span::as_ms));
-    pb::Compacted { is_enabled, to_keep, max_age_ms, jobs, tombstones, lines, bytes }
+    pb::Compacted { is_enabled, to_keep, max_age_ms, jobs, unresolved, tombstones, lines, bytes }
 }
 
 pub(crate) fn compacted_of(step: pb::Compacted) -> Compacted {
-    let pb::Compacted { is_enabled, to_keep, max_age_ms, jobs, tombstones, lines, bytes } = step;
+    let pb::Compacted {
+        is_enabled,
+        to_keep,
+        max_age_ms,
+        jobs,
+        unresolved,
+        tombstones,
+        lines,
+        bytes,
+    } = step;
     let rule = is_enabled.then(|| Retention { to_keep, max_age: max_age_ms.map(Span::from_ms) });
-    Compacted { rule, removed: Removed { jobs, tombstones, lines, bytes } }
+    Compacted { rule, removed: Removed { jobs, unresolved, tombstones, lines, bytes } }
 }
 
 #[cfg(test)]

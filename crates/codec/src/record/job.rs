@@ -25,7 +25,7 @@ record! {
         origin,
         extra,
     }
-    NewJobExtra => SubmitExtra { delay: delay_ms, trace, submitted_by, submitter }
+    NewJobExtra => SubmitExtra { delay: delay_ms, is_only_retry, trace, submitted_by, submitter }
     TraceContext => TraceContext { parent, state }
     Job => Job {
         id,
@@ -48,6 +48,8 @@ record! {
             cancel_requested,
             is_expired,
             retried_by,
+            last_error,
+            is_dismissed,
             retry_chain: former,
             reclaims,
             attempt_count,
@@ -176,11 +178,13 @@ convert! {
             Self::Cancel(jobs) => pb::Bulk { cancel: jobs.to_wire(), ..pb::Bulk::default() },
             Self::Delete(jobs) => pb::Bulk { delete: jobs.to_wire(), ..pb::Bulk::default() },
             Self::Retry(jobs) => pb::Bulk { retry: jobs.to_wire(), ..pb::Bulk::default() },
+            Self::Dismiss(jobs) => pb::Bulk { dismiss: jobs.to_wire(), ..pb::Bulk::default() },
         },
-        |wire| match (wire.cancel.is_empty(), wire.delete.is_empty(), wire.retry.is_empty()) {
-            (_, true, true) => from_wire(wire.cancel).map(Self::Cancel),
-            (true, false, true) => from_wire(wire.delete).map(Self::Delete),
-            (true, true, false) => from_wire(wire.retry).map(Self::Retry),
+        |wire| match (wire.cancel.len(), wire.delete.len(), wire.retry.len(), wire.dismiss.len()) {
+            (_, 0, 0, 0) => from_wire(wire.cancel).map(Self::Cancel),
+            (0, _, 0, 0) => from_wire(wire.delete).map(Self::Delete),
+            (0, 0, _, 0) => from_wire(wire.retry).map(Self::Retry),
+            (0, 0, 0, _) => from_wire(wire.dismiss).map(Self::Dismiss),
             _ => Err(DecodeError::new("bulk", "it mixes several operations")),
         },
     }

@@ -64,6 +64,7 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::PredecessorEnded(_) => 71,
         Refusal::NotAwaitingApproval(_) => 72,
         Refusal::BeingResumed(_) => 74,
+        Refusal::AlreadyHandled(_) => 86,
         Refusal::BackfillRunning(_) => 73,
         Refusal::NoSuchTeam(_) => 75,
         Refusal::TeamQueueFull { .. } => 76,
@@ -75,7 +76,7 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
     }
 }
 
-pub(crate) const REFUSALS: usize = 86;
+pub(crate) const REFUSALS: usize = 87;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());
@@ -145,6 +146,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
     all.extend(super::secrets::refusals());
     all.push(Refusal::LogTimeChanged);
     all.push(Refusal::OverQuota { team: "data".into(), quota: Quota::Jobs, needed: 3, limit: 2 });
+    all.push(Refusal::AlreadyHandled(job));
     all
 }
 

@@ -21,7 +21,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         delay: Some(DELAY),
         trace: Some(trace()),
         submitted_by: Some(JOB),
-        submitter: None,
+        ..NewJobExtra::default()
     };
     let policy = Policy { unique_until: UniqueUntil::Started, ..Policy::default() };
     vec![

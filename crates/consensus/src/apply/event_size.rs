@@ -84,6 +84,8 @@ fn of_event(event: &Event) -> usize {
         }
         Event::Deleted(_)
         | Event::Retried { job: _, by: _ }
+        | Event::Superseded { job: _, by: _ }
+        | Event::Dismissed(_)
         | Event::ActionsDeclared { number: _ }
         | Event::RulesDeclared
         | Event::SecretsChanged
@@ -115,6 +117,8 @@ fn of_job(job: &Job) -> usize {
         cancel_requested: _,
         is_expired: _,
         retried_by: _,
+        last_error,
+        is_dismissed: _,
         retry_chain: _,
         reclaims: _,
         attempt_count: _,
@@ -146,6 +150,7 @@ fn of_job(job: &Job) -> usize {
         + of_spec(spec)
         + of_strings(unique_key)
         + of_strings(submits)
+        + of_strings(last_error.iter().map(|error| error.text.as_stored()))
         + trace.as_ref().map_or(0, |trace| of_strings([&trace.parent, &trace.state]))
         + placement.as_deref().map_or(0, of_placement)
         + of_strings(from_config.iter())

@@ -8,7 +8,7 @@ use std::io;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_job, encode_job, shorten};
-use stint_core::{ActionName, Event, Feature, Job, JobId, JobSpec, Status, Timestamp};
+use stint_core::{ActionName, Event, Feature, Job, JobExtra, JobId, JobSpec, Status, Timestamp};
 use stint_storage::{ACTION_BYTES_MAX, RECORD_BYTES_MAX, Record};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -21,7 +21,12 @@ pub(crate) fn changes_history(event: &Event) -> bool {
     }
     matches!(
         event,
-        Event::Deleted(_) | Event::Retried { .. } | Event::Compacted(_) | Event::Redated { .. }
+        Event::Deleted(_)
+            | Event::Retried { .. }
+            | Event::Superseded { .. }
+            | Event::Dismissed(_)
+            | Event::Compacted(_)
+            | Event::Redated { .. }
     )
 }
 
@@ -45,7 +50,12 @@ impl Applied {
                     buffer.push(record(job));
                 }
                 Event::Deleted(id) => deleted.extend(self.delete_from_history(*id, buffer)?),
-                Event::Retried { job, by } => self.record_retry(*job, *by, buffer)?,
+                Event::Retried { job, by } | Event::Superseded { job, by } => {
+                    self.amend(*job, buffer, |extra| extra.retried_by = Some(*by))?;
+                }
+                Event::Dismissed(id) => {
+                    self.amend(*id, buffer, |extra| extra.is_dismissed = true)?
+                }
                 Event::Compacted(ids) => self.compact(ids, buffer)?,
                 Event::Redated { jobs, to } => self.redate(jobs, *to, buffer)?,
                 Event::LinesAppended { job, first, lines } => {
@@ -102,15 +112,15 @@ impl Applied {
         Ok(found.and_then(|body| decode(id, &body)))
     }
 
-    /// Links a finished job to its retry. A job that was deleted in the meantime stays deleted.
-    fn record_retry(
+    /// Changes the record of a finished job. A job that was deleted in the meantime stays deleted.
+    fn amend(
         &self,
         id: JobId,
-        by: JobId,
         buffer: &mut HistoryBuffer,
+        change: impl FnOnce(&mut JobExtra),
     ) -> Result<(), io::Error> {
         let Some(mut job) = self.read_from_history(id, buffer)? else { return Ok(()) };
-        job.extra_mut().retried_by = Some(by);
+        change(job.extra_mut());
         buffer.push(record(&job));
         Ok(())
     }
@@ -215,6 +225,7 @@ pub(crate) fn record(job: &Job) -> Record {
         tombstone.spec.parameters = None;
         tombstone.extra_mut().line_count = 0;
         tombstone.extra_mut().result = None;
+        tombstone.extra_mut().last_error = None;
         encode_job(&tombstone)
     } else {
         encode_job(job)

@@ -58,7 +58,14 @@ fn work_of(event: &Event) -> usize {
     if let Event::Compacted(jobs) | Event::Redated { jobs, .. } = event {
         return jobs.len() * WORK_PER_RECORD;
     }
-    if matches!(event, Event::Deleted(_) | Event::Retried { .. }) { WORK_PER_RECORD } else { 1 }
+    if matches!(
+        event,
+        Event::Deleted(_) | Event::Retried { .. } | Event::Superseded { .. } | Event::Dismissed(_)
+    ) {
+        WORK_PER_RECORD
+    } else {
+        1
+    }
 }
 
 fn wide(count: usize) -> u64 {

@@ -99,7 +99,8 @@ impl Replica {
                 view.state.scan(filter, *order, from.after, enough, scan_max)
             };
             let leaving = view.leaving.values().filter(|job| job.status != Status::Deleted);
-            let leaving = leaving.filter(|job| filter.matches(job));
+            let leaving = leaving
+                .filter(|job| filter.matches(job) && filter.admits_finished(&view.state, job.id));
             let is_after_cursor = |job: &&Arc<Job>| {
                 from.after.is_none_or(|at| order.compare(&ListKey::of(job), &at).is_gt())
             };
@@ -112,10 +113,15 @@ impl Replica {
         if list.filter.parent.is_some() {
             list.filter = self.narrow_to_items(list.filter).await?;
         }
-        let (found, rest) = requests
-            .node
-            .blocking(move || Ok(crate::requests::page::read(&history, &list, live)))
-            .await??;
+        let applied = Arc::clone(&requests.node.applied);
+        let read = move || {
+            let filter = &list.filter;
+            let admits = |id| {
+                !filter.needs_unresolved() || filter.admits_finished(&applied.read().state, id)
+            };
+            Ok(crate::requests::page::read(&history, &list, live, &admits))
+        };
+        let (found, rest) = requests.node.blocking(read).await??;
         Ok(JobPage::new(state, found, rest))
     }
 

@@ -164,11 +164,12 @@ fn may_contain(bytes: &[u8], text: &str) -> bool {
 /// Merges the sorted live jobs with history. Returns the page and the cursor of the next one.
 ///
 /// A job that appears in both counts as live. History is then ahead because the log is being replayed after a
-/// restart.
+/// restart. `admits` can reject a finished job before its record is loaded.
 pub(crate) fn read(
     state: &StateStore,
     list: &List,
     live: Scan,
+    admits: &dyn Fn(JobId) -> bool,
 ) -> Result<(VecDeque<Found>, Option<PageStart>), Error> {
     let is_live: BTreeSet<JobId> = live.jobs.iter().map(|job| job.id).collect();
     let mut live_jobs = live.jobs.into_iter().peekable();
@@ -204,6 +205,7 @@ pub(crate) fn read(
                 Key { scheduled_at: position.scheduled_at.as_ms(), id: position.id.to_bytes() };
             let is_other = !may_match
                 || is_live.contains(&position.id)
+                || !admits(position.id)
                 || !is_plain && !budget.matches(&view, &list.filter, key)?;
             (!is_other).then_some(Found::Finished(key))
         };

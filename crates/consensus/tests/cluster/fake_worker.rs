@@ -70,6 +70,7 @@ impl FakeWorker {
             result: None,
             usage: None,
             output: None,
+            error_line: None,
         }];
         propose(replica, Command::Finish { worker: self.id, epoch: self.epoch, runs }).await;
     }

@@ -43,6 +43,7 @@ async fn done(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<JobId> {
                     result: None,
                     usage: None,
                     output: None,
+                    error_line: None,
                 })
                 .collect()
         });

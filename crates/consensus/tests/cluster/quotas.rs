@@ -63,7 +63,8 @@ async fn a_refused_retry_keeps_the_last_lines_on_a_full_disk() {
     let last = Line { stream: Stream::Note, text: "x".repeat(4_080) };
     let output = Some(Box::new(NewLines { first: 0, lines: vec![last.clone()].into() }));
     let exit = Exit { cause: ExitCause::Own, code: 1, signal: None };
-    let runs = vec![Finished { job, lease, exit, result: None, usage: None, output }];
+    let runs =
+        vec![Finished { job, lease, exit, result: None, usage: None, output, error_line: None }];
     propose(replica, Command::Finish { worker: fake.id, epoch: fake.epoch, runs }).await;
 
     let found = replica.lines(&*read(replica, job).await, 0, 10).await.expect("lines");

@@ -55,7 +55,15 @@ async fn work(replica: &Replica, fake: FakeWorker, code: i32, result: fn(usize) 
         let result = job.step().and_then(|step| step.item).map(result);
         let result = result.map(|text| Arc::new(JobResult::Inline(text.into())));
         let exit = Exit { cause: ExitCause::Own, code, signal: None };
-        let runs = vec![Finished { job: job.id, lease, exit, result, usage: None, output: None }];
+        let runs = vec![Finished {
+            job: job.id,
+            lease,
+            exit,
+            result,
+            usage: None,
+            output: None,
+            error_line: None,
+        }];
         propose(replica, Command::Finish { worker, epoch, runs }).await;
     }
 }

@@ -1,7 +1,7 @@
-//! Cancels, deletes or retries several jobs in one entry.
+//! Cancels, deletes, retries or dismisses several jobs in one entry.
 
 use crate::change::expansion::Expansion;
-use crate::change::{cancel, submit};
+use crate::change::{cancel, failures, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{Answer, Bulk, Events, Feature, JobId, NewJob, Refusal, Reply, limits};
 use crate::state::State;
@@ -20,6 +20,9 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, bulk: Bulk) -> Answe
                 Ok(job)
             })
             .collect(),
+        Bulk::Dismiss(jobs) => {
+            jobs.into_iter().map(|job| failures::dismiss(state, events, job)).collect()
+        }
         Bulk::Retry(jobs) => {
             let mut earlier = Retried { last_job: state.last_job, size: Expansion::default() };
             jobs.into_iter().map(|new| retry(state, events, new, &mut earlier)).collect()

@@ -28,7 +28,10 @@ pub(crate) fn force(state: &mut State, events: &mut Events, id: JobId) -> Answer
 /// nothing happens.
 pub(crate) fn delete(state: &mut State, events: &mut Events, id: JobId) -> Reply {
     match state.jobs.get(&id) {
-        None => events.push(Event::Deleted(id)),
+        None => {
+            state.failures.remove(id);
+            events.push(Event::Deleted(id));
+        }
         Some(job) if job.is_unstarted() => ending::end(state, events, id, Status::Deleted),
         Some(_) => {
             let is_run = state

@@ -5,7 +5,7 @@ use crate::record::{Answer, Compaction, Event, Events, Refusal, Reply, limits};
 use crate::state::State;
 
 /// Removes finished jobs from history, unless the retention settings have changed since they were selected.
-pub(crate) fn compact(state: &State, events: &mut Events, compaction: Compaction) -> Answer {
+pub(crate) fn compact(state: &mut State, events: &mut Events, compaction: Compaction) -> Answer {
     let Compaction { worker, epoch, job, lease, by, mut jobs } = compaction;
     at_most("number of jobs to compact", jobs.len(), limits::COMPACTED_PER_ENTRY_MAX)?;
     state.job_under_lease(worker, epoch, job, lease)?;
@@ -14,6 +14,9 @@ pub(crate) fn compact(state: &State, events: &mut Events, compaction: Compaction
     }
     // Never compact a live job, even if the command lists one.
     jobs.retain(|id| !state.jobs.contains_key(id));
+    for id in &jobs {
+        state.failures.discard(*id, state.now);
+    }
     if !jobs.is_empty() {
         events.push(Event::Compacted(jobs));
     }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, dependants, health, retry, tick_expiry};
+use crate::change::{alarm, dependants, failures, health, retry, tick_expiry};
 use crate::record::{Conclusion, Ending, Events, Job, JobId, JobRole, PendingItems, Status};
 use crate::state::State;
 
@@ -28,8 +28,9 @@ fn complete_one(
     if !state.jobs.get(&id)?.has_process() {
         state.resize(id, drop_working_data);
     }
+    let status = final_status(state.jobs.get(&id)?, ending);
+    failures::conclude_error(state, id, status);
     let job = state.jobs.get(&id)?;
-    let status = final_status(job, ending);
     let is_failure = status == Status::Error && !matches!(ending, Ending::Final(_));
     let retry = if is_failure { retry::id_for(state, job) } else { None };
     // Holding the record makes the changes below copy it, so hold it only for a retry.
@@ -38,6 +39,7 @@ fn complete_one(
         state.change(id, |job| job.extra_mut().retried_by = retry);
     }
     let ended = state.leave(events, id, status)?;
+    failures::job_ended(state, events, &ended);
     match failed {
         Some((job, retry)) => retry::create(state, events, &job, retry),
         None => health::job_ended(state, events, &ended),

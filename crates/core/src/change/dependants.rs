@@ -18,6 +18,7 @@ pub(crate) fn job_ended(state: &mut State, job: &Job) {
             None => step_ended(state, job, link),
             Some(index) => item_ended(state, job, link, index),
         }
+        pass_error_up(state, job);
     }
     if let Some(link) = job.workspace().filter(|link| !link.is_used)
         && job.extra().worker.is_some()
@@ -30,6 +31,23 @@ pub(crate) fn job_ended(state: &mut State, job: &Job) {
     backfill_job_ended(state, job);
     if job.extra().retried_by.is_none() {
         state.record_period(job);
+    }
+}
+
+/// Gives a run or fan-out the error of the step or item whose failure it reports.
+fn pass_error_up(state: &mut State, job: &Job) {
+    let source = |job: &Job| {
+        let of_run = job.workflow_run().and_then(|run| run.failure.as_ref());
+        of_run.or_else(|| job.fan_out()?.failure.as_ref()).map(|failure| failure.job)
+    };
+    if job.status != Status::Done
+        && let Some(parent) = job.extra().parent.and_then(|id| state.jobs.get(&id))
+        && parent.extra().last_error != job.extra().last_error
+        && source(parent).is_some_and(|id| id == job.id || Some(id) == source(job))
+    {
+        let id = parent.id;
+        state
+            .change(id, |parent| parent.extra_mut().last_error.clone_from(&job.extra().last_error));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Handles a worker's report that runs have ended.
 
 use crate::change::attempt::{self, Loss};
-use crate::change::{consequence, ending, lines, retry, workflow};
+use crate::change::{consequence, ending, failures, lines, retry, workflow};
 use crate::record::bounds::result_within_limits;
 use crate::record::{
     Answer, AttemptEnd, Backoff, Detail, Ending, Epoch, Events, Exit, ExitCause, Finished, JobId,
@@ -53,6 +53,7 @@ pub(crate) fn finish(
                     }
                 });
             }
+            failures::note_error_line(state, run.job, &run.exit, run.error_line.as_deref());
             finish_one(state, events, run.job, run.exit, is_masked);
             Ok(())
         })

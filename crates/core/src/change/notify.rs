@@ -227,13 +227,26 @@ fn has_free_space(state: &State, notifier: &Notifier) -> bool {
 
 fn send(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Notification) {
     let is_failing = state.health(&what.subject).is_some_and(|health| health.is_failing());
+    let detail = unresolved_note(state, what).unwrap_or_else(|| what.detail.clone());
     let includes_action = what.includes_action
         && state.health(&what.subject.whole()).is_none_or(|health| !health.is_failing());
-    let spec = spec_of(notifier, &Notification { is_failing, includes_action, ..what.clone() });
+    let spec = spec_of(notifier, &Notification { detail, is_failing, includes_action, ..what.clone() });
     let of = what.job.unwrap_or(JobId::from_bytes([0; 16]));
     let id = new_job::free_id(state, of, state.now, format!("notification {}", state.last_job));
     state.count_message(&what.subject);
     create_job(state, events, id, spec, None);
+}
+
+/// Returns the detail of a recovery that leaves failed work of its action undone.
+fn unresolved_note(state: &State, what: &Notification) -> Option<Detail> {
+    if what.occasion != Occasion::Recovery {
+        return None;
+    }
+    let phrase = match *state.unresolved_counts().get(what.subject.action()?)? {
+        1 => Phrase::one_unresolved(),
+        jobs => Phrase::unresolved(jobs),
+    };
+    Some(phrase.store(state.level))
 }
 
 fn spec_of(notifier: &Notifier, what: &Notification) -> JobSpec {

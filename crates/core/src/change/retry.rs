@@ -45,6 +45,7 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
     job.extra = JobExtra {
         retry_chain,
         parent: failed.extra().parent,
+        last_error: failed.extra().last_error.clone(),
         submitted_by: failed.extra().submitted_by,
         trace: failed.extra().trace.clone(),
         cron: failed.extra().cron,

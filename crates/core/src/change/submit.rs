@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::change::expansion::Expansion;
 use crate::change::new_job::{self, find_duplicate, waiting_job};
 use crate::change::offer::{self, action_is_known, action_is_open};
-use crate::change::{family, workflow};
+use crate::change::{failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
     Adopted, Answer, ConsequenceKind, Event, Events, Feature, Job, JobExtra, JobId, NewJob, Origin,
@@ -21,6 +21,7 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, mut new: NewJob) ->
     {
         return Ok(reply);
     }
+    failures::check_only_retry(state, &new)?;
     if let Some(twin) = job_with_same_key(state, &new) {
         return Ok(Reply::Submitted(Arc::clone(twin)));
     }
@@ -66,6 +67,7 @@ pub(crate) fn insert_job(
     state.record_period(&new);
     if let Some(job) = retried {
         events.push(Event::Retried { job, by: new.id });
+        failures::retried(state, events, &mut new);
     }
     if new.after().is_some() {
         state.consequences.defer(ConsequenceKind::Review.of(new.id));

@@ -34,7 +34,7 @@ pub enum Command {
     EndWaits(Vec<JobId>),
     /// Names all teams that are at their `storage_bytes`, as the leader has measured it.
     ReportFullTeams(BTreeSet<TeamName>),
-    /// Cancels, deletes or retries several jobs. Rare commands are boxed to keep the enum small.
+    /// Cancels, deletes, retries or dismisses several jobs. Rare commands are boxed to keep the enum small.
     Bulk(Box<Bulk>),
     /// Stops claims for an action. Its jobs can still be submitted.
     PauseQueue {
@@ -243,13 +243,15 @@ pub enum Bulk {
     Delete(Vec<JobId>),
     /// Applies [`Command::Submit`] to each job. Each has [`NewJob::retry_from`] set.
     Retry(Vec<NewJob>),
+    /// Gives up on the failed work of each finished job.
+    Dismiss(Vec<JobId>),
 }
 
 impl Bulk {
     /// Returns the number of jobs.
     pub fn len(&self) -> usize {
         match self {
-            Self::Cancel(jobs) | Self::Delete(jobs) => jobs.len(),
+            Self::Cancel(jobs) | Self::Delete(jobs) | Self::Dismiss(jobs) => jobs.len(),
             Self::Retry(jobs) => jobs.len(),
         }
     }
@@ -359,6 +361,8 @@ pub struct Finished {
     pub usage: Option<Usage>,
     /// The last lines of the run. `None` below feature level 7.
     pub output: Option<Box<NewLines>>,
+    /// The line of output that best explains a failure. `None` below feature level 8.
+    pub error_line: Option<String>,
 }
 
 /// The exit status of a run.

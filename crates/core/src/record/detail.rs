@@ -81,6 +81,11 @@ impl Phrase {
         Self(Value::Array(vec![TRUNCATED.into(), bytes_max.into(), self.0]))
     }
 
+    /// Returns its number, or `None` for text from a command.
+    pub(crate) fn number(&self) -> Option<u64> {
+        self.0.get(0)?.as_u64()
+    }
+
     /// Returns the form that an entry of this level stores.
     pub(crate) fn store(self, level: Level) -> Detail {
         if !level.supports(Feature::Phrases) || self.0.is_string() {

@@ -52,6 +52,10 @@ pub enum Event {
         /// The retry.
         by: JobId,
     },
+    /// Another retry of the same work has replaced an unresolved job, whose history record should link to it.
+    Superseded { job: JobId, by: JobId },
+    /// A user has given up on a finished job, and its history record should say so.
+    Dismissed(JobId),
     /// The action's queue was paused.
     QueuePaused(ActionName),
     /// The action's queue was resumed.
@@ -162,6 +166,8 @@ impl Event {
             Self::Compacted(_) => ("jobs_compacted", Topic::Internal),
             Self::Redated { .. } => ("jobs_redated", Topic::Internal),
             Self::Retried { .. } => ("job_retried", Topic::Internal),
+            Self::Superseded { .. } => ("job_superseded", Topic::Internal),
+            Self::Dismissed(_) => ("job_dismissed", Topic::Internal),
             Self::QueuePaused(action) => ("queue_paused", Topic::Queue(action)),
             Self::QueueResumed(action) => ("queue_resumed", Topic::Queue(action)),
             Self::HoldChanged(action) => ("queue_hold_changed", Topic::Queue(action)),

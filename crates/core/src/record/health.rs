@@ -65,7 +65,7 @@ pub struct Failing {
     /// The most recent failure.
     pub last: LastRun,
     /// The [`crate::Job::first`] of the most recent failure, so that a manual retry counts for the original
-    /// schedule.
+    /// schedule. `None` for a check, and after that work was dismissed.
     pub line: Option<JobId>,
 }
 
@@ -130,6 +130,13 @@ impl Health {
     pub(crate) fn due(&self) -> Option<Timestamp> {
         let alarms = [&self.missing, &self.slow].into_iter().chain(self.workers.values());
         alarms.filter_map(|alarm| alarm.due()).min()
+    }
+}
+
+impl Failing {
+    /// Checks whether a user has given up on the most recent failure.
+    pub const fn is_dismissed(&self) -> bool {
+        self.last.job.is_some() && self.line.is_none()
     }
 }
 

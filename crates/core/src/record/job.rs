@@ -7,9 +7,9 @@ use std::sync::Arc;
 use crate::record::bounds::count;
 use crate::record::{
     ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
-    DefaultedFields, Detail, Ending, Epoch, Flow, JobId, JobResult, LeaseId, Names, NewJob,
-    OnWorkerLoss, Parameters, Policy, ReportedProgress, ScheduledTime, SeriesPlace, Span, Status,
-    Timeout, Timestamp, TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
+    DefaultedFields, Detail, Ending, Epoch, Flow, JobId, JobResult, LastError, LeaseId, Names,
+    NewJob, OnWorkerLoss, Parameters, Policy, ReportedProgress, ScheduledTime, SeriesPlace, Span,
+    Status, Timeout, Timestamp, TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
 };
 
 /// The submitter's description of the work to run.
@@ -81,6 +81,10 @@ pub struct JobExtra {
     pub is_expired: bool,
     /// The job's retry, if any. Only finished jobs are retried.
     pub retried_by: Option<JobId>,
+    /// `None` below feature level 8, and after a success.
+    pub last_error: Option<Arc<LastError>>,
+    /// Whether a user has given up on its failed work.
+    pub is_dismissed: bool,
     /// The earlier tries in its retry chain. `None` for the first job of a chain.
     pub retry_chain: Option<RetryChain>,
     /// The number of times that its worker died while running it.
@@ -147,6 +151,8 @@ impl JobExtra {
         cancel_requested: false,
         is_expired: false,
         retried_by: None,
+        last_error: None,
+        is_dismissed: false,
         retry_chain: None,
         reclaims: 0,
         attempt_count: 0,

@@ -124,6 +124,8 @@ pub enum Feature {
     Revisions,
     /// History records of jobs with idempotency keys that are stored by time.
     RecordsByTime,
+    /// The set of unresolved work, error lines, dismissals, and retries that exclude each other.
+    UnresolvedWork,
     /// `late` and `failure` for jobs that wait again after an attempt, and `late` for ticks that wait.
     WaitAlarms,
     Maintenance,
@@ -213,6 +215,7 @@ impl Feature {
             | Self::TickPolicies
             | Self::Pipelines
             | Self::FailureReports
+            | Self::UnresolvedWork
             | Self::RecordsByTime
             | Self::WaitAlarms
             | Self::LimitHolders => Level::EIGHTH,

@@ -1,8 +1,10 @@
 //! The size limits of the state, each with its reason.
 
 mod declarations;
+mod bulk;
 mod details;
 mod maintenance;
+mod failures;
 mod secrets;
 mod submissions;
 mod teams;
@@ -10,8 +12,10 @@ mod time;
 mod workflows;
 
 pub use declarations::*;
+pub use bulk::*;
 pub use details::*;
 pub use maintenance::*;
+pub use failures::*;
 pub use secrets::*;
 pub use submissions::*;
 pub use teams::*;
@@ -51,8 +55,6 @@ pub const UNIQUE_KEY_BYTES_MAX: usize = 128;
 /// that it meets instead of running them.
 pub const EXPIRIES_PER_ENTRY_MAX: usize = 1_024;
 
-/// The most jobs that one entry cancels, deletes or retries, so that it does not delay other commands.
-pub const BULK_MAX: usize = 256;
 
 /// The most jobs in one claim, so that the entry stays small and other workers get a turn.
 pub const CLAIM_MAX: u32 = 256;
@@ -447,9 +449,6 @@ pub const PARAMETER_OVERHEAD_BYTES: u64 = 64;
 
 /// The most fields in a placeholder such as `{item.a.b}`. Reading a field parses the value that contains it.
 pub const PLACEHOLDER_FIELDS_MAX: usize = 128;
-
-/// The number of new jobs after which a bulk retry refuses its other jobs. Only nested workflows can reach it.
-pub const BULK_CREATED_MAX: usize = BULK_MAX * (1 + STEPS_MAX);
 
 /// The most allowed values of a parameter that a refusal lists, in bytes.
 pub const LISTED_VALUES_BYTES_MAX: usize = 1_024;

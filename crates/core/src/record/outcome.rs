@@ -211,6 +211,8 @@ pub enum Refusal {
     /// Only a finished job can be retried.
     #[error("job {0}: cannot retry a job that has not finished")]
     NotFinished(JobId),
+    #[error("job {0} was already retried or dismissed")]
+    AlreadyHandled(JobId),
     #[error("reached the limit of {limit} paused queues; resume some")]
     TooManyPausedQueues {
         /// [`crate::limits::PAUSED_QUEUES_MAX`].

@@ -9,6 +9,8 @@ use crate::record::{Bulk, Command, JobId, NewJob, Span, Timestamp};
 pub struct NewJobExtra {
     /// The time from the job's creation until it is due. It replaces [`NewJob::scheduled_at`].
     pub delay: Option<Span>,
+    /// Whether to refuse this manual retry if its job was retried or dismissed since [`NewJob::id_sequence`].
+    pub is_only_retry: bool,
     pub trace: Option<Arc<TraceContext>>,
     /// Set for a follow-up, which does not become a child: [`NewJob::parent`] then only fences the submission. It is
     /// the first job of the submitter's retry chain, so that a retry can repeat the submission.
@@ -31,6 +33,10 @@ impl NewJob {
     pub(crate) fn start_time(&self, created_at: Timestamp) -> Option<Timestamp> {
         let delay = self.extra.as_ref().and_then(|extra| extra.delay);
         delay.map(|delay| created_at.plus(delay)).or(self.scheduled_at)
+    }
+
+    pub(crate) fn is_only_retry(&self) -> bool {
+        self.extra.as_ref().is_some_and(|extra| extra.is_only_retry)
     }
 
     pub(crate) fn submitted_by(&self) -> Option<JobId> {

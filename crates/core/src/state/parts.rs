@@ -5,15 +5,13 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
-    DeclaredRule, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId, Level,
-    Maintenance, QueuePause, RemovedWorker, SecretKey, SetName, Settings, StoredSecret, Storm,
-    Subject, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
+    DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId, Level, Maintenance, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName, Settings, StoredSecret, Storm, Subject, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::maintenance::Maintenances;
 use crate::state::{
-    Declared, ListKey, Load, Members, Preferences, Recent, RemoteWorkers, Retained, RetainedRule,
-    Roster, Secrets, State,
+    Declared, Failures, ListKey, Load, Members, Preferences, Recent, RemoteWorkers, Retained,
+    RetainedRule, Roster, Secrets, State,
 };
 
 /// The part of a [`State`] that a checkpoint stores. Everything else is derived from it.
@@ -42,6 +40,9 @@ pub struct Parts {
     pub recently_ended: Vec<(u64, JobId)>,
     /// The sequence number of the newest entry that was dropped from `recently_ended`.
     pub recently_ended_floor: u64,
+    /// The unresolved work. Several records can have the same key.
+    pub failures: Vec<FailureGroup>,
+    pub removed_work: BTreeMap<ActionName, RemovedWork>,
     pub crons: Vec<Arc<Cron>>,
     pub backfills: Vec<Arc<Backfill>>,
     /// The [`Cron::generation`] of the last cron that was created.
@@ -112,6 +113,8 @@ impl State {
             maintenances: self.maintenances.values().map(Arc::clone).collect(),
             recently_ended: self.recent.iter().collect(),
             recently_ended_floor: self.recent.floor(),
+            failures: self.failures.parts(),
+            removed_work: self.failures.removed.clone(),
             crons: self.crons.values().map(Arc::clone).collect(),
             backfills: self.backfills.values().map(Arc::clone).collect(),
             last_generation: self.last_generation,
@@ -162,6 +165,7 @@ impl State {
             ),
             workers: parts.workers.into_iter().map(|worker| (worker.id, worker)).collect(),
             recent: Recent::from_parts(parts.recently_ended_floor, parts.recently_ended),
+            failures: Failures::from_parts(parts.failures, parts.removed_work),
             last_generation: parts.last_generation,
             declared: Declared::from_parts(parts.declared, parts.leaving),
             calendars: parts.calendars.into_iter().map(|one| (one.name.clone(), one)).collect(),

@@ -11,6 +11,8 @@ use crate::record::{
 };
 use crate::state::State;
 
+mod failed;
+
 /// The sort key of a job in a list: its scheduled time, then its id. Lists are descending by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ListKey {
@@ -99,8 +101,14 @@ pub struct Filter {
     pub priority: Option<Priority>,
     /// Only jobs with this unique key.
     pub unique_key: Option<String>,
-    /// Only jobs whose failure is final: see [`Job::has_failed_permanently`].
+    /// Only jobs whose failure is final: see [`Job::is_failed_work`].
     pub is_failed: bool,
+    /// Only unresolved jobs. A job's record does not say that, so a list also checks [`Self::admits_finished`].
+    pub is_unresolved: bool,
+    /// Only unresolved jobs and unfinished retries whose error [matches](crate::LastError::matches) this.
+    pub cause: Option<String>,
+    /// Only jobs that last exited with this code, and their unfinished retries.
+    pub exit_code: Option<i32>,
     /// With `is_failed`, a job of these crons is left out if a later job has succeeded or is unfinished for its period.
     pub repairs: BTreeMap<CronId, Arc<Cron>>,
     /// Only jobs that do not send a notifier's mail or call its webhook.
@@ -133,14 +141,10 @@ impl Filter {
             && self.text.as_ref().is_none_or(|text| has_text(job, text))
             && self.priority.is_none_or(|priority| priority == job.policy.priority)
             && (self.unique_key.is_none() || self.unique_key == job.policy.unique_key)
-            && (!self.is_failed || job.has_failed_permanently() && !self.is_repaired(job))
+            && (!self.is_failed || job.is_failed_work() && !self.is_repaired(job))
+            && self.matches_error(job)
             && !(self.is_without_notifications && job.spec.action.starts_with(SENDER_PREFIX))
             && self.created_up_to.is_none_or(|last| job.sequence <= last)
-    }
-
-    fn is_repaired(&self, job: &Job) -> bool {
-        let cron = job.extra().cron.and_then(|link| self.repairs.get(&link.id));
-        cron.zip(job.period()).is_some_and(|(cron, time)| cron.history.periods.covers(time))
     }
 
     /// Checks whether only finished jobs can match.
@@ -150,7 +154,9 @@ impl Filter {
         };
         // An abandoned job keeps `worker_dead` or `worker_shutdown`, so those statuses match both live and
         // finished jobs.
-        self.is_failed || !self.statuses.is_empty() && self.statuses.iter().all(is_finished)
+        self.is_unresolved
+            || self.is_failed
+            || !self.statuses.is_empty() && self.statuses.iter().all(is_finished)
     }
 
     /// Checks whether only live jobs can match.

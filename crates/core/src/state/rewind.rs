@@ -34,6 +34,7 @@ impl State {
         (self.now, self.time_jump) = (by.to, None);
         self.rewind_jobs(by);
         self.rewind_limits(by);
+        self.failures.rewind(by);
         for id in self.workers.keys().copied().collect::<Vec<_>>() {
             self.relist_worker(id, |worker| rewind_worker(by, worker));
         }

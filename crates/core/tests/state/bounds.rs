@@ -14,6 +14,7 @@ mod deployed;
 mod disconnected;
 mod everywhere;
 mod exempt;
+mod failures;
 mod family;
 mod fleet;
 mod limits;

@@ -26,6 +26,9 @@ pub(super) async fn step(
     let found = replica.outdated(by, COMPACTED_PER_ENTRY_MAX).await.map_err(failed)?;
     let stint_consensus::CompactionBatch { ids, tombstones, lines, bytes } = found;
     let jobs = u64::try_from(ids.len()).unwrap_or(u64::MAX) - tombstones;
+    let unresolved = replica.with_state(|state| {
+        ids.iter().map(|id| u64::from(state.unresolved_cause(*id).is_some())).sum()
+    });
     if !ids.is_empty() {
         let command =
             Command::Compact(Box::new(Compaction { worker, epoch, job, lease, by, jobs: ids }));
@@ -37,5 +40,5 @@ pub(super) async fn step(
             Err(reason) => return Err(Error::Refused(reason.to_string())),
         }
     }
-    Ok(Compacted { rule, removed: Removed { jobs, tombstones, lines, bytes } })
+    Ok(Compacted { rule, removed: Removed { jobs, unresolved, tombstones, lines, bytes } })
 }

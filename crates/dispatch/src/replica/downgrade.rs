@@ -17,6 +17,13 @@ pub(super) fn strip_newer_fields(level: Level, command: &mut Command) {
     if !level.supports(Feature::WorkerLevels) {
         strip_level_seven_fields(command);
     }
+    if !level.supports(Feature::UnresolvedWork)
+        && let Command::Finish { runs, .. } = command
+    {
+        for run in runs {
+            run.error_line = None;
+        }
+    }
     if !level.supports(Feature::RetryControl) {
         strip_retry_control(command);
     }
@@ -125,6 +132,7 @@ mod tests {
             result: None,
             usage: None,
             output: None,
+            error_line: None,
         });
         let mut command = Command::Finish {
             worker: WorkerId::new(1).unwrap(),

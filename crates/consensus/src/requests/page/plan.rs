@@ -93,10 +93,16 @@ fn by_facet(
 /// Returns the facets of the statuses that a filter allows, or `None` if it allows `done`.
 fn status_facets(filter: &Filter) -> Option<Vec<Facet>> {
     let allows = |status: &Status| filter.statuses.is_empty() || filter.statuses.contains(status);
-    if filter.is_failed {
-        return Some(FAILURES.into_iter().filter(allows).map(Facet::Status).collect());
+    if filter.is_failed || filter.needs_unresolved() {
+        let undone = allows(&Status::Cancel).then_some(Facet::Undone);
+        return Some(
+            FAILURES.into_iter().filter(allows).map(Facet::Status).chain(undone).collect(),
+        );
     }
     let both = |status: &Status| [Facet::Status(*status), Facet::Retried(*status)];
+    if filter.statuses.is_empty() && filter.exit_code.is_some_and(|code| code != 0) {
+        return Some([Status::Error, Status::Cancel].iter().flat_map(both).collect());
+    }
     (!allows(&Status::Done)).then(|| filter.statuses.iter().flat_map(both).collect())
 }
 

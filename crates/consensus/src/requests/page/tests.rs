@@ -93,7 +93,7 @@ fn read_all_pages(state: &StateStore, filter: Filter, order: Order) -> (Vec<u128
     let mut list = List { filter, order, from: PageStart { after: None, skip: 1 }, limit: 100 };
     let (mut found, mut pages) = (Vec::new(), 0);
     loop {
-        let (page, rest) = read(state, &list, Scan::default()).expect("a page");
+        let (page, rest) = read(state, &list, Scan::default(), &|_| true).expect("a page");
         pages += 1;
         found.extend(page.into_iter().map(|found| match found {
             Found::Finished(key) => u128::from_be_bytes(key.id),

@@ -124,6 +124,7 @@ impl Finished {
     fn needs_level(&self) -> Level {
         Level::needed_for(&[
             (Feature::OutputChunks, self.output.is_some()),
+            (Feature::UnresolvedWork, self.error_line.is_some()),
             (Feature::Prefetch, self.exit.cause == ExitCause::Unstarted),
             (Feature::RetryControl, controls_retry(self)),
             (Feature::Disconnects, self.exit.cause == ExitCause::LeaseLost),
@@ -145,6 +146,7 @@ impl Bulk {
         match self {
             Self::Cancel(_) | Self::Delete(_) => Level::FIRST,
             Self::Retry(jobs) => newest_of(jobs),
+            Self::Dismiss(_) => Feature::UnresolvedWork.level(),
         }
     }
 }
@@ -193,6 +195,7 @@ impl NewJob {
         of_start.max(Level::needed_for(&[
             (Feature::SubmitOptions, self.extra.is_some()),
             (Feature::Submitters, self.extra.as_ref().is_some_and(|it| it.submitter.is_some())),
+            (Feature::UnresolvedWork, self.is_only_retry()),
             (Feature::SubmitOptions, self.policy.unique_until == UniqueUntil::Started),
             (Feature::Holes, time.is_some_and(|time| time.is_trial)),
             (Feature::Periods, time.is_some_and(|time| time.is_period)),

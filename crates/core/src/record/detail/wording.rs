@@ -37,6 +37,8 @@ phrases! {
     8 children_failed(failed: u32) "{failed} of its children failed"
     9 retry_expired(job: JobId) "job {job} failed, and its retry expired before it started"
     10 job_expired() "the job expired before it started"
+    120 one_unresolved() "1 failed job is still unresolved"
+    121 unresolved(jobs: usize) "{jobs} failed jobs are still unresolved"
     11 of_backfill(cause: Self, time: &str) "{cause} (backfill of {time})"
     12 lease_lost(worker: &str) "worker {worker} lost its lease while it ran the job"
     13 worker_lost(worker: &str) "worker {worker} died while it ran the job"

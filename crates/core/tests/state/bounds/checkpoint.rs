@@ -85,6 +85,7 @@ fn next(number: u64, state: &State) -> Command {
                 result: None,
                 usage: None,
                 output: None,
+                error_line: None,
             }];
             Command::Finish { worker, epoch, runs }
         }

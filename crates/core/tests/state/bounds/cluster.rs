@@ -195,8 +195,15 @@ impl Cluster {
     /// Finishes a run and returns the events.
     pub(crate) fn finish(&mut self, job: &Job, exit: Exit) -> Vec<Event> {
         let lease = job.lease().expect("the job is running");
-        let runs =
-            vec![Finished { job: job.id, lease, exit, result: None, usage: None, output: None }];
+        let runs = vec![Finished {
+            job: job.id,
+            lease,
+            exit,
+            result: None,
+            usage: None,
+            output: None,
+            error_line: None,
+        }];
         let (reply, events) = self.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
         assert_eq!(reply, Reply::Finished(vec![Ok(())]));
         events

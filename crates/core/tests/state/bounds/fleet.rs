@@ -115,6 +115,7 @@ impl Cluster {
             result: None,
             usage: None,
             output: None,
+            error_line: None,
         }];
         Command::Finish { worker: run.worker, epoch: run.epoch, runs }
     }

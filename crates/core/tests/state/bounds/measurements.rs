@@ -143,8 +143,15 @@ fn an_attempt_keeps_its_resource_use() {
     cluster.submit(new_job(1));
     let run = cluster.claim(1).remove(0);
     let (lease, usage) = (run.lease().unwrap(), Some(Usage { cpu_us: 7, ..Usage::default() }));
-    let runs =
-        vec![Finished { job: run.id, lease, exit: exit(1), result: None, usage, output: None }];
+    let runs = vec![Finished {
+        job: run.id,
+        lease,
+        exit: exit(1),
+        result: None,
+        usage,
+        output: None,
+        error_line: None,
+    }];
     let (_, events) = cluster.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
     assert_eq!(events[0].job().unwrap().extra().attempts[0].usage, usage);
 }

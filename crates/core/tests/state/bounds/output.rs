@@ -49,7 +49,15 @@ fn a_run_ends_whether_or_not_its_last_lines_fit() {
         let (mut cluster, run) = running();
         let (job, lease) = (run.id, run.lease().unwrap());
         let output = Some(Box::new(NewLines { first, lines: chunk(3) }));
-        let runs = vec![Finished { job, lease, exit: exit(0), result: None, usage: None, output }];
+        let runs = vec![Finished {
+            job,
+            lease,
+            exit: exit(0),
+            result: None,
+            usage: None,
+            output,
+            error_line: None,
+        }];
         let command = Command::Finish { worker: worker(1), epoch: Epoch(1), runs };
         assert_eq!(command.needs_level(), Level::SEVENTH);
         let events = cluster.apply(command.clone()).events;

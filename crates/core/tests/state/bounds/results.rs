@@ -18,6 +18,7 @@ fn finish(job: &Job, exit: Exit, bytes: usize) -> Command {
         result,
         usage: None,
         output: None,
+        error_line: None,
     }];
     Command::Finish { worker: worker(1), epoch: Epoch(1), runs }
 }

@@ -155,6 +155,7 @@ impl Play {
             result: None,
             usage: None,
             output: None,
+            error_line: None,
         }];
         self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs });
     }

@@ -466,7 +466,15 @@ fn of_worker(
         "finish" => {
             let (job, lease) = run(words, state, names)?;
             let exit = exit(words)?;
-            let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
+            let runs = vec![Finished {
+                job,
+                lease,
+                exit,
+                result: None,
+                usage: None,
+                output: None,
+                error_line: None,
+            }];
             Command::Finish { worker, epoch, runs }
         }
         _ => return Err(format!("{verb} is not a command")),

@@ -171,6 +171,8 @@ impl Names {
             Event::ActionConfigDeleted(config) => format!("deleted config {}", configured(config)),
             Event::ActionsDeclared { number } => format!("actions declared, up to number {number}"),
             Event::CalendarChanged(name) => format!("calendar {name}"),
+            Event::Superseded { .. } => "superseded a failure".to_owned(),
+            Event::Dismissed(_) => "dismissed a failure".to_owned(),
             Event::Redated { jobs, .. } => format!("redated {} jobs", jobs.len()),
             Event::SecretsChanged => "changed secrets".to_owned(),
             Event::RulesDeclared => "declared rules".to_owned(),

@@ -339,6 +339,7 @@ impl Cluster {
             result,
             usage: None,
             output: None,
+            error_line: None,
         }];
         let reply = self.ok(Command::Finish { worker: worker(), epoch: self.epoch, runs });
         assert_eq!(reply, Reply::Finished(vec![Ok(())]));

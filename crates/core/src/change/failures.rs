@@ -1,0 +1,225 @@
+//! Decides which work is unresolved. A job with its retries is one piece of work, and its latest job stands for it.
+//!
+//! A piece has at most one unresolved job, and none while a retry is unfinished. A run stands for its steps, and a parent
+//! for its children, because repeating both would do their work twice. The exception is a parent whose own process has
+//! succeeded: only its failed children are left to do.
+//!
+//! Two simultaneous retries exclude each other by a marker among the recent ids. A later one finds the first in history,
+//! and a submission that is older than the recent ids is refused.
+
+use std::sync::Arc;
+
+use crate::change::health;
+use crate::record::{
+    AttemptEnd, CauseId, EndKind, Event, Events, Exit, FailedJob, FailureGroup, FailureKey,
+    Feature, Job, JobId, JobResult, LastError, Level, NewJob, Refusal, Span, Status, Subject,
+    Timestamp, limits,
+};
+use crate::state::State;
+
+/// Replaces the error of a job whose run is about to end with the line that its worker reports, or else with the
+/// last line of its result.
+pub(crate) fn note_error_line(state: &mut State, id: JobId, exit: &Exit, line: Option<&str>) {
+    if state.level.supports(Feature::UnresolvedWork) && exit.is_own_failure() {
+        state.change(id, |job| {
+            let of_result = || match job.extra().result.as_deref()? {
+                JobResult::Inline(text) => text.trim_end().lines().next_back(),
+                JobResult::Reference { .. } => None,
+            };
+            let error =
+                line.or_else(of_result).and_then(|line| LastError::of_line(line, Some(exit.code)));
+            job.extra_mut().last_error = error.map(Arc::new);
+        });
+    }
+}
+
+/// Gives a job its final error, just before it ends with `status`.
+pub(crate) fn conclude_error(state: &mut State, id: JobId, status: Status) {
+    let Some(job) = state.jobs.get(&id) else { return };
+    if !state.level.supports(Feature::UnresolvedWork) {
+        return;
+    }
+    let mut error = final_error(state.level, job, status);
+    if let Some(error) = &mut error
+        && !state.failures.has_space_for(&key_of(state, job, error.cause))
+    {
+        Arc::make_mut(error).cause = CauseId::OTHER;
+    }
+    if error != job.extra().last_error {
+        state.change(id, |job| job.extra_mut().last_error = error);
+    }
+}
+
+fn final_error(level: Level, job: &Job, status: Status) -> Option<Arc<LastError>> {
+    let known = job.extra().last_error.clone();
+    let reason = job.end_reason().map(|reason| reason.kind);
+    let end = job.extra().attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
+    if matches!(status, Status::Done | Status::Deleted) || reason.is_some_and(EndKind::is_harmless)
+    {
+        return None;
+    }
+    if status == Status::Cancel && !job.extra().is_expired {
+        // Canceling a retry leaves the work as failed as it was.
+        return if job.retry_from == job.id { None } else { known };
+    }
+    if status == Status::Cancel && end.is_none() && job.retry_from == job.id {
+        return None;
+    }
+    let is_explained = match reason {
+        Some(kind) => kind == EndKind::StepFailed,
+        None => end.is_none() || job.exit_code().is_some_and(|code| code != 0),
+    };
+    if is_explained && known.is_some() {
+        return known;
+    }
+    let phrase = health::cause(level, job);
+    let code = if let Some(AttemptEnd::Exited(code) | AttemptEnd::Signaled(code)) = end {
+        *code
+    } else {
+        0
+    };
+    let kind = (phrase.number().unwrap_or(0) << 32) | u64::from(code.cast_unsigned());
+    let text = phrase.truncated(limits::ERROR_LINE_BYTES_MAX).store(level);
+    let cause = CauseId::of(kind, text.as_stored());
+    Some(Arc::new(LastError { cause, text, exit_code: job.exit_code() }))
+}
+
+/// Updates the unresolved work for a job that has left the state.
+pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
+    if !state.level.supports(Feature::UnresolvedWork) {
+        return;
+    }
+    let is_last =
+        job.extra().retried_by.is_none() && job.step().is_none() && job.only_step().is_none();
+    let leaves_children = is_last && job.status == Status::Error && job.exit_code() == Some(0);
+    for child in state.failures.children_of(job.id) {
+        if leaves_children {
+            state.failures.set_parent(child, job.extra().parent);
+        } else {
+            state.failures.remove(child);
+        }
+    }
+    if !is_last || leaves_children || job.status == Status::Deleted {
+        return;
+    }
+    if job.status == Status::Done {
+        supersede(state, events, job);
+        settle_schedule(state, job);
+    } else if let Some(error) = &job.extra().last_error
+        && state.notification_of(job).is_none()
+    {
+        supersede(state, events, job);
+        add(state, job, Arc::clone(error));
+    }
+}
+
+fn add(state: &mut State, job: &Job, error: Arc<LastError>) {
+    let now = state.now;
+    let key = key_of(state, job, error.cause);
+    let at = if key.is_scheduled { job.scheduled_time().at.min(now) } else { now };
+    let failed = FailedJob { at, job: job.id, first: job.first(), parent: job.extra().parent };
+    state.failures.add(FailureGroup { key, error, since: now, latest: now, jobs: [failed].into() });
+    if let Some(surplus) = state.failures.surplus() {
+        state.failures.discard(surplus, now);
+    }
+}
+
+/// Settles the earlier failures of a successful job's schedule. A backfill is about particular periods, so its jobs
+/// settle, and are settled by, only jobs for the same period.
+fn settle_schedule(state: &mut State, job: &Job) {
+    if job.extra().cron.is_none() || !state.unresolved_counts().contains_key(&job.spec.action) {
+        return;
+    }
+    let key = key_of(state, job, CauseId::OTHER);
+    if !key.is_scheduled {
+        return;
+    }
+    let time = job.scheduled_time();
+    let previous = job.period().and_then(|period| period.previous);
+    let start = previous.map_or(time.at, |previous| previous.plus(Span::from_ms(1)));
+    for is_backfill in [false, true] {
+        let from = if is_backfill || key.is_backfill { start } else { Timestamp::ZERO };
+        state.failures.settle(&FailureKey { is_backfill, ..key.clone() }, &(from..=time.at));
+    }
+}
+
+fn key_of(state: &State, job: &Job, cause: CauseId) -> FailureKey {
+    let plain = FailureKey { action: job.spec.action.clone(), cause, ..FailureKey::default() };
+    let Subject::Schedule(cron) = state.subject_of(job) else { return plain };
+    FailureKey {
+        is_scheduled: true,
+        schedule: cron.name,
+        worker: job.policy.pinned_to(),
+        is_backfill: job.is_backfill(),
+        ..plain
+    }
+}
+
+/// Lets a job replace the unresolved job of its work. There is one only if some job was retried twice by id.
+fn supersede(state: &mut State, events: &mut Events, by: &Job) {
+    if by.extra().retry_chain.is_some()
+        && let Some(job) = state.failures.job_of_work(by.first())
+    {
+        state.failures.remove(job);
+        remember(state, job);
+        events.push(Event::Superseded { job, by: by.id });
+    }
+}
+
+/// Refuses a retry that must be the only one, if another retry or a dismissal came first.
+pub(crate) fn check_only_retry(state: &State, new: &NewJob) -> Result<(), Refusal> {
+    match new.retry_from {
+        Some(job) if new.is_only_retry() => check_unhandled(state, job),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Passes failed work on to its manual retry, which is about to be inserted.
+pub(crate) fn retried(state: &mut State, events: &mut Events, retry: &mut Job) {
+    if !state.level.supports(Feature::UnresolvedWork) {
+        return;
+    }
+    let unresolved = state.failures.job_of_work(retry.first()).unwrap_or(retry.retry_from);
+    if let Some(error) = state.failures.error_of(unresolved) {
+        retry.extra_mut().last_error = Some(error);
+    }
+    state.failures.remove(retry.retry_from);
+    remember(state, retry.retry_from);
+    supersede(state, events, retry);
+}
+
+/// Gives up on a finished job. The proposer has found in history that it failed.
+pub(crate) fn dismiss(state: &mut State, events: &mut Events, id: JobId) -> Result<JobId, Refusal> {
+    if state.jobs.contains_key(&id) {
+        return Err(Refusal::NotFinished(id));
+    }
+    check_unhandled(state, id)?;
+    let first = state.failures.remove(id).map_or(id, |failed| failed.first);
+    if let Some(subject) = state.healths.failing_subject(first).cloned() {
+        state.healths.change(&subject, |health| {
+            if let Some(failing) = &mut health.failing {
+                failing.line = None;
+            }
+        });
+    }
+    remember(state, id);
+    events.push(Event::Dismissed(id));
+    Ok(id)
+}
+
+fn check_unhandled(state: &State, job: JobId) -> Result<(), Refusal> {
+    // An idempotency key gives a new job the id of a removed one, whose marker may still exist.
+    let is_handled = state.unresolved_cause(job).is_none() && state.recent.contains(marker(job));
+    if is_handled { Err(Refusal::AlreadyHandled(job)) } else { Ok(()) }
+}
+
+fn remember(state: &mut State, job: JobId) {
+    let marker = marker(job);
+    if !state.recent.contains(marker) {
+        state.recent.push(state.sequence, marker);
+    }
+}
+
+fn marker(job: JobId) -> JobId {
+    job.derive(Timestamp::ZERO, "handled")
+}

@@ -1,0 +1,243 @@
+//! The unresolved work: failed jobs that were neither retried nor dismissed, in groups by action and cause.
+//!
+//! The records of these jobs are in history. The state has only their ids, so that a summary costs the same for any
+//! number of jobs, and an entry can count or settle them without I/O. `change/failures.rs` has the rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use crate::record::{
+    ActionName, CauseId, FailedJob, FailureGroup, FailureKey, JobId, LastError, RemovedWork,
+    Rewind, Timestamp, limits,
+};
+use crate::state::State;
+
+const LOWEST_ID: JobId = JobId::from_bytes([0; 16]);
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Failures {
+    /// No group is empty.
+    groups: BTreeMap<Arc<FailureKey>, FailureGroup>,
+    /// The group of each job, and its [`FailedJob::at`].
+    by_job: BTreeMap<JobId, (Arc<FailureKey>, Timestamp)>,
+    /// The jobs that are retries, by the first job of their chain.
+    by_first: BTreeMap<JobId, JobId>,
+    /// Pairs of an unfinished ancestor and a job.
+    by_parent: BTreeSet<(JobId, JobId)>,
+    counts: BTreeMap<ActionName, usize>,
+    by_count: BTreeSet<(usize, ActionName)>,
+    pub(super) removed: BTreeMap<ActionName, RemovedWork>,
+}
+
+impl Failures {
+    pub(super) fn from_parts(
+        groups: Vec<FailureGroup>,
+        removed: BTreeMap<ActionName, RemovedWork>,
+    ) -> Self {
+        let mut all = Self { removed, ..Self::default() };
+        groups.into_iter().for_each(|group| all.add(group));
+        all
+    }
+
+    /// Returns the groups for a checkpoint, with large ones in several parts.
+    pub(super) fn parts(&self) -> Vec<FailureGroup> {
+        let mut parts = Vec::new();
+        for group in self.groups.values() {
+            let mut rest = group.jobs.iter().copied().peekable();
+            while rest.peek().is_some() {
+                let jobs = rest.by_ref().take(limits::FAILED_JOBS_PER_RECORD_MAX).collect();
+                parts.push(FailureGroup {
+                    key: group.key.clone(),
+                    error: Arc::clone(&group.error),
+                    jobs,
+                    ..*group
+                });
+            }
+        }
+        parts
+    }
+
+    /// Adds jobs to the group with the same key. Each replaces any other job of its work.
+    pub(crate) fn add(&mut self, mut new: FailureGroup) {
+        let known = self.groups.get_key_value(&new.key).map(|(key, _)| Arc::clone(key));
+        let key = known.unwrap_or_else(|| Arc::new(new.key.clone()));
+        for failed in std::mem::take(&mut new.jobs) {
+            self.remove(failed.job);
+            if let Some(other) = self.job_of_work(failed.first) {
+                self.remove(other);
+            }
+            let group = self.groups.entry(Arc::clone(&key)).or_insert_with(|| new.clone());
+            group.error = Arc::clone(&new.error);
+            group.latest = new.latest;
+            group.jobs.insert(failed);
+            self.by_job.insert(failed.job, (Arc::clone(&key), failed.at));
+            if failed.first != failed.job {
+                self.by_first.insert(failed.first, failed.job);
+            }
+            self.by_parent.extend(failed.parent.map(|parent| (parent, failed.job)));
+            self.recount(&key.action, |count| count + 1);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: JobId) -> Option<FailedJob> {
+        let failed = self.find(id)?;
+        let (key, _) = self.by_job.remove(&id)?;
+        let group = self.groups.get_mut(&key)?;
+        group.jobs.remove(&failed);
+        if group.jobs.is_empty() {
+            self.groups.remove(&key);
+        }
+        if failed.first != id {
+            self.by_first.remove(&failed.first);
+        }
+        if let Some(parent) = failed.parent {
+            self.by_parent.remove(&(parent, id));
+        }
+        self.recount(&key.action, |count| count - 1);
+        Some(failed)
+    }
+
+    /// Removes a job that is still unresolved, and counts that for its action.
+    pub(crate) fn discard(&mut self, id: JobId, now: Timestamp) {
+        let Some(action) = self.group_of(id).map(|group| group.key.action.clone()) else { return };
+        self.remove(id);
+        if !self.removed.get(&action).is_some_and(|removed| removed.is_recent(now)) {
+            self.removed.retain(|_, removed| removed.is_recent(now));
+        }
+        let removed = self.removed.entry(action).or_default();
+        *removed = RemovedWork { count: removed.count + 1, at: now };
+    }
+
+    /// Returns the job that has to make way while the set is over its limit.
+    pub(crate) fn surplus(&self) -> Option<JobId> {
+        if self.by_job.len() <= limits::UNRESOLVED_MAX {
+            return None;
+        }
+        let (_, action) = self.by_count.last()?;
+        let groups = self.groups_of(action).take(limits::FAILURE_GROUPS_PER_ACTION_MAX + 1);
+        Some(groups.max_by_key(|group| group.jobs.len())?.jobs.first()?.job)
+    }
+
+    /// Checks whether a group with this key exists or may be created.
+    pub(crate) fn has_space_for(&self, key: &FailureKey) -> bool {
+        let max = if self.groups.len() < limits::FAILURE_GROUPS_MAX {
+            limits::FAILURE_GROUPS_PER_ACTION_MAX
+        } else {
+            limits::FAILURE_GROUPS_RESERVED
+        };
+        // The schedules and workers of an action have their own groups, and must not split a cause.
+        let first = || self.groups_of(&key.action).take(max);
+        self.groups.contains_key(key)
+            || first().count() < max
+            || first().any(|group| group.key.cause == key.cause)
+    }
+
+    /// Removes the jobs within `times` from the groups that differ from `like` only in their cause.
+    pub(crate) fn settle(&mut self, like: &FailureKey, times: &RangeInclusive<Timestamp>) {
+        let [first, last] =
+            [0, u64::MAX].map(|id| FailureKey { cause: CauseId(id), ..like.clone() });
+        let settled = self.groups.range::<FailureKey, _>(first..=last).flat_map(|(_, group)| {
+            let later = group.jobs.range(FailedJob::lowest(*times.start(), LOWEST_ID)..);
+            later.take_while(|failed| failed.at <= *times.end()).map(|failed| failed.job)
+        });
+        for id in settled.collect::<Vec<_>>() {
+            self.remove(id);
+        }
+    }
+
+    /// Returns the jobs whose [`FailedJob::parent`] is this one.
+    pub(crate) fn children_of(&self, parent: JobId) -> Vec<JobId> {
+        let pairs = self.by_parent.range((parent, LOWEST_ID)..);
+        pairs.take_while(|(of, _)| *of == parent).map(|(_, child)| *child).collect()
+    }
+
+    pub(crate) fn set_parent(&mut self, id: JobId, parent: Option<JobId>) {
+        let Some(failed) = self.find(id) else { return };
+        let Some(group) = self.by_job.get(&id).and_then(|(key, _)| self.groups.get_mut(key)) else {
+            return;
+        };
+        group.jobs.remove(&failed);
+        group.jobs.insert(FailedJob { parent, ..failed });
+        if let Some(previous) = failed.parent {
+            self.by_parent.remove(&(previous, id));
+        }
+        self.by_parent.extend(parent.map(|parent| (parent, id)));
+    }
+
+    /// Returns the unresolved job of the retry chain that starts with `first`.
+    pub(crate) fn job_of_work(&self, first: JobId) -> Option<JobId> {
+        let own =
+            || self.find(first).filter(|failed| failed.first == first).map(|failed| failed.job);
+        self.by_first.get(&first).copied().or_else(own)
+    }
+
+    pub(crate) fn error_of(&self, id: JobId) -> Option<Arc<LastError>> {
+        self.group_of(id).map(|group| Arc::clone(&group.error))
+    }
+
+    pub(super) fn rewind(&mut self, by: Rewind) {
+        let Self { groups, mut removed, .. } = std::mem::take(self);
+        by.events(removed.values_mut().map(|removed| &mut removed.at));
+        self.removed = removed;
+        for mut group in groups.into_values() {
+            by.events([&mut group.since, &mut group.latest]);
+            let jobs =
+                group.jobs.iter().map(|it| FailedJob { at: it.at.min(by.to), ..*it }).collect();
+            self.add(FailureGroup { jobs, ..group });
+        }
+    }
+
+    fn find(&self, id: JobId) -> Option<FailedJob> {
+        let (key, at) = self.by_job.get(&id)?;
+        self.groups.get(key)?.jobs.range(FailedJob::lowest(*at, id)..).next().copied()
+    }
+
+    fn group_of(&self, id: JobId) -> Option<&FailureGroup> {
+        self.groups.get(&self.by_job.get(&id)?.0)
+    }
+
+    fn groups_of(&self, action: &ActionName) -> impl Iterator<Item = &FailureGroup> + use<'_> {
+        let action = action.clone();
+        let first = FailureKey { action: action.clone(), ..FailureKey::default() };
+        let later = self.groups.range::<FailureKey, _>(first..).map(|(_, group)| group);
+        later.take_while(move |group| group.key.action == action)
+    }
+
+    fn recount(&mut self, action: &ActionName, change: fn(usize) -> usize) {
+        let before = self.counts.remove(action).unwrap_or(0);
+        self.by_count.remove(&(before, action.clone()));
+        let after = change(before);
+        if after > 0 {
+            self.counts.insert(action.clone(), after);
+            self.by_count.insert((after, action.clone()));
+        }
+    }
+}
+
+impl State {
+    /// Returns the cause of a finished job, if its work is unresolved.
+    pub fn unresolved_cause(&self, id: JobId) -> Option<CauseId> {
+        self.failures.by_job.get(&id).map(|(key, _)| key.cause)
+    }
+
+    /// Returns the number of unresolved jobs of each action that has some.
+    pub fn unresolved_counts(&self) -> &BTreeMap<ActionName, usize> {
+        &self.failures.counts
+    }
+
+    /// Returns the unresolved jobs of an action.
+    pub fn failure_groups(
+        &self,
+        action: &ActionName,
+    ) -> impl Iterator<Item = &FailureGroup> + use<'_> {
+        self.failures.groups_of(action)
+    }
+
+    /// Returns the number of unresolved jobs that each action has lost recently.
+    pub fn removed_work(&self) -> impl Iterator<Item = (&ActionName, u64)> {
+        let recent =
+            self.failures.removed.iter().filter(|(_, removed)| removed.is_recent(self.now));
+        recent.map(|(action, removed)| (action, removed.count))
+    }
+}
