@@ -20,11 +20,13 @@ use crate::limits::{
 };
 
 mod allowance;
+pub(crate) mod error_line;
 mod escape;
 pub(crate) mod mask;
 mod pipes;
 pub(crate) mod progress;
 pub(crate) mod pump;
+pub(crate) mod sanitize;
 mod saved;
 pub(crate) mod shares;
 mod splitter;

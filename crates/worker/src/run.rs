@@ -317,6 +317,7 @@ impl Lines {
         self.pump.close(last);
         orders::unless_lease_lost(self.pump.run(), orders).await??;
         context.put_last_lines(self.pump.sink().run_id.lease, self.pump.last_lines.take());
+        context.put_error_line(self.pump.sink().run_id.lease, self.pump.error_line.take());
         Ok(())
     }
 }

@@ -68,7 +68,7 @@ impl Inventory {
 
     /// Queues an exit without a result or measurements for reporting.
     pub(crate) fn report(&mut self, run_id: RunId, exit: Exit) {
-        self.report_run(run_id, exit, None, None, None);
+        self.report_run(run_id, exit, None, None, None, None);
     }
 
     /// Queues the outcome of a run for reporting.
@@ -79,11 +79,13 @@ impl Inventory {
         result: Option<Arc<JobResult>>,
         usage: Option<Usage>,
         output: Option<Box<NewLines>>,
+        error_line: Option<String>,
     ) {
         self.unreported.insert(run_id.lease);
         self.ended.push_back(Finished {
             job: run_id.job,
             lease: run_id.lease,
+            error_line: if exit.is_own_failure() { error_line } else { None },
             exit,
             result,
             usage,
@@ -104,6 +106,7 @@ impl Inventory {
         let mut bytes = 0;
         let fits = |run: &&Finished| {
             bytes += run.result.as_deref().map_or(0, JobResult::text_bytes);
+            bytes += run.error_line.as_ref().map_or(0, String::len);
             // A replica may replace the lines with a longer note.
             bytes += run.output.as_ref().map_or(0, |_| LAST_LINES_BYTES_MAX);
             bytes <= REPORT_RESULT_BYTES_MAX

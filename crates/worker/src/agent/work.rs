@@ -123,6 +123,7 @@ impl Agent {
         let Some(ended) = self.inventory.end(task, Instant::now()) else { return };
         let job_result = self.context.take_result(ended.run_id.lease);
         let output = self.context.take_last_lines(ended.run_id.lease);
+        let error_line = self.context.take_error_line(ended.run_id.lease);
         let mut usage = self.context.take_usage(ended.run_id.lease);
         if let Some(usage) =
             usage.as_mut().filter(|_| !self.context.records.cgroups.has_memory_peak())
@@ -151,7 +152,14 @@ impl Agent {
         }
         match result {
             Ok(Some(exit)) => {
-                self.inventory.report_run(ended.run_id, exit, job_result, usage, output);
+                self.inventory.report_run(
+                    ended.run_id,
+                    exit,
+                    job_result,
+                    usage,
+                    output,
+                    error_line,
+                );
             }
             Ok(None) if ended.is_lost => {}
             Ok(None) => self.end_epoch("a run has lost its lease"),

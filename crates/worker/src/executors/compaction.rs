@@ -70,6 +70,7 @@ impl CompactionRun {
                 break;
             }
             self.removed.jobs += removed.jobs;
+            self.removed.unresolved += removed.unresolved;
             self.removed.tombstones += removed.tombstones;
             self.removed.lines += removed.lines;
             self.removed.bytes += removed.bytes;
@@ -83,6 +84,10 @@ impl CompactionRun {
                     break;
                 }
             }
+        }
+        if self.removed.unresolved > 0 {
+            let jobs = stint_text::counted(self.removed.unresolved, "failed job");
+            self.write_line(format!("unresolved work was removed: {jobs}")).await?;
         }
         let seconds = self.started.elapsed().as_secs_f64();
         let text = format!("{}, in {seconds:.1} s", summary(self.removed));
@@ -122,7 +127,7 @@ impl CompactionRun {
     }
 }
 
-fn summary(Removed { jobs, tombstones, lines, bytes }: Removed) -> String {
+fn summary(Removed { jobs, tombstones, lines, bytes, .. }: Removed) -> String {
     format!(
         "removed {jobs} jobs with {lines} lines of output, and {tombstones} tombstones of \
          deleted jobs: {bytes} bytes of records"
@@ -162,7 +167,7 @@ mod tests {
             assert_eq!(describe_retention(retention), text);
         }
         assert!(describe_retention(retention(None, None)).contains("keep all jobs"));
-        let removed = Removed { jobs: 2, tombstones: 1, lines: 7, bytes: 900 };
+        let removed = Removed { jobs: 2, unresolved: 0, tombstones: 1, lines: 7, bytes: 900 };
         let text = "removed 2 jobs with 7 lines of output, and 1 tombstones of deleted jobs: \
                     900 bytes of records";
         assert_eq!(summary(removed), text);

@@ -18,6 +18,7 @@ use crate::limits::{
     SENDING_GRACE, STOP_TIMEOUT_DEFAULT,
 };
 use crate::output::pump::{LeaseLost, OutputSink};
+use crate::output::sanitize;
 use crate::run::orders::{self, Orders, unless_stopped};
 use crate::run::stop::Stop;
 use crate::run::{self, ClaimedJob, Context, secrets};
@@ -29,7 +30,6 @@ mod mail;
 mod message;
 mod policy;
 mod post;
-mod sanitize;
 #[cfg(test)]
 mod tests;
 

@@ -20,8 +20,8 @@ use tokio::time::Instant;
 use crate::config::webhooks::Webhooks;
 use crate::handover::format::HeldBytes;
 use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX};
-use crate::output::lines_of;
 use crate::output::pump::{OutputSink, append_lines};
+use crate::output::{error_line, lines_of};
 use crate::run::orders::{self, Orders, unless_stopped};
 use crate::run::stop::Stop;
 use crate::run::{self, ClaimedJob, Context, secrets};
@@ -58,7 +58,12 @@ pub(crate) async fn deliver(
         return Some(Exit { cause: stop.cause(), code: 0, signal: None });
     };
     let sink = OutputSink::of(&context.cluster, job.id, &attempt);
-    result.unwrap_or_else(Outcome::failure).record(sink, job.extra().line_count, &mut orders).await
+    let outcome = result.unwrap_or_else(Outcome::failure);
+    context.put_error_line(
+        attempt.lease,
+        outcome.lines.first().map(|line| error_line::shortened(&line.text)),
+    );
+    outcome.record(sink, job.extra().line_count, &mut orders).await
 }
 
 /// Fetches the signing key from the cluster, if the job names one that is not among the worker's files.

@@ -23,6 +23,7 @@ use crate::limits::{
     APPEND_RETRY_PAUSE, BATCH_DELAY, FULL_DISK_GRACE, FULL_DISK_TAIL_BYTES, LAST_LINES_BYTES_MAX,
     LINE_OVERHEAD_BYTES,
 };
+use crate::output::error_line::ErrorLine;
 use crate::output::progress::{ProgressPacer, Reporter};
 use crate::output::shares::OutputShare;
 use crate::output::window::{Appended, Window};
@@ -69,6 +70,7 @@ pub(crate) struct Pump {
     send_at: Option<Instant>,
     /// The lines that the caller must report with the result, once [`Self::run`] has returned.
     pub(crate) last_lines: Option<NewLines>,
+    pub(crate) error_line: ErrorLine,
     is_closed: bool,
     /// When a full disk first refused the current batch.
     full_since: Option<Instant>,
@@ -89,6 +91,7 @@ impl Pump {
             window: Window::new(first),
             send_at: None,
             last_lines: None,
+            error_line: ErrorLine::default(),
             is_closed: false,
             full_since: None,
             is_tail: false,
@@ -161,6 +164,7 @@ impl Pump {
     /// Adds a batch to the window, or keeps it for the result.
     fn add(&mut self, lines: Vec<Line>) {
         self.send_at = None;
+        self.error_line.observe(&lines);
         let encoded = self.sink.cluster.compress(&lines);
         let is_last = self.is_closed && self.output.is_drained() && self.window.is_empty();
         if is_last

@@ -77,6 +77,7 @@ pub(crate) struct Context {
     results: Arc<Mutex<BTreeMap<LeaseId, JobResult>>>,
     usages: Arc<Mutex<BTreeMap<LeaseId, Usage>>>,
     last_lines: Arc<Mutex<BTreeMap<LeaseId, NewLines>>>,
+    error_lines: Arc<Mutex<BTreeMap<LeaseId, String>>>,
 }
 
 impl Context {
@@ -112,6 +113,7 @@ impl Context {
             results: Arc::default(),
             usages: Arc::default(),
             last_lines: Arc::default(),
+            error_lines: Arc::default(),
             progress_pacer: Arc::default(),
             rate_limits: Arc::default(),
             output_shares: Arc::default(),
@@ -154,6 +156,15 @@ impl Context {
     /// Removes and returns the lines that accompany a finished run's result. Call it after every run.
     pub(crate) fn take_last_lines(&self, lease: LeaseId) -> Option<Box<NewLines>> {
         self.last_lines.lock().remove(&lease).map(Box::new)
+    }
+
+    pub(crate) fn put_error_line(&self, lease: LeaseId, line: Option<String>) {
+        self.error_lines.lock().extend(line.map(|line| (lease, line)));
+    }
+
+    /// Removes and returns the line that explains a finished run, should it have failed. Call it after every run.
+    pub(crate) fn take_error_line(&self, lease: LeaseId) -> Option<String> {
+        self.error_lines.lock().remove(&lease)
     }
 
     pub(crate) fn supply(&self, team: &str, action: &ActionName) -> Arc<Supply> {

@@ -156,7 +156,15 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
             Command::Finish {
                 worker,
                 epoch,
-                runs: vec![Finished { job, lease, exit, result: None, usage: None, output: None }],
+                runs: vec![Finished {
+                    job,
+                    lease,
+                    exit,
+                    result: None,
+                    usage: None,
+                    output: None,
+                    error_line: None,
+                }],
             },
         ]
     };
@@ -389,7 +397,15 @@ async fn only_the_lease_holder_gets_the_named_secrets() {
     assert!(matches!(ask(&holder, LeaseId(lease.0 + 1)).await, Err(Error::Refused(_))));
 
     let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-    let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
+    let runs = vec![Finished {
+        job,
+        lease,
+        exit,
+        result: None,
+        usage: None,
+        output: None,
+        error_line: None,
+    }];
     holder.cluster.propose(Command::Finish { worker, epoch, runs }).await.unwrap().unwrap();
     assert!(matches!(ask(&holder, lease).await, Err(Error::Refused(_))), "after the run");
 }

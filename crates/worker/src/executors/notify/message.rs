@@ -111,6 +111,7 @@ impl Message {
             (true, true) if self.is_success() => ", but it is back",
             (false, false) if self.is_failure() => ", and has recovered since",
             (true, false) if self.is_success() => ", but has failed again",
+            (false, false) if self.leaves_work() => &format!(", but {}", self.notification.detail),
             _ => "",
         };
         sanitize::single_line(&format!("{title}{on}{count}{since}"))
@@ -129,7 +130,14 @@ impl Message {
             ("Check", self.field(Field::Check)),
             ("Host", self.field(Field::Host)),
             ("When", self.at().format("%F %T UTC").to_string()),
-            ("Reason", text_if(detail != format!("exit code {exit_code}"), &detail)),
+            (
+                "Reason",
+                text_if(detail != format!("exit code {exit_code}") && !self.leaves_work(), &detail),
+            ),
+            (
+                "Left to do",
+                text_if(self.leaves_work(), &format!("{detail}; see: stint job failures")),
+            ),
             ("Exit code", exit_code),
             ("Count", text_if(*folded > 1, &count)),
             ("Since then", text_if(self.is_failure() && !is_failing, "it has recovered")),
@@ -181,10 +189,11 @@ impl Message {
             Field::Detail => notification.detail.to_string(),
             Field::Output => notification.output.clone(),
             Field::Link => self.link.clone().unwrap_or_default(),
-            Field::Retry => {
-                let again = if self.is_run { "resume" } else { "retry" };
-                failed.map(|job| format!("stint job {again} {job}")).unwrap_or_default()
-            }
+            Field::Retry => match failed {
+                Some(job) if self.is_run => format!("stint job resume {job}"),
+                Some(job) => format!("stint job retry {job} --failed"),
+                None => String::new(),
+            },
             Field::Folded => notification.folded.to_string(),
             Field::Failing => notification.is_failing.to_string(),
             Field::Host => notification.host.to_string(),
@@ -202,6 +211,14 @@ impl Message {
     /// Returns whether the message reports a problem that a later success resolves.
     pub(super) fn is_failure(&self) -> bool {
         matches!(self.notification.occasion, Occasion::Failure | Occasion::Missing)
+    }
+
+    /// Returns whether this is a recovery whose detail counts the unresolved jobs of its action.
+    fn leaves_work(&self) -> bool {
+        let Notification { occasion, subject, detail, .. } = &self.notification;
+        *occasion == Occasion::Recovery
+            && subject.action().is_some()
+            && !detail.as_stored().is_empty()
     }
 
     pub(super) fn is_success(&self) -> bool {

@@ -52,7 +52,7 @@ fn a_mail_has_all_details_of_a_failure() {
         "backup (nightly) failed with exit code 3 (the last of 7)\n\n\
          Action: backup\nSchedule: nightly\nWhen: 1970-01-02 00:00:00 UTC\nExit code: 3\n\
          Count: 7 similar messages were suppressed; this is the latest\n\
-         Job: {job}\nRetry: stint job retry {job}\nPage: https://s/jobs/{job}\n\n\
+         Job: {job}\nRetry: stint job retry {job} --failed\nPage: https://s/jobs/{job}\n\n\
          Last lines of output:\n| {HARMLESS}\n"
     );
     assert_eq!(text, expected);

@@ -1,4 +1,4 @@
-//! Sanitizes and truncates job output for notifications.
+//! Sanitizes and truncates job output for notifications and error lines.
 
 const ESCAPE: char = '\u{1b}';
 
@@ -6,7 +6,7 @@ const ESCAPE: char = '\u{1b}';
 const ELLIPSIS: &str = "…";
 
 /// Returns the text as one line, without color codes, control characters or bidirectional overrides.
-pub(super) fn single_line(text: &str) -> String {
+pub(crate) fn single_line(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
@@ -26,7 +26,7 @@ pub(super) fn single_line(text: &str) -> String {
 }
 
 /// Truncates to `bytes_max` by removing the middle, since the cause of an error is often at the end.
-pub(super) fn truncate_middle(text: &str, bytes_max: usize) -> String {
+pub(crate) fn truncate_middle(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
     }
@@ -37,7 +37,7 @@ pub(super) fn truncate_middle(text: &str, bytes_max: usize) -> String {
 }
 
 /// Returns the last lines that fit into `bytes_max`, or a truncated last line if none does.
-pub(super) fn last_lines(text: &str, bytes_max: usize) -> String {
+pub(crate) fn last_lines(text: &str, bytes_max: usize) -> String {
     let mut rest = text;
     while let Some((_, later)) = rest.split_once('\n').filter(|_| rest.len() > bytes_max) {
         rest = later;
@@ -47,7 +47,7 @@ pub(super) fn last_lines(text: &str, bytes_max: usize) -> String {
 
 /// Makes text safe for a chat service with unknown markup. A zero-width space breaks up mentions, tags and link targets.
 /// Backticks, which could close a code span, become apostrophes.
-pub(super) fn neutralize_markup(text: &str) -> String {
+pub(crate) fn neutralize_markup(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
