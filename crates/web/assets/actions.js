@@ -2,6 +2,7 @@
 
 import { act, dialog, fill, h, header, keyed, region, visible } from "./dom.js";
 import { declare, declareAsShown, get, may } from "./api.js";
+import { backlogNotice } from "./backlog.js";
 import { called, declaredBy, edit, inWords, nextRun, outcome, place } from "./cron.js";
 import { differences, outdated } from "./diff.js";
 import { amounts, counted, number, parameters, selector } from "./format.js";
@@ -91,7 +92,7 @@ function one() {
   const grid = gridView(() => refresh());
   const history = historyView(chosen);
   let hasSteps = false;
-  fill(main, title, h("div.stack", history.element, h("div.halves", facts, told), grid.element,
+  fill(main, title, h("div.stack", backlogNotice(chosen), history.element, h("div.halves", facts, told), grid.element,
     h("section", { "aria-labelledby": "crons-title" },
       h("div.tools", h("h2", { id: "crons-title" }, "Schedules"), h("span.push"), may("PutCron", { action: chosen }) && h("button", { type: "button", "data-key-press": "n", onclick: () => edit(undefined, refresh, { action: chosen }) }, "New schedule")), table, none),
     definition));

@@ -10,6 +10,8 @@ import { ago } from "./time.js";
 import { LOOK_MS, bus, follow, status } from "./watch.js";
 import { errorLine } from "./failure.js";
 import { overview } from "./overview.js";
+import { dismissButton } from "./retry.js";
+import { groupRow, remarks, withGroups } from "./unresolved.js";
 
 const GRAVE = ["critical", "failing", "missing", "failed", "stuck", "dead"];
 const ON_PURPOSE = ["paused", "maintenance", "draining"];
@@ -33,22 +35,23 @@ fill(document.getElementById("main"), h("div.title", h("h1", "Needs attention"),
 bus.addEventListener("status", () => { calm.hidden ||= !status.replica || !status.leader; });
 
 async function load() {
-  const { items, leftOut } = await get("/attention").catch((error) => {
+  const { items, leftOut, unresolved } = await get("/attention").catch((error) => {
     calm.hidden = true;
     throw error;
   });
-  await loadFailedJobs(items);
   const maintenance = await loadMaintenance(items);
   for (const item of items) item.maintenance &&= maintenance.get(item.maintenance.id);
+  const rows = withGroups(items, unresolved);
+  await loadFailedJobs(rows);
   const others = Object.entries(leftOut ?? {});
-  const count = others.reduce((sum, [, more]) => sum + more, items.length);
+  const count = others.reduce((sum, [, more]) => sum + more, rows.length);
   const said = count ? counted(count, "item") : "";
   // Screen readers read it out whenever it is written.
   if (summary.textContent !== said) fill(summary, said);
   list.hidden = count === 0;
   calm.hidden = count > 0;
-  keyed(list, withKeys(items), (it) => it.key, row);
-  fill(rest, others.length > 0 && `Not shown: ${others.map(([kind, more]) => `${number(more)} more ${kind}`).join(", ")}.`);
+  keyed(list, withKeys(rows), (it) => it.key, (it) => (it.group ? groupRow(it.group, refresh) : row(it)));
+  fill(rest, others.length > 0 && `Not shown: ${others.map(([kind, more]) => `${number(more)} more ${kind}`).join(", ")}.`, remarks(unresolved));
 }
 
 async function loadFailedJobs(items) {
@@ -60,6 +63,7 @@ async function loadFailedJobs(items) {
 function withKeys(items) {
   const seen = new Map();
   return items.map((item) => {
+    if (item.group) return item;
     const about = [item.kind, item.subject, item.action, item.name, item.workerID].filter(Boolean).join(" ");
     const before = seen.get(about) ?? 0;
     seen.set(about, before + 1);
@@ -108,7 +112,8 @@ function buttons(item) {
   const queue = `/queues/${encode(item.action)}`;
   return [
     item.isResumable && act("Resume run", { kind: "primary", "data-name": "resume run", title: "Start a run that keeps the steps that succeeded" }, () => resume(failedJobs.get(jobID))),
-    hasFailed && jobID && !item.retryID && button("Retry", "retry", "RetryJob", `/jobs/${jobID}/retry`, (job) => { retries.set(jobID, job.id); started(job); }),
+    hasFailed && jobID && !item.retryID && button("Retry", "retry", "RetryJob", `/jobs/${jobID}/retry?failed=true`, (job) => { retries.set(jobID, job.id); started(job); }),
+    item.cause && dismissButton({ id: jobID, action: item.action }, refresh),
     cronID && !jobID && kind !== "paused" && button("Run now", "run", "RunCron", place(item, "/run"), started),
     cronID && (item.cronPaused ? button("Resume", "pause", "ResumeCron", place(item, "/resume")) : button("Pause", "pause", "PauseCron", place(item, "/pause"))),
     hasFailed && subject === "notifier" && button("Send a test", "test", "TestNotifier", `/notifiers/${encode(item.name)}/test`, started),

@@ -3,15 +3,16 @@
 import { act, dialog, fill, h } from "./dom.js";
 import { post } from "./api.js";
 import { counted, number, short } from "./format.js";
+import { addSkipped, applyToAll, skipReasons } from "./retry.js";
 
 const WORDS = {
   cancel: ["Cancel", ["unfinished job will be canceled", "unfinished jobs will be canceled"]],
   retry: ["Retry", ["finished job will run again as a new job", "finished jobs will run again as new jobs"]],
+  dismiss: ["Dismiss", ["failed job will no longer count as unresolved", "failed jobs will no longer count as unresolved"]],
   delete: ["Delete", ["job and its output will be permanently deleted", "jobs and their output will be permanently deleted"]],
 };
 
 export function bulk(filter) {
-  if (filter.tag || filter.set) return void dialog("All matching jobs", h("p", "This cannot select by tag or set. Filter by action instead, or select rows."));
   const names = Object.entries(filter).filter(([name]) => name !== "withoutNotifications");
   const said = names.length
     ? h("ul.said", names.map(([name, value]) => h("li", h("b", name), ` ${value}`)))
@@ -30,12 +31,14 @@ export function bulk(filter) {
     fill(result, h("p.faint", "Counting…"));
     let matched = 0;
     let ids = [];
+    const skipped = {};
     let next;
     try {
       do {
         const part = await post("/jobs/bulk", form({ dryRun: true, next }));
         if (mine !== round || !box.open) return;
         matched += part.matched;
+        addSkipped(skipped, part.skipped);
         ids = ids.concat(part.ids).slice(0, 20);
         next = part.next;
         fill(result, h("p.faint", `Counting… ${number(matched)}`));
@@ -44,25 +47,16 @@ export function bulk(filter) {
       return void fill(result, h("p.problem", error.message));
     }
     const [verb, [one, many]] = WORDS[operation()];
-    fill(result, h("p", h("b", { class: "matched" }, number(matched)), ` ${matched === 1 ? one : many}.`),
+    fill(result, h("p", h("b", { class: "matched" }, number(matched)), ` ${matched === 1 ? one : many}.`, skipReasons(skipped)),
       ids.length > 0 && h("p.faint", ids.map((id) => [h("a", { href: `/jobs/${id}` }, h("code", short(id, ids))), " "]), matched > ids.length && "…"),
       h("div.buttons", act(`${verb} ${counted(matched, "job")}`, { kind: operation() === "retry" ? "primary" : "danger", disabled: matched === 0 }, carryOut),
         h("button", { type: "button", onclick: () => box.close() }, "Go back")));
   }
 
   async function carryOut() {
-    const key = { "idempotency-key": `page-${crypto.randomUUID?.() ?? Math.random()}` };
-    let changed = 0;
-    let refused = 0;
-    let next;
     for (const radio of choice.elements) radio.disabled = true;
-    do {
-      const part = await post("/jobs/bulk", form({ next }), operation() === "retry" ? key : {});
-      changed += part.changed;
-      refused += part.refused;
-      next = part.next;
-      fill(result, h("p", `${number(changed)} done${refused ? `, ${number(refused)} refused` : ""}${next ? ", continuing…" : "."}`));
-    } while (next);
+    const { changed, skipped } = await applyToAll(form(), (part) => fill(result, h("p", `${number(part.changed)} done, continuing…`)));
+    fill(result, h("p", `${number(changed)} done.`, skipReasons(skipped)));
     result.append(h("div.buttons", h("button.primary", { type: "button", onclick: () => box.close() }, "Close")));
   }
   count();

@@ -64,7 +64,7 @@ function elsewhere(cluster) {
   return ["Open this page on another replica:", links];
 }
 
-const PLACES = { h: "/", j: "/jobs", c: "/crons", a: "/actions", m: "/alarms", w: "/workers", l: "/cluster", s: "/settings" };
+const PLACES = { h: "/", j: "/jobs", q: "/queues", c: "/crons", a: "/actions", m: "/alarms", w: "/workers", l: "/cluster", s: "/settings" };
 let isGoing = false;
 
 addEventListener("keydown", (event) => {
@@ -84,7 +84,7 @@ addEventListener("keydown", (event) => {
 
 function keys() {
   const all = [
-    ["g then h, j, c, a, m, w, l, s", "go to overview, jobs, schedules, actions, alarms, workers, cluster, settings"],
+    ["g then h, j, q, c, a, m, w, l, s", "go to overview, jobs, queues, schedules, actions, alarms, workers, cluster, settings"],
     ["/", "search"],
     ["n", "new job, schedule, action or token"],
     ["s, e, f", "in job output: start, end, follow"],

@@ -8,6 +8,7 @@ import { RARE_LOOK_MS, follow } from "./watch.js";
 import { logView } from "./log.js";
 import { namer, workerLink } from "./names.js";
 import { addUsualDurations, drawRunning, progressText, runningSince, usage } from "./progress.js";
+import { canDismiss, dismissButton, retryOnce, runAgain } from "./retry.js";
 import { canResume, decisionButtons, resume, runView } from "./run.js";
 import { endReason } from "./steps.js";
 import { submit } from "./submit.js";
@@ -103,6 +104,7 @@ function draw() {
     row("Retries", !job.role && `${job.retriesLeft} of ${job.retriesTotal} left`),
     row("Retry of", job.retryFromID !== id && link(job.retryFromID)),
     row("Retried by", job.retriedByID && link(job.retriedByID)),
+    row("Error", job.errorLine && [h("a", { href: `/jobs${query({ cause: job.cause })}`, title: "Unresolved jobs with this cause" }, job.errorLine), job.dismissed && " (dismissed)"]),
     row("Parent", job.parentID && job.parentID !== job.runID && link(job.parentID)),
     row("Submitted by", job.submitter, job.submittedByID && link(job.submittedByID)),
     row("Scheduled date", job.scheduledDate && `${job.scheduledDate}${job.backfill ? " (backfill)" : ""}`),
@@ -147,9 +149,13 @@ function buttons() {
       refresh();
     }),
     may("RetryJob", job) && !isLive(job) && !job.runID && job.status !== "deleted" && act("Retry", { kind: isResumable ? "" : "primary", "data-name": "retry" }, async () => {
-      const created = await post(`/jobs/${id}/retry`, undefined, { "idempotency-key": `page-${id}-${job.lastUpdated}` });
-      go(`/jobs/${created.id}`);
+      const created = await retryOnce(job).catch(async (error) => {
+        if (error.status !== 409) throw error;
+        return await confirm("Run this job again?", error.message, "Run it anyway") && runAgain(job);
+      });
+      if (created) go(`/jobs/${created.id}`);
     }),
+    canDismiss(job) && dismissButton(job, refresh),
     may("SubmitJob", job) && !isSender() && !job.runID && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit a copy"),
     may("DeleteJob", job) && job.status !== "deleted" && act("Delete", { kind: "danger", "data-name": "delete" }, async () => {
       if (!await confirm("Delete this job?", "The job and its output will be permanently deleted.", "Delete")) return;

@@ -8,6 +8,7 @@ import { addUsualDurations, progressBar, runningTime } from "./progress.js";
 import { ago } from "./time.js";
 import { follow } from "./watch.js";
 import { bulk } from "./bulk.js";
+import { canDismiss, retryOnce } from "./retry.js";
 import { submit } from "./submit.js";
 import { parseField } from "./zone.js";
 
@@ -22,11 +23,11 @@ let behind = [];
 
 // What the list asks for: everything of the address that is a filter.
 export function filters() {
-  const { action, tag, set, worker, status, text, since, until, parent } = state;
+  const { action, tag, set, worker, status, text, since, until, parent, uses, cause, exitCode } = state;
   // A link to the jobs of a notifier's own action must show them.
   const withoutNotifications = !state.notifications && !action;
-  const of = { action, tag, set, worker, status, text, parent, since: instant(since), until: instant(until), withoutNotifications };
-  return Object.fromEntries(Object.entries(of).filter(([, value]) => value));
+  const of = { action, tag, set, worker, status, text, parent, uses, cause, unresolved: Boolean(state.unresolved), since: instant(since), until: instant(until), withoutNotifications };
+  return { ...Object.fromEntries(Object.entries(of).filter(([, value]) => value)), ...(exitCode && { exitCode: Number(exitCode) }) };
 }
 
 function instant(local) {
@@ -36,7 +37,7 @@ function instant(local) {
 
 const isOver = (job) => Boolean(job.finishedAt);
 const canCancel = (job) => may("CancelJob", job) && !isOver(job) && job.status !== "cancel_request";
-const canRetry = (job) => may("RetryJob", job) && isOver(job) && !job.runID && job.status !== "deleted";
+const canRetry = (job) => may("RetryJob", job) && isOver(job) && !job.runID && !job.retriedByID && job.status !== "deleted";
 
 const main = document.getElementById("main");
 const counts = h("ul.counts", { "aria-label": "Jobs by status" });
@@ -86,10 +87,12 @@ function filterForm() {
     h("label.field.grow", h("span", "Text in parameters"), h("input", { name: "text", type: "search", maxlength: 256, value: state.text ?? "", "data-search": "" })),
     input("action", "Action", { list: "actions", autocomplete: "off" }), actions, 
     input("tag", "Tag", { size: 7 }), input("set", "Set", { size: 7 }),
+    input("uses", "Uses", { size: 7 }), input("cause", "Cause", { size: 12, maxlength: 256 }), input("exitCode", "Exit code", { type: "number", min: 0, max: 255 }),
     input("worker", "Worker", { size: 13, autocomplete: "off", spellcheck: "false" }),
     h("div.field", h("span", { "aria-hidden": "true" }, "Status"), status),
     input("since", "Scheduled since", { type: "datetime-local", step: 1 }),
     input("until", "until", { type: "datetime-local", step: 1 }), size, direction,
+    h("label.check", h("input", { type: "checkbox", name: "unresolved", checked: Boolean(state.unresolved) }), "Unresolved"),
     h("label.check", h("input", { type: "checkbox", name: "notifications", checked: Boolean(state.notifications) }), "Notification jobs"),
     h("button.quiet", { type: "button", onclick: clear }, "Clear"));
   // On a phone, the other filters would push the list off the first screen.
@@ -99,9 +102,10 @@ function filterForm() {
     // A date without a time of day has no value: the list would have more jobs than are meant.
     if (!box.reportValidity()) return;
     const data = new FormData(box);
-    for (const name of ["text", "action", "tag", "set", "worker", "since", "until"]) state[name] = data.get(name).trim();
+    for (const name of ["text", "action", "tag", "set", "uses", "cause", "exitCode", "worker", "since", "until"]) state[name] = data.get(name).trim();
     state.status = data.getAll("status").join(",");
     state.notifications = data.get("notifications");
+    state.unresolved = data.get("unresolved");
     state.limit = data.get("limit") === "50" ? "" : data.get("limit");
     // In an order of the page's own the cluster's would not be seen.
     if (data.get("order") !== order()) Object.assign(state, { order: data.get("order"), sort: "" });
@@ -141,7 +145,7 @@ function limit() {
 }
 
 function clear() {
-  for (const name of ["text", "action", "tag", "set", "worker", "since", "until", "status", "parent", "notifications"]) delete state[name];
+  for (const name of ["text", "action", "tag", "set", "uses", "cause", "exitCode", "worker", "since", "until", "status", "parent", "notifications", "unresolved"]) delete state[name];
   fillForm();
   turn();
 }
@@ -237,8 +241,8 @@ function tookCell(job) {
 function why(job) {
   if (job.waitReason) return h("span.why", job.waitReason);
   const last = job.attempts.at(-1);
-  if (job.endReason === "expired") return h("span.why", "expired before it started");
-  if (last?.endedAt && job.status !== "done") return h("span.why", { title: last.reason }, `${ending(last)}${job.attempt > 1 ? `, attempt ${job.attempt}` : ""}${job.retriedByID ? ", retried" : ""}`);
+  if (job.endReason === "expired") return h("span.why", job.errorLine ?? "expired before it started");
+  if (last?.endedAt && job.status !== "done") return h("span.why", { title: last.reason }, `${ending(last)}${job.attempt > 1 ? `, attempt ${job.attempt}` : ""}${job.retriedByID ? ", retried" : job.dismissed ? ", dismissed" : ""}`);
   if (job.attempt > 1) return h("span.why", `attempt ${job.attempt}`);
   return null;
 }
@@ -262,7 +266,7 @@ function row(job) {
 }
 
 async function retry(job) {
-  const created = await post(`/jobs/${job.id}/retry`);
+  const created = await retryOnce(job);
   toast(`Retrying as job ${short(created.id)}.`);
 }
 
@@ -332,15 +336,17 @@ function drawChosen() {
     return may(operation) && act(`${name} ${fitting.length}`, { disabled: fitting.length === 0, kind: name === "Delete" ? "danger" : "" }, async () => {
       if (!await confirm(`${name} ${counted(fitting.length, "job")}?`, verb, name, name === "Retry" ? "primary" : "danger")) return;
       let refused = 0;
-      for (const job of fitting) await work(job).catch(() => { refused += 1; });
+      let reason = "";
+      for (const job of fitting) await work(job).catch((error) => { refused += 1; reason = error.message; });
       chosen.clear();
-      toast(`${counted(fitting.length - refused, "job")}: done${refused ? `; ${counted(refused, "was", "were")} refused` : ""}.`, refused ? "bad" : "");
+      toast(`${counted(fitting.length - refused, "job")}: done${refused ? `; ${counted(refused, "was", "were")} refused (${reason})` : ""}.`, refused ? "bad" : "");
       refresh();
     });
   };
   fill(chosenBar, h("span", `${jobs.length} selected`),
     each("Cancel", "CancelJob", canCancel, (job) => post(`/jobs/${job.id}/cancel`), "Running jobs will be stopped."),
-    each("Retry", "RetryJob", canRetry, (job) => post(`/jobs/${job.id}/retry`), "Each will run again as a new job."),
+    each("Retry", "RetryJob", canRetry, retryOnce, "Each will run again as a new job."),
+    each("Dismiss", "DismissJob", (job) => may("DismissJob", job) && canDismiss(job), (job) => post(`/jobs/${job.id}/dismiss`), "This work will not be done. The jobs stay in history."),
     each("Delete", "DeleteJob", (job) => may("DeleteJob", job), (job) => remove(`/jobs/${job.id}`), "The jobs and their output will be permanently deleted."),
     h("button.quiet", { type: "button", onclick: () => { chosen.clear(); draw(); } }, "Clear selection"));
 }

@@ -1,6 +1,6 @@
-// Workers: what they have, what they hold, what runs where; and the queues that wait for them.
+// Workers: what they have, what they hold, what runs where.
 
-import { act, confirm, dialog, fill, h, header, keyed, region, toast } from "./dom.js";
+import { act, confirm, dialog, fill, h, keyed, toast } from "./dom.js";
 import { get, may, me, post, query } from "./api.js";
 import { counted, number, parameters, parseAmounts, short, time } from "./format.js";
 import { exactName, named, namer } from "./names.js";
@@ -16,7 +16,6 @@ const LEASE_LOOK_MS = 3000;
 const main = document.getElementById("main");
 const cards = h("div.cards");
 const timeline = timelineView();
-const queues = h("tbody");
 const summary = h("p.faint", { role: "status" });
 const refusals = h("div", { id: "refused" });
 const mistake = h("p.problem", { role: "alert", hidden: true });
@@ -29,11 +28,7 @@ const filters = h("form.filters", { role: "search", "aria-label": "Filter the wo
   h("button", "Filter"));
 
 fill(main,
-  h("div.title", h("h1", "Workers"), summary), refusals, filters, mistake, h("div.stack", timeline.element, cards), pages,
-  h("section", { "aria-labelledby": "queues-title" }, h("h2.apart", { id: "queues-title" }, "Queues"),
-    region("div.scroll", "Queues", h("table",
-      h("thead", h("tr", ["Action", "Due", "Running"].map(header), ["Scheduled", "Longest wait"].map((it) => h("th.wide-only", { scope: "col" }, it)),
-        header("State"), header(h("span.aside", "Operations")))), queues))));
+  h("div.title", h("h1", "Workers"), summary), refusals, filters, mistake, h("div.stack", timeline.element, cards), pages);
 
 let seen;
 
@@ -75,7 +70,6 @@ function draw({ page: { workers, next, refused = [], total, live }, jobs, all })
   const links = [isFiltered && ["All workers", {}], after && ["First page", { where, status }], next && ["Next page", { where, status, after: next }]];
   keyed(pages, links.filter(Boolean), ([text]) => text, ([text, values]) => h("a", { href: `/workers${query(values)}` }, text));
   keyed(cards, workers.map((worker) => ({ ...worker, runs: jobs.filter((job) => job.workerID === worker.id).map(({ id, action, parameters: map, attempts, status }) => ({ id, shortID: short(id, ids), action, map, status, since: attempts.at(-1)?.startedAt })) })), (it) => it.id, card);
-  keyed(queues, all, (it) => it.action, queueRow);
 }
 
 function card(worker) {
@@ -156,27 +150,6 @@ function drain(worker) {
     const limit = data.get("limit").trim();
     await post(`/workers/${worker.id}/drain`, limit ? { limit } : undefined);
     toast("The worker is draining.");
-  });
-}
-
-function queueRow(queue) {
-  return h("tr",
-    h("td", h("a", { href: `/jobs?action=${encodeURIComponent(queue.action)}`, "data-name": "open" }, h("b", queue.action))),
-    h("td.num", number(queue.due)), h("td.num", number(queue.running)), h("td.num.wide-only", number(queue.scheduled)),
-    h("td.num.wide-only", queue.oldestDue ? ago(queue.oldestDue) : h("span.faint", "–")),
-    h("td", queue.paused ? [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`)] : h("span.faint", "active")),
-    h("td.acts", queue.paused
-      ? may("ResumeQueue", queue) && act("Resume", { kind: "small", "aria-label": `Resume the queue of ${queue.action}`, "data-name": "do" }, async () => { await post(`/queues/${encodeURIComponent(queue.action)}/resume`); refresh(); })
-      : may("PauseQueue", queue) && h("button.small", { type: "button", "aria-label": `Pause the queue of ${queue.action}`, "data-name": "do", onclick: () => pause(queue) }, "Pause")));
-}
-
-function pause(queue) {
-  form(`Pause the queue of ${queue.action}`, [
-    h("p", "No job of this action starts until the queue is resumed. Running jobs continue."),
-    h("label.field", h("span", "Reason (visible to others)"), h("input", { name: "reason", maxlength: 256, autocomplete: "off" }))],
-  "Pause", (data) => {
-    const reason = data.get("reason").trim();
-    return post(`/queues/${encodeURIComponent(queue.action)}/pause`, reason ? { reason } : undefined);
   });
 }
 

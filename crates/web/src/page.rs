@@ -9,6 +9,8 @@ pub enum Page {
     Jobs,
     /// One job with its output.
     Job,
+    /// The queue of each action.
+    Queues,
     /// The cron list, or one cron.
     Crons,
     /// The action list, or one action.
@@ -17,7 +19,7 @@ pub enum Page {
     Declare,
     /// Notifiers and checks.
     Alarms,
-    /// Workers and queues.
+    /// The workers.
     Workers,
     /// Cluster members and recent activity.
     Cluster,
@@ -27,10 +29,11 @@ pub enum Page {
 
 impl Page {
     /// All pages, in navigation order.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Attention,
         Self::Jobs,
         Self::Job,
+        Self::Queues,
         Self::Crons,
         Self::Actions,
         Self::Declare,
@@ -47,6 +50,7 @@ impl Page {
             ("", None) => Self::Attention,
             ("jobs", None) => Self::Jobs,
             ("jobs", Some(id)) if !id.is_empty() => Self::Job,
+            ("queues", None) => Self::Queues,
             ("crons", _) => Self::Crons,
             ("actions", _) => Self::Actions,
             ("declare", None) => Self::Declare,
@@ -65,6 +69,7 @@ impl Page {
             Self::Attention => Some("/"),
             Self::Jobs => Some("/jobs"),
             Self::Job | Self::Declare => None,
+            Self::Queues => Some("/queues"),
             Self::Crons => Some("/crons"),
             Self::Actions => Some("/actions"),
             Self::Alarms => Some("/alarms"),
@@ -80,6 +85,7 @@ impl Page {
             Self::Attention => "Overview",
             Self::Jobs => "Jobs",
             Self::Job => "Job",
+            Self::Queues => "Queues",
             Self::Crons => "Schedules",
             Self::Actions => "Actions",
             Self::Declare => "Declarations",
@@ -96,6 +102,7 @@ impl Page {
             Self::Attention => "attention.js",
             Self::Jobs => "jobs.js",
             Self::Job => "job.js",
+            Self::Queues => "queues.js",
             Self::Crons => "crons.js",
             Self::Actions => "actions.js",
             Self::Declare => "declare.js",
@@ -112,6 +119,7 @@ impl Page {
         match self {
             Self::Attention => Self::Attention,
             Self::Jobs | Self::Job => Self::Jobs,
+            Self::Queues => Self::Queues,
             Self::Crons => Self::Crons,
             Self::Actions | Self::Declare => Self::Actions,
             Self::Alarms => Self::Alarms,

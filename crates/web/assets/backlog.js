@@ -1,0 +1,45 @@
+// Describes the backlog of a queue, for the page of the queues and that of an action.
+
+import { h, keyed } from "./dom.js";
+import { get, query } from "./api.js";
+import { counted, span } from "./format.js";
+import { ago } from "./time.js";
+import { LOOK_MS, follow } from "./watch.js";
+
+/**
+ * @typedef {{action: string, due: number, running: number, scheduled: number, unresolved: number, oldestDue?: string,
+ *   arrivalsPerMinute: number, completionsPerMinute: number, limitedBy?: string, emptyInSeconds?: number,
+ *   paused: boolean, pausedAt?: string, pausedBy?: string, pauseReason?: string}} Queue
+ */
+
+// A job that has waited less is about to start, and the notice would only flicker.
+const NOTICE_AFTER_MS = 2000;
+
+/** @param {Queue} queue */
+export const emptyIn = ({ emptyInSeconds }) => (emptyInSeconds === undefined ? "not shrinking" : span(emptyInSeconds * 1000));
+
+/** @param {Queue} queue */
+export const unresolvedJobs = ({ action }) => `/jobs${query({ action, unresolved: true })}`;
+
+/**
+ * Returns a notice about an action's waiting and unresolved jobs, which its statistics do not show.
+ * @param {string} action
+ */
+export function backlogNotice(action) {
+  const element = h("section.card", { "aria-label": "Backlog", hidden: true });
+  /** @param {Queue} it */
+  const isWaiting = (it) => Date.now() - Date.parse(it.oldestDue ?? "") >= NOTICE_AFTER_MS;
+  /** @param {Queue} it */
+  const draw = (it) => h("div",
+    it.due > 0 && h("p", h("a", { href: `/queues${query({ text: action })}`, "data-name": "queue" }, h("b", counted(it.due, "job is waiting", "jobs are waiting"))),
+      ", the oldest for ", ago(it.oldestDue), `: ${it.limitedBy}. The queue ${it.emptyInSeconds === undefined ? "is" : "will be empty in about"} ${emptyIn(it)}.`),
+    it.unresolved > 0 && h("p", h("a", { href: unresolvedJobs(it), "data-name": "unresolved" }, h("b", counted(it.unresolved, "failed job is unresolved", "failed jobs are unresolved")))));
+  follow(["jobs", "queues"], async () => {
+    /** @type {Queue[]} */
+    const all = (await get("/queues")).queues;
+    const shown = all.filter((it) => it.action === action && (isWaiting(it) || it.unresolved > 0));
+    element.hidden = shown.length === 0;
+    keyed(element, shown, () => action, draw);
+  }, LOOK_MS);
+  return element;
+}

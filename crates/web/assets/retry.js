@@ -1,0 +1,66 @@
+// Retries and dismisses jobs in the forms that are safe to repeat.
+
+import { act, h, toast } from "./dom.js";
+import { may, post } from "./api.js";
+import { counted } from "./format.js";
+
+/**
+ * @typedef {{id: string, action: string, status: string, lastUpdated: string, finishedAt?: string, cause?: string,
+ *   dismissed?: boolean, retriedByID?: string, runID?: string}} Job
+ * @typedef {{changed: number, skipped: Record<string, number>}} Totals
+ */
+
+const FAILED = ["error", "worker_dead", "worker_shutdown"];
+
+/** @param {Job} job */
+const hasFailed = (job) => Boolean(job.finishedAt) && (FAILED.includes(job.status) || Boolean(job.cause));
+
+/**
+ * Retries failed work only while it is unresolved, and any other job once. Resolves to the new job.
+ * @param {Job} job
+ */
+export const retryOnce = (job) => (hasFailed(job) || job.retriedByID ? post(`/jobs/${job.id}/retry?failed=true`) : runAgain(job));
+
+/**
+ * Runs a job again, whatever became of its work. A double click counts once.
+ * @param {Job} job
+ */
+export const runAgain = (job) => post(`/jobs/${job.id}/retry`, undefined, { "idempotency-key": `page-${job.id}-${job.retriedByID ?? job.lastUpdated}` });
+
+/** @param {Job} job */
+export const canDismiss = (job) => hasFailed(job) && !job.dismissed && !job.retriedByID && !job.runID;
+
+/** @type {(job: {id: string, action: string}, refresh: () => void) => unknown} */
+export const dismissButton = (job, refresh) => may("DismissJob", job) && act("Dismiss", { "data-name": "dismiss", title: "Give up on this work" }, async () => {
+  await post(`/jobs/${job.id}/dismiss`);
+  toast("Dismissed. The job stays in history.");
+  refresh();
+});
+
+/**
+ * Runs a bulk operation to its end.
+ * @param {object} request
+ * @param {(totals: Totals) => void} report Called between requests.
+ */
+export async function applyToAll(request, report) {
+  const key = { "idempotency-key": `page-${crypto.randomUUID?.() ?? Math.random()}` };
+  /** @type {Totals} */
+  const totals = { changed: 0, skipped: {} };
+  let next = "";
+  do {
+    const part = await post("/jobs/bulk", { ...request, next }, key);
+    totals.changed += part.changed;
+    addSkipped(totals.skipped, part.skipped);
+    next = part.next;
+    if (next) report(totals);
+  } while (next);
+  return totals;
+}
+
+/** @type {(sums: Totals["skipped"], more?: Totals["skipped"]) => void} */
+export function addSkipped(sums, more = {}) {
+  for (const [reason, count] of Object.entries(more)) sums[reason] = (sums[reason] ?? 0) + count;
+}
+
+/** @param {Totals["skipped"]} skipped */
+export const skipReasons = (skipped) => Object.entries(skipped).map(([reason, count]) => h("span.why", `Skipped ${counted(count, "job")}: ${reason}.`));

@@ -1,0 +1,75 @@
+// The home page's rows for unresolved work: one for each cause.
+
+import { act, confirm, h, toast } from "./dom.js";
+import { may, query } from "./api.js";
+import { counted, number, time } from "./format.js";
+import { applyToAll, skipReasons } from "./retry.js";
+import { ago } from "./time.js";
+
+/**
+ * @typedef {{cause: string, errorLine: string, count: number, actions: Record<string, number>, actionCount: number,
+ *   since: string, jobID: string}} Group
+ * @typedef {{groups: Group[], total: number, removed: number}} Summary
+ * @typedef {{kind: string, cause?: string, cronPaused?: boolean}} Item
+ */
+
+const ACTIONS_NAMED = 4;
+const OPERATIONS = {
+  retry: { verb: "Retry", done: "Retried", kind: "primary", effect: "Each piece of work runs once, even if someone else retries it too. Workflow runs keep the steps that succeeded." },
+  dismiss: { verb: "Dismiss", done: "Dismissed", kind: "danger", effect: "This work will not be done. The jobs stay in history." },
+};
+
+/**
+ * Returns the rows of the home page. A group replaces the items with its cause, unless one item already shows all of it.
+ * @type {(items: Item[], summary?: Summary) => object[]}
+ */
+export function withGroups(items, summary) {
+  const groups = (summary?.groups ?? []).filter((group) => group.count > 1 || !items.some((it) => it.cause === group.cause));
+  const causes = new Set(groups.map((it) => it.cause));
+  const others = items.filter((it) => it.cronPaused || !causes.has(it.cause ?? ""));
+  const rows = groups.map((group) => ({ key: `cause ${group.cause}`, group }));
+  return [...others.filter((it) => it.kind === "critical"), ...rows, ...others.filter((it) => it.kind !== "critical")];
+}
+
+/**
+ * Describes the unresolved work that has no row.
+ * @param {Summary} [summary]
+ */
+export function remarks(summary) {
+  if (!summary) return [];
+  const omitted = summary.groups.reduce((rest, it) => rest - it.count, summary.total);
+  return [omitted > 0 && [" ", h("a", { href: "/jobs?unresolved=true" }, `${counted(omitted, "more unresolved job")} with other causes.`)],
+    summary.removed > 0 && ` Retention has recently removed ${counted(summary.removed, "unresolved job")}.`];
+}
+
+/** @type {(group: Group, refresh: () => void) => HTMLElement} */
+export function groupRow(group, refresh) {
+  const title = counted(group.count, "failed job is unresolved", "failed jobs are unresolved");
+  const jobs = `/jobs${query({ cause: group.cause })}`;
+  const actions = Object.entries(group.actions).sort(([, a], [, b]) => b - a);
+  const named = actions.slice(0, ACTIONS_NAMED).map(([action, count], place) => [place > 0 && ", ",
+    h("a", { href: `/actions/${encodeURIComponent(action)}`, "data-name": `action ${place}` }, action), ` (${number(count)})`]);
+  /** @param {keyof OPERATIONS} operation */
+  const button = (operation) => act(`${OPERATIONS[operation].verb} all`, { "data-name": operation }, () => applyToGroup(operation, group).finally(refresh));
+  return h("li", h("span.pill.bad", "failed"),
+    h("div", h("a.plain", { href: jobs, "data-name": "open" }, title),
+      h("span.why", named, group.actionCount > named.length && ` and ${number(group.actionCount - named.length)} more`,
+        ", since ", time(group.since), ago(group.since, { before: " (", after: ")" })),
+      errorLine(group)),
+    h("div.buttons", { role: "group", "aria-label": `${title}: ${group.errorLine}` },
+      h("a.button", { href: `/jobs/${group.jobID}#output`, "data-name": "job" }, "Output"), h("a.button", { href: jobs, "data-name": "jobs" }, "Jobs"),
+      actions.some(([action]) => may("BulkJobs", { action })) && [button("retry"), button("dismiss")]));
+}
+
+/** @param {Group} group */
+const errorLine = (group) => h("span.error-line", h("code", group.errorLine));
+
+/** @type {(operation: keyof OPERATIONS, group: Group) => Promise<void>} */
+async function applyToGroup(operation, group) {
+  const { verb, done, kind, effect } = OPERATIONS[operation];
+  const label = `${verb} ${counted(group.count, "job")}`;
+  if (!await confirm(`${label}?`, [errorLine(group), h("p", effect)], label, kind)) return;
+  const request = { operation, filter: { cause: group.cause, unresolved: true } };
+  const { changed, skipped } = await applyToAll(request, (part) => toast(`${done} ${number(part.changed)} so far. Keep this page open.`));
+  toast([`${done} ${counted(changed, "job")}.`, skipReasons(skipped)]);
+}
