@@ -91,7 +91,7 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         Command::Sso(args::context::SsoCommand::Check) => {
             block_on(command::login::check::run(&global))?
         }
-        Command::Status => block_on(command::status::run(&caller()?))?,
+        Command::Status { strict } => block_on(command::status::run(&caller()?, strict))?,
         Command::Check(args) => block_on(command::check::run(&global, args))?,
         Command::Notifier(args) => block_on(command::notifier::run(&caller()?, args))?,
         Command::Team(args) => block_on(command::team::run(&caller()?, args))?,

@@ -67,3 +67,6 @@ pub(crate) const MAINTENANCE_POLL_INTERVAL: Duration = Duration::from_millis(500
 
 /// The most characters of an audit record's object in a table. A bulk change lists hundreds of IDs.
 pub(crate) const AUDIT_OBJECT_CHARS_SHOWN: usize = 110;
+
+/// The number of actions that a row of `stint job failures` names, which leaves space for its error.
+pub(crate) const FAILURE_ACTIONS_SHOWN: usize = 2;

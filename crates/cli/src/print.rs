@@ -12,6 +12,7 @@ use stint_console::print::write;
 mod attention;
 mod backfill;
 pub(crate) mod documents;
+mod failures;
 mod joining;
 mod secrets;
 mod stats;
@@ -120,15 +121,18 @@ impl Printer {
             Output::Table if total.dry_run => {
                 total.ids.iter().try_for_each(|id| line(id))?;
                 note(&bulk_summary(total));
-                Ok(())
             }
-            Output::Table => line(&bulk_summary(total)),
-            Output::Json => json(total),
+            Output::Table => line(&bulk_summary(total))?,
+            Output::Json => return json(total),
         }
+        for (reason, count) in &total.skipped {
+            note(&format!("skipped {}: {}", counted(*count, "job"), plain(reason)));
+        }
+        Ok(())
     }
 
     pub(crate) fn queues(self, queues: &[v0::Queue]) -> Result<(), Error> {
-        self.show(&wrap_list("queues", queues), |_| table::queues(queues))
+        self.show(&wrap_list("queues", queues), |_| table::queues(queues, self.abbreviates()))
     }
 
     /// Returns whether tables are for a person, and show short job IDs and host names.

@@ -9,6 +9,7 @@ pub(crate) mod cluster;
 pub(crate) mod crons;
 mod declarations;
 pub(crate) mod detail;
+mod failures;
 mod jobs;
 mod level;
 pub(crate) mod logs;

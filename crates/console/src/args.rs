@@ -170,8 +170,13 @@ pub enum Command {
     Context(context::Command),
     /// Show what needs attention, with suggested commands. Exits with 1 if anything does.
     ///
-    /// Reports failing, missing, late, slow, stuck and paused work, dead workers, and cluster warnings.
-    Status,
+    /// Reports failing, missing, late, slow, stuck and paused work, dead workers, and cluster warnings. It also lists
+    /// unresolved failures, which change the exit code only with --strict.
+    Status {
+        /// Also exit with 1 while any failed work is unresolved.
+        #[arg(long)]
+        strict: bool,
+    },
     /// Submit, inspect, retry, cancel and delete jobs.
     #[command(subcommand)]
     Job(job::Command),

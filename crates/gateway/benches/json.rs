@@ -82,6 +82,7 @@ impl Bench {
             result: None,
             usage: None,
             output: None,
+            error_line: None,
         }];
         let finish = Command::Finish { worker: self.worker, epoch: EPOCH, runs };
         let ended = self

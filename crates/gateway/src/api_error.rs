@@ -352,6 +352,7 @@ impl ApiError {
             | Refusal::PredecessorEnded(_)
             | Refusal::NotAwaitingApproval(_)
             | Refusal::BeingResumed(_)
+            | Refusal::AlreadyHandled(_)
             | Refusal::BackfillRunning(_)
             | Refusal::LogTimeChanged
             | Refusal::NotFinished(_) => Self::Conflict(message),

@@ -52,6 +52,7 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
     }
     let routes = Routes::new(server!(jobs_server::JobsServer, max))
         .add_service(server!(waits_server::WaitsServer, max))
+        .add_service(server!(failures_server::FailuresServer, max))
         .add_service(server!(workflows_server::WorkflowsServer, max))
         .add_service(server!(queues_server::QueuesServer, max))
         .add_service(server!(workers_server::WorkersServer, max))

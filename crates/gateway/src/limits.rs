@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use stint_core::Span;
 
+mod failures;
 mod runs;
 mod stalled;
 
+pub(crate) use failures::*;
 pub(crate) use runs::*;
 pub(crate) use stalled::*;
 

@@ -10,6 +10,7 @@ pub(crate) mod offers;
 pub(crate) mod overdue;
 mod page;
 mod process;
+mod rates;
 mod recent;
 mod requests;
 mod samples;
@@ -29,10 +30,12 @@ use crate::limits;
 use crate::stopping::stopped;
 use offers::Offers;
 pub(crate) use page::CONTENT_TYPE;
+pub(crate) use rates::Throughput;
 pub(crate) use requests::{Code, Route};
 pub(crate) use samples::Sample;
 
 use jobs::Jobs;
+use rates::Rates;
 use requests::Requests;
 use samples::Samples;
 
@@ -42,6 +45,7 @@ pub(crate) struct Metrics {
     pub(crate) requests: Requests,
     pub(crate) connections: Arc<Connections>,
     pub(crate) offers: Offers,
+    pub(crate) rates: Mutex<Rates>,
     /// Locked only by the event task and by scrapes.
     jobs: Mutex<Jobs>,
     samples: Mutex<Samples>,
@@ -54,6 +58,7 @@ impl Metrics {
             requests: Requests::default(),
             connections,
             offers: Offers::default(),
+            rates: Mutex::default(),
             jobs: Mutex::default(),
             samples: Mutex::default(),
         }
@@ -71,12 +76,17 @@ impl Metrics {
                 _ = steps.tick() => {
                     let (now, mut samples) = (self.replica.now(), self.samples.lock());
                     self.replica.with_state(|state| samples.close(now, state));
+                    self.rates.lock().trim(now);
                     continue;
                 }
                 entries = events.next() => entries,
             };
             match entries {
                 Ok(entries) => {
+                    for entry in &entries {
+                        let mut rates = self.rates.lock();
+                        entry.events.iter().for_each(|event| rates.record(entry.at, event));
+                    }
                     let is_leader = self.replica.is_leader();
                     let counts = |worker| worker == own_id || is_leader && self.is_machine(worker);
                     let (mut jobs, mut samples) = (self.jobs.lock(), self.samples.lock());

@@ -48,6 +48,8 @@ operations! {
     CancelJob: Jobs, POST "/jobs/{id}/cancel", Operator;
     RetryJob: Jobs, POST "/jobs/{id}/retry", Operator;
     BulkJobs: Jobs, POST "/jobs/bulk", Operator;
+    ListFailures: Failures, GET "/failures", Viewer;
+    DismissJob: Failures, POST "/jobs/{id}/dismiss", Operator;
     GetJobLogs: Jobs, GET "/jobs/{id}/logs", Viewer;
     ListJobAttempts: Jobs, GET "/jobs/{id}/attempts", Viewer;
     ListJobNotifications: Jobs, GET "/jobs/{id}/notifications", Viewer;

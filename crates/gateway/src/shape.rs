@@ -112,6 +112,16 @@ pub(crate) fn caller_info(caller: CallerInfo) -> v0::Caller {
     }
 }
 
+/// Returns a job's own error line. An unfinished or canceled retry has only that of another job.
+fn error_line(job: &Job) -> String {
+    let has_own =
+        job.is_finished() && (job.status != stint_core::Status::Cancel || job.extra().is_expired);
+    match &job.extra().last_error {
+        Some(error) if has_own => error.text.to_string(),
+        Some(_) | None => String::new(),
+    }
+}
+
 fn text(timeout: Option<&Timeout>) -> String {
     timeout.map_or_else(String::new, |timeout| timeout.text().to_owned())
 }
@@ -134,6 +144,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
     v0::Job {
         id: job.id.to_string(),
         retry_from_id: job.retry_from.to_string(),
+        earlier_retry_id: String::new(),
         worker_id: or_empty(job.extra().worker),
         worker_host: job
             .extra()
@@ -178,6 +189,9 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         expires_at: job.policy.expires_at.map(timestamp),
         end_reason: reason::end_reason(job).unwrap_or_default().to_owned(),
         retried_by_id: or_empty(job.extra().retried_by),
+        cause: or_empty(job.extra().last_error.as_ref().map(|error| error.cause)),
+        error_line: error_line(job),
+        dismissed: job.extra().is_dismissed,
         existing: view.is_existing,
         finished_at: job.finished_at().map(timestamp),
         r#where,

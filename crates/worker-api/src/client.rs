@@ -155,6 +155,8 @@ pub struct Compacted {
 pub struct Removed {
     /// The number of jobs.
     pub jobs: u64,
+    /// The number of those jobs whose failure was unresolved.
+    pub unresolved: u64,
     /// The number of tombstones of deleted jobs.
     pub tombstones: u64,
     /// The number of output lines.

@@ -1,8 +1,8 @@
-//! Operations on many jobs: `stint job cancel`, `delete` and `retry`.
+//! Operations on many jobs: `stint job cancel`, `delete`, `retry` and `dismiss`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use stint_client::v0;
+use stint_client::{Code, v0};
 use stint_console::args::job::{Filter, Many};
 use stint_console::usage::Usage;
 
@@ -17,6 +17,7 @@ pub(super) enum Operation {
     ForceCancel,
     Delete,
     Retry,
+    Dismiss,
 }
 
 impl Operation {
@@ -25,6 +26,7 @@ impl Operation {
             Self::Cancel | Self::ForceCancel => "cancel",
             Self::Delete => "delete",
             Self::Retry => "retry",
+            Self::Dismiss => "dismiss",
         }
     }
 }
@@ -32,19 +34,7 @@ impl Operation {
 /// Applies the operation to the listed jobs one by one, or to all jobs that match the filter.
 pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> anyhow::Result<()> {
     let Some(request) = request(operation, &many)? else {
-        for id in &many.ids {
-            let id = &ids::job(caller, id).await?;
-            match operation {
-                Operation::Cancel => caller.client.cancel_job(id).await?,
-                Operation::ForceCancel => caller.client.force_cancel_job(id).await?,
-                Operation::Delete => caller.client.delete_job(id).await?,
-                Operation::Retry => {
-                    let job = caller.client.retry_job(id, "").await?;
-                    caller.printer.submitted(&job)?;
-                }
-            }
-        }
-        return Ok(());
+        return by_id(caller, operation, &many).await;
     };
     // The key makes it safe to repeat a request if a replica dies before returning the cursor.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
@@ -67,6 +57,9 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
         total.matched += page.matched;
         total.changed += page.changed;
         total.refused += page.refused;
+        for (reason, count) in page.skipped {
+            *total.skipped.entry(reason).or_default() += count;
+        }
         if total.ids.is_empty() {
             total.ids = page.ids;
         }
@@ -79,11 +72,50 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
     }
 }
 
+async fn by_id(caller: &Caller, operation: Operation, many: &Many) -> anyhow::Result<()> {
+    let mut conflict = None;
+    for id in &many.ids {
+        let id = &ids::job(caller, id).await?;
+        match operation {
+            Operation::Cancel => caller.client.cancel_job(id).await?,
+            Operation::ForceCancel => caller.client.force_cancel_job(id).await?,
+            Operation::Delete => caller.client.delete_job(id).await?,
+            Operation::Dismiss => caller.client.dismiss_job(id).await?,
+            Operation::Retry if many.filter.failed => {
+                match caller.client.retry_failed_job(id).await {
+                    // Work that needs no retry must not keep the other jobs from theirs.
+                    Err(error) if error.code() == Some(&Code::Conflict) => {
+                        if let Some(earlier) = conflict.replace(error) {
+                            print::note(&earlier.to_string());
+                        }
+                    }
+                    retried => caller.printer.submitted(&retried?)?,
+                }
+            }
+            Operation::Retry => retry(caller, id).await?,
+        }
+    }
+    conflict.map_or(Ok(()), |error| Err(error.into()))
+}
+
+async fn retry(caller: &Caller, id: &str) -> anyhow::Result<()> {
+    let job = caller.client.retry_job(id, "").await?;
+    if !job.earlier_retry_id.is_empty() {
+        print::note(&format!(
+            "job {id} was already retried as job {}, and now runs again; --failed prevents that",
+            job.earlier_retry_id
+        ));
+    }
+    Ok(caller.printer.submitted(&job)?)
+}
+
 /// Builds the bulk request, or returns `None` if the jobs are given by ID.
 fn request(operation: Operation, many: &Many) -> Result<Option<v0::BulkJobsRequest>, Usage> {
     let name = operation.name();
     let filter = filter((*many.filter).clone());
-    let has_filter = filter != v0::JobFilter::default() || many.all;
+    // With IDs, --failed is a condition of the retry.
+    let failed = filter.failed && operation == Operation::Retry && !many.ids.is_empty();
+    let has_filter = filter != v0::JobFilter { failed, ..Default::default() } || many.all;
     match (many.ids.is_empty(), has_filter) {
         (false, false) if many.dry_run => {
             Err(Usage(format!("--dry-run is for filters; you cannot use it to {name} jobs by ID")))
@@ -123,6 +155,12 @@ fn filter(filter: Filter) -> v0::JobFilter {
         priority: filter.priority,
         unique_key: filter.unique,
         failed: filter.failed,
+        unresolved: filter.unresolved,
+        cause: filter.cause.unwrap_or_default(),
+        exit_code: filter.exit_code.map(u32::from),
+        tag: filter.of_actions.tag.unwrap_or_default(),
+        set: filter.of_actions.set.unwrap_or_default(),
+        uses: filter.of_actions.uses.unwrap_or_default(),
         without_notifications: false,
     }
 }
@@ -141,8 +179,10 @@ mod tests {
             job::Command::Cancel(args) => (Operation::Cancel, args.many),
             job::Command::Delete(many) => (Operation::Delete, many),
             job::Command::Retry(many) => (Operation::Retry, many),
+            job::Command::Dismiss(many) => (Operation::Dismiss, many),
             job::Command::Submit(_)
             | job::Command::List(_)
+            | job::Command::Failures(_)
             | job::Command::Get(_)
             | job::Command::Steps(_)
             | job::Command::Resume(_)
@@ -180,7 +220,7 @@ mod tests {
         for (args, expected) in [
             (&["cancel"][..], "which jobs to cancel"),
             (&["delete", "--dry-run"], "which jobs to delete"),
-            (&["retry", "a", "--failed"], "not both"),
+            (&["cancel", "a", "--failed"], "not both"),
             (&["retry", "a", "--all"], "not both"),
             (&["cancel", "a", "--dry-run"], "--dry-run is for filters"),
             (&["cancel", "--since", "soon"], "2030-01-31T12:00:00Z"),

@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use stint_client::{Error, LogRange, Timestamp, v0};
 use stint_console::args::Output;
-use stint_console::args::job::{Command, List, Submit};
+use stint_console::args::job::{Command, Failures, List, Submit};
 use stint_console::exit::Exit;
 use stint_console::local;
 use stint_console::print::until_closed;
@@ -53,6 +53,8 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.printer.notifications(&caller.client.list_job_notifications(&id).await?)?;
         }
         Command::Retry(many) => bulk::run(caller, bulk::Operation::Retry, many).await?,
+        Command::Dismiss(many) => bulk::run(caller, bulk::Operation::Dismiss, many).await?,
+        Command::Failures(args) => failures(caller, args).await?,
         Command::Cancel(args) => {
             let operation =
                 if args.force { bulk::Operation::ForceCancel } else { bulk::Operation::Cancel };
@@ -74,6 +76,17 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         }
     }
     Ok(Exit::Done)
+}
+
+async fn failures(
+    caller: &Caller,
+    Failures { action, of_actions }: Failures,
+) -> anyhow::Result<()> {
+    let [action, tag, set, uses] =
+        [action, of_actions.tag, of_actions.set, of_actions.uses].map(Option::unwrap_or_default);
+    let found =
+        caller.client.list_failures(v0::ListFailuresRequest { action, tag, set, uses }).await?;
+    Ok(caller.printer.failures(&found)?)
 }
 
 async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
@@ -175,8 +188,12 @@ fn list_request(args: List) -> v0::ListJobsRequest {
         unique_key: filter.unique,
         failed: filter.failed,
         without_notifications: false,
-        tag: String::new(),
-        set: String::new(),
+        unresolved: filter.unresolved,
+        cause: filter.cause.unwrap_or_default(),
+        exit_code: filter.exit_code.map(u32::from),
+        tag: filter.of_actions.tag.unwrap_or_default(),
+        set: filter.of_actions.set.unwrap_or_default(),
+        uses: filter.of_actions.uses.unwrap_or_default(),
         short_ids: false,
         start,
         limit: Some(limit),

@@ -9,7 +9,7 @@ use stint_console::exit::Exit;
 use super::Caller;
 use crate::print;
 
-pub(crate) async fn run(caller: &Caller) -> anyhow::Result<Exit> {
+pub(crate) async fn run(caller: &Caller, is_strict: bool) -> anyhow::Result<Exit> {
     let mut found = caller.client.attention().await?;
     let workers = found.items.iter_mut().map(|item| &mut item.worker_id).collect();
     super::ids::name_workers(caller, workers).await;
@@ -21,6 +21,9 @@ pub(crate) async fn run(caller: &Caller) -> anyhow::Result<Exit> {
         // A closed pipe, as with `head`, must not turn the exit code into a success.
         Ok(()) | Err(print::Error::Closed) => {}
         Err(error) => return Err(error.into()),
+    }
+    if is_strict && found.unresolved.as_ref().is_some_and(|work| work.total > 0) {
+        return Ok(Exit::Failed);
     }
     // Approvals and maintenance are planned, and must not fail a health check.
     Ok(

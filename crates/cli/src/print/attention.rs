@@ -6,7 +6,7 @@ use stint_client::{Timestamp, v0};
 use stint_console::args::Output;
 use stint_console::local;
 
-use super::{Error, Printer, json, line, plain, shell_word, table_of};
+use super::{Error, Printer, failures, json, line, plain, shell_word, table_of};
 
 impl Printer {
     /// Prints the items that need attention. `runs` has the IDs of their jobs that can be resumed.
@@ -16,13 +16,25 @@ impl Printer {
         runs: &BTreeSet<String>,
     ) -> Result<(), Error> {
         match self.0 {
-            Output::Table if found.items.is_empty() && found.forecasts.is_empty() => {
+            Output::Table
+                if found.items.is_empty()
+                    && found.forecasts.is_empty()
+                    && found.unresolved.is_none() =>
+            {
                 line("nothing needs attention")
             }
             Output::Table => {
                 let more = found.left_out.iter();
                 let more = more.map(|(kind, count)| format!("{:9} and {count} more", plain(kind)));
-                let items = found.items.iter().map(|one| item(one, runs.contains(&one.job_id)));
+                let mut items: Vec<_> = found.items.iter().collect();
+                let work = found
+                    .unresolved
+                    .as_ref()
+                    .map(|work| failures::status_entries(work, &mut items));
+                let items = items
+                    .iter()
+                    .map(|one| item(one, runs.contains(&one.job_id)))
+                    .chain(work.into_iter().flatten());
                 let forecasts =
                     found.forecasts.iter().map(|text| format!("{:10}{}", "forecast", plain(text)));
                 line(&items.chain(more).chain(forecasts).collect::<Vec<_>>().join("\n"))
@@ -131,8 +143,12 @@ fn commands(item: &v0::AttentionItem, is_run: bool) -> Vec<String> {
     let mut all = match (item.kind.as_str(), item.subject.as_str()) {
         (_, "check") => vec!["check".to_owned()],
         ("failing" | "failed", _) if has_job => {
-            let again = if is_run { "resume" } else { "retry" };
-            vec![format!("job logs {job}"), format!("job {again} {job}")]
+            let again = if is_run {
+                format!("job resume {job}")
+            } else {
+                format!("job retry {job} --failed")
+            };
+            vec![format!("job logs {job}"), again]
         }
         ("failing" | "missing", _) if has_cron => {
             vec![format!("cron history {cron}"), format!("cron run {cron}")]

@@ -15,31 +15,14 @@ mod cluster;
 mod configuration;
 mod cron;
 mod jobs;
+mod queues;
 
 pub(crate) use action::{action, actions};
 pub(super) use cluster::{cluster, statistics};
 pub(crate) use configuration::{action_config, action_configs, settings};
 pub(crate) use cron::{cron, crons, preview, ticks};
 pub(super) use jobs::{Destination, format_duration, jobs};
-
-pub(super) fn queues(queues: &[v0::Queue]) -> String {
-    let rows = queues.iter().map(|queue| {
-        [
-            plain(&queue.action),
-            queue.due.to_string(),
-            queue.running.to_string(),
-            queue.scheduled.to_string(),
-            at(queue.oldest_due.as_ref()),
-            at(queue.paused_at.as_ref()),
-            or_dash(&queue.paused_by),
-            plain(&queue.pause_reason),
-        ]
-    });
-    table_of(
-        &["action", "due", "running", "scheduled", "oldest due", "paused", "by", "reason"],
-        rows,
-    )
-}
+pub(super) use queues::queues;
 
 pub(crate) fn tokens(tokens: &[v0::Token]) -> String {
     let rows = tokens.iter().map(|token| {

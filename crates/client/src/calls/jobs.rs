@@ -141,6 +141,8 @@ impl Client {
         &self,
         which: v0::ListJobsRequest,
     ) -> Result<v0::ListJobsResponse, Error> {
+        let has_names = !which.cause.is_empty() || !which.uses.is_empty();
+        self.check_filters(has_names || which.unresolved || which.exit_code.is_some()).await?;
         self.call(rpc!(JobsClient.list_jobs(which))).await
     }
 
@@ -179,12 +181,12 @@ impl Client {
     /// [`Code::Conflict`] if the job is unfinished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn retry_job(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
-        let mut request = v0::RetryJobRequest { id, idempotency_key };
+        let mut request = v0::RetryJobRequest { id, failed: false, idempotency_key };
         let policy = self.ensure_key(&mut request.idempotency_key);
         self.change(policy, rpc!(JobsClient.retry_job(request))).await
     }
 
-    /// Cancels, deletes or retries one batch of the matching jobs. Call it again with the response's `next`
+    /// Cancels, deletes, retries or dismisses one batch of the matching jobs. Call it again with the response's `next`
     /// until that is empty. The call is retried until a replica responds. For the first call of a `retry`,
     /// `idempotency_key` works as in [`Client::submit_job`].
     ///
@@ -210,6 +212,11 @@ impl Client {
         &self,
         mut bulk: v0::BulkJobsRequest,
     ) -> Result<v0::BulkJobsResponse, Error> {
+        if let Some(it) = &bulk.filter {
+            let has_names =
+                [&it.cause, &it.uses, &it.tag, &it.set].iter().any(|name| !name.is_empty());
+            self.check_filters(has_names || it.unresolved || it.exit_code.is_some()).await?;
+        }
         let is_repeatable = bulk.dry_run || !bulk.next.is_empty() || bulk.operation != "retry";
         let policy =
             if is_repeatable { Retry::Safe } else { self.ensure_key(&mut bulk.idempotency_key) };

@@ -29,6 +29,9 @@ pub(crate) const REPAIRS: u32 = 7;
 /// The feature level that added `expires`, `shift`, trial runs and holes.
 pub(crate) const HOLES: u32 = 8;
 
+/// The feature level that added unresolved work and its filters.
+pub(crate) const UNRESOLVED_WORK: u32 = 8;
+
 /// The feature level that added `delay` and `unique_until`.
 const DELAYS: u32 = 7;
 

@@ -9,6 +9,7 @@ pub(crate) use stint_proto::v0::cluster_client::ClusterClient;
 pub(crate) use stint_proto::v0::crons_client::CronsClient;
 pub(crate) use stint_proto::v0::declarations_client::DeclarationsClient;
 pub(crate) use stint_proto::v0::events_client::EventsClient;
+pub(crate) use stint_proto::v0::failures_client::FailuresClient;
 pub(crate) use stint_proto::v0::jobs_client::JobsClient;
 pub(crate) use stint_proto::v0::notifiers_client::NotifiersClient;
 pub(crate) use stint_proto::v0::queues_client::QueuesClient;

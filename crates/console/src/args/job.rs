@@ -46,8 +46,15 @@ pub enum Command {
     Notifications(One),
     /// Run finished jobs again as new jobs.
     ///
-    /// Give job IDs, in which case the new IDs are printed, or a filter such as --failed.
+    /// Give job IDs, in which case the new IDs are printed, or a filter such as --unresolved. A filter runs each piece of
+    /// work once, and skips the jobs that were already retried. A job ID always runs again, unless you add --failed.
     Retry(Many),
+    /// Count the failed work that is unresolved, grouped by cause.
+    Failures(Failures),
+    /// Give up on failed work, so that it is no longer unresolved. The jobs stay in history.
+    ///
+    /// Give job IDs or a filter.
+    Dismiss(Many),
     /// Cancel jobs. Waiting jobs are canceled immediately, and running jobs are stopped by their worker.
     ///
     /// Give job IDs or a filter.
@@ -268,9 +275,44 @@ pub struct Filter {
     /// Only jobs with this unique key.
     #[arg(long, value_name = "KEY", default_value = "")]
     pub unique: String,
-    /// Only jobs that failed or lost their worker, and were not retried.
+    /// Only jobs that failed, lost their worker or expired after an attempt, and were neither retried nor dismissed.
     #[arg(long)]
     pub failed: bool,
+    /// Only the jobs that `stint job failures` counts. A retry resumes the workflow runs among them.
+    #[arg(long)]
+    pub unresolved: bool,
+    /// Only unresolved jobs and unfinished retries with this cause: an ID from `stint job failures`, or a part of the error line.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub cause: Option<String>,
+    /// Only jobs that last exited with this code, and their unfinished retries.
+    #[arg(long, value_name = "CODE")]
+    pub exit_code: Option<u8>,
+    #[command(flatten)]
+    pub of_actions: ActionFilter,
+}
+
+/// Options that select jobs by the properties of their action.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ActionFilter {
+    /// Only jobs whose action has this tag.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub tag: Option<String>,
+    /// Only jobs whose action this set declares.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub set: Option<String>,
+    /// Only jobs whose action uses this shared limit.
+    #[arg(long, value_name = "LIMIT", value_parser = NonEmptyStringValueParser::new())]
+    pub uses: Option<String>,
+}
+
+/// `stint job failures`.
+#[derive(Debug, Args)]
+pub struct Failures {
+    /// Only jobs of this action.
+    #[arg(long)]
+    pub action: Option<String>,
+    #[command(flatten)]
+    pub of_actions: ActionFilter,
 }
 
 /// `stint job list`.

@@ -5,7 +5,7 @@ use clap::Subcommand;
 /// `stint queue ...`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// List each action's queue: waiting and running jobs, and who paused it and why.
+    /// List each action's queue: its jobs and rates, what limits it, when it will be empty, and who paused it.
     List,
     /// Stop starting an action's jobs. Submissions are still accepted, and running jobs continue.
     ///

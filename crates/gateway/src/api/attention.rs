@@ -31,6 +31,7 @@ use crate::parse::{or_empty, timestamp};
 struct Attention {
     items: BTreeMap<ProblemKind, Vec<AttentionItem>>,
     left_out: BTreeMap<String, u64>,
+    unresolved: Option<v0::ListFailuresResponse>,
     at: Timestamp,
     /// `None` if the caller sees the whole cluster.
     actions: Option<Arc<BTreeSet<ActionName>>>,
@@ -83,6 +84,7 @@ impl Api {
                 } else {
                     all.add_teams(state, &status, view, offers);
                 }
+                all.add_unresolved(state);
                 all.add_deadlocks(state);
                 all.add_blocking(state, blocking);
                 all.add_maintenance(state, caller);
@@ -108,6 +110,7 @@ impl Api {
         Ok(v0::GetAttentionResponse {
             items,
             left_out: all.left_out,
+            unresolved: all.unresolved,
             at: Some(timestamp(all.at)),
             forecasts,
         })
@@ -129,7 +132,13 @@ impl Api {
 
 impl Attention {
     fn new(at: Timestamp) -> Self {
-        Self { items: BTreeMap::new(), left_out: BTreeMap::new(), at, actions: None }
+        Self {
+            items: BTreeMap::new(),
+            left_out: BTreeMap::new(),
+            unresolved: None,
+            at,
+            actions: None,
+        }
     }
 
     /// Adds an item, or only counts it if its kind is full.

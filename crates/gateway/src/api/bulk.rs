@@ -1,15 +1,18 @@
-//! Bulk cancel, delete and retry, in steps of one log entry each. Also the retry of a single job.
+//! Bulk cancel, delete, retry and dismiss, in steps of one log entry each.
 //!
 //! Any replica can run the next step. The cursor holds the operation's id, the last job that existed at the
 //! start, and the position reached, so resuming from it never repeats an effect. The id of a retry is derived
 //! from the operation's id and the original job's.
+//!
+//! A retry skips every job that has one, and the state refuses the second of two simultaneous ones. Each piece of work
+//! therefore runs once, however many of its attempts match and however many people ask.
 
 use std::sync::Arc;
 
 use stint_consensus::{List, PageStart};
 use stint_core::{
-    BackfillChange, Bulk, Command, Feature, Filter, Job, JobId, JobSpec, NewJob, Policy, Reply,
-    Resume, Start, Status, limits::BULK_MAX,
+    BackfillChange, Bulk, Command, Filter, Job, JobId, NewJob, Refusal, Reply, Start, State,
+    Status, limits::BULK_MAX,
 };
 use stint_proto::v0;
 use tokio::time::Instant;
@@ -17,7 +20,7 @@ use uuid::Uuid;
 
 use super::jobs::{bytes_of_parameters, unexpected_reply};
 use super::selection::{self, format_cursor, parse_cursor};
-use super::{Api, ApiError, Caller, IdempotencyKey, JobView};
+use super::{Api, ApiError, Caller, IdempotencyKey, retries, tags};
 use crate::limits;
 use crate::parse::quoted;
 
@@ -27,6 +30,7 @@ enum BulkOperation {
     Cancel,
     Delete,
     Retry,
+    Dismiss,
 }
 
 impl BulkOperation {
@@ -35,19 +39,29 @@ impl BulkOperation {
             "cancel" => Ok(Self::Cancel),
             "delete" => Ok(Self::Delete),
             "retry" => Ok(Self::Retry),
-            _ => Err(ApiError::field("operation", "cancel, delete or retry", quoted(name))),
+            "dismiss" => Ok(Self::Dismiss),
+            _ => {
+                Err(ApiError::field("operation", "cancel, delete, retry or dismiss", quoted(name)))
+            }
         }
     }
 
-    /// Returns whether the operation would change the job.
-    fn applies_to(self, job: &Job) -> bool {
-        match self {
-            Self::Cancel => !job.is_finished() && !job.extra().cancel_requested,
-            Self::Delete => !job.extra().delete_requested,
-            Self::Retry => {
-                job.is_finished() && job.status != Status::Deleted && job.step().is_none()
-            }
-        }
+    /// Returns the reason why the operation does not apply to a job, if there is one.
+    fn obstacle(self, state: &State, job: &Job) -> Option<&'static str> {
+        let extra = job.extra();
+        Some(match self {
+            _ if job.status == Status::Deleted => "already deleted",
+            Self::Cancel if job.is_finished() => "already finished",
+            Self::Cancel if extra.cancel_requested => "already being canceled",
+            Self::Delete if extra.delete_requested => "already being deleted",
+            Self::Cancel | Self::Delete => return None,
+            _ if !job.is_finished() => "not finished",
+            _ if job.step().is_some() => "a step, which is part of its workflow run",
+            _ if extra.retried_by.is_some() => "already retried",
+            _ if extra.is_dismissed => "dismissed",
+            Self::Dismiss if !retries::is_undone(state, job) => "did not fail",
+            Self::Retry | Self::Dismiss => return None,
+        })
     }
 }
 
@@ -74,6 +88,11 @@ impl Cursor {
             up_to: up_to.parse().map_err(|_| invalid())?,
             from: parse_cursor("next", after)?,
         }))
+    }
+
+    /// Returns the id of this operation's retry of a job, whose `last_updated` is its end time and does not change.
+    fn retry_id(&self, job: &Job) -> JobId {
+        job.id.derive(job.last_updated, &format!("bulk {}", self.id.simple()))
     }
 
     fn text(&self) -> String {
@@ -106,8 +125,10 @@ impl Api {
             dry_run: request.dry_run,
             ..Default::default()
         };
+        let selector = tags::selector(&filter.tag, &filter.set, &filter.uses);
         let Some(filter) = selection::read(filter)? else { return Ok(view) };
         let filter = self.within_view(caller, filter).await?;
+        let filter = self.within_selection(caller, filter, &selector).await?;
         let filter = Filter { created_up_to: Some(cursor.up_to), ..filter };
         loop {
             let mut step = view.clone();
@@ -153,7 +174,7 @@ impl Api {
         key: Option<IdempotencyKey>,
     ) -> Result<Cursor, ApiError> {
         self.barrier().await?;
-        let up_to = self.replica.with_state(stint_core::State::last_job);
+        let up_to = self.replica.with_state(State::last_job);
         let key_hash =
             |key: IdempotencyKey| Uuid::from_bytes(key.job_of(&caller.key_owner()).to_bytes());
         let id = key.map_or_else(Uuid::now_v7, key_hash);
@@ -171,135 +192,127 @@ impl Api {
     ) -> Result<Option<PageStart>, ApiError> {
         let list =
             List { filter: filter.clone(), from: cursor.from, limit: BULK_MAX, ..List::default() };
-        let (mut jobs, rest) = {
+        // The state knows of every retry from this point on, and the list of every earlier one.
+        let generated = self.replica.with_state(State::sequence);
+        let (listed, rest) = {
             let _slot = self.acquire_page_slot(caller).await?;
             self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?
         };
-        jobs.retain(|job| operation.applies_to(job));
-        record(view, &jobs);
-        if !view.dry_run {
-            self.bulk_step(caller, operation, cursor, &jobs, view).await?;
+        let mut jobs = Vec::new();
+        for job in listed {
+            let is_retry = operation == BulkOperation::Retry;
+            if is_retry && job.extra().retried_by == Some(cursor.retry_id(&job)) {
+                // This call repeats one whose response was lost.
+                record(view, &[job]);
+                view.changed += u64::from(!view.dry_run);
+            } else if let Some(reason) =
+                self.replica.with_state(|state| operation.obstacle(state, &job))
+            {
+                skip(view, reason);
+            } else if is_retry && self.is_repeated_by_parent(filter, &job).await? {
+                skip(view, "a child, which the retry of its parent repeats");
+            } else {
+                jobs.push(job);
+            }
         }
-        Ok(rest)
-    }
-
-    /// Proposes the changes for one page of jobs, split over several entries if it is large.
-    async fn bulk_step(
-        &self,
-        caller: &Caller,
-        operation: BulkOperation,
-        cursor: &Cursor,
-        jobs: &[Arc<Job>],
-        view: &mut v0::BulkJobsResponse,
-    ) -> Result<(), ApiError> {
-        let generated = self.replica.with_state(stint_core::State::sequence);
-        let mut rest = jobs;
-        while !rest.is_empty() {
-            let (now, later) = rest.split_at(fit_in_one_entry(rest));
-            rest = later;
+        record(view, &jobs);
+        if view.dry_run {
+            return Ok(rest);
+        }
+        let retry = |job: &Arc<Job>| self.only_retry(job, cursor.retry_id(job), generated);
+        let resumes = operation == BulkOperation::Retry && filter.needs_unresolved();
+        let (runs, jobs): (Vec<_>, Vec<_>) =
+            jobs.into_iter().partition(|job| resumes && job.workflow_run().is_some());
+        for run in &runs {
+            self.bulk_resume(caller, run, retry(run), view).await?;
+        }
+        let mut left = jobs.as_slice();
+        while !left.is_empty() {
+            let (now, later) = left.split_at(fit_in_one_entry(left));
+            left = later;
             let ids = || now.iter().map(|job| job.id).collect();
             let bulk = match operation {
                 BulkOperation::Cancel => Bulk::Cancel(ids()),
+                BulkOperation::Dismiss => Bulk::Dismiss(ids()),
+                BulkOperation::Retry => Bulk::Retry(now.iter().map(retry).collect()),
                 BulkOperation::Delete => {
                     self.forget_periods(caller, now).await?;
                     Bulk::Delete(ids())
                 }
-                BulkOperation::Retry => {
-                    let id = |job: &Job| {
-                        // For a finished job, `last_updated` is its end time and does not change.
-                        job.id.derive(job.last_updated, &format!("bulk {}", cursor.id.simple()))
-                    };
-                    let now = now.iter().map(|job| self.new_retry(job, id(job), generated));
-                    Bulk::Retry(now.collect())
-                }
             };
-            let reply = self.propose(caller, Command::Bulk(Box::new(bulk))).await??;
-            let Reply::Bulk(responses) = reply else { return Err(unexpected_reply(&reply)) };
-            for response in responses {
-                match response {
-                    Ok(_) => view.changed += 1,
-                    Err(refusal) => {
-                        tracing::debug!(%refusal, "bulk operation skipped a job");
-                        view.refused += 1;
-                    }
-                }
+            self.propose_bulk(caller, bulk, view).await?;
+        }
+        Ok(rest)
+    }
+
+    /// Checks whether the parent of a job was retried, or will be by this operation. A filter by parent asks for the children.
+    async fn is_repeated_by_parent(&self, filter: &Filter, job: &Job) -> Result<bool, ApiError> {
+        let (Some(id), None) = (job.extra().parent, filter.parent) else { return Ok(false) };
+        let parent = self.replica.applied_job(id).await.map_err(ApiError::from_read_error)?;
+        Ok(parent.is_some_and(|parent| {
+            let is_next = |state: &State| {
+                filter.matches(&parent)
+                    && filter.admits_finished(state, id)
+                    && BulkOperation::Retry.obstacle(state, &parent).is_none()
+            };
+            parent.extra().retried_by.is_some() || self.replica.with_state(is_next)
+        }))
+    }
+
+    /// Turns the retry of a run into a resume. It has an entry to itself, because it carries the results of its steps.
+    async fn bulk_resume(
+        &self,
+        caller: &Caller,
+        run: &Job,
+        retry: NewJob,
+        view: &mut v0::BulkJobsResponse,
+    ) -> Result<(), ApiError> {
+        match self.plain_resumption(caller, run).await? {
+            Ok((spec, resume)) => {
+                let new = NewJob { spec, start: Some(Box::new(Start::Resume(resume))), ..retry };
+                self.propose_bulk(caller, Bulk::Retry(vec![new]), view).await?;
             }
+            Err(reason) => refuse(view, &reason),
         }
         Ok(())
     }
 
-    /// Runs a finished job again as a new job.
-    pub(crate) async fn retry_job(
+    /// Proposes one entry, and counts its answers in `view`.
+    async fn propose_bulk(
         &self,
         caller: &Caller,
-        original: JobId,
-        key: Option<IdempotencyKey>,
-    ) -> Result<JobView, ApiError> {
-        let generated = self.replica.with_state(stint_core::State::sequence);
-        let job = self.existing(original).await?;
-        if job.status == Status::Deleted {
-            return Err(ApiError::NoSuchJob(original.to_string()));
+        bulk: Bulk,
+        view: &mut v0::BulkJobsResponse,
+    ) -> Result<(), ApiError> {
+        let ids = match &bulk {
+            Bulk::Cancel(ids) | Bulk::Delete(ids) | Bulk::Dismiss(ids) => ids.clone(),
+            Bulk::Retry(all) => all.iter().map(|new| new.id).collect(),
+        };
+        let reply = self.propose(caller, Command::Bulk(Box::new(bulk))).await??;
+        let Reply::Bulk(answers) = reply else { return Err(unexpected_reply(&reply)) };
+        for (id, answer) in ids.into_iter().zip(answers) {
+            match answer {
+                Ok(job) if job == id => view.changed += 1,
+                Ok(_) => refuse(view, "an unfinished job has its unique key"),
+                Err(Refusal::NoSuchJob(_)) => refuse(view, "already finished"),
+                Err(Refusal::AlreadyHandled(_)) => {
+                    refuse(view, "just retried or dismissed by another request")
+                }
+                Err(refusal) => refuse(view, &refusal.to_string()),
+            }
         }
-        if !job.is_finished() {
-            let status = job.status;
-            return Err(ApiError::Conflict(format!(
-                "job {original}: only a finished job can be retried, but its status is {status}"
-            )));
-        }
-        if let Some(link) = job.step() {
-            return Err(ApiError::Conflict(format!(
-                "job {original} is the step \"{}\" of a workflow and cannot be retried alone; resume its run {}",
-                link.name, link.root
-            )));
-        }
-        self.submit_again(caller, &job, key, generated, None).await
+        Ok(())
     }
+}
 
-    /// Submits a finished job again. `generated` is a state sequence number from before the job was read.
-    pub(super) async fn submit_again(
-        &self,
-        caller: &Caller,
-        job: &Job,
-        key: Option<IdempotencyKey>,
-        generated: u64,
-        resume: Option<(JobSpec, Resume)>,
-    ) -> Result<JobView, ApiError> {
-        let has_key = key.is_some();
-        let id = key.map_or_else(
-            || JobId::from_bytes(Uuid::now_v7().into_bytes()),
-            |key| key.job_of(&caller.key_owner()),
-        );
-        let mut new = self.new_retry(job, id, generated);
-        if let Some((spec, resume)) = resume {
-            (new.spec, new.start) = (spec, Some(Box::new(Start::Resume(resume))));
-        }
-        self.submit_new(caller, new, has_key).await
-    }
+fn refuse(view: &mut v0::BulkJobsResponse, reason: &str) {
+    view.refused += 1;
+    skip(view, reason);
+}
 
-    /// Builds the submission that reruns a job with its full number of retries.
-    fn new_retry(&self, job: &Job, id: JobId, generated: u64) -> NewJob {
-        let now = self.replica.now();
-        let spec = self.replica.with_state(|state| state.retry_spec(job));
-        // Rerunning a successful job starts a new chain of attempts.
-        let level = self.replica.with_state(stint_core::State::level);
-        let keep_attempts = level.supports(Feature::RetrySettings) && job.status != Status::Done;
-        let expires_at =
-            job.policy.expires_at.filter(|at| *at > now && job.tick_expires_at().is_none());
-        NewJob {
-            id,
-            id_sequence: generated,
-            spec,
-            scheduled_at: None,
-            retries: Some(job.retries_total),
-            policy: Policy { expires_at, ..job.policy.clone() },
-            retry_from: Some(job.id),
-            retry_chain: keep_attempts.then(|| job.chain_for_retry()),
-            origin: (level.supports(Feature::ScheduledTimes)).then(|| Box::new(job.origin())),
-            parent: None,
-            start: job.only_step().map(|step| Box::new(Start::Only(step.to_owned()))),
-            extra: None,
-        }
-    }
+fn skip(view: &mut v0::BulkJobsResponse, reason: &str) {
+    let fits = view.skipped.len() < limits::SKIP_REASONS_MAX || view.skipped.contains_key(reason);
+    *view.skipped.entry(if fits { reason } else { "other reasons" }.to_owned()).or_default() += 1;
 }
 
 /// Counts matching jobs, and lists the first few.

@@ -109,7 +109,7 @@ impl Api {
         self.check_list_of_run(caller, &request).await?;
         self.resolve_worker(caller, &mut request.worker)?;
         let has_short_ids = request.short_ids;
-        let (tag, set) = (request.tag.clone(), request.set.clone());
+        let selector = super::tags::selector(&request.tag, &request.set, &request.uses);
         let order = parse::order(&request.order)?;
         let (start, limit) = (page_start(request.start)?, page_limit(request.limit));
         let PageStart { after, skip } = parse_cursor("after", &request.after)?;
@@ -118,7 +118,7 @@ impl Api {
             return Ok(JobsReader { api, caller, page: None, has_short_ids });
         };
         let filter = self.within_list_view(&caller, filter).await?;
-        let filter = self.within_tag_and_set(&caller, filter, &tag, &set).await?;
+        let filter = self.within_selection(&caller, filter, &selector).await?;
         let from = PageStart { after, skip: skip.saturating_add(start) };
         let list = List { filter, order, from, limit };
         let _slot = self.acquire_page_slot(&caller).await?;

@@ -1,10 +1,18 @@
 //! Operations on the queues of actions.
 
-use stint_core::{Command, QueueStatus};
+use stint_core::{Command, QueueStatus, WaitReason};
 
 use super::{Api, ApiError, Caller};
 use crate::limits::NAMES_STEP;
+use crate::metrics::Throughput;
 use crate::parse::truncate_action;
+
+/// The figures of a queue beyond the numbers of its unfinished jobs.
+pub(crate) struct Backlog {
+    pub(crate) unresolved: usize,
+    pub(crate) limit: Option<WaitReason>,
+    pub(crate) throughput: Throughput,
+}
 
 impl Api {
     /// Lists the queues of all known actions that sort after `after`.
@@ -22,6 +30,7 @@ impl Api {
                     let exists = |queue: &QueueStatus| {
                         state.offers(&queue.action)
                             || queue.pause.is_some()
+                            || state.unresolved_counts().contains_key(&queue.action)
                             || queue.due + queue.scheduled + queue.running > 0
                     };
                     queues.filter(exists).collect()
@@ -35,6 +44,22 @@ impl Api {
             all.last().filter(|_| has_more).map(|queue: &QueueStatus| queue.action.to_string())
         })
         .await
+    }
+
+    pub(crate) fn backlog(&self, queue: &QueueStatus) -> Backlog {
+        let (unresolved, limit) = self.replica.with_state(|state| {
+            (
+                state.unresolved_counts().get(&queue.action).copied().unwrap_or(0),
+                state.queue_limit(&queue.action),
+            )
+        });
+        let due = u64::try_from(queue.due).unwrap_or(u64::MAX);
+        let now = self.replica.now();
+        let mut throughput = self.metrics.rates.lock().of(&queue.action, due, now);
+        if !limit.as_ref().is_some_and(lets_jobs_through) {
+            throughput.empty_in_seconds = None;
+        }
+        Backlog { unresolved, limit, throughput }
     }
 
     /// Pauses a queue. Pausing it again replaces the user and the reason.
@@ -72,4 +97,18 @@ impl Api {
         self.execute(caller, Command::ResumeQueue { action: action.into() }).await?;
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
+}
+
+/// Checks whether a reason only slows a queue down, instead of stopping it.
+const fn lets_jobs_through(reason: &WaitReason) -> bool {
+    matches!(
+        reason,
+        WaitReason::Soon
+            | WaitReason::Limit { .. }
+            | WaitReason::Key { .. }
+            | WaitReason::Rate { .. }
+            | WaitReason::Team(_)
+            | WaitReason::CapacityInUse { .. }
+            | WaitReason::Saturated { .. }
+    )
 }

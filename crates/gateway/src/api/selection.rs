@@ -29,7 +29,10 @@ pub(crate) fn read(request: v0::JobFilter) -> Result<Option<Filter>, ApiError> {
         ended_until: parse::instant("endedUntil", request.ended_until)?,
         parent: id("parent", "the id of a job", &request.parent)?.map(JobId::from_bytes),
         cron: id("cron", "the id of a schedule", &request.cron)?.map(CronId::from_bytes),
-        text: text(request.text)?,
+        text: text("text", request.text)?,
+        cause: text("cause", request.cause)?,
+        exit_code: request.exit_code.map(exit_code).transpose()?,
+        is_unresolved: request.unresolved,
         priority: request.priority.map(|level| parse::priority(Some(level))).transpose()?,
         unique_key: Some(request.unique_key).filter(|key| !key.is_empty()),
         is_failed: request.failed,
@@ -58,6 +61,12 @@ pub(crate) fn filter_of(request: v0::ListJobsRequest) -> v0::JobFilter {
         priority: request.priority,
         unique_key: request.unique_key,
         failed: request.failed,
+        unresolved: request.unresolved,
+        cause: request.cause,
+        exit_code: request.exit_code,
+        tag: request.tag,
+        set: request.set,
+        uses: request.uses,
         without_notifications: request.without_notifications,
     }
 }
@@ -97,10 +106,16 @@ fn id(field: &str, expected: &str, text: &str) -> Result<Option<[u8; 16]>, ApiEr
     parse::uuid(text).map(Some).ok_or_else(|| ApiError::field(field, expected, quoted(text)))
 }
 
-fn text(text: String) -> Result<Option<String>, ApiError> {
+fn exit_code(code: u32) -> Result<i32, ApiError> {
+    u8::try_from(code)
+        .map(i32::from)
+        .map_err(|_| ApiError::field("exitCode", "an integer from 0 to 255", code.to_string()))
+}
+
+fn text(field: &str, text: String) -> Result<Option<String>, ApiError> {
     if text.len() > limits::TEXT_BYTES_MAX {
         let expected = format!("a string of at most {} bytes", limits::TEXT_BYTES_MAX);
-        return Err(ApiError::field("text", expected, format!("{} bytes", text.len())));
+        return Err(ApiError::field(field, expected, format!("{} bytes", text.len())));
     }
     Ok(Some(text).filter(|text| !text.is_empty()))
 }

@@ -129,6 +129,7 @@ impl Submission {
         let trace = trace.filter(|_| level.supports(Feature::SubmitOptions));
         let extra = NewJobExtra {
             delay,
+            is_only_retry: false,
             trace,
             submitted_by: caller.submitter_of(&spec.action),
             submitter: None,

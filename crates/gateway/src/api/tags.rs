@@ -1,9 +1,9 @@
-//! Filters lists by the tags and the set of an action.
+//! Filters lists by the tags, the set and the shared limits of an action.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stint_core::{ActionName, Filter, State};
+use stint_core::{ActionName, ActionSelector, Filter, State};
 
 use super::{Api, ApiError, Caller};
 use crate::limits::NAMES_STEP;
@@ -21,21 +21,39 @@ pub(super) fn matches(state: &State, action: &str, tag: &str, set: &str) -> bool
             || state.declared_action(action).is_some_and(|it| it.set.as_str() == set))
 }
 
+/// Returns the selector for the filters of a request. An empty value matches every action.
+pub(super) fn selector(tag: &str, set: &str, uses: &str) -> ActionSelector {
+    let given = |name: &str| (!name.is_empty()).then(|| name.to_owned()).into_iter();
+    ActionSelector {
+        actions: BTreeSet::new(),
+        tags: given(tag).collect(),
+        sets: given(set).map(Into::into).collect(),
+        uses: given(uses).collect(),
+    }
+}
+
+/// Checks whether a selector matches an action. A workflow also uses the limits of its steps, because its run stands for
+/// their failures.
+pub(super) fn selects(state: &State, selector: &ActionSelector, action: &str) -> bool {
+    let mut steps = state.workflow(action).into_iter().flat_map(|workflow| workflow.steps());
+    state.selects(selector, action)
+        || !selector.uses.is_empty() && steps.any(|step| state.selects(selector, &step.action))
+}
+
 impl Api {
-    /// Narrows a filter to the jobs of the actions that have `tag` and belong to `set`.
-    pub(super) async fn within_tag_and_set(
+    /// Narrows a filter to the jobs of the selected actions.
+    pub(super) async fn within_selection(
         &self,
         caller: &Caller,
         filter: Filter,
-        tag: &str,
-        set: &str,
+        selector: &ActionSelector,
     ) -> Result<Filter, ApiError> {
-        if tag.is_empty() && set.is_empty() {
+        if selector.is_empty() {
             return Ok(filter);
         }
         let is_wanted = |state: &State, name: &str| {
             filter.actions.as_ref().is_none_or(|own| own.contains(name))
-                && matches(state, name, tag, set)
+                && selects(state, selector, name)
         };
         let names = self.action_names(caller, is_wanted).await?;
         Ok(Filter { actions: Some(Arc::new(names.into_iter().collect())), ..filter })

@@ -28,6 +28,8 @@ const TEAM_OPERATIONS: &[Operation] = &[
     Operation::CancelJob,
     Operation::RetryJob,
     Operation::BulkJobs,
+    Operation::ListFailures,
+    Operation::DismissJob,
     Operation::GetJobLogs,
     Operation::ListJobAttempts,
     Operation::ListJobNotifications,

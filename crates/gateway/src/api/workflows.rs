@@ -127,6 +127,18 @@ impl Api {
         submitted
     }
 
+    /// Returns the spec and the adopted work for resuming a failed run as it is.
+    pub(super) async fn plain_resumption(
+        &self,
+        caller: &Caller,
+        run: &Job,
+    ) -> Result<Result<(JobSpec, Resume), String>, ApiError> {
+        let jobs = self.jobs_of_run(caller, run.id).await?;
+        let found =
+            self.replica.with_state(|state| state.resumption(run, &jobs, &Repairs::default()));
+        Ok(found.map_err(|error| format!("its run cannot be resumed: {error}")))
+    }
+
     /// Approves or rejects the approval step `id`, or a step of the run `id`. Returns the step's job.
     pub(crate) async fn decide(
         &self,

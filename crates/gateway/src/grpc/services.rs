@@ -58,6 +58,10 @@ services! {
         list_job_attempts(ListJobAttemptsRequest) -> v0::ListJobAttemptsResponse;
         list_job_notifications(ListJobNotificationsRequest) -> v0::ListJobNotificationsResponse;
     }
+    failures_server::Failures {
+        list_failures(ListFailuresRequest) -> v0::ListFailuresResponse;
+        dismiss_job(DismissJobRequest) -> v0::DismissJobResponse;
+    }
     waits_server::Waits, WaitJobsStream = WaitJobsResponse {
         wait_jobs(WaitJobsRequest) -> Messages<v0::WaitJobsResponse> = adapters;
     }

@@ -1,5 +1,7 @@
 //! Handlers for jobs, their output and their queues.
 
+use std::sync::Arc;
+
 use stint_proto::v0;
 
 use super::{Items, Result};
@@ -80,7 +82,29 @@ impl Call {
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
-        Ok(shape::job(&api.retry_job(caller, id, key).await?))
+        if request.failed {
+            return Ok(shape::job(&Box::pin(api.retry_failed_work(caller, id, key)).await?));
+        }
+        let (view, earlier) = api.retry_job(caller, id, key).await?;
+        Ok(v0::Job { earlier_retry_id: parse::or_empty(earlier), ..shape::job(&view) })
+    }
+
+    pub(crate) async fn dismiss_job(
+        &self,
+        request: v0::DismissJobRequest,
+    ) -> Result<v0::DismissJobResponse> {
+        let id = parse::job_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        api.dismiss_job(caller, id).await?;
+        Ok(v0::DismissJobResponse {})
+    }
+
+    pub(crate) async fn list_failures(
+        &self,
+        request: v0::ListFailuresRequest,
+    ) -> Result<v0::ListFailuresResponse> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        api.list_failures(caller, &request).await
     }
 
     pub(crate) async fn bulk_jobs(
@@ -88,7 +112,7 @@ impl Call {
         request: v0::BulkJobsRequest,
     ) -> Result<v0::BulkJobsResponse> {
         let (api, caller) = self.authorize(Resource::Any).await?;
-        api.bulk_jobs(caller, request).await
+        Box::pin(api.bulk_jobs(caller, request)).await
     }
 
     pub(crate) async fn get_job_logs(&self, id: &str, query: LogQuery) -> Result<LogReader> {
@@ -121,17 +145,22 @@ impl Call {
     ) -> Result<Items<v0::Queue>> {
         let (api, caller) = self.authorize(Resource::Any).await?;
         let queues = api.list_queues(caller, &request.after).await?;
-        Ok(Box::new(queues.into_iter().map(|queue| shape::queue(&queue))))
+        let api = Arc::clone(api);
+        Ok(Box::new(
+            queues.into_iter().map(move |queue| shape::queue(&queue, &api.backlog(&queue))),
+        ))
     }
 
     pub(crate) async fn pause_queue(&self, request: v0::PauseQueueRequest) -> Result<v0::Queue> {
         let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
-        let queue = shape::queue(&api.pause_queue(caller, &request.action, request.reason).await?);
+        let queue = api.pause_queue(caller, &request.action, request.reason).await?;
+        let queue = shape::queue(&queue, &api.backlog(&queue));
         Ok(v0::Queue { continuing_steps: api.continuing_steps(&request.action), ..queue })
     }
 
     pub(crate) async fn resume_queue(&self, request: v0::ResumeQueueRequest) -> Result<v0::Queue> {
         let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
-        Ok(shape::queue(&api.resume_queue(caller, &request.action).await?))
+        let queue = api.resume_queue(caller, &request.action).await?;
+        Ok(shape::queue(&queue, &api.backlog(&queue)))
     }
 }

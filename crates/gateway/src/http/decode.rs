@@ -46,6 +46,7 @@ impl Location {
             Self::Header
         } else if method == Method::GET
             || operation == Operation::CancelJob
+            || operation == Operation::RetryJob
             || operation == Operation::DeleteSecret
             || operation == Operation::SubmitJob && name == "wait"
             || name == "name" && path.starts_with("/crons/{id}")

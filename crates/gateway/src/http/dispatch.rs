@@ -51,6 +51,8 @@ pub(super) async fn dispatch(
         Operation::CancelJob => respond!(empty, cancel_job),
         Operation::RetryJob => respond!(json, retry_job),
         Operation::BulkJobs => respond!(json, bulk_jobs, body),
+        Operation::ListFailures => respond!(json, list_failures),
+        Operation::DismissJob => respond!(empty, dismiss_job),
         Operation::GetJobLogs => logs::get(call, input.read()?, kind, headers).await?,
         Operation::ListJobAttempts => respond!(json, list_job_attempts),
         Operation::ListJobNotifications => respond!(json, list_job_notifications),

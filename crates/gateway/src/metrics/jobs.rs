@@ -120,7 +120,7 @@ impl Jobs {
             Event::Ended(job) if is_leader => {
                 let metrics = self.for_action(&job.spec.action);
                 *metrics.ended.entry(job.status.name()).or_default() += 1;
-                metrics.failed += u64::from(job.has_failed_permanently());
+                metrics.failed += u64::from(job.is_failed_work());
                 if job.extra().is_expired && job.tick_expires_at().is_some() {
                     *metrics.ticks.skipped.entry(SkipReason::Expired.name()).or_default() += 1;
                 }

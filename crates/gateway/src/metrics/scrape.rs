@@ -132,6 +132,12 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
     let counts = due.iter().map(|(action, (count, _))| (action.clone(), *count));
     page.by("stint_jobs_due", "action", counts);
     page.by("stint_jobs_due_age_seconds", "action", ages);
+    let mut unresolved: BTreeMap<_, _> = due.into_keys().map(|action| (action, 0.0)).collect();
+    for (action, count) in state.unresolved_counts() {
+        jobs.for_action(action);
+        *unresolved.entry(jobs.name(action).to_owned()).or_default() += number(*count);
+    }
+    page.by("stint_jobs_unresolved", "action", unresolved);
     page.one("stint_jobs_scheduled", number(state.later_count()));
     page.one("stint_jobs_live", number(state.jobs().len()));
     page.one("stint_crons", number(state.crons().len()));

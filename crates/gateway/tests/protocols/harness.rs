@@ -249,7 +249,15 @@ impl<'a> FakeWorker<'a> {
     pub(crate) async fn finish(&self, job: JobId, lease: LeaseId, code: i32) {
         let exit = Exit { cause: ExitCause::Own, code, signal: None };
         let (worker, epoch) = (self.id, self.epoch);
-        let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
+        let runs = vec![Finished {
+            job,
+            lease,
+            exit,
+            result: None,
+            usage: None,
+            output: None,
+            error_line: None,
+        }];
         propose(self.house, Command::Finish { worker, epoch, runs }).await;
     }
 

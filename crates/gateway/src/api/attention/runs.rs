@@ -6,10 +6,19 @@ use std::sync::Arc;
 use stint_core::{Failing, Health, SENDER_PREFIX, State, Status, Subject, Timestamp};
 
 use super::{Attention, AttentionItem, ProblemKind, for_action, for_subject, health_message};
-use crate::limits::FAILED_SHOWN_FOR;
+use crate::api::failures;
+use crate::limits::{FAILED_SHOWN_FOR, FAILURE_GROUPS_SHOWN_MAX};
 use crate::parse::{or_empty, timestamp};
 
 impl Attention {
+    /// Adds the unresolved work. It is not an item, because any item makes `stint status` exit with 1.
+    pub(super) fn add_unresolved(&mut self, state: &State) {
+        let is_in_view =
+            |action: &str| self.actions.as_ref().is_none_or(|all| all.contains(action));
+        let summary = failures::summary(state, FAILURE_GROUPS_SHOWN_MAX, is_in_view);
+        self.unresolved = (summary.total + summary.removed > 0).then_some(summary);
+    }
+
     /// Adds the runs that wait for each other's limits.
     pub(super) fn add_deadlocks(&mut self, state: &State) {
         for (run, limit) in state.deadlocked_runs() {
@@ -71,7 +80,11 @@ fn problem(health: &Health, now: Timestamp) -> Option<ProblemKind> {
         // Replicas and workers are listed from their current state.
         _ if matches!(health.subject, Subject::Condition(_)) => None,
         Some(_) if !is_by_hand => Some(ProblemKind::Failing),
-        Some(failing) if now < failing.last.at.plus(FAILED_SHOWN_FOR) => Some(ProblemKind::Failed),
+        Some(failing)
+            if !failing.is_dismissed() && now < failing.last.at.plus(FAILED_SHOWN_FOR) =>
+        {
+            Some(ProblemKind::Failed)
+        }
         _ if health.missing.raised().is_some() => Some(ProblemKind::Missing),
         _ => health.slow.raised().map(|_| ProblemKind::Slow),
     }
@@ -96,6 +109,7 @@ fn item(state: &State, health: &Health, problem: ProblemKind) -> AttentionItem {
         since: failing.map(|failing| failing.since).or(alarm).map(timestamp),
         count: failing.map_or(0, |failing| failing.count),
         job_id: or_empty(failing.and_then(|failing| failing.last.job)),
+        cause: or_empty(failing.and_then(|failing| state.unresolved_cause(failing.last.job?))),
         health: Some(health_message(health)),
         ..for_subject(state, subject, &description.join(" and "))
     }

@@ -24,6 +24,8 @@ pub(super) const fn response_spec(operation: Operation) -> (u16, &'static str, &
         Operation::CancelJob => (204, "The job is canceled, or its worker was asked to cancel it.", &[408, 409, 413]),
         Operation::RetryJob => (202, "The new job, accepted and durable.", &[409]),
         Operation::BulkJobs => (200, "The progress of this call.", &[]),
+        Operation::ListFailures => (200, "The unresolved work by cause.", &[]),
+        Operation::DismissJob => (204, "The work is dismissed.", &[409]),
         Operation::GetJobLogs => (200, "The output lines. With stream=true, one JSON object per line as it is committed.", &[]),
         Operation::ListJobAttempts => (200, "The runs.", &[]),
         Operation::GetRun => (200, "The run.", &[]),
@@ -129,7 +131,7 @@ fn refusal(status: u16) -> &'static str {
 /// Returns an operation's tag and the description of its `{id}` parameter.
 fn topic(operation: Operation) -> (&'static str, &'static str) {
     match operation.grpc().0.rsplit('.').next().unwrap_or_default() {
-        "Jobs" | "Waits" => ("jobs", "The job."),
+        "Jobs" | "Waits" | "Failures" => ("jobs", "The job."),
         "Workflows" => ("workflows", "The job."),
         "Workers" => ("workers", "The worker."),
         "Queues" if operation == Operation::EndMaintenance => ("queues", "The maintenance."),

@@ -109,7 +109,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
     }
     one_of!(
         Job ListJobsResponse BulkJobsResponse GetJobLogsResponse ListJobAttemptsResponse
-        Run ListRunsResponse ListWorkersResponse Queue ListQueuesResponse
+        Run ListRunsResponse ListFailuresResponse ListWorkersResponse Queue ListQueuesResponse
         Cron ListCronsResponse GetCronHistoryResponse PreviewScheduleResponse
         Backfill StartBackfillResponse
         RunStats ListRunSummariesResponse Overview GetTimelineResponse

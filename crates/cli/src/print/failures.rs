@@ -1,0 +1,88 @@
+//! Output of unresolved work, for `stint job failures` and `stint status`.
+
+use std::cmp::Reverse;
+
+use stint_client::v0;
+use stint_console::args::Output;
+use stint_console::local;
+
+use super::{Error, Printer, counted, json, line, note, plain, table_of};
+use crate::limits::FAILURE_ACTIONS_SHOWN;
+
+impl Printer {
+    pub(crate) fn failures(self, found: &v0::ListFailuresResponse) -> Result<(), Error> {
+        if self.0 == Output::Json {
+            return json(found);
+        }
+        if found.groups.is_empty() {
+            note("no unresolved failures");
+        } else {
+            let rows = found.groups.iter().map(|group| {
+                let actions = actions(group, FAILURE_ACTIONS_SHOWN);
+                [
+                    plain(&group.cause),
+                    group.count.to_string(),
+                    since(group),
+                    actions,
+                    plain(&group.error_line),
+                ]
+            });
+            line(&table_of(&["cause", "jobs", "since", "actions", "error"], rows))?;
+            note("pass --cause CAUSE to `stint job list`, `retry` or `dismiss`");
+        }
+        remarks(found).for_each(|(_, text)| note(&text));
+        Ok(())
+    }
+}
+
+/// Returns the entries of `stint status` for the unresolved work, and removes the items that they replace. Several items
+/// with one cause become one entry, which keeps their kind for scripts that search for it.
+pub(super) fn status_entries(
+    found: &v0::ListFailuresResponse,
+    items: &mut Vec<&v0::AttentionItem>,
+) -> Vec<String> {
+    let mut entries = Vec::new();
+    for group in &found.groups {
+        let is_covered = |item: &v0::AttentionItem| item.cause == group.cause && !item.cron_paused;
+        let kinds: Vec<_> =
+            items.iter().filter(|item| is_covered(item)).map(|item| plain(&item.kind)).collect();
+        let mut kind = "undone";
+        if let [first, _, ..] = kinds.as_slice() {
+            kind = first;
+            items.retain(|item| !is_covered(item));
+        }
+        let jobs = counted(group.count, "unresolved job");
+        entries.push(format!("{kind:10}{jobs}: {}", plain(&group.error_line)));
+        entries.push(format!("{:10}since {}; {}", "", since(group), actions(group, usize::MAX)));
+        let command = |verb| format!("{:12}stint job {verb} --cause {}", "", plain(&group.cause));
+        entries.extend(["list", "retry", "dismiss"].map(command));
+    }
+    entries.extend(remarks(found).map(|(kind, text)| format!("{kind:10}{text}")));
+    entries
+}
+
+/// Describes the work that the groups do not show, each with its kind in `stint status`.
+fn remarks(found: &v0::ListFailuresResponse) -> impl Iterator<Item = (&'static str, String)> {
+    let omitted = found.total.saturating_sub(found.groups.iter().map(|group| group.count).sum());
+    let more = format!("and {} with other causes", counted(omitted, "unresolved job"));
+    let removed =
+        format!("retention has recently removed {}", counted(found.removed, "unresolved job"));
+    [(omitted > 0).then_some(("undone", more)), (found.removed > 0).then_some(("removed", removed))]
+        .into_iter()
+        .flatten()
+}
+
+/// Names up to `max` actions, those with the most jobs first.
+fn actions(group: &v0::FailureGroup, max: usize) -> String {
+    let mut all: Vec<_> = group.actions.iter().collect();
+    all.sort_by_key(|(_, jobs)| Reverse(**jobs));
+    let names: Vec<_> = all.iter().take(max).map(|(name, _)| plain(name)).collect();
+    match group.action_count.saturating_sub(names.len().try_into().unwrap_or(u64::MAX)) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names.join(", ")),
+    }
+}
+
+fn since(group: &v0::FailureGroup) -> String {
+    group.since.as_ref().map(local::brief).unwrap_or_default()
+}
