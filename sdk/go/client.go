@@ -138,6 +138,9 @@ func (c *Client) checkFields(ctx context.Context, method string, request proto.M
 			return err
 		}
 	}
+	if bulk, ok := request.(*stintv0.BulkJobsRequest); ok {
+		request = bulk.GetFilter()
+	}
 	for name, level := range methods.FieldLevels[method] {
 		field := request.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name))
 		if level <= c.featureLevel.Load() || field == nil || !request.ProtoReflect().Has(field) {

@@ -120,6 +120,18 @@ func (c *Client) Delete(ctx context.Context, id string) error {
 	return err
 }
 
+// RetryFailed retries a job or its latest retry, and returns the new job. The code CONFLICT means that the work has
+// succeeded, is unfinished or was dismissed.
+func (c *Client) RetryFailed(ctx context.Context, id string) (*stintv0.Job, error) {
+	return stintv0.NewJobsClient(c).RetryJob(ctx, &stintv0.RetryJobRequest{Id: id, Failed: true})
+}
+
+// Dismiss gives up on the work of a failed job. The code CONFLICT means that it has succeeded or is unfinished.
+func (c *Client) Dismiss(ctx context.Context, id string) error {
+	_, err := stintv0.NewFailuresClient(c).DismissJob(ctx, &stintv0.DismissJobRequest{Id: id})
+	return err
+}
+
 // Wait waits until the job has finished, and returns it or its last retry. Check its Status.
 func (c *Client) Wait(ctx context.Context, id string) (*stintv0.Job, error) {
 	var previous *stintv0.Job

@@ -179,9 +179,11 @@ export class Calls {
     if (this.#isUnconfiguredJob && (method === Jobs.method.submitJob || method === Jobs.method.submitJobs)) {
       await this.#findDefaultCluster(signal);
     }
-    for (const field of method.input.fields) {
+    const filter = (request as { filter?: Message }).filter;
+    const fields = (filter && method.input.field.filter?.message?.fields) ?? method.input.fields;
+    for (const field of fields) {
       const level = FIELD_LEVELS[pathOf(method)]?.[field.name] ?? 0;
-      if (level <= this.#featureLevel || !isFieldSet(request, field)) continue;
+      if (level <= this.#featureLevel || !isFieldSet(filter ?? request, field)) continue;
       const status = await this.call(Cluster.method.getClusterStatus, {}, { signal }).catch((error) => {
         // A job's token may not read the cluster status.
         if (!isRefused(error, "NOT_AUTHORIZED")) throw error;

@@ -112,9 +112,19 @@ export class Client extends Calls {
     });
   }
 
-  /** Runs a finished job again, and returns the new job. */
-  async retry(id: string, options: CallOptions & { idempotencyKey?: string } = {}): Promise<v0.Job> {
-    return this.call(rpc.retryJob, { id, idempotencyKey: options.idempotencyKey }, options);
+  /** Runs a finished job again, and returns the new job. With `failed`, work that is resolved is a `CONFLICT`. */
+  async retry(id: string, options: CallOptions & { idempotencyKey?: string; failed?: boolean } = {}): Promise<v0.Job> {
+    return this.call(rpc.retryJob, { id, idempotencyKey: options.idempotencyKey, failed: options.failed }, options);
+  }
+
+  /** Gives up on the work of a failed job. The code `CONFLICT` means that it has succeeded or is unfinished. */
+  async dismiss(id: string, options?: CallOptions): Promise<void> {
+    await this.call(v0.Failures.method.dismissJob, { id }, options);
+  }
+
+  /** Counts the unresolved work by cause. */
+  async failures(filter: CallOptions & Fields<v0.ListFailuresRequest> = {}): Promise<v0.ListFailuresResponse> {
+    return this.call(v0.Failures.method.listFailures, withTimestamps(filter), filter);
   }
 
   /** Waits until the job has finished, and returns it. Check its `status`. */

@@ -27,6 +27,9 @@ FIELD_LEVELS = {
     "/stint.v0.Crons/RunCron": {"at": 6, "parameters": 6},
     "/stint.v0.Crons/StartBackfill": {"from": 6},
     "/stint.v0.Jobs": {"where": 5, "prefer": 5},
+    "/stint.v0.Jobs/BulkJobs": {"unresolved": 8, "cause": 8, "exit_code": 8, "uses": 8, "tag": 8, "set": 8},
+    "/stint.v0.Jobs/ListJobs": {"unresolved": 8, "cause": 8, "exit_code": 8, "uses": 8},
+    "/stint.v0.Jobs/RetryJob": {"failed": 8},
     "/stint.v0.Jobs/SubmitJob": {"after": 6, "only": 7, "delay": 7, "unique_until": 7},
     "/stint.v0.Workers": {"where": 5},
     "/stint.v0.Workflows/ResumeJob": {"parameters": 7, "mark_done": 7},
@@ -172,6 +175,8 @@ class Calls:
             # One job for each combination of fields is enough.
             for job in {tuple(field for field, _ in job.ListFields()): job for job in request.jobs}.values():
                 await self._check_fields(rpc.Jobs.SubmitJob.path, job)
+        if isinstance(request, v0.BulkJobsRequest):
+            await self._check_fields(path, request.filter)
         if isinstance(request, v0.SubmitJobRequest) and self._is_unconfigured_job:
             await self._find_default_cluster(request.action)
         has_token = self._options.get("token") or self._options.get("token_file")

@@ -90,6 +90,8 @@ class Client:
     cancel = blocking(AsyncClient.cancel)
     delete = blocking(AsyncClient.delete)
     retry = blocking(AsyncClient.retry)
+    dismiss = blocking(AsyncClient.dismiss)
+    failures = blocking(AsyncClient.failures)
     wait = blocking(AsyncClient.wait)
     wait_all = iterating(AsyncClient.wait_all)
     result = blocking(AsyncClient.result)

@@ -45,6 +45,8 @@ class Jobs(Calls):
         text: str = "",
         parent: str = "",
         failed: bool = False,
+        unresolved: bool = False,
+        cause: str = "",
         since: datetime | None = None,
         until: datetime | None = None,
         oldest_first: bool = False,
@@ -56,6 +58,8 @@ class Jobs(Calls):
             text=text,
             parent=parent,
             failed=failed,
+            unresolved=unresolved,
+            cause=cause,
             since=values.timestamp(since),
             until=values.timestamp(until),
             order="oldest" if oldest_first else "newest",
@@ -83,9 +87,18 @@ class Jobs(Calls):
             if not refusal.is_repetition:
                 raise
 
-    async def retry(self, id: str, *, idempotency_key: str = "") -> v0.Job:
-        """Runs a finished job again, and returns the new job."""
-        return await self.call(rpc.Jobs.RetryJob, v0.RetryJobRequest(id=id, idempotency_key=idempotency_key))
+    async def retry(self, id: str, *, idempotency_key: str = "", failed: bool = False) -> v0.Job:
+        """Runs a finished job again, and returns the new job. With `failed`, resolved work raises `Conflict`."""
+        request = v0.RetryJobRequest(id=id, idempotency_key=idempotency_key, failed=failed)
+        return await self.call(rpc.Jobs.RetryJob, request)
+
+    async def dismiss(self, id: str) -> None:
+        """Gives up on the work of a failed job. Raises `Conflict` if it has succeeded or is unfinished."""
+        await self.call(rpc.Failures.DismissJob, v0.DismissJobRequest(id=id))
+
+    async def failures(self, *, action: str = "") -> v0.ListFailuresResponse:
+        """Counts the unresolved work by cause."""
+        return await self.call(rpc.Failures.ListFailures, v0.ListFailuresRequest(action=action))
 
     async def logs(self, id: str, *, follow: bool = False, offset: int = 0) -> AsyncGenerator[v0.LogLine, None]:
         """Yields a job's output, with `follow` until the job ends. Each line comes once, even across a failover."""

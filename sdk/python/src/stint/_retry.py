@@ -19,6 +19,7 @@ IDEMPOTENT = {
     rpc.Crons.PutCron,
     rpc.Crons.ResumeCron,
     rpc.Declarations.Declare,
+    rpc.Failures.DismissJob,
     rpc.Jobs.CancelJob,
     rpc.Jobs.DeleteJob,
     rpc.Queues.PauseQueue,
