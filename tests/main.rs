@@ -39,6 +39,7 @@ mod integration {
     mod cluster;
     pub(crate) mod containers;
     mod declarations;
+    mod failures;
     mod lifecycle;
     mod lists;
     mod maintenance;

@@ -136,7 +136,7 @@ fn alarms_survive_cron_deletion_and_failover() {
     let events = summarize(notifications(&cluster, other).iter(), &["event", "action", "schedule"]);
     assert_eq!(events, [&["failure backup nightly"], &alarms[..]].concat());
     let failed = items[0]["jobID"].as_str().expect("no failed job");
-    let (status, retry) = (run(&cluster, &["status"]), format!("job retry {failed}"));
+    let (status, retry) = (run(&cluster, &["status"]), format!("job retry {failed} --failed"));
     assert_eq!(status.code, Some(1), "{status:?}");
     for output in ["exit code 3", &retry, "was deleted", "stint cron resume backup --name paused"] {
         assert!(status.out.contains(output), "{output}: {}", status.out);

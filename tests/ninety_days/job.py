@@ -15,7 +15,7 @@ HOST = os.open("host", os.O_RDONLY)
 
 
 def main() -> None:
-    behaviors = {it.__name__: it for it in (work, flaky, doomed, snoozing, long, held, tick, step, alarm)}
+    behaviors = {it.__name__: it for it in (work, flaky, doomed, querying, snoozing, long, held, tick, step, alarm)}
     job = dict(os.environ)
     while True:
         code = behaviors[sys.argv[1]](job)
@@ -36,6 +36,13 @@ def flaky(job: Variables) -> int:
 
 def doomed(job: Variables) -> int:
     return fail(job, "the account is closed")
+
+
+def querying(job: Variables) -> int:
+    if not os.path.exists("database-is-down"):
+        return work(job)
+    print(f"{job['STINT_PARAM_PIECE']}: connection refused", file=sys.stderr, flush=True)
+    return 1
 
 
 def snoozing(job: Variables) -> int:

@@ -18,6 +18,7 @@ from changes import rename_and_roll_back
 from company import REPLICA_SETTINGS, Company
 from judges import judge_history
 from maintenance import maintain
+from outages import repair_outage
 from periods import turn_host_off, update_time_zone
 from rollout import roll_out
 
@@ -114,6 +115,7 @@ OPERATIONS: list[Operation] = [
     rename_and_roll_back,
     turn_host_off,
     update_time_zone,
+    repair_outage,
     back_up,
     restore,
     shorten_retention,

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from company import DAYS, Company, as_datetime, batches
 from judges import judge_alarms, judge_history, judge_night
 from ledger import Piece
+from outages import overlook_outage
 
 # The most nights that one routine lasts.
 ROUTINE_NIGHTS_MAX = 3
@@ -136,6 +137,7 @@ ROUTINES: dict[Callable[[Company], Iterator[None] | None], int | None] = {
     charge_with_retries: None,
     close_books: None,
     fail_refund: 3,
+    overlook_outage: 2,
     snooze_for_days: 3,
     snooze_until_expiry: 1,
     run_for_days: 3,

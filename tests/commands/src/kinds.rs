@@ -33,7 +33,7 @@ kinds! {
         Members RemoteWorkers RaiseLevel ResetTime RedateJobs ClaimExempt
     }
     backfill: BackfillChange { Start Extend Cancel Forget Dismiss }
-    bulk: Bulk { Cancel Delete Retry }
+    bulk: Bulk { Cancel Delete Retry Dismiss }
     change: DeclaredChange {
         PutAction RemoveAction PutCron DeleteCron PutActionConfig DeleteActionConfig
         PutCalendar RemoveCalendar PutRule RemoveRule Rename AddRevision

@@ -2,6 +2,7 @@
 
 mod budget;
 mod comparison;
+mod failures;
 mod model;
 mod promises;
 mod steps;
@@ -86,9 +87,12 @@ impl Oracles {
                 wording.check(event);
             }
         }
+        failures::check(&outcome.events, after);
         self.steps.watch(command, &outcome.events, after, is_pending);
         if let Some(model) = &mut self.model {
-            expect(comparison::compare_outcomes(outcome, &model.apply(at.as_ms(), command)));
+            let expected = model.apply(at.as_ms(), command);
+            model.count_markers(&outcome.events);
+            expect(comparison::compare_outcomes(&failures::unmodeled_removed(outcome), &expected));
             expect(Comparison { state: after, model }.compare_records());
         }
         if let Some(twin) = &mut self.twin {

@@ -31,6 +31,8 @@ pub(crate) enum Feature {
     Policies,
     Cancels,
     Retries,
+    /// Error lines, dismissals, and retries that exclude each other.
+    Failures,
     Losses,
     Disconnects,
     /// Drained workers and paused queues.
@@ -237,6 +239,9 @@ impl Plan {
             steps: if scale == Scale::Large { 120 } else { 200 },
             budget: Budget::DEFAULT,
         };
+        if plan.has(Feature::Retries) && scale != Scale::Modeled && pinned.is_none() {
+            plan.features.push((Feature::Failures, Level::EIGHTH));
+        }
         if plan.has(Feature::Workflows) && plan.has(Feature::Extremes) {
             plan.features.push((Feature::LargeRuns, Level::SEVENTH));
         }

@@ -10,6 +10,7 @@ from selenium.common import WebDriverException
 import attention
 import declarations
 import operations
+import outage
 import forgery
 import forms
 import history
@@ -27,7 +28,7 @@ import workflows
 from browser import Browser, Chromium
 from cluster import Cluster, until
 
-TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *teams.TESTS, *operations.LAST]
+TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *teams.TESTS, *outage.TESTS, *operations.LAST]
 
 
 def main():

@@ -60,7 +60,7 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     assert_ne!(failed, first, "the notification should be about the final retry");
     let lines = (11..=60).map(|n| n.to_string()).collect::<Vec<_>>().join("\n");
     let link = format!("http://{}/jobs/{failed}", cluster.replicas[0].address);
-    let retry = format!("stint job retry {failed}");
+    let retry = format!("stint job retry {failed} --failed");
     // The API omits trailing zeros in timestamps, but messages do not.
     let parse = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
     let job = cluster.job(0, failed);

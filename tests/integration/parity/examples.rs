@@ -168,6 +168,9 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
     }
 }
 
+/// The fields of a queue that change with time.
+const RATES: &[&str] = &["arrivalsPerMinute", "completionsPerMinute"];
+
 fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "RetryJob" => {
@@ -209,11 +212,11 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 let running = running.json();
                 if running["jobs"] == json!([]) { Ok(()) } else { Err(running) }
             });
-            vec![both(empty_request())]
+            vec![both(empty_request()).ignoring(RATES)]
         }
         "PauseQueue" => vec![
-            both(with_id("noop").with_body(json!({"reason": "why not"}))),
-            both(with_id("noop")),
+            both(with_id("noop").with_body(json!({"reason": "why not"}))).ignoring(RATES),
+            both(with_id("noop")).ignoring(RATES),
             both(with_id("noop").with_body(json!({"reason": "x".repeat(257)})))
                 .fails_with("INVALID_PARAMETERS"),
             both(with_id("x")).fails_with("NO_SUCH_ACTION"),
@@ -223,9 +226,14 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
         }
         "ResumeQueue" => {
             cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
-            vec![both(with_id("noop")), both(with_id("x")).fails_with("NO_SUCH_ACTION")]
+            vec![
+                both(with_id("noop")).ignoring(RATES),
+                both(with_id("x")).fails_with("NO_SUCH_ACTION"),
+            ]
         }
         "GetAttention"
+        | "ListFailures"
+        | "DismissJob"
         | "ListChecks"
         | "ReportCheck"
         | "CreateCheckUrl"

@@ -87,7 +87,7 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
             let prefix = &of.finished[..30];
             Class::Named(vec![json!({"id": of.finished}), json!({"id": prefix})])
         }
-        "DeleteJob" | "CancelJob" | "RetryJob" => {
+        "DeleteJob" | "CancelJob" | "RetryJob" | "DismissJob" => {
             Class::Named(vec![json!({"id": of.finished}), json!({"id": of.waiting})])
         }
         "GetRun" | "ResumeJob" | "ApproveJob" | "RejectJob" => named(json!({"id": of.run})),
@@ -110,7 +110,7 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
         "DeleteSecret" => named(json!({"name": of.name("key"), "team": of.team})),
         "Declare" => named(json!({"text": format!("set = '{}'", of.name("set")), "prune": true})),
         "GetRevision" => named(json!({"set": of.name("set")})),
-        "ListJobs" | "GetDeclarations" | "ListRevisions" => filtered(json!({"action": task})),
+        "ListJobs" | "ListFailures" | "GetDeclarations" | "ListRevisions" => filtered(json!({"action": task})),
         "ListRuns" => Class::Filtered(vec![
             json!({}),
             json!({"action": flow}),
@@ -130,6 +130,7 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
         "BulkJobs" => Class::Filtered(vec![
             json!({"operation": "cancel", "all": true, "dryRun": true}),
             json!({"operation": "retry", "filter": {"action": task}}),
+            json!({"operation": "dismiss", "filter": {"action": task, "unresolved": true}}),
             json!({"operation": "delete", "all": true}),
         ]),
         "GetSettings" | "GetClusterStatus" | "GetStatistics" | "GetAuthority" => {

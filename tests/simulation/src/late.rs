@@ -76,6 +76,7 @@ fn overtaken_results(state: &State) -> Vec<Command> {
                 result: None,
                 usage: None,
                 output: None,
+                error_line: None,
             };
             let worker = attempt.worker;
             let epochs = state.worker(worker).map(|it| it.epoch).into_iter().chain([attempt.epoch]);

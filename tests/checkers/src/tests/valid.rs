@@ -168,7 +168,15 @@ impl Scenario {
         run.ended = Some(self.now);
         run.code = (cause == ExitCause::Own).then_some(0);
         let exit = Exit { cause, code: 0, signal: None };
-        let runs = vec![Finished { job, lease, exit, result: None, usage: None, output: None }];
+        let runs = vec![Finished {
+            job,
+            lease,
+            exit,
+            result: None,
+            usage: None,
+            output: None,
+            error_line: None,
+        }];
         let events =
             self.apply(Command::Finish { worker: worker(worker_number), epoch: Epoch(1), runs });
         let ended = events.iter().find_map(|event| match event {

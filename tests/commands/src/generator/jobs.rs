@@ -77,6 +77,7 @@ impl Generator<'_> {
         };
         NewJobExtra {
             delay: self.maybe(3, || self.span()),
+            is_only_retry: false,
             trace: self.maybe(2, trace).map(Arc::new),
             submitted_by: self.maybe(2, || self.parent().job),
             submitter: self.submitter(),
@@ -160,7 +161,10 @@ impl Generator<'_> {
     pub(super) fn retry(&mut self) {
         let live = || self.pick(self.state().jobs()).filter(|_| self.is_faulty(4));
         let Some(job) = live().or_else(|| self.ended_job()) else { return };
-        self.propose(if self.one_in(3) {
+        self.propose(if self.uses(Feature::Failures, 4) {
+            let others = self.some_jobs(self.count(1..=3, limits::BULK_MAX) - 1);
+            Command::Bulk(Box::new(Bulk::Dismiss([vec![job.id], others].concat())))
+        } else if self.one_in(3) {
             let count = self.count(1..=3, limits::BULK_MAX);
             let jobs = (0..count).map(|_| self.retry_of(self.ended_job().unwrap_or(job)));
             Command::Bulk(Box::new(Bulk::Retry(jobs.collect())))
@@ -175,6 +179,9 @@ impl Generator<'_> {
             retries: Some(job.retries_total),
             policy: Policy { expires_at: None, ..job.policy.clone() },
             retry_from: Some(job.id),
+            extra: self
+                .uses(Feature::Failures, 2)
+                .then(|| Box::new(NewJobExtra { is_only_retry: true, ..NewJobExtra::default() })),
             retry_chain: self.is_at(Level::SECOND).then(|| job.chain_for_retry()),
             origin: self.has(Feature::Backfills).then(|| Box::new(job.origin())),
             ..NewJob::new(self.job_id(), self.state().sequence(), job.spec.clone())

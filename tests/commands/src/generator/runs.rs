@@ -100,7 +100,17 @@ impl Generator<'_> {
                 lines: self.line_batch(vec![line; self.one_of(&[0, 1, 20])]),
             })
         });
-        Finished { job: id, lease, exit: self.exit(is_stopped), result, usage, output }
+        Finished {
+            job: id,
+            lease,
+            exit: self.exit(is_stopped),
+            result,
+            usage,
+            output,
+            error_line: self
+                .uses(Feature::Failures, 2)
+                .then(|| self.text(limits::ERROR_LINE_BYTES_MAX)),
+        }
     }
 
     fn exit(&self, is_stopped: bool) -> Exit {

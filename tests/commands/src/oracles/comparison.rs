@@ -9,6 +9,7 @@ use stint_core::{
 };
 use stint_test_rng::Rng;
 
+use super::failures::without_error;
 use super::model::Model;
 use crate::brief;
 use crate::coverage::Coverage;
@@ -25,7 +26,7 @@ impl Comparison<'_> {
         jobs.sort_by_key(|job| job.id);
         same("the number of live jobs", &self.state.jobs().len(), &jobs.len())?;
         for (job, expected) in self.state.jobs().zip(jobs) {
-            same("a job", job.as_ref(), expected)?;
+            same("a job", without_error(job).as_ref(), expected)?;
         }
         let mut workers: Vec<_> =
             (0..self.model.workers.len()).map(|w| self.model.record_of(w)).collect();
@@ -97,7 +98,7 @@ impl Comparison<'_> {
         let (mut after, mut all) = (after, Vec::new());
         loop {
             let scan = self.state.scan(filter, order, after, 2, places);
-            all.extend(scan.jobs);
+            all.extend(scan.jobs.iter().map(without_error));
             let Some(stopped) = scan.stopped else { return all };
             after = Some(stopped);
         }
@@ -131,7 +132,11 @@ impl Comparison<'_> {
         let most = usize::try_from(number / 64 % 8).expect("a small number");
         for (after, most) in [(None, usize::MAX), (after, most)] {
             let expected = self.model.list(&filter, after, most);
-            same("a list", &self.state.list(&filter, after, most), &expected)?;
+            same(
+                "a list",
+                &self.state.list(&filter, after, most).iter().map(without_error).collect(),
+                &expected,
+            )?;
             let steps = usize::try_from(1 + number % 5).expect("a small number");
             for order in [Order::NewestFirst, Order::OldestFirst] {
                 same(

@@ -169,7 +169,7 @@ fn canceled_by(command: &Command) -> &[JobId] {
         }
         Command::Bulk(bulk) => match &**bulk {
             Bulk::Cancel(jobs) | Bulk::Delete(jobs) => jobs,
-            Bulk::Retry(_) => &[],
+            Bulk::Retry(_) | Bulk::Dismiss(_) => &[],
         },
         _ => &[],
     }

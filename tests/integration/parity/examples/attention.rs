@@ -67,7 +67,7 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
             ]),
             both(with_id("x")).fails_with("NO_SUCH_NOTIFIER"),
         ],
-        "ListJobNotifications" => {
+        "DismissJob" | "ListJobNotifications" => {
             vec![both(with_id(failed)), both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB")]
         }
         _ => vec![both(empty_request())],

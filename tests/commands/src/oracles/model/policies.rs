@@ -1,6 +1,8 @@
 //! Models priorities, unique keys, expiry and paused queues.
 
-use stint_core::{Bulk, Event, Job, NewJob, QueuePause, Refusal, Reply, Status, Timestamp, limits};
+use stint_core::{
+    Bulk, Event, Job, Level, NewJob, QueuePause, Refusal, Reply, Status, Timestamp, limits,
+};
 
 use super::{Answer, Model, over_limit};
 
@@ -76,6 +78,20 @@ impl Model {
         Reply::Ok
     }
 
+    /// Lets the markers of retried jobs take their space among the recent ids.
+    pub(crate) fn count_markers(&mut self, events: &[Event]) {
+        for event in events {
+            if let Event::Retried { job, .. } | Event::Superseded { job, .. } = event
+                && self.level >= Level::EIGHTH.get()
+            {
+                let marker = job.derive(Timestamp::ZERO, "handled");
+                if self.ended.iter().all(|(_, id)| *id != marker) {
+                    self.ended.push((self.sequence, marker));
+                }
+            }
+        }
+    }
+
     pub(super) fn bulk(&mut self, bulk: &Bulk) -> Reply {
         let mut answers = Vec::new();
         match bulk {
@@ -88,6 +104,7 @@ impl Model {
                     answers.push(Ok(*job));
                 }
             }
+            Bulk::Dismiss(_) => unreachable!("the model has no unresolved work"),
             Bulk::Retry(jobs) => {
                 for new in jobs {
                     answers.push(self.submit(new).map(|reply| match reply {

@@ -1,0 +1,80 @@
+"""Database outages, after which several people retry the failed work at once, each through another interface."""
+
+import json
+import math
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from multiprocessing.pool import ThreadPool
+
+from stint import rpc, v0
+from stint.errors import Conflict
+
+from company import Company
+from ledger import Piece
+
+ACTION = "invoice"
+
+
+def repair_outage(company: Company) -> None:
+    retry_everywhere(company, fail_invoices(company))
+
+
+def overlook_outage(company: Company) -> Iterator[None]:
+    """Leaves the failed work for two nights, while other jobs of its action succeed."""
+    pieces = fail_invoices(company)
+    for _ in range(2):
+        company.submit(company.order(ACTION))
+        yield
+    retry_everywhere(company, pieces)
+
+
+def fail_invoices(company: Company) -> list[Piece]:
+    """Lets jobs fail with all their retries."""
+    outage = company.directory / "database-is-down"
+    outage.touch()
+    pieces = [company.order(ACTION, ready=math.inf) for _ in range(10 + company.plan.jobs // 200)]
+    company.submit_keyed(pieces)
+    company.wait("alarms", lambda: miscounts(company, len(pieces)))
+    outage.unlink()
+    return pieces
+
+
+def retry_everywhere(company: Company, pieces: list[Piece]) -> None:
+    if not company.wait("alarms", lambda: miscounts(company, len(pieces))):
+        return
+    cluster = company.cluster
+    cause = company.client.failures(action=ACTION).groups[0].cause
+    mailed = pieces[0].job
+
+    def from_python() -> None:
+        with suppress(Conflict):
+            company.client.retry(mailed, failed=True)
+
+    by_grpc = v0.BulkJobsRequest(operation="retry", filter=v0.JobFilter(action=ACTION, failed=True))
+    as_the_page = {"operation": "retry", "filter": {"cause": cause, "unresolved": True}}
+    people: list[Callable[[], object]] = [
+        lambda: cluster.cli("job", "retry", f"--action={ACTION}", "--status=error"),
+        lambda: subprocess.run(cluster.command("job", "retry", mailed, "--failed"), capture_output=True, check=False),
+        lambda: cluster.replicas[-1].call("/jobs/bulk", as_the_page),
+        lambda: company.client.call(rpc.Jobs.BulkJobs, by_grpc),
+        from_python,
+    ]
+    company.random.shuffle(people)
+    with ThreadPool(len(people)) as pool:
+        pool.map(lambda retry: retry(), people)
+    for piece in pieces:
+        piece.ready = -math.inf
+    company.wait("alarms", lambda: miscounts(company, 0))
+
+
+def miscounts(company: Company, expected: int) -> list[str]:
+    """Compares each view of the unresolved work with the ledger."""
+    groups = company.cluster.call("/attention").get("unresolved", {}).get("groups", [])
+    listed = json.loads(company.cluster.cli("--output=json", "job", "failures", f"--action={ACTION}"))
+    counts = {
+        "the largest group in the status": max((it["actions"].get(ACTION, 0) for it in groups), default=0),
+        "the metric": company.metrics().total("stint_jobs_unresolved", ACTION),
+        "`job failures`": listed["total"],
+    }
+    return [f"{view} has {count} of {expected} failed invoices" for view, count in counts.items() if count != expected]
