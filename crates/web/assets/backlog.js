@@ -9,7 +9,7 @@ import { LOOK_MS, follow } from "./watch.js";
 /**
  * @typedef {{action: string, due: number, running: number, scheduled: number, unresolved: number, oldestDue?: string,
  *   arrivalsPerMinute: number, completionsPerMinute: number, limitedBy?: string, emptyInSeconds?: number,
- *   paused: boolean, pausedAt?: string, pausedBy?: string, pauseReason?: string}} Queue
+ *   paused: boolean, pausedAt?: string, pausedBy?: string, pauseReason?: string, maintenance?: import("./maintenance.js").Hold}} Queue
  */
 
 // A job that has waited less is about to start, and the notice would only flicker.

@@ -4,6 +4,7 @@ import { act, confirm, fill, h, header, keyed, region } from "./dom.js";
 import { get, may, post, query } from "./api.js";
 import { emptyIn, unresolvedJobs } from "./backlog.js";
 import { counted, number, time } from "./format.js";
+import { held } from "./maintenance.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
 
@@ -25,7 +26,7 @@ fill(document.getElementById("main"), h("div.title", h("h1", "Queues"), summary)
 
 function draw() {
   // Sorting by the counts themselves would move a row from under the pointer.
-  const rank = (/** @type {Queue} */ it) => (it.due || it.unresolved || it.paused || it.running || it.completionsPerMinute ? 0 : 1);
+  const rank = (/** @type {Queue} */ it) => (it.due || it.unresolved || it.paused || it.maintenance || it.running || it.completionsPerMinute ? 0 : 1);
   const matching = queues.filter((it) => it.action.includes(search.value.trim())).sort((a, b) => rank(a) - rank(b));
   const sum = (/** @type {"due" | "running" | "unresolved"} */ name) => number(matching.reduce((all, it) => all + it[name], 0));
   fill(summary, `${sum("due")} waiting, ${sum("running")} running, ${sum("unresolved")} failed and unresolved`);
@@ -55,7 +56,7 @@ function row(queue) {
 
 /** @param {Queue} queue */
 function limit(queue) {
-  if (!queue.paused) return queue.limitedBy;
+  if (!queue.paused) return held(queue.maintenance) ?? queue.limitedBy;
   return [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`)];
 }
 

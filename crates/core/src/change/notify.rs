@@ -230,7 +230,8 @@ fn send(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Noti
     let detail = unresolved_note(state, what).unwrap_or_else(|| what.detail.clone());
     let includes_action = what.includes_action
         && state.health(&what.subject.whole()).is_none_or(|health| !health.is_failing());
-    let spec = spec_of(notifier, &Notification { detail, is_failing, includes_action, ..what.clone() });
+    let spec =
+        spec_of(notifier, &Notification { detail, is_failing, includes_action, ..what.clone() });
     let of = what.job.unwrap_or(JobId::from_bytes([0; 16]));
     let id = new_job::free_id(state, of, state.now, format!("notification {}", state.last_job));
     state.count_message(&what.subject);

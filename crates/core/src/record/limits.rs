@@ -3,8 +3,8 @@
 mod declarations;
 mod bulk;
 mod details;
-mod maintenance;
 mod failures;
+mod maintenance;
 mod secrets;
 mod submissions;
 mod teams;
@@ -14,8 +14,8 @@ mod workflows;
 pub use declarations::*;
 pub use bulk::*;
 pub use details::*;
-pub use maintenance::*;
 pub use failures::*;
+pub use maintenance::*;
 pub use secrets::*;
 pub use submissions::*;
 pub use teams::*;
@@ -54,7 +54,6 @@ pub const UNIQUE_KEY_BYTES_MAX: usize = 128;
 /// The most expired jobs that one entry cancels. The next entry continues, and a claim cancels any others
 /// that it meets instead of running them.
 pub const EXPIRIES_PER_ENTRY_MAX: usize = 1_024;
-
 
 /// The most jobs in one claim, so that the entry stays small and other workers get a turn.
 pub const CLAIM_MAX: u32 = 256;

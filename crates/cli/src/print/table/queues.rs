@@ -6,7 +6,7 @@ use stint_client::v0;
 use stint_text::in_two_units;
 use stint_top::or_dash;
 
-use super::at;
+use super::{at, held};
 use crate::print::{plain, table_of};
 
 /// Formats queues. Scripts get the columns of earlier releases first, and people a narrower table.
@@ -79,7 +79,8 @@ fn summary(queue: &v0::Queue) -> [String; 10] {
 
 fn limit(queue: &v0::Queue) -> String {
     if !queue.paused {
-        return queue.limited_by.clone();
+        let hold = queue.maintenance.as_ref();
+        return if hold.is_some() { held(hold) } else { queue.limited_by.clone() };
     }
     let part = |before: &str, text: &str| {
         if text.is_empty() { String::new() } else { format!("{before}{text}") }
