@@ -6,8 +6,7 @@ use std::{fs, thread};
 use serde_json::{Value, json};
 
 use crate::support::program::CommandOutput;
-use crate::support::values::text;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, text, wait_for};
 
 /// `SEND` appends its order to a ledger, unless the database is down.
 const JOBS: &str = r#"

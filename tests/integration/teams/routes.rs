@@ -110,7 +110,9 @@ pub(super) fn classify(operation: &str, of: &Belongings) -> Option<Class> {
         "DeleteSecret" => named(json!({"name": of.name("key"), "team": of.team})),
         "Declare" => named(json!({"text": format!("set = '{}'", of.name("set")), "prune": true})),
         "GetRevision" => named(json!({"set": of.name("set")})),
-        "ListJobs" | "ListFailures" | "GetDeclarations" | "ListRevisions" => filtered(json!({"action": task})),
+        "ListJobs" | "ListFailures" | "GetDeclarations" | "ListRevisions" => {
+            filtered(json!({"action": task}))
+        }
         "ListRuns" => Class::Filtered(vec![
             json!({}),
             json!({"action": flow}),

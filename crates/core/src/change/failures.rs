@@ -91,7 +91,8 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     }
     let is_last =
         job.extra().retried_by.is_none() && job.step().is_none() && job.only_step().is_none();
-    let leaves_children = is_last && job.status == Status::Error && job.exit_code() == Some(0);
+    let leaves_children =
+        is_last && !job.is_trial() && job.status == Status::Error && job.exit_code() == Some(0);
     for child in state.failures.children_of(job.id) {
         if leaves_children {
             state.failures.set_parent(child, job.extra().parent);
@@ -99,7 +100,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
             state.failures.remove(child);
         }
     }
-    if !is_last || leaves_children || job.status == Status::Deleted {
+    if !is_last || leaves_children || job.is_trial() || job.status == Status::Deleted {
         return;
     }
     if job.status == Status::Done {

@@ -1,7 +1,7 @@
 //! The size limits of the state, each with its reason.
 
-mod declarations;
 mod bulk;
+mod declarations;
 mod details;
 mod failures;
 mod maintenance;
@@ -11,8 +11,8 @@ mod teams;
 mod time;
 mod workflows;
 
-pub use declarations::*;
 pub use bulk::*;
+pub use declarations::*;
 pub use details::*;
 pub use failures::*;
 pub use maintenance::*;

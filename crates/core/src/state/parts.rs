@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
-    DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId, Level, Maintenance, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName, Settings, StoredSecret, Storm, Subject, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
+    DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId,
+    Level, Maintenance, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName, Settings,
+    StoredSecret, Storm, Subject, TeamAccount, TimeJump, Timestamp, Token, Worker, WorkerId,
+    WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::maintenance::Maintenances;

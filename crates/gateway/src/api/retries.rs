@@ -141,7 +141,8 @@ impl Api {
         // Rerunning a successful job starts a new chain of attempts.
         let level = self.replica.with_state(State::level);
         let keep_attempts = level.supports(Feature::RetrySettings) && job.status != Status::Done;
-        let expires_at = job.policy.expires_at.filter(|at| *at > now && job.tick_expires_at().is_none());
+        let expires_at =
+            job.policy.expires_at.filter(|at| *at > now && job.tick_expires_at().is_none());
         NewJob {
             id,
             id_sequence: generated,
