@@ -104,7 +104,7 @@ impl Generator<'_> {
         let processes = PROCESSES.iter().map(|name| self.named(name));
         for action in processes.chain((0..2).map(workflow_name)) {
             let mut alerts = self.alerts(&names);
-            alerts.notify.insert(Occasion::Failure, names.clone());
+            alerts.notify.notifiers.insert(Occasion::Failure, names.clone());
             changes.push(put(Rule::Alerts(Subject::Action(action.into()), alerts)));
         }
         self.declare(changes);
