@@ -188,14 +188,18 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::CreateToken(_) => "create_token",
         Command::RevokeToken { .. } => "revoke_token",
         Command::Compact(_) => "compact",
-        Command::Members(change) => match **change {
-            MembersChange::Invite { .. } => "members_invite",
-            MembersChange::Join { .. } => "members_join",
-            MembersChange::Remove { .. } => "members_remove",
-            MembersChange::Lead { .. } => "members_lead",
-            MembersChange::RevokeInvitation { .. } => "members_revoke_invitation",
-            MembersChange::RotateAuthority => "members_rotate_authority",
-        },
+        Command::Members(change) => members_change_name(change),
+    }
+}
+
+fn members_change_name(change: &MembersChange) -> &'static str {
+    match change {
+        MembersChange::Invite { .. } => "members_invite",
+        MembersChange::Join { .. } => "members_join",
+        MembersChange::Remove { .. } => "members_remove",
+        MembersChange::Lead { .. } => "members_lead",
+        MembersChange::RevokeInvitation { .. } => "members_revoke_invitation",
+        MembersChange::RotateAuthority => "members_rotate_authority",
     }
 }
 

@@ -146,11 +146,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         retry_from_id: job.retry_from.to_string(),
         earlier_retry_id: String::new(),
         worker_id: or_empty(job.extra().worker),
-        worker_host: job
-            .extra()
-            .attempts
-            .last()
-            .map_or_else(String::new, |last| view.hosts.get(last)),
+        worker_host: or_empty(job.extra().attempts.last().map(|last| view.hosts.get(last))),
         short_id: view.short_id.clone(),
         status: job.status.name().to_owned(),
         scheduled_at: Some(timestamp(job.scheduled_at)),

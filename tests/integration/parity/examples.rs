@@ -168,35 +168,37 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
     }
 }
 
+fn retry_job(cluster: &Cluster) -> Vec<Example> {
+    let generated = &[
+        "id",
+        "lastUpdated",
+        "scheduledAt",
+        "scheduledFor",
+        "scheduledDate",
+        "retryFromID",
+        "status",
+        "workerID",
+        "attempt",
+        "attempts",
+        "lineCount",
+        "waitReason",
+        "waitDetail",
+    ];
+    vec![
+        separate(with_id(finished_job(cluster)), with_id(finished_job(cluster)))
+            .ignoring(generated),
+        both(with_id(waiting_job(cluster))).fails_with("CONFLICT"),
+        both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
+        both(with_id("x")).fails_with("NO_SUCH_JOB"),
+    ]
+}
+
 /// The fields of a queue that change with time.
 const RATES: &[&str] = &["arrivalsPerMinute", "completionsPerMinute"];
 
 fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
-        "RetryJob" => {
-            let generated = &[
-                "id",
-                "lastUpdated",
-                "scheduledAt",
-                "scheduledFor",
-                "scheduledDate",
-                "retryFromID",
-                "status",
-                "workerID",
-                "attempt",
-                "attempts",
-                "lineCount",
-                "waitReason",
-                "waitDetail",
-            ];
-            vec![
-                separate(with_id(finished_job(cluster)), with_id(finished_job(cluster)))
-                    .ignoring(generated),
-                both(with_id(waiting_job(cluster))).fails_with("CONFLICT"),
-                both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
-                both(with_id("x")).fails_with("NO_SUCH_JOB"),
-            ]
-        }
+        "RetryJob" => retry_job(cluster),
         "GetRun" | "ListRuns" | "ResumeJob" | "ApproveJob" | "RejectJob" => {
             workflows::for_operation(operation, cluster)
         }

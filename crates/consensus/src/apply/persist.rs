@@ -54,7 +54,7 @@ impl Applied {
                     self.amend(*job, buffer, |extra| extra.retried_by = Some(*by))?;
                 }
                 Event::Dismissed(id) => {
-                    self.amend(*id, buffer, |extra| extra.is_dismissed = true)?
+                    self.amend(*id, buffer, |extra| extra.is_dismissed = true)?;
                 }
                 Event::Compacted(ids) => self.compact(ids, buffer)?,
                 Event::Redated { jobs, to } => self.redate(jobs, *to, buffer)?,

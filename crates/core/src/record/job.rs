@@ -70,6 +70,7 @@ pub struct Job {
 
 /// The fields that a plain queued job does not need.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct JobExtra {
     /// The current or last worker. `None` before the first claim.
     pub worker: Option<WorkerId>,

@@ -36,7 +36,9 @@ impl Failures {
         removed: BTreeMap<ActionName, RemovedWork>,
     ) -> Self {
         let mut all = Self { removed, ..Self::default() };
-        groups.into_iter().for_each(|group| all.add(group));
+        for group in groups {
+            all.add(group);
+        }
         all
     }
 

@@ -203,17 +203,13 @@ impl State {
                 return Err(Violation::Token(twin.id));
             }
         }
-        for job in parts.jobs {
-            state.restore_job(job)?;
-        }
+        parts.jobs.into_iter().try_for_each(|job| state.restore_job(job))?;
         for (child, parent) in
             state.jobs.values().filter_map(|job| Some((job.id, job.extra().parent?)))
         {
             state.family.insert(state.root_of(child), parent, child);
         }
-        for health in parts.healths {
-            state.healths.put(health);
-        }
+        parts.healths.into_iter().for_each(|health| state.healths.put(health));
         for storm in parts.storms {
             state.storms.put(storm);
         }

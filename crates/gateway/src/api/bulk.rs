@@ -296,7 +296,7 @@ impl Api {
                 Ok(_) => refuse(view, "an unfinished job has its unique key"),
                 Err(Refusal::NoSuchJob(_)) => refuse(view, "already finished"),
                 Err(Refusal::AlreadyHandled(_)) => {
-                    refuse(view, "just retried or dismissed by another request")
+                    refuse(view, "just retried or dismissed by another request");
                 }
                 Err(refusal) => refuse(view, &refusal.to_string()),
             }

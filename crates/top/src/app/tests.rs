@@ -76,6 +76,7 @@ fn queue(action: &str, is_paused: bool) -> Queue {
         paused_at: Some(at(-3_600)),
         paused_by: "bob".into(),
         pause_reason: "the disk is full".into(),
+        ..Queue::default()
     }
 }
 

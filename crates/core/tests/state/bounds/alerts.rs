@@ -14,7 +14,10 @@ const NOTHING: [&str; 0] = [];
 fn a_recovery_follows_the_failures_that_were_held_back() {
     let mut cluster = watched(2);
     assert_eq!((1..=5).flat_map(|code| cluster.job_exits(code)).count(), 2);
-    assert_eq!(cluster.job_exits(0), ["ops failure x3 exit code 5", "ops recovery"]);
+    assert_eq!(
+        cluster.job_exits(0),
+        ["ops failure x3 exit code 5", "ops recovery 5 failed jobs are still unresolved"]
+    );
     assert_eq!(cluster.job_exits(6), ["ops failure exit code 6"]);
     assert_eq!(cluster.notifications_after(60_000), NOTHING);
 }
