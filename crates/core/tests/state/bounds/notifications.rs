@@ -89,7 +89,7 @@ fn notifies_of_final_failures_and_recoveries() {
     cluster.submit(NewJob { retries: Some(1), ..new_job(1) });
     assert_eq!(cluster.next_exits(3), NOTHING);
     assert_eq!(cluster.next_exits(4), ["ops failure exit code 4"]);
-    assert_eq!(cluster.job_exits(0), ["ops recovery"]);
+    assert_eq!(cluster.job_exits(0), ["ops recovery 1 failed job is still unresolved"]);
     assert_eq!(cluster.job_exits(0), ["ops success"]);
 }
 
