@@ -29,7 +29,7 @@ pub(crate) async fn run(requests: Arc<Requests>) {
             match move_ticks(&requests).await {
                 Ok(()) => checked = current,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot move the next ticks of shifted schedules")
+                    tracing::warn!(%error, "cannot move the next ticks of shifted schedules");
                 }
             }
         }

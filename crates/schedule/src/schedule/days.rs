@@ -50,7 +50,7 @@ impl Schedule {
         let begins = self.zone.start_of(date_of(day)?).timestamp_millis();
         let begins = Timestamp::from_ms(u64::try_from(begins).ok()?);
         let before = |at: Timestamp| Timestamp::from_ms(at.as_ms().saturating_sub(1));
-        let moved = self.stand_ins.iter().map(|it| it.stored).chain([begins]);
+        let moved = std::iter::once(begins).chain(self.stand_ins.iter().map(|it| it.stored));
         Some(moved.fold(before(begins), |end, at| {
             if self.day(at) < day { end.max(at) } else { end.min(before(at)) }
         }))

@@ -96,7 +96,7 @@ fn by_day(cron: &Cron, timeline: &Timeline) -> Vec<v0::Hole> {
         let to = day_after(Timestamp::from_ms(hole.until.as_ms().saturating_sub(1)));
         match all.last_mut() {
             Some((_, last, range)) if from.0 <= last.0 + 1 => {
-                (*last, range.until) = (to, hole.until)
+                (*last, range.until) = (to, hole.until);
             }
             Some(_) | None => all.push((from, to, *hole)),
         }
