@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Example, UNKNOWN_ID, both, empty_request, query, with_id};
+use super::{Example, UNKNOWN_ID, both, empty_request, query, separate, with_id};
 use crate::support::Cluster;
 
 const DECLARED: &str = "set = 'alarms'\n[notifiers.pager]\naction = 'sleep'\n\
@@ -67,7 +67,15 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
             ]),
             both(with_id("x")).fails_with("NO_SUCH_NOTIFIER"),
         ],
-        "DismissJob" | "ListJobNotifications" => {
+        "DismissJob" => {
+            let other = cluster.submit(0, r#"{"action":"false"}"#);
+            cluster.wait_for_status(0, &other, "error");
+            vec![
+                separate(with_id(failed), with_id(other)),
+                both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
+            ]
+        }
+        "ListJobNotifications" => {
             vec![both(with_id(failed)), both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB")]
         }
         _ => vec![both(empty_request())],
