@@ -23,3 +23,6 @@ pub(crate) const RATE_STEP: Span = Span::from_ms(2_000);
 
 /// The least time over which the rates of an empty queue are averaged, so that one job does not look like a stream.
 pub(crate) const IDLE_RATE_WINDOW_MIN: Span = Span::from_ms(60_000);
+
+/// The time for which a queue must have shrunk to get an estimate, so that chance does not give a growing one any.
+pub(crate) const SHRINKING_MIN: Span = Span::from_ms(5_000);

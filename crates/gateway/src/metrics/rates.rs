@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stint_core::{ActionName, Event, Span, Timestamp};
 
-use crate::limits::{IDLE_RATE_WINDOW_MIN, RATE_STEP, RATE_WINDOW};
+use crate::limits::{IDLE_RATE_WINDOW_MIN, RATE_STEP, RATE_WINDOW, SHRINKING_MIN};
 
 /// The recent steps of each action that had jobs, oldest first.
 #[derive(Debug, Default)]
@@ -14,8 +14,8 @@ pub(crate) struct Rates(BTreeMap<ActionName, VecDeque<RateStep>>);
 #[derive(Debug, Clone, Copy)]
 struct RateStep {
     start: Timestamp,
-    arrivals: u32,
-    completions: u32,
+    arrivals: i32,
+    completions: i32,
 }
 
 /// The recent throughput of one queue.
@@ -29,17 +29,15 @@ pub(crate) struct Throughput {
 
 impl Rates {
     pub(super) fn record(&mut self, at: Timestamp, event: &Event) {
-        let is_arrival = matches!(event, Event::Due(_));
+        // A prefetched job that comes back is due again without having left.
+        let is_returned = matches!(event, Event::Requeued(_));
+        let arrivals = i32::from(matches!(event, Event::Due(_))) - i32::from(is_returned);
         let is_completion = event.ended_run().is_some()
             || matches!(event, Event::Ended(job) if job.workflow_run().is_some() && job.started_at().is_some());
-        if (is_arrival || is_completion)
+        if (arrivals != 0 || is_completion)
             && let Some(job) = event.job()
         {
-            let step = RateStep {
-                start: at,
-                arrivals: is_arrival.into(),
-                completions: is_completion.into(),
-            };
+            let step = RateStep { start: at, arrivals, completions: is_completion.into() };
             self.add(&job.spec.action, step);
         }
     }
@@ -76,40 +74,46 @@ impl Rates {
         };
         let span =
             now.since(first.start).max(if due == 0 { IDLE_RATE_WINDOW_MIN } else { RATE_STEP });
-        let per_minute = |count: u32| {
-            (f64::from(count) * 600.0 / Duration::from(span).as_secs_f64()).round() / 10.0
+        let per_minute = |count: fn(&RateStep) -> i32| {
+            let total: f64 = steps.iter().map(count).map(f64::from).sum();
+            let rate = total * 60.0 / Duration::from(span).as_secs_f64();
+            if rate < 10.0 { (rate * 10.0).round() / 10.0 } else { rate.round() }
         };
-        let (arrivals, completions) = totals(steps.iter());
-        // The burst that filled the queue says nothing about its future, so the estimate uses only the later half.
-        let half = Span::from_ms(span.as_ms() / 2);
-        let (added, removed) =
-            totals(steps.iter().filter(|step| step.start >= first.start.plus(half)));
-        let shrinkage = u64::from(removed.saturating_sub(added));
+        let middle = first.start.plus(Span::from_ms(span.as_ms() / 2));
+        let later_half = steps.iter().rev().take_while(|step| step.start >= middle);
+        let fall = fall_from_peak(later_half).map(|(jobs, peak)| (jobs, now.since(peak)));
         Throughput {
-            arrivals_per_minute: per_minute(arrivals),
-            completions_per_minute: per_minute(completions),
-            empty_in_seconds: (due > 0 && shrinkage > 0)
-                .then(|| due.saturating_mul(half.as_ms()).div_ceil(shrinkage * 1_000)),
+            arrivals_per_minute: per_minute(|step| step.arrivals),
+            completions_per_minute: per_minute(|step| step.completions),
+            empty_in_seconds: fall
+                .filter(|(_, time)| due > 0 && *time >= SHRINKING_MIN)
+                .map(|(jobs, time)| due.saturating_mul(time.as_ms()).div_ceil(jobs * 1_000)),
         }
     }
 }
 
-/// Returns the arrivals and the completions.
-fn totals<'a>(steps: impl Iterator<Item = &'a RateStep>) -> (u32, u32) {
-    steps.fold((0, 0), |(arrivals, completions), step| {
-        (step.arrivals.saturating_add(arrivals), step.completions.saturating_add(completions))
-    })
+/// Returns by how many jobs a queue has shrunk since it first reached its greatest length, and when that was. The burst
+/// that filled it, such as a bulk retry, says nothing about its future.
+fn fall_from_peak<'a>(
+    newest_first: impl Iterator<Item = &'a RateStep>,
+) -> Option<(u64, Timestamp)> {
+    let falls = newest_first.scan(0_i64, |fall, step| {
+        *fall += i64::from(step.completions) - i64::from(step.arrivals);
+        Some((*fall, step.start))
+    });
+    let (jobs, peak) = falls.max_by_key(|(fall, _)| *fall)?;
+    (jobs > 0).then_some((jobs.unsigned_abs(), peak))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Returns the throughput a minute after a burst of 500 jobs, with two completions a second.
-    fn after_burst(arrivals_per_second: u32) -> Throughput {
+    /// Returns the throughput after a minute with a burst of 500 jobs and two completions a second.
+    fn after_burst(burst_second: u64, arrivals_per_second: i32) -> Throughput {
         let mut rates = Rates::default();
         for second in 0..60 {
-            let arrivals = if second == 0 { 500 } else { arrivals_per_second };
+            let arrivals = if second == burst_second { 500 } else { arrivals_per_second };
             rates.add(
                 &"mail".into(),
                 RateStep { start: Timestamp::from_ms(second * 1_000), arrivals, completions: 2 },
@@ -125,13 +129,13 @@ mod tests {
             completions_per_minute: 120.0,
             empty_in_seconds: Some(190),
         };
-        assert_eq!(after_burst(0), expected);
+        assert_eq!([0, 45].map(|second| after_burst(second, 0)), [expected; 2]);
     }
 
     #[test]
     fn arrivals_delay_the_estimate() {
         assert_eq!(
-            [1, 2, 3].map(|rate| after_burst(rate).empty_in_seconds),
+            [1, 2, 3].map(|rate| after_burst(0, rate).empty_in_seconds),
             [Some(380), None, None]
         );
     }
