@@ -112,7 +112,7 @@ pub(crate) fn preflight(layers: &Layers) -> anyhow::Result<()> {
 fn fail_if_missing(report: config::PreflightReport) -> anyhow::Result<()> {
     let config::PreflightReport { mut missing, warnings, .. } = report;
     for warning in warnings {
-        print::note(&warning.to_string());
+        print::note(&format!("warning: {warning}"));
     }
     let Some(last) = missing.pop() else { return Ok(()) };
     for error in missing {

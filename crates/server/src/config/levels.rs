@@ -17,6 +17,7 @@ const TARGETS: &[&str] = &[
     "stint_guardian",
     "stint_import",
     "stint_oidc",
+    "stint_outbound",
     "stint_proto",
     "stint_schedule",
     "stint_storage",
