@@ -137,7 +137,8 @@ mod tests {
             (3_000, 20, true, 120),
             (100, 20, true, 120),
             (400, 5, true, 150),
-            (5_000, 60, false, 150),
+            // Without `Retry-After`, each probe costs one request for each second of the pause.
+            (5_000, 60, false, 160),
         ] {
             let interval = Duration::from_millis(interval_ms);
             let (time, requests) = send_all(interval, burst, has_retry_after);
