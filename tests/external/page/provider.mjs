@@ -82,4 +82,4 @@ function spoil(token) {
 
 const { hostname, port } = new URL(issuer);
 const server = createServer({ cert: readFileSync(certificate), key: readFileSync(key) }, provider.callback());
-server.listen(Number(port), hostname, () => console.log("listening"));
+server.listen(Number(port || 443), hostname, () => console.log("listening"));
