@@ -95,6 +95,7 @@ fn guard(is_dedicated: bool) -> ExitCode {
         wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
         return ExitCode::from(65);
     }
+    std::env::set_current_dir("/").ok();
     // The guardian was executed as `/proc/self/fd/N`, so its process name would otherwise be a number.
     rustix::thread::set_name(c"run-guardian").ok();
     let child =

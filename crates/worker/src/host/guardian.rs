@@ -168,7 +168,8 @@ impl Program {
     /// Returns the command that starts a guardian. The caller sets its standard input to the control socket.
     pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
-        command.arg0(GUARDIAN).arg(protocol_hash()).env_clear().current_dir("/");
+        // The guardian changes its directory itself. Before glibc 2.29, `current_dir` would fork this large process.
+        command.arg0(GUARDIAN).arg(protocol_hash()).env_clear();
         // All of its memory is locked, so keep glibc from growing the heap in advance. Other C libraries
         // ignore this.
         command.env("GLIBC_TUNABLES", "glibc.malloc.top_pad=4096");
