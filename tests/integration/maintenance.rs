@@ -45,12 +45,26 @@ fn a_started_run_stays_held_across_a_restart() {
 
     cluster.run_job(0, r#"{"action": "load"}"#);
     let get = format!("job get {run}");
-    for line in [&get, "job list", "cron list", "cron get report", "action show etl", "status"] {
+    let lists = ["job list", "cron list", "queue list", "status"];
+    for line in lists.into_iter().chain([get.as_str(), "cron get report", "action show etl"]) {
         let shown = cluster.stint(&words(line)).out;
         assert!(shown.contains("(vacuum)") && shown.contains("until "), "{line}: {shown}");
     }
     cluster.stint_ok(&["maintenance", "end", id.trim()]);
     cluster.wait_for_status(0, &run, "done");
+}
+
+#[test]
+fn a_renamed_action_stays_held() {
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
+    cluster.apply("actions.dump.shell = 'true'");
+    let id = cluster.stint_ok(&words("maintenance start --action dump --for 1h")).out;
+    let job = cluster.submit(0, r#"{"action": "dump"}"#);
+    cluster.apply("actions.export = { shell = 'true', renamed_from = 'dump' }");
+    assert_eq!(cluster.stint_json(&["job", "get", &job])["waitDetail"]["kind"], "maintenance");
+    cluster.stint_ok(&["maintenance", "end", id.trim()]);
+    cluster.wait_for_status(0, &job, "done");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::record::{
     JobId, Maintenance, MaintenanceId, NewMaintenance, Rewind, Rule, SENDER_PREFIX, Span,
     Timestamp,
 };
-use crate::state::State;
+use crate::state::{NewNames, State};
 
 type ById = BTreeMap<MaintenanceId, Arc<Maintenance>>;
 
@@ -57,6 +57,22 @@ impl Maintenances {
         for one in current {
             self.holders.extend(one.actions.iter().map(|action| (action.clone(), one.request.id)));
         }
+    }
+
+    /// Keeps holding renamed actions, and delaying their alarms.
+    pub(super) fn rename(&mut self, events: &mut Events, names: &NewNames) {
+        self.update(events, |all| {
+            for one in all.values_mut().map(Arc::make_mut) {
+                for (from, to) in names {
+                    if one.actions.remove(from) {
+                        one.actions.insert(to.clone());
+                        if one.request.selector.actions.remove(from) {
+                            one.request.selector.actions.insert(to.clone());
+                        }
+                    }
+                }
+            }
+        });
     }
 
     pub(super) fn rewind(&mut self, by: Rewind) {

@@ -42,6 +42,7 @@ impl State {
         }
         self.rename_in_rules(names);
         self.rename_in_rights(names);
+        self.maintenances.rename(events, names);
         Ok(())
     }
 
