@@ -1,6 +1,6 @@
 // The page of the queues: how much work each action has, how fast it moves, and what limits it.
 
-import { act, confirm, fill, h, header, keyed, region } from "./dom.js";
+import { act, confirm, fill, h, header, keyed, region, toast } from "./dom.js";
 import { get, may, post, query } from "./api.js";
 import { emptyIn, unresolvedJobs } from "./backlog.js";
 import { counted, number, time } from "./format.js";
@@ -57,7 +57,7 @@ function row(queue) {
 /** @param {Queue} queue */
 function limit(queue) {
   if (!queue.paused) return held(queue.maintenance) ?? queue.limitedBy;
-  return [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`)];
+  return [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`), held(queue.maintenance)];
 }
 
 /** @param {Queue} queue */
@@ -69,7 +69,10 @@ function pauseButton(queue) {
     const reason = h("input", { name: "reason", maxlength: 256, autocomplete: "off" });
     const fields = [h("p", "No job of this action starts until the queue is resumed. Running jobs continue."), h("label.field", h("span", "Reason (visible to others)"), reason)];
     if (queue.paused) await post(`${path}/resume`);
-    else if (await confirm(label, fields, verb, "primary")) await post(`${path}/pause`, { reason: reason.value.trim() });
+    else if (await confirm(label, fields, verb, "primary")) {
+      const { continuingSteps } = await post(`${path}/pause`, { reason: reason.value.trim() });
+      if (continuingSteps?.length) toast(`Unfinished runs still start these steps: ${continuingSteps.join(", ")}. Maintenance holds them too.`);
+    }
     refresh();
   });
 }

@@ -78,12 +78,13 @@ fn summary(queue: &v0::Queue) -> [String; 10] {
 }
 
 fn limit(queue: &v0::Queue) -> String {
+    let hold = held(queue.maintenance.as_ref());
     if !queue.paused {
-        let hold = queue.maintenance.as_ref();
-        return if hold.is_some() { held(hold) } else { queue.limited_by.clone() };
+        return if hold.is_empty() { queue.limited_by.clone() } else { hold };
     }
     let part = |before: &str, text: &str| {
         if text.is_empty() { String::new() } else { format!("{before}{text}") }
     };
-    format!("paused{}{}", part(" by ", &queue.paused_by), part(": ", &queue.pause_reason))
+    let (by, reason) = (part(" by ", &queue.paused_by), part(": ", &queue.pause_reason));
+    format!("paused{by}{reason}{}", part("; ", &hold))
 }
