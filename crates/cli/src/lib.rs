@@ -98,14 +98,7 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         Command::Job(args) => block_on(command::job::run(&caller()?, args))?,
         Command::Queue(args) => block_on(command::queue::run(&caller()?, args))?,
         Command::Maintenance(args) => block_on(command::maintenance::run(&caller()?, args))?,
-        Command::Worker(args::worker::Command::Join(args)) => stint_server::join_worker(&args),
-        Command::Worker(args::worker::Command::Run(args)) => stint_server::run_worker(&args),
-        Command::Worker(args::worker::Command::RemoveContainers { data_dir }) => {
-            stint_server::remove_containers(&data_dir)
-        }
-        Command::Worker(args::worker::Command::Call(args)) => {
-            block_on(command::worker::run(&caller()?, args))?
-        }
+        Command::Worker(args) => run_worker_command(args, caller),
         Command::Cron(args) => block_on(command::cron::run(&caller()?, args))?,
         Command::ActionConfig(args) => block_on(command::action_config::run(&caller()?, args))?,
         Command::Secret(args) => block_on(command::secret::run(&caller()?, args))?,
@@ -137,6 +130,19 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         command::context::follow::after_command(&global);
     }
     Ok(exit)
+}
+
+fn run_worker_command(
+    command: args::worker::Command,
+    caller: impl FnOnce() -> anyhow::Result<command::Caller>,
+) -> anyhow::Result<Exit> {
+    use args::worker::Command::{Call, Join, RemoveContainers, Run};
+    match command {
+        Join(args) => stint_server::join_worker(&args),
+        Run(args) => stint_server::run_worker(&args),
+        RemoveContainers { data_dir } => stint_server::remove_containers(&data_dir),
+        Call(args) => block_on(command::worker::run(&caller()?, args))?,
+    }
 }
 
 /// Returns whether the command connects to an address other than the context's.

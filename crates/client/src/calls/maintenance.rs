@@ -33,12 +33,30 @@ impl Client {
     }
 
     /// Lists the maintenance in progress, oldest first.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// for maintenance in client.list_maintenance().await? {
+    ///     println!("{}: {} running", maintenance.reason, maintenance.running);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn list_maintenance(&self) -> Result<Vec<v0::Maintenance>, Error> {
         let request = v0::ListMaintenanceRequest {};
         Ok(self.call(rpc!(QueuesClient.list_maintenance(request))).await?.maintenance)
     }
 
     /// Ends maintenance early.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// for maintenance in client.list_maintenance().await? {
+    ///     client.end_maintenance(&maintenance.id).await?;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// `NO_SUCH_MAINTENANCE` if it does not exist, or ended long ago.

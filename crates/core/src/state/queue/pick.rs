@@ -91,17 +91,15 @@ impl State {
         {
             let ((action, limiters, keyed), need) = (limits, &shape.need);
             let selected = Selected { all: picked.len(), of_team: heads.taken(self, action) };
+            let runs = self.slots_used(worker) + picked.len();
             // Drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
             if !capacity.fits(&in_use, need)
                 || self.limiters.closed(limiters, &passed, self.now).is_some()
                 || self.is_at_slot_share(worker, action, selected)
                 || shares.closed_limit(self, action, &passed).is_some()
                 || shares.closed_capacity(self, worker, action, need, &in_use).is_some()
+                || self.is_reserved_for_others(worker, runs, action, shape, id)
             {
-                continue;
-            }
-            let runs = self.slots_used(worker) + picked.len();
-            if self.is_reserved_for_others(worker, runs, action, shape, id) {
                 continue;
             }
             let is_unfit = shape.opens_workspace() && self.step_unfit_for(id, worker).is_some();

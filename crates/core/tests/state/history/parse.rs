@@ -465,16 +465,8 @@ fn of_worker(
         }
         "finish" => {
             let (job, lease) = run(words, state, names)?;
-            let exit = exit(words)?;
-            let runs = vec![Finished {
-                job,
-                lease,
-                exit,
-                result: None,
-                usage: None,
-                output: None,
-                error_line: None,
-            }];
+            let (exit, result, usage, output) = (exit(words)?, None, None, None);
+            let runs = vec![Finished { job, lease, exit, result, usage, output, error_line: None }];
             Command::Finish { worker, epoch, runs }
         }
         _ => return Err(format!("{verb} is not a command")),

@@ -117,11 +117,8 @@ impl Names {
                 format!("submitted {name} to retry {from}, {left} left, scheduled at {at}")
             }
             Event::Submitted(job) => {
-                format!(
-                    "submitted {}, scheduled at {}",
-                    self.of(job.id),
-                    Self::time(job.scheduled_at)
-                )
+                let at = Self::time(job.scheduled_at);
+                format!("submitted {}, scheduled at {at}", self.of(job.id))
             }
             Event::Due(job) => format!("due {}", self.of(job.id)),
             Event::Released(job) => format!("released {}", self.of(job.id)),

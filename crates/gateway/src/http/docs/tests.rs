@@ -111,7 +111,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
         Job ListJobsResponse BulkJobsResponse GetJobLogsResponse ListJobAttemptsResponse
         Run ListRunsResponse ListFailuresResponse ListWorkersResponse Queue ListQueuesResponse
         Cron ListCronsResponse GetCronHistoryResponse PreviewScheduleResponse
-        Backfill StartBackfillResponse
+        Backfill StartBackfillResponse Maintenance ListMaintenanceResponse
         RunStats ListRunSummariesResponse Overview GetTimelineResponse
         Action ListActionsResponse ActionConfig ListActionConfigsResponse ClusterSettings
         GetDeclarationsResponse DeclareResponse ListRevisionsResponse GetRevisionResponse ListTeamsResponse

@@ -109,7 +109,7 @@ fn a_shared_recovery_resolves_the_incident_of_the_action() {
     let recovery = Notification { includes_action: true, ..recovery };
     let mut shared = message(Occasion::Recovery, false, "");
     shared.notification = Notification::from_parameters(&recovery.to_parameters()).unwrap();
-    let event = json(PAGERDUTY, &super::post::further_resolves(&shared)[0]);
+    let event = json(PAGERDUTY, &post::further_resolves(&shared)[0]);
     assert_eq!(event["event_action"], "resolve");
     assert_eq!(event["dedup_key"], "stint failure action backup");
 }
