@@ -21,7 +21,8 @@ fn words(line: &str) -> Vec<&str> {
 
 /// Starts a cluster with a run whose first step is running, and returns the run's id.
 fn with_started_run() -> (Cluster, String) {
-    let cluster = Cluster::start(&Options::one_replica());
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
     cluster.wait_for_newest_level();
     cluster.apply(&JOBS.replace("DIR", path(cluster.dir())));
     let run = cluster.submit(0, r#"{"action": "etl"}"#);
@@ -56,7 +57,8 @@ fn a_started_run_stays_held_across_a_restart() {
 
 #[test]
 fn a_renamed_action_stays_held() {
-    let cluster = Cluster::start(&Options::one_replica());
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
     cluster.wait_for_newest_level();
     cluster.apply("actions.dump.shell = 'true'");
     let id = cluster.stint_ok(&words("maintenance start --action dump --for 1h")).out;

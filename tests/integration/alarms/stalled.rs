@@ -19,7 +19,8 @@ fn wait_for_alert(cluster: &Cluster, event: &str, condition: &str) {
 
 #[test]
 fn a_schedule_without_a_worker_is_a_cluster_alert() {
-    let cluster = Cluster::start(&Options::one_replica());
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
     let jobs = "[actions]
         dump = { shell = 'true', where = 'db', schedules = [{ schedule = '0 0 29 2 *' }] }
         etl = { steps.load = { shell = 'true', capacity.gpu = 1 }, schedules = [{ schedule = '0 0 29 2 *' }] }";
@@ -33,7 +34,8 @@ fn a_schedule_without_a_worker_is_a_cluster_alert() {
 
 #[test]
 fn a_hung_job_that_blocks_its_schedule_is_reported() {
-    let cluster = Cluster::start(&Options::one_replica());
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
     let jobs = "[actions.fetch]
         shell = '[ ! -e DIR/hang ] || exec sleep 600'
         schedules = [{ schedule = '@every 1s', overlap = 'skip' }]";

@@ -4,7 +4,8 @@ use crate::support::{Cluster, Options};
 
 /// Runs a job and a workflow, and returns the job's id.
 fn with_output() -> (Cluster, String) {
-    let cluster = Cluster::start(&Options::one_replica());
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
     cluster.wait_for_newest_level();
     cluster.apply("actions.say.shell = 'echo order 17; echo done'\nactions.flow.steps.one.shell = 'echo order 18'");
     let id = cluster.run_job(0, r#"{"action": "say"}"#);
