@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what unresolved work costs `stint status` and the home page, and fails if that more than doubles.
 
-Two clusters get the same number of jobs, of which 100 fail in one and 100,000 in the other. Their measurements take
+Two clusters get the same jobs, of which 100 fail in one and 100,000 in the other. Their measurements take
 turns. Needs an idle machine, and 4 GB of disk.
 """
 
@@ -20,21 +20,25 @@ from history import BATCH_JOBS, fill, submit, wait_for_queue
 RATIO_MAX = 2
 FEW_FAILURES = 100
 ACTIONS = [f"send-{number}" for number in range(20)]
-# A warm process that fails each job with another number in its error line.
-SCRIPT = 'n=0; while n=$((n+1)); echo "order $n: connection refused" >&2; echo 1 >&0; read -r _; do :; done'
-JOBS_FILE = "".join(
-    f"[actions.{name}]\nshell = '{SCRIPT}'\nreuse = 1000000\nmax_running = 2\nprefetch = 64\n" for name in ACTIONS
-)
+# A warm process that prints another error line for each job.
+SCRIPT = 'n=0; while n=$((n+1)); echo "order $n: connection refused" >&2; echo {code} >&0; read -r _; do :; done'
+ACTION_KEYS = f"shell = '{SCRIPT}'\nreuse = 1000000\nmax_running = 2\nprefetch = 64\n"
 
 
-def prepare(cluster: Cluster, jobs: int, failures: int) -> None:
-    cluster.apply(JOBS_FILE)
-    each = failures // len(ACTIONS)
+def send(cluster: Cluster, each: int, code: int) -> None:
+    cluster.apply("".join(f"[actions.{name}]\n{ACTION_KEYS.format(code=code)}" for name in ACTIONS))
     for action in ACTIONS:
         for submitted in range(0, each, BATCH_JOBS):
             submit(cluster, {"action": action}, min(BATCH_JOBS, each - submitted))
-        fill(cluster, (jobs - failures) // len(ACTIONS))
-    wait_for_queue(cluster, 0)
+            wait_for_queue(cluster, 0)
+
+
+def prepare(cluster: Cluster, jobs: int, sent: int, failures: int) -> None:
+    """Runs `sent` of the jobs by `ACTIONS`. The overview reads more for a busy action, whatever its results."""
+    each = failures // len(ACTIONS)
+    send(cluster, sent // len(ACTIONS) - each, code=0)
+    send(cluster, each, code=1)
+    fill(cluster, jobs - sent)
     groups = cluster.call("/failures")["groups"]
     assert [it["count"] for it in groups] == [each * len(ACTIONS)], groups
 
@@ -67,8 +71,8 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=50, help="default: %(default)s")
     options = parser.parse_args()
     with Cluster(options.program) as few, Cluster(options.program) as many:
-        prepare(few, options.jobs, FEW_FAILURES)
-        prepare(many, options.jobs, options.failures)
+        prepare(few, options.jobs, options.failures, FEW_FAILURES)
+        prepare(many, options.jobs, options.failures, options.failures)
         print(f"| of {options.jobs:,} jobs | {FEW_FAILURES} failed | {options.failures:,} failed | ratio |")
         print("|---|---|---|---|")
         ratios = []
