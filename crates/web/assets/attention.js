@@ -88,7 +88,7 @@ function pageOf(item) {
   if (item.cronID) return place(item);
   if (item.maintenance) return "/jobs?status=waiting";
   const action = `/actions/${encode(item.action)}`;
-  return { action, schedule: action, check: "/alarms", notifier: "/alarms", queue: "/workers", worker: `/workers?id=${item.workerID}` }[item.subject] ?? "/cluster";
+  return { action, schedule: action, check: "/alarms", notifier: "/alarms", queue: "/queues", worker: `/workers?id=${item.workerID}` }[item.subject] ?? "/cluster";
 }
 
 function links({ kind, action, count, jobID, retryID }) {

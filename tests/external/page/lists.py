@@ -255,12 +255,13 @@ def workers_can_be_inspected_drained_and_resumed(cluster, browser):
     browser.click("dialog button.primary", "Save")
     browser.until_text("of 7", card)
     cluster.call("POST", f"/workers/{worker}/capacity", {"capacityMap": {"scan": 2, "memory": 4}})
+    browser.click("nav a", "Queues")
     browser.click("tr[data-key=flood] button", "Pause")
     browser.fill("dialog [name=reason]", "no room")
     browser.click("dialog button.primary", "Pause")
     browser.until_text("by operator: no room", "tr[data-key=flood]")
     browser.click("tr[data-key=flood] button", "Resume")
-    browser.until_text("active", "tr[data-key=flood]")
+    browser.until_text("Pause", "tr[data-key=flood] .acts")
     cluster.call("POST", f"/jobs/{job}/cancel")
 
 

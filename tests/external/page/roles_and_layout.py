@@ -6,7 +6,7 @@ from selenium.webdriver.common.keys import Keys
 
 from cluster import IS_LONG, until
 
-PAGES = {"jobs": "/jobs", "crons": "/crons", "actions": "/actions", "workers": "/workers", "cluster": "/cluster", "settings": "/settings"}
+PAGES = {"jobs": "/jobs", "queues": "/queues", "crons": "/crons", "actions": "/actions", "workers": "/workers", "cluster": "/cluster", "settings": "/settings"}
 
 
 def keyboard_sign_in_lasts_until_token_is_revoked(cluster, browser):
@@ -76,7 +76,7 @@ def declare(cluster):
 
 def drawn(browser, place):
     """Waits until a page has loaded its data."""
-    selector = {"/jobs": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": ".stack:not(:has(> [hidden]))"}.get(place, ".facts dd")
+    selector = {"/jobs": "tbody tr", "/queues": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": ".stack:not(:has(> [hidden]))"}.get(place, ".facts dd")
     browser.find(selector)
 
 
