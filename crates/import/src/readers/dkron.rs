@@ -94,8 +94,8 @@ fn action(
     }
     executor::run(&mut job, &id, &mut action, &mut unsupported, source)
         .map_err(|what| format!("{place}: the job {id} {what}"))?;
-    if let Some((retries, _)) = job.take_text("retries")
-        && let Ok(retries @ 1..) = retries.parse::<i64>()
+    if let Some((retries, _)) = job.take_number("retries", source)?
+        && let Ok(retries @ 1..) = i64::try_from(retries)
     {
         action.keys.set("retries", retries.min(i64::from(stint_core::limits::RETRIES_MAX)));
     }

@@ -155,15 +155,6 @@ impl Reader<'_> {
         Ok(action)
     }
 
-    /// Removes a numeric field and returns it with its line.
-    fn take_number(&self, node: &mut Node, name: &str) -> Result<Option<(u64, usize)>, String> {
-        let Some((text, line)) = node.take_text(name) else { return Ok(None) };
-        let place = self.source.lines(line, line);
-        let number =
-            text.parse().map_err(|_| format!("{place}: {name}: \"{text}\" is not a number"))?;
-        Ok(Some((number, line)))
-    }
-
     fn schedule(&mut self, spec: &mut Node, place: &str) -> Result<Schedule, String> {
         let mut schedule = Schedule::default();
         let (text, line) =
@@ -195,7 +186,7 @@ impl Reader<'_> {
             }
             self.comments.move_to(keys, "overlap", line);
         }
-        if let Some((seconds, line)) = self.take_number(spec, "startingDeadlineSeconds")? {
+        if let Some((seconds, line)) = spec.take_number("startingDeadlineSeconds", self.source)? {
             let place = self.source.lines(line, line);
             keys.set("missed", "skip");
             keys.set("missed_window", duration::format(seconds.min(WINDOW_MAX)));
@@ -220,7 +211,7 @@ impl Reader<'_> {
 
     /// Translates the job's retry limit and deadline.
     fn limits(&mut self, job: &mut Node, action: &mut Action) -> Result<(), String> {
-        match self.take_number(job, "backoffLimit")? {
+        match job.take_number("backoffLimit", self.source)? {
             Some((retries, line)) => {
                 let most = u64::from(stint_core::limits::RETRIES_MAX);
                 action.keys.set("retries", i64::try_from(retries.min(most)).unwrap_or(i64::MAX));
@@ -228,7 +219,7 @@ impl Reader<'_> {
             }
             None => action.keys.set("retries", RETRIES_DEFAULT),
         }
-        if let Some((seconds, line)) = self.take_number(job, "activeDeadlineSeconds")? {
+        if let Some((seconds, line)) = job.take_number("activeDeadlineSeconds", self.source)? {
             action.keys.set("deadline", duration::format(seconds));
             self.comments.move_to(&mut action.keys, "deadline", line);
             if let Some(&Value::Number(retries @ 1..)) = action.keys.get("retries") {

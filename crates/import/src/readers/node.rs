@@ -58,6 +58,21 @@ impl Node {
         node.into_text().map(|text| (text, line))
     }
 
+    /// Removes a field with a whole number, which may be written like `2.0`, and returns it with its line.
+    pub(crate) fn take_number(
+        &mut self,
+        name: &str,
+        source: &InputFile,
+    ) -> Result<Option<(u64, usize)>, String> {
+        let Some((text, line)) = self.take_text(name) else { return Ok(None) };
+        let place = source.lines(line, line);
+        let number = text.strip_suffix(".0").unwrap_or(&text).parse();
+        Ok(Some((
+            number.map_err(|_| format!("{place}: {name}: \"{text}\" is not a number"))?,
+            line,
+        )))
+    }
+
     /// Returns a scalar field without removing it.
     pub(crate) fn get_text(&self, name: &str) -> Option<&str> {
         let Content::Map(all) = &self.content else { return None };

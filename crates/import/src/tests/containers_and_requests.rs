@@ -169,3 +169,10 @@ fn a_header_never_names_a_file() {
     assert!(applied.words().contains(&"A: b".to_owned()));
     applied.assert_warns("@a:b");
 }
+
+#[test]
+fn a_number_is_read_or_reported() {
+    let job = r#"{"name":"a","schedule":"@daily","retries":2.0,"executor":"shell","executor_config":{"command":"true"}}"#;
+    assert_eq!(Applied::of(Tool::Dkron, job).action().defaults.retries, Some(2));
+    assert!(import_error(Tool::Dkron, &job.replace("2.0", "\"two\"")).contains("not a number"));
+}

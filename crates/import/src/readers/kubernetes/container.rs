@@ -28,8 +28,8 @@ impl Reader<'_> {
             pod.take("nodeSelector");
             action.keys.set("where", selector);
         }
-        if let Some((seconds, line)) = pod.take_text("terminationGracePeriodSeconds")
-            && let Ok(seconds) = seconds.parse()
+        if let Some((seconds, line)) =
+            pod.take_number("terminationGracePeriodSeconds", self.source)?
         {
             action.keys.set("stop_timeout", duration::format(seconds));
             self.comments.move_to(&mut action.keys, "stop_timeout", line);
