@@ -86,6 +86,10 @@ fn describe(parse: Parser<'_>) -> Value {
         let error = parse(sample);
         error.is_empty() || error.starts_with("missing field")
     };
+    // No key takes nested lists, so this is a placeholder that takes anything.
+    if accepts("[[[]]]") {
+        return json!({});
+    }
     let mut forms = Vec::new();
     let of_string = parse("'?'");
     if of_string.starts_with("unknown variant") {
