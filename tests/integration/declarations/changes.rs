@@ -107,6 +107,18 @@ fn a_failed_run_is_resumed_under_its_new_name() {
 }
 
 #[test]
+fn a_wait_accepts_a_success_from_before_the_rename() {
+    let cluster = cluster_with("actions.dump.shell = 'true'");
+    let run_for_day = |action: &str| {
+        let job = json!({"action": action, "scheduledAt": "2024-03-01T12:00:00Z"});
+        cluster.wait_for_status(0, &cluster.submit(0, &job.to_string()), "done");
+    };
+    run_for_day("dump");
+    cluster.apply("actions.export = { shell = 'true', renamed_from = 'dump' }\nactions.load.steps.a.wait_for.action = 'export'");
+    run_for_day("load");
+}
+
+#[test]
 fn a_failure_can_be_traced_to_its_revision() {
     let mut cluster = cluster_with(DUMP);
     cluster.apply("actions.other.shell = 'true'");

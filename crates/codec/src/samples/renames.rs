@@ -42,14 +42,9 @@ pub(crate) fn parts() -> Parts {
     let mut job = super::job();
     job.extra_mut().attempts.truncate(1);
     job.extra_mut().revision = 4;
-    let mut crons = super::parts().crons;
-    for cron in &mut crons {
-        Arc::make_mut(cron).jitter_hash = Some(7);
-    }
     Parts {
         level: Level::EIGHTH,
         jobs: vec![Arc::new(job)],
-        crons,
         former_names: vec![names()],
         last_revisions: [("shop".into(), LastRevision { number: 4, sequence: 9 })].into(),
         ..Parts::default()

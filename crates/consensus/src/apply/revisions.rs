@@ -171,8 +171,8 @@ mod tests {
 
     #[test]
     fn a_set_keeps_its_newest_revisions() {
-        assert_eq!(kept(1..=150, 1), Vec::from_iter(51..=150));
-        assert_eq!(kept(1..=20, 1 << 20), Vec::from_iter(5..=20));
+        assert_eq!(kept(1..=150, 1), (51..=150).collect::<Vec<_>>());
+        assert_eq!(kept(1..=20, 1 << 20), (5..=20).collect::<Vec<_>>());
     }
 
     #[test]

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status, TimeRange, Timestamp};
+use stint_core::{
+    ActionName, AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status, TimeRange, Timestamp,
+};
 use stint_schedule::Timeline;
 use stint_storage::{Filter, Key, StateStore};
 
@@ -20,6 +22,8 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The data for one check.
 struct DayCheck {
     awaited: AwaitedDay,
+    /// The names under which history has the jobs of the action.
+    names: BTreeSet<ActionName>,
     /// The action's jobs that are not in history yet.
     recent: Vec<Arc<Job>>,
     store: StateStore,
@@ -38,6 +42,7 @@ struct DayTicks {
 impl Requests {
     /// Checks whether the steps that wait for this day can succeed. This reads local data.
     pub(crate) async fn has_succeeded(&self, awaited: AwaitedDay) -> Result<bool, Error> {
+        let names = self.names_in_history(&awaited.action);
         let (crons, recent, runs_everywhere) = {
             let (view, action) = (self.node.applied.read(), &awaited.action);
             let crons = || view.state.crons_of(action).filter(|cron| !cron.policy.everywhere);
@@ -48,11 +53,14 @@ impl Requests {
                 .collect();
             let filter = stint_core::Filter { action: Some(action.clone()), ..Default::default() };
             let mut recent = view.state.list(&filter, None, WAIT_JOBS_MAX);
-            recent.extend(view.leaving.values().filter(|job| job.spec.action == *action).cloned());
+            recent.extend(
+                view.leaving.values().filter(|job| names.contains(&job.spec.action)).cloned(),
+            );
             (crons, recent, view.state.crons_of(action).any(|cron| cron.policy.everywhere))
         };
         let check = DayCheck {
             awaited,
+            names,
             recent,
             store: self.node.applied.store().state.clone(),
             runs_everywhere,
@@ -111,7 +119,7 @@ impl DayCheck {
         let mut ticks = timeline.times(*after, *until).peekable();
         while ticks.peek().is_some() {
             let some: Vec<_> = ticks.by_ref().take(WAIT_JOBS_MAX).collect();
-            let outcomes = CronJobs::outcomes(cron, &self.recent, &self.store, &some)?;
+            let outcomes = CronJobs::outcomes(cron, &self.recent, &self.store, &self.names, &some)?;
             if !some.iter().zip(outcomes).all(|(tick, outcome)| {
                 outcome.map_or_else(
                     || precedes_first_run(tick.at),
@@ -128,7 +136,6 @@ impl DayCheck {
     fn latest_job(&self) -> Result<Option<bool>, Error> {
         // A first job is listed at its scheduled time, which is within a day of the same date in UTC.
         let midnight = u64::try_from(self.awaited.day.0).unwrap_or(0) * DAY_MS;
-        let filter = Filter { action: Some(self.awaited.action.to_string()), worker: None };
         let mut ids = BTreeSet::new();
         let days = [midnight.saturating_sub(DAY_MS), midnight, midnight + DAY_MS]
             .map(|start| (start, start + DAY_MS));
@@ -136,7 +143,11 @@ impl DayCheck {
             self.awaited.period.map(|it| (it.after.as_ms(), it.until.as_ms().saturating_add(1)));
         for (start, end) in days.into_iter().chain(period) {
             let end = Key { scheduled_at: end, id: [0; 16] };
-            let keys = self.store.list(&filter, Some(end), WAIT_JOBS_MAX)?;
+            let mut keys = Vec::new();
+            for name in &self.names {
+                let filter = Filter { action: Some(name.to_string()), worker: None };
+                keys.extend(self.store.list(&filter, Some(end), WAIT_JOBS_MAX)?);
+            }
             ids.extend(
                 keys.iter()
                     .filter(|key| key.scheduled_at >= start)

@@ -8,7 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{Cron, Job, JobId, PeriodOutcome, Rerun, ScheduledTime, Status, Timestamp};
+use stint_core::{
+    ActionName, Cron, Job, JobId, PeriodOutcome, Rerun, ScheduledTime, Status, Timestamp,
+};
 use stint_storage::{Error as StorageError, Filter, Key, StateStore};
 
 use crate::error::Error;
@@ -39,16 +41,22 @@ impl Requests {
                 jobs.add(job);
             }
         }
+        let names = self.names_in_history(&cron.spec.action);
         let store = self.node.applied.store().state.clone();
         let select = move || {
             let unknown =
                 ticks.iter().filter(|tick| rerun != Rerun::All && !is_recorded(&cron, **tick));
             let added =
-                jobs.add_history(&store, &unknown.map(|tick| tick.at).collect::<Vec<_>>())?;
+                jobs.add_history(&store, &names, &unknown.map(|tick| tick.at).collect::<Vec<_>>())?;
             ticks.retain(|tick| jobs.needs_job(*tick, rerun));
             Ok(added.map(|()| ticks))
         };
         self.node.blocking(select).await?
+    }
+
+    /// Returns the name of an action and its former names.
+    pub(super) fn names_in_history(&self, action: &ActionName) -> BTreeSet<ActionName> {
+        self.node.applied.read().state.with_former_names(&[action.clone()].into())
     }
 
     /// Returns the time before which retention has removed finished jobs, or `None` if it has removed none.
@@ -74,6 +82,7 @@ impl CronJobs {
         cron: &Arc<Cron>,
         recent: &[Arc<Job>],
         store: &StateStore,
+        names: &BTreeSet<ActionName>,
         ticks: &[ScheduledTime],
     ) -> Result<Vec<Option<PeriodOutcome>>, Error> {
         let mut jobs = Self { cron: Arc::clone(cron), by_tick: BTreeMap::new() };
@@ -81,7 +90,7 @@ impl CronJobs {
             jobs.add(job);
         }
         let unknown = ticks.iter().filter(|tick| !is_recorded(cron, **tick));
-        jobs.add_history(store, &unknown.map(|tick| tick.at).collect::<Vec<_>>())??;
+        jobs.add_history(store, names, &unknown.map(|tick| tick.at).collect::<Vec<_>>())??;
         let periods = &cron.history.periods;
         let outcome = |tick: &ScheduledTime| {
             if !is_recorded(cron, *tick) {
@@ -121,11 +130,16 @@ impl CronJobs {
     fn add_history(
         &mut self,
         store: &StateStore,
+        names: &BTreeSet<ActionName>,
         ticks: &[Timestamp],
     ) -> Result<Result<(), Error>, StorageError> {
         let cron = Arc::clone(&self.cron);
         let times = ticks.iter().flat_map(|tick| [tick.as_ms(), cron.with_jitter(*tick).as_ms()]);
-        let mut ids = scheduled_at(store, &cron.spec.action, &times.collect())?;
+        let times: BTreeSet<_> = times.collect();
+        let mut ids = BTreeSet::new();
+        for name in names {
+            ids.extend(scheduled_at(store, name, &times)?);
+        }
         // The jitter may have changed since a tick fired, but the id of its job does not depend on it.
         ids.extend(ticks.iter().filter(|tick| **tick > cron.anchor).map(|tick| cron.job_id(*tick)));
         while let Some(id) = ids.pop_first() {

@@ -40,9 +40,10 @@ impl Requests {
             (view.state.now(), crons)
         };
         let store = self.node.applied.store().state.clone();
+        let actions: BTreeSet<_> =
+            crons.iter().flat_map(|cron| self.names_in_history(&cron.spec.action)).collect();
         let plan = move || {
-            let actions: BTreeSet<_> = crons.iter().map(|cron| &cron.spec.action).collect();
-            for action in actions {
+            for action in &actions {
                 early.add_history(&store, action)?;
             }
             Ok(crons.iter().map(|cron| early.plan(cron)).collect::<Result<Vec<_>, Error>>())

@@ -92,7 +92,7 @@ fn check_rule(state: &State, team: &TeamName, rule: &Rule) -> Result<(), Refusal
             return Err(outside(team, "a table about the whole cluster".to_owned()));
         }
         Rule::RenamedFrom(subject, _) => {
-            check_action(state, team, subject.action().unwrap_or_default())?
+            check_action(state, team, subject.action().unwrap_or_default())?;
         }
         Rule::Owner(..) => return Ok(()),
         Rule::Alerts(Subject::Check(_), _)

@@ -147,6 +147,7 @@ pub enum Feature {
 
 impl Feature {
     /// Returns the level that added the feature. A released level never gains or loses features.
+    #[expect(clippy::too_many_lines, reason = "one line for each feature")]
     pub const fn level(self) -> Level {
         match self {
             Self::RetrySettings

@@ -178,6 +178,20 @@ impl Failures {
         self.group_of(id).map(|group| Arc::clone(&group.error))
     }
 
+    /// Gives the groups of an action the keys that `new_key` returns.
+    pub(super) fn rename(
+        &mut self,
+        action: &ActionName,
+        new_key: impl Fn(&FailureKey) -> Option<FailureKey>,
+    ) {
+        let moved = self
+            .groups_of(action)
+            .filter_map(|old| Some(FailureGroup { key: new_key(&old.key)?, ..old.clone() }));
+        for group in moved.collect::<Vec<_>>() {
+            self.add(group);
+        }
+    }
+
     pub(super) fn rewind(&mut self, by: Rewind) {
         let Self { groups, mut removed, .. } = std::mem::take(self);
         by.events(removed.values_mut().map(|removed| &mut removed.at));

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::declared_within_limits;
 use crate::record::{
-    ActionName, Cron, CronKey, DeclaredAction, DeclaredRule, Event, Events, Health, Job, JobRole,
-    Refusal, Rule, RuleKey, Subject, Workflow,
+    ActionName, Cron, CronKey, DeclaredAction, DeclaredRule, Event, Events, FailureKey, Health,
+    Job, JobRole, Refusal, Rule, RuleKey, Subject, Workflow,
 };
 use crate::state::maps::move_entry;
 use crate::state::{ListKey, Retained, RetainedRule, State};
@@ -35,6 +35,9 @@ impl State {
         for (from, to) in names {
             self.move_queue(from, to);
             self.move_settings(from, to);
+            self.failures
+                .rename(from, |key| Some(FailureKey { action: to.clone(), ..key.clone() }));
+            move_entry(&mut self.failures.removed, from, to);
             for key in self.crons.of_action(from).map(|cron| cron.key()).collect::<Vec<_>>() {
                 let new = CronKey { action: to.clone(), name: key.name.clone() };
                 events.extend(self.move_cron(&key, &new).map(Event::CronChanged));
@@ -58,6 +61,10 @@ impl State {
             let rule = Rule::Alerts(Subject::Schedule(to.clone()), alerts);
             self.rules.insert(Arc::new(DeclaredRule { set, rule }));
         }
+        self.failures.rename(&from.action, |key| {
+            (key.is_scheduled && key.schedule == from.name)
+                .then(|| FailureKey { schedule: to.name.clone(), ..key.clone() })
+        });
         self.move_cron(from, to)
     }
 
@@ -244,7 +251,7 @@ fn renamed_rule(mut rule: Rule, names: &NewNames) -> Rule {
         Rule::Limits(action, _) => rename(action, names),
         Rule::Alerts(subject, _) | Rule::RenamedFrom(subject, _) => match subject {
             Subject::Action(action) | Subject::Schedule(CronKey { action, .. }) => {
-                rename(action, names)
+                rename(action, names);
             }
             Subject::Check(_) | Subject::Condition(_) => {}
         },

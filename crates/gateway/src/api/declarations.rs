@@ -259,9 +259,9 @@ fn checked_plan(
     let Request { file, source, prune, take_over, .. } = request;
     let mut owned = ownership::check(current, request)?;
     let renames = renames::find(current, request)?;
-    let renamed = renames::apply(current, &file.set, &renames, copy_state)?;
+    let after_renames = renames::apply(current, &file.set, &renames, copy_state)?;
     let original = current;
-    let current = renamed.as_ref().unwrap_or(original);
+    let current = after_renames.as_ref().unwrap_or(original);
     if request.rollback_of.is_some() {
         revisions::prepare_rollback(current, owned.wanted.to_mut());
     }

@@ -25,7 +25,7 @@ pub(crate) async fn run(caller: &Caller, command: RevisionCommand) -> anyhow::Re
             caller.printer.list("revisions", &all, "no revisions", list)?;
         }
         RevisionCommand::Show { revision, file: true } => {
-            print::text(&text_of(caller, revision).await?)?
+            print::text(&text_of(caller, revision).await?)?;
         }
         RevisionCommand::Show { revision, file: false } => {
             caller.printer.show(&fetch(caller, revision).await?, |found| {

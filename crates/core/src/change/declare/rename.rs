@@ -17,10 +17,10 @@ pub(super) fn apply(state: &mut State, events: &mut Events, new: &Declare) -> Re
     for pair in new.renames() {
         match pair {
             (Subject::Action(from), Subject::Action(to)) => {
-                add_action(state, &new.set, from, to, &mut names)?
+                add_action(state, &new.set, from, to, &mut names)?;
             }
             (Subject::Schedule(from), Subject::Schedule(to)) if from.action == to.action => {
-                schedules.push((from, to))
+                schedules.push((from, to));
             }
             (from, _) => {
                 let problem = "only an action, or a schedule within its action, can be renamed";

@@ -30,6 +30,17 @@ fn a_running_job_counts_against_the_renamed_limit() {
 }
 
 #[test]
+fn failed_work_stays_unresolved_under_the_new_name() {
+    let mut cluster = cluster();
+    let job = cluster.start("dump");
+    cluster.claim();
+    cluster.exit(job, 1, "");
+    cluster.declare(vec![rename("dump", "export")]);
+    let counts = cluster.state.unresolved_counts();
+    assert_eq!((counts.get("dump"), counts.get("export")), (None, Some(&1)));
+}
+
+#[test]
 fn a_run_continues_with_the_new_names() {
     let mut cluster = Cluster::with(vec![step("a", &[]), step("b", &["a"])]);
     cluster.declare(vec![put_script(WORK, "a")]);

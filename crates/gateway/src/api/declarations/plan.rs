@@ -63,8 +63,8 @@ impl Plan {
         let anchor = now.max(current.now);
         let mut first_runs = FirstRuns::new();
         let mut digest = Sha256::new_with_prefix(wanted.set.as_str());
-        let renamed: Vec<_> = renames.iter().map(Rename::difference).collect();
-        let all = renamed.iter().chain(found.values());
+        let of_renames: Vec<_> = renames.iter().map(Rename::difference).collect();
+        let all = of_renames.iter().chain(found.values());
         let actions =
             all.clone().filter_map(|it| it.subject.action()).map(ActionName::from).collect();
         for (index, difference) in all.enumerate() {

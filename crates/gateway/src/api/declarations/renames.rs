@@ -162,10 +162,10 @@ pub(super) fn apply(
     let mut state = copy_state();
     let changes = renames.iter().map(Rename::change).collect();
     state.try_renames(&Declare { set: set.clone(), revision: state.revision(), changes })?;
-    let mut renamed = CurrentDeclarations::from_state(&state);
+    let mut after = CurrentDeclarations::from_state(&state);
     // The copy may be newer than the declarations that were checked. The log then refuses the plan.
-    renamed.revision = current.revision;
-    Ok(Some(renamed))
+    after.revision = current.revision;
+    Ok(Some(after))
 }
 
 /// Returns a warning for each new action or schedule that resembles one that `existing` has and the file lacks.
