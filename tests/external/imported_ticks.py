@@ -99,7 +99,9 @@ def calendar(chooser: random.Random) -> str:
     def item(first: int, last: int) -> str:
         low, high = sorted(chooser.sample(range(first, last + 1), 2))
         step = chooser.randint(1, high - low)
-        return chooser.choice([f"{low:02}", f"{low}..{high}", f"{low}/{step}", f"{first}/{step}", f"{low}..{high}/{step}"])
+        return chooser.choice(
+            [f"{low:02}", f"{low}..{high}", f"{low}/{step}", f"{first}/{step}", f"{low}..{high}/{step}"]
+        )
 
     def field(first: int, last: int) -> str:
         return ",".join(item(first, last) for _ in range(chooser.randint(0, 2))) or "*"

@@ -66,7 +66,7 @@ fn a_prune_says_what_it_forgets() {
 fn a_schedule_survives_a_rename_and_its_rollback() {
     let cluster = cluster_with_periods();
     let assert_intact = |action: &str, name: &str| {
-        assert_eq!(get(&cluster, &format!("/crons/{action}?name={name}"))["paused"], true);
+        assert_eq!(get(&cluster, &format!("/crons/{action}?name={name}"))["isPaused"], true);
         let stats = get(&cluster, &format!("/crons/{action}/stats?name={name}"));
         assert_eq!(stats["daysTotal"]["runs"], 3, "{stats}");
         assert_eq!(cluster.list(0, &format!("action={action}")).unwrap().len(), 3);

@@ -64,7 +64,7 @@ fn time_fields(text: &str) -> Result<String, String> {
         [hours, minutes, seconds] => (*hours, *minutes, *seconds),
         _ => return Err(format!("`{text}` is not a valid time")),
     };
-    if seconds.contains('.') {
+    if seconds.replace("..", "").contains('.') {
         return Err("schedules only support whole seconds".to_owned());
     }
     let (hours, minutes) = (field(hours, 0, 23)?, field(minutes, 0, 59)?);
@@ -128,7 +128,7 @@ impl Days {
     fn from_end(text: &str) -> Result<Self, String> {
         let mut all = BTreeSet::new();
         for item in text.split(',') {
-            match item.split_once('/') {
+            match item.split_once('/').filter(|_| !item.contains("..")) {
                 Some((first, step)) => {
                     let (first, step) = (number(first, 1, 31)?, number(step, 1, 31)?);
                     let step = usize::try_from(step).unwrap_or(1);
@@ -265,6 +265,8 @@ mod tests {
             ("Mon *-05~07/1", "0 0 * 5 MONL"),
             ("*-*~01 4:00", "0 4 L * *"),
             ("*-*~03", "0 0 L-2 * *"),
+            ("*-*~2..6/3", "0 0 L-4,L-1 * *"),
+            ("4:0:10..20", "10-20 0 4"),
             ("Mon *-*-1/2", "0 0 */2 * MON"),
             ("*-02-29", "0 0 29 2 *"),
             ("1..3-1 0:0", "0 0 1 1-3 *"),
