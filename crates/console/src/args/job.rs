@@ -346,11 +346,17 @@ pub struct Many {
     pub filter: Box<Filter>,
 }
 
+/// Returns the options of [`Filter`]. clap leaves the group of a struct empty if the struct flattens another.
+fn filter_ids() -> Vec<clap::Id> {
+    let command = Filter::augment_args(clap::Command::new("filter"));
+    command.get_arguments().map(|option| option.get_id().clone()).collect()
+}
+
 /// `stint job logs`.
 #[derive(Debug, Args)]
 pub struct Logs {
     /// Job ID. With --grep, omit it to search the jobs that match the filters.
-    #[arg(required_unless_present = "grep", conflicts_with_all = ["Filter", "jobs"])]
+    #[arg(required_unless_present = "grep", conflicts_with = "jobs", conflicts_with_all = filter_ids())]
     pub id: Option<String>,
     /// Begin each line with the time at which the cluster received it.
     #[arg(long)]
@@ -362,7 +368,7 @@ pub struct Logs {
     #[arg(long, value_name = "COUNT", default_value_t = 1_000)]
     pub jobs: u64,
     /// Keep streaming output until the job finishes.
-    #[arg(short, long, requires = "id", conflicts_with = "Filter")]
+    #[arg(short, long, requires = "id", conflicts_with_all = filter_ids())]
     pub follow: bool,
     /// Start at this line, counting from 0.
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
