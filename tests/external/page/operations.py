@@ -126,7 +126,7 @@ def admin_manages_replicas_and_leadership(cluster, browser):
     assert len(secret) > 20, secret
     browser.axe("an invitation")
     browser.click("dialog button", "✕")
-    browser.click("button", f"Make {IDS[here]} leader")
+    browser.click("button", f"Make leader: {IDS[here]}")
     until("it to lead", lambda: cluster.leader() == here)
     browser.until_text(f"led by {IDS[here]}", ".title")
     browser.click("button", f"Remove {IDS[gone]}")
