@@ -10,12 +10,12 @@ const TIMESTAMP: &str = "google.protobuf.Timestamp";
 
 /// Returns the request field that corresponds to `{id}` in the path.
 pub(crate) fn id_field(message: &MessageDescriptor) -> String {
-    let found = ["id", "action", "name"]
+    let found = ["id", "action", "name", "set"]
         .into_iter()
         .find(|name| message.get_field_by_json_name(name).is_some_and(|field| field.number() == 1));
     let name = message.full_name();
     found
-        .unwrap_or_else(|| panic!("the first field of {name} is not id, action or name"))
+        .unwrap_or_else(|| panic!("the first field of {name} is not id, action, name or set"))
         .to_owned()
 }
 
