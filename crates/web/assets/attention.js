@@ -74,7 +74,7 @@ function withKeys(items) {
 function row(item) {
   const { kind, description, since, health } = item;
   const tone = GRAVE.includes(kind) ? "bad" : ON_PURPOSE.includes(kind) ? "calm" : "warn";
-  return h("li", h(`span.pill.${tone}`, kind),
+  return h("li", h(`span.pill.${tone}`, kind === "maintenance" ? "held" : kind),
     h("div", h("a.plain", { href: pageOf(item), "data-name": "open" }, description[0].toUpperCase() + description.slice(1)),
       h("span.why", since && ["since ", time(since), ago(since, { before: " (", after: ")" })],
         item.maintenance && progressOf(item.maintenance),

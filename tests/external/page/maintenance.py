@@ -22,6 +22,10 @@ def maintenance_holds_a_job_until_it_is_ended(cluster: Cluster, browser: Browser
             browser.until_text("by operator until", place)
         browser.shot("maintenance-action")
         job = cluster.call("POST", "/crons/talk/run?name=held", token=cluster.secrets["operator"])["id"]
+        browser.go(f"{url}/queues?text=talk")
+        for words in ("by operator until", "a new disk"):
+            browser.until_text(words, "table.queues")
+        browser.shot("maintenance-queue")
         browser.go(f"{url}/")
         browser.until_text('(a new disk) holds the action "talk", with 1 waiting job')
         fit(browser, "maintenance")
