@@ -85,6 +85,7 @@ impl Firing {
     pub(crate) fn moves(&self, cron: &Cron) -> bool {
         cron.policy.shift.is_some()
             && self.last().is_none()
+            && self.next_run != cron.next_run
             && (cron.generation, cron.next_run) == (self.generation, Some(self.cursor))
             && self.next_run > cron.last_tick.max(Some(cron.anchor))
     }
