@@ -27,6 +27,16 @@ fn hosts_and_users_get_their_own_sets_and_names() {
 }
 
 #[test]
+fn an_entry_expires_unless_it_waits_for_a_lock() {
+    for (command, expires) in
+        [("/bin/a", true), ("flock -n /l /bin/a", true), ("flock /l /bin/a", false)]
+    {
+        let applied = crontab(&format!("@daily {command}"));
+        assert_eq!(applied.file.schedules[0].policy.expires.is_some(), expires, "{command}");
+    }
+}
+
+#[test]
 fn long_host_names_stay_distinct() {
     let [one, other] = ["1", "2"].map(|end| {
         let options = Options { host: Some("a".repeat(63) + end), ..Options::default() };

@@ -19,6 +19,17 @@ fn a_system_unit_runs_as_root_with_sbin_in_its_path() {
 }
 
 #[test]
+fn only_a_persistent_timer_runs_late() {
+    for is_persistent in [false, true] {
+        let text = format!(
+            "# a.timer\n[Timer]\nOnCalendar=daily\nPersistent={is_persistent}\n# a.service\n[Service]\nExecStart=/bin/a\n"
+        );
+        let applied = Applied::of(Tool::Systemd, &text);
+        assert_eq!(applied.file.schedules[0].policy.expires.is_none(), is_persistent);
+    }
+}
+
+#[test]
 fn a_user_unit_runs_in_its_users_home() {
     let units = |dir: &str| {
         format!(
