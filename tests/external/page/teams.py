@@ -134,7 +134,7 @@ def a_viewer_of_the_other_team_gets_no_buttons(cluster: Cluster, browser: Browse
         assert not buttons(browser, "main"), (place, buttons(browser, "main"))
     for place in ("/", "/crons", "/alarms", "/jobs"):
         browser.go(cluster.url(0) + place)
-        own, other = (f"[data-key*={team}], [data-key='{job}']" for team, job in jobs.items())
+        own, other = (f"[data-key*={team}], [data-key='{job}'], .needs li:has([href*={team}])" for team, job in jobs.items())
         browser.find(f":is({other}):not(.day-list *)")
         assert buttons(browser, own) and not buttons(browser, other), (place, buttons(browser, other))
     browser.click("button", "Submit a job")
