@@ -18,7 +18,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.printer.notifiers(&caller.client.list_notifiers().await?)?;
             Ok(Exit::Done)
         }
-        Command::Test { name } => test(caller, &name).await,
+        Command::Test { name } => Box::pin(test(caller, &name)).await,
     }
 }
 
