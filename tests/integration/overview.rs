@@ -58,7 +58,10 @@ fn lists_filter_by_tag_or_set() {
         assert_eq!(column(&page[list], field), expected, "{list}?{query}");
     }
     let bulk = r#"{"operation":"delete","filter":{"tag":"db","status":"done"}}"#;
-    cluster.assert_post(0, "/api/v0/jobs/bulk", bulk, 400);
+    cluster.assert_post(0, "/api/v0/jobs/bulk", bulk, 200);
+    let left = cluster.get_json(0, "/api/v0/jobs?status=done");
+    let left = column(&left["jobs"], "action");
+    assert!(left.contains("plain") && !left.contains("dump") && !left.contains("own"), "{left}");
     for command in ["action", "cron"] {
         let listed = cluster.stint_ok(&[command, "list", "--tag", "db", "--set", "shop"]).out;
         assert!(listed.contains("dump") && listed.lines().count() == 2, "{listed}");
