@@ -83,7 +83,7 @@ fn unrunnable_actions_are_reported_with_their_line() {
     let file = dir.path().join("stint.toml");
     let found = |text: &str| {
         fs::write(&file, text).unwrap();
-        let PreflightReport { missing, warnings } = preflight(&Layers::file(&file)).unwrap();
+        let PreflightReport { missing, warnings, .. } = preflight(&Layers::file(&file)).unwrap();
         let join_errors = |errors: &[Error]| {
             errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
         };
