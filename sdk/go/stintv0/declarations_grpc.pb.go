@@ -23,6 +23,12 @@ type DeclarationsClient interface {
 	// Applies a TOML file of declarations atomically, and returns the differences.
 	// POST /api/v0/declarations
 	Declare(ctx context.Context, in *DeclareRequest, opts ...grpc.CallOption) (*DeclareResponse, error)
+	// Returns up to 100 recorded changes of sets, newest first.
+	// GET /api/v0/revisions
+	ListRevisions(ctx context.Context, in *ListRevisionsRequest, opts ...grpc.CallOption) (*ListRevisionsResponse, error)
+	// Returns one revision of a set, with its differences and the set's declarations.
+	// GET /api/v0/revisions/{id}
+	GetRevision(ctx context.Context, in *GetRevisionRequest, opts ...grpc.CallOption) (*GetRevisionResponse, error)
 	// Returns the caller's teams with their use of every quota.
 	// GET /api/v0/teams
 	ListTeams(ctx context.Context, in *ListTeamsRequest, opts ...grpc.CallOption) (*ListTeamsResponse, error)
@@ -54,6 +60,24 @@ func (c *declarationsClient) Declare(ctx context.Context, in *DeclareRequest, op
 	return out, nil
 }
 
+func (c *declarationsClient) ListRevisions(ctx context.Context, in *ListRevisionsRequest, opts ...grpc.CallOption) (*ListRevisionsResponse, error) {
+	out := new(ListRevisionsResponse)
+	err := c.cc.Invoke(ctx, "/stint.v0.Declarations/ListRevisions", in, out, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *declarationsClient) GetRevision(ctx context.Context, in *GetRevisionRequest, opts ...grpc.CallOption) (*GetRevisionResponse, error) {
+	out := new(GetRevisionResponse)
+	err := c.cc.Invoke(ctx, "/stint.v0.Declarations/GetRevision", in, out, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *declarationsClient) ListTeams(ctx context.Context, in *ListTeamsRequest, opts ...grpc.CallOption) (*ListTeamsResponse, error) {
 	out := new(ListTeamsResponse)
 	err := c.cc.Invoke(ctx, "/stint.v0.Declarations/ListTeams", in, out, opts...)
@@ -73,6 +97,12 @@ type DeclarationsServer interface {
 	// Applies a TOML file of declarations atomically, and returns the differences.
 	// POST /api/v0/declarations
 	Declare(context.Context, *DeclareRequest) (*DeclareResponse, error)
+	// Returns up to 100 recorded changes of sets, newest first.
+	// GET /api/v0/revisions
+	ListRevisions(context.Context, *ListRevisionsRequest) (*ListRevisionsResponse, error)
+	// Returns one revision of a set, with its differences and the set's declarations.
+	// GET /api/v0/revisions/{id}
+	GetRevision(context.Context, *GetRevisionRequest) (*GetRevisionResponse, error)
 	// Returns the caller's teams with their use of every quota.
 	// GET /api/v0/teams
 	ListTeams(context.Context, *ListTeamsRequest) (*ListTeamsResponse, error)
@@ -88,6 +118,12 @@ func (UnimplementedDeclarationsServer) GetDeclarations(context.Context, *GetDecl
 }
 func (UnimplementedDeclarationsServer) Declare(context.Context, *DeclareRequest) (*DeclareResponse, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method Declare not implemented")
+}
+func (UnimplementedDeclarationsServer) ListRevisions(context.Context, *ListRevisionsRequest) (*ListRevisionsResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method ListRevisions not implemented")
+}
+func (UnimplementedDeclarationsServer) GetRevision(context.Context, *GetRevisionRequest) (*GetRevisionResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method GetRevision not implemented")
 }
 func (UnimplementedDeclarationsServer) ListTeams(context.Context, *ListTeamsRequest) (*ListTeamsResponse, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method ListTeams not implemented")
@@ -141,6 +177,42 @@ func _Declarations_Declare_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Declarations_ListRevisions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListRevisionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeclarationsServer).ListRevisions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: "/stint.v0.Declarations/ListRevisions",
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeclarationsServer).ListRevisions(ctx, req.(*ListRevisionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Declarations_GetRevision_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetRevisionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DeclarationsServer).GetRevision(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: "/stint.v0.Declarations/GetRevision",
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DeclarationsServer).GetRevision(ctx, req.(*GetRevisionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Declarations_ListTeams_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListTeamsRequest)
 	if err := dec(in); err != nil {
@@ -170,6 +242,14 @@ var _Declarations_serviceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Declare",
 			Handler:    _Declarations_Declare_Handler,
+		},
+		{
+			MethodName: "ListRevisions",
+			Handler:    _Declarations_ListRevisions_Handler,
+		},
+		{
+			MethodName: "GetRevision",
+			Handler:    _Declarations_GetRevision_Handler,
 		},
 		{
 			MethodName: "ListTeams",

@@ -39,11 +39,11 @@ type JobsClient interface {
 	// finished job is a conflict.
 	// POST /api/v0/jobs/{id}/cancel
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
-	// Runs a finished job again, as a new job.
+	// Runs a finished job again, as a new job. With `failed`, it is safe to repeat.
 	// POST /api/v0/jobs/{id}/retry
 	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*Job, error)
-	// Cancels, deletes or retries all jobs that match a filter, or counts them. Call again with `next` until
-	// it is empty.
+	// Cancels, deletes, retries or dismisses all jobs that match a filter, or counts them. Call again with `next`
+	// until it is empty. A retry skips the jobs that already have one, so it runs each piece of work once.
 	// POST /api/v0/jobs/bulk
 	BulkJobs(ctx context.Context, in *BulkJobsRequest, opts ...grpc.CallOption) (*BulkJobsResponse, error)
 	// Streams a job's output so far or, with `stream`, follows it until the job ends. To resume, pass the next
@@ -215,11 +215,11 @@ type JobsServer interface {
 	// finished job is a conflict.
 	// POST /api/v0/jobs/{id}/cancel
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
-	// Runs a finished job again, as a new job.
+	// Runs a finished job again, as a new job. With `failed`, it is safe to repeat.
 	// POST /api/v0/jobs/{id}/retry
 	RetryJob(context.Context, *RetryJobRequest) (*Job, error)
-	// Cancels, deletes or retries all jobs that match a filter, or counts them. Call again with `next` until
-	// it is empty.
+	// Cancels, deletes, retries or dismisses all jobs that match a filter, or counts them. Call again with `next`
+	// until it is empty. A retry skips the jobs that already have one, so it runs each piece of work once.
 	// POST /api/v0/jobs/bulk
 	BulkJobs(context.Context, *BulkJobsRequest) (*BulkJobsResponse, error)
 	// Streams a job's output so far or, with `stream`, follows it until the job ends. To resume, pass the next

@@ -26,6 +26,15 @@ type QueuesClient interface {
 	// Resumes a paused queue.
 	// POST /api/v0/queues/{id}/resume
 	ResumeQueue(ctx context.Context, in *ResumeQueueRequest, opts ...grpc.CallOption) (*Queue, error)
+	// Lists the maintenance in progress.
+	// GET /api/v0/maintenance
+	ListMaintenance(ctx context.Context, in *ListMaintenanceRequest, opts ...grpc.CallOption) (*ListMaintenanceResponse, error)
+	// Holds the jobs, workflow steps and ticks of the selected actions for a time, and silences their alarms.
+	// POST /api/v0/maintenance
+	StartMaintenance(ctx context.Context, in *StartMaintenanceRequest, opts ...grpc.CallOption) (*Maintenance, error)
+	// Ends maintenance early. Pauses and other maintenance stay in force.
+	// DELETE /api/v0/maintenance/{id}
+	EndMaintenance(ctx context.Context, in *EndMaintenanceRequest, opts ...grpc.CallOption) (*EndMaintenanceResponse, error)
 }
 
 type queuesClient struct {
@@ -63,6 +72,33 @@ func (c *queuesClient) ResumeQueue(ctx context.Context, in *ResumeQueueRequest, 
 	return out, nil
 }
 
+func (c *queuesClient) ListMaintenance(ctx context.Context, in *ListMaintenanceRequest, opts ...grpc.CallOption) (*ListMaintenanceResponse, error) {
+	out := new(ListMaintenanceResponse)
+	err := c.cc.Invoke(ctx, "/stint.v0.Queues/ListMaintenance", in, out, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queuesClient) StartMaintenance(ctx context.Context, in *StartMaintenanceRequest, opts ...grpc.CallOption) (*Maintenance, error) {
+	out := new(Maintenance)
+	err := c.cc.Invoke(ctx, "/stint.v0.Queues/StartMaintenance", in, out, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queuesClient) EndMaintenance(ctx context.Context, in *EndMaintenanceRequest, opts ...grpc.CallOption) (*EndMaintenanceResponse, error) {
+	out := new(EndMaintenanceResponse)
+	err := c.cc.Invoke(ctx, "/stint.v0.Queues/EndMaintenance", in, out, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // QueuesServer is the server API for Queues service.
 // All implementations must embed UnimplementedQueuesServer
 // for forward compatibility
@@ -76,6 +112,15 @@ type QueuesServer interface {
 	// Resumes a paused queue.
 	// POST /api/v0/queues/{id}/resume
 	ResumeQueue(context.Context, *ResumeQueueRequest) (*Queue, error)
+	// Lists the maintenance in progress.
+	// GET /api/v0/maintenance
+	ListMaintenance(context.Context, *ListMaintenanceRequest) (*ListMaintenanceResponse, error)
+	// Holds the jobs, workflow steps and ticks of the selected actions for a time, and silences their alarms.
+	// POST /api/v0/maintenance
+	StartMaintenance(context.Context, *StartMaintenanceRequest) (*Maintenance, error)
+	// Ends maintenance early. Pauses and other maintenance stay in force.
+	// DELETE /api/v0/maintenance/{id}
+	EndMaintenance(context.Context, *EndMaintenanceRequest) (*EndMaintenanceResponse, error)
 	mustEmbedUnimplementedQueuesServer()
 }
 
@@ -91,6 +136,15 @@ func (UnimplementedQueuesServer) PauseQueue(context.Context, *PauseQueueRequest)
 }
 func (UnimplementedQueuesServer) ResumeQueue(context.Context, *ResumeQueueRequest) (*Queue, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method ResumeQueue not implemented")
+}
+func (UnimplementedQueuesServer) ListMaintenance(context.Context, *ListMaintenanceRequest) (*ListMaintenanceResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method ListMaintenance not implemented")
+}
+func (UnimplementedQueuesServer) StartMaintenance(context.Context, *StartMaintenanceRequest) (*Maintenance, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method StartMaintenance not implemented")
+}
+func (UnimplementedQueuesServer) EndMaintenance(context.Context, *EndMaintenanceRequest) (*EndMaintenanceResponse, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method EndMaintenance not implemented")
 }
 func (UnimplementedQueuesServer) mustEmbedUnimplementedQueuesServer() {}
 
@@ -159,6 +213,60 @@ func _Queues_ResumeQueue_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Queues_ListMaintenance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListMaintenanceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueuesServer).ListMaintenance(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: "/stint.v0.Queues/ListMaintenance",
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueuesServer).ListMaintenance(ctx, req.(*ListMaintenanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Queues_StartMaintenance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StartMaintenanceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueuesServer).StartMaintenance(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: "/stint.v0.Queues/StartMaintenance",
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueuesServer).StartMaintenance(ctx, req.(*StartMaintenanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Queues_EndMaintenance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndMaintenanceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueuesServer).EndMaintenance(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: "/stint.v0.Queues/EndMaintenance",
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueuesServer).EndMaintenance(ctx, req.(*EndMaintenanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 var _Queues_serviceDesc = grpc.ServiceDesc{
 	ServiceName: "stint.v0.Queues",
 	HandlerType: (*QueuesServer)(nil),
@@ -174,6 +282,18 @@ var _Queues_serviceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ResumeQueue",
 			Handler:    _Queues_ResumeQueue_Handler,
+		},
+		{
+			MethodName: "ListMaintenance",
+			Handler:    _Queues_ListMaintenance_Handler,
+		},
+		{
+			MethodName: "StartMaintenance",
+			Handler:    _Queues_StartMaintenance_Handler,
+		},
+		{
+			MethodName: "EndMaintenance",
+			Handler:    _Queues_EndMaintenance_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

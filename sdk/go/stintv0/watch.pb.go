@@ -117,8 +117,8 @@ type WatchResponse struct {
 	// job_worker_returned, job_resurrected, job_snoozed, job_requeued, job_awaits_children, job_ended,
 	// job_expired (instead of job_ended),
 	// job_deleted, worker_changed, worker_lost, worker_left, worker_removed, cron_changed, cron_deleted,
-	// cron_fired, cron_skipped, queue_paused or queue_resumed. A bookmark means that all events up to its index
-	// have been sent.
+	// cron_fired, cron_skipped, queue_paused, queue_resumed or queue_hold_changed (maintenance began or ended).
+	// A bookmark means that all events up to its index have been sent.
 	Kind string `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The id of the job or worker, or the action of the cron or queue. Empty in a bookmark.
 	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`

@@ -23,7 +23,8 @@ type WorkersClient interface {
 	// Replaces the capacity of a worker. The change persists across restarts.
 	// POST /api/v0/workers/{id}/capacity
 	SetWorkerCapacity(ctx context.Context, in *SetWorkerCapacityRequest, opts ...grpc.CallOption) (*SetWorkerCapacityResponse, error)
-	// Stops assigning jobs to a worker until it is resumed, even across restarts. Running jobs continue.
+	// Stops assigning jobs to a worker until it is resumed, even across restarts. Running jobs continue, and so
+	// do the workflow runs whose workspace is on the worker.
 	// POST /api/v0/workers/{id}/drain
 	DrainWorker(ctx context.Context, in *DrainWorkerRequest, opts ...grpc.CallOption) (*DrainWorkerResponse, error)
 	// Lets a drained worker take jobs again.
@@ -136,7 +137,8 @@ type WorkersServer interface {
 	// Replaces the capacity of a worker. The change persists across restarts.
 	// POST /api/v0/workers/{id}/capacity
 	SetWorkerCapacity(context.Context, *SetWorkerCapacityRequest) (*SetWorkerCapacityResponse, error)
-	// Stops assigning jobs to a worker until it is resumed, even across restarts. Running jobs continue.
+	// Stops assigning jobs to a worker until it is resumed, even across restarts. Running jobs continue, and so
+	// do the workflow runs whose workspace is on the worker.
 	// POST /api/v0/workers/{id}/drain
 	DrainWorker(context.Context, *DrainWorkerRequest) (*DrainWorkerResponse, error)
 	// Lets a drained worker take jobs again.

@@ -7,6 +7,7 @@ export * from "./stint/v0/audit_pb.js";
 export * from "./stint/v0/cluster_pb.js";
 export * from "./stint/v0/crons_pb.js";
 export * from "./stint/v0/declarations_pb.js";
+export * from "./stint/v0/failures_pb.js";
 export * from "./stint/v0/jobs_pb.js";
 export * from "./stint/v0/queues_pb.js";
 export * from "./stint/v0/secrets_pb.js";

@@ -10,6 +10,7 @@ export const IS_READ: Record<string, boolean> = {
   "/stint.v0.Crons/PutCron": false,
   "/stint.v0.Crons/ResumeCron": false,
   "/stint.v0.Declarations/Declare": false,
+  "/stint.v0.Failures/DismissJob": false,
   "/stint.v0.Jobs/CancelJob": false,
   "/stint.v0.Jobs/DeleteJob": false,
   "/stint.v0.Queues/PauseQueue": false,
@@ -38,13 +39,17 @@ export const IS_READ: Record<string, boolean> = {
   "/stint.v0.Crons/GetCronHistory": true,
   "/stint.v0.Crons/PreviewSchedule": true,
   "/stint.v0.Declarations/GetDeclarations": true,
+  "/stint.v0.Declarations/ListRevisions": true,
+  "/stint.v0.Declarations/GetRevision": true,
   "/stint.v0.Declarations/ListTeams": true,
+  "/stint.v0.Failures/ListFailures": true,
   "/stint.v0.Jobs/ListJobs": true,
   "/stint.v0.Jobs/GetJob": true,
   "/stint.v0.Jobs/GetJobLogs": true,
   "/stint.v0.Jobs/ListJobAttempts": true,
   "/stint.v0.Jobs/ListJobNotifications": true,
   "/stint.v0.Queues/ListQueues": true,
+  "/stint.v0.Queues/ListMaintenance": true,
   "/stint.v0.Secrets/ListSecrets": true,
   "/stint.v0.Settings/GetSettings": true,
   "/stint.v0.Stats/GetActionStats": true,
@@ -144,7 +149,11 @@ export const FIELD_LEVELS: Record<string, Record<string, number>> = {
   },
   "/stint.v0.Jobs/ListJobs": {
     "where": 5,
-    "prefer": 5
+    "prefer": 5,
+    "unresolved": 8,
+    "cause": 8,
+    "exit_code": 8,
+    "uses": 8
   },
   "/stint.v0.Jobs/SubmitJob": {
     "where": 5,
@@ -172,11 +181,18 @@ export const FIELD_LEVELS: Record<string, Record<string, number>> = {
   },
   "/stint.v0.Jobs/RetryJob": {
     "where": 5,
-    "prefer": 5
+    "prefer": 5,
+    "failed": 8
   },
   "/stint.v0.Jobs/BulkJobs": {
     "where": 5,
-    "prefer": 5
+    "prefer": 5,
+    "unresolved": 8,
+    "cause": 8,
+    "exit_code": 8,
+    "uses": 8,
+    "tag": 8,
+    "set": 8
   },
   "/stint.v0.Jobs/GetJobLogs": {
     "where": 5,

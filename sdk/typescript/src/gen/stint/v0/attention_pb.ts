@@ -8,7 +8,9 @@ import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegen
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
-import type { JobSchema } from "./jobs_pb.js";
+import type { ListFailuresResponse } from "./failures_pb.js";
+import { file_stint_v0_failures } from "./failures_pb.js";
+import type { Hold, JobSchema } from "./jobs_pb.js";
 import { file_stint_v0_jobs } from "./jobs_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -16,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/attention.proto.
  */
 export const file_stint_v0_attention: GenFile = /*@__PURE__*/
-  fileDesc("ChhzdGludC92MC9hdHRlbnRpb24ucHJvdG8SCHN0aW50LnYwIroCCgZIZWFsdGgSKAoIbGFzdF9ydW4YASABKAsyES5zdGludC52MC5MYXN0UnVuSACIAQESNQoMbGFzdF9zdWNjZXNzGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgBiAEBEhAKCGZhaWx1cmVzGAMgASgEEjYKDWZhaWxpbmdfc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAKIAQESNAoLZXhwZWN0ZWRfYnkYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAOIAQESDwoHbWlzc2luZxgGIAEoCEILCglfbGFzdF9ydW5CDwoNX2xhc3Rfc3VjY2Vzc0IQCg5fZmFpbGluZ19zaW5jZUIOCgxfZXhwZWN0ZWRfYnkioAEKB0xhc3RSdW4SJQoGam9iX2lkGAEgASgJQg6iqCYKCAEaBkpvYi5pZFIFam9iSUQSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiAKBnN0YXR1cxgDIAEoCUIQoqgmDBoKSm9iLnN0YXR1cxIWCglleGl0X2NvZGUYBCABKAVIAIgBAUIMCgpfZXhpdF9jb2RlIhUKE0dldEF0dGVudGlvblJlcXVlc3Qi8AEKFEdldEF0dGVudGlvblJlc3BvbnNlEiYKBWl0ZW1zGAEgAygLMhcuc3RpbnQudjAuQXR0ZW50aW9uSXRlbRI9CghsZWZ0X291dBgCIAMoCzIrLnN0aW50LnYwLkdldEF0dGVudGlvblJlc3BvbnNlLkxlZnRPdXRFbnRyeRImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASGQoJZm9yZWNhc3RzGAQgAygJQgaiqCYCCAEaLgoMTGVmdE91dEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAEipwMKDUF0dGVudGlvbkl0ZW0SDAoEa2luZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEi4KBXNpbmNlGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAiAEBEg0KBWNvdW50GAUgASgEEhYKBmFjdGlvbhgGIAEoCUIGoqgmAggBEhQKBG5hbWUYByABKAlCBqKoJgIIARInCgdjcm9uX2lkGAggASgJQg6iqCYKCAEaBkpvYi5pZFIGY3JvbklEEiUKBmpvYl9pZBgJIAEoCUIOoqgmCggBGgZKb2IuaWRSBWpvYklEEi4KCXdvcmtlcl9pZBgKIAEoCUIRoqgmDQgBGglXb3JrZXIuaWRSCHdvcmtlcklEEhsKC2Nyb25fcGF1c2VkGAsgASgIQgaiqCYCCAESHAoMcXVldWVfcGF1c2VkGAwgASgIQgaiqCYCCAESJQoGaGVhbHRoGA0gASgLMhAuc3RpbnQudjAuSGVhbHRoSAGIAQFCCAoGX3NpbmNlQgkKB19oZWFsdGgi1QEKBUNoZWNrEgwKBG5hbWUYASABKAkSCwoDc2V0GAIgASgJEg4KBnN0YXR1cxgDIAEoCRIUCgxleHBlY3RfZXZlcnkYBCABKAkSDAoEc2xvdxgFIAEoCRIzCgpzdGFydGVkX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAiAEBEhcKB2hhc191cmwYByABKAhSBmhhc1VSTBIgCgZoZWFsdGgYCCABKAsyEC5zdGludC52MC5IZWFsdGhCDQoLX3N0YXJ0ZWRfYXQiMQoRTGlzdENoZWNrc1JlcXVlc3QSDQoFYWZ0ZXIYASABKAkSDQoFbGltaXQYAiABKAQiSwoSTGlzdENoZWNrc1Jlc3BvbnNlEh8KBmNoZWNrcxgBIAMoCzIPLnN0aW50LnYwLkNoZWNrEhQKBG5leHQYAiABKAlCBqKoJgIIASKRAQoSUmVwb3J0Q2hlY2tSZXF1ZXN0EgwKBG5hbWUYASABKAkSLgoFZXZlbnQYAiABKAlCH6KoJhsyADIFc3RhcnQyB3N1Y2Nlc3MyB2ZhaWx1cmUSHwoJZXhpdF9jb2RlGAMgASgNQgeiqCYDUP8BSACIAQESDgoGb3V0cHV0GAQgASgJQgwKCl9leGl0X2NvZGUiJQoVQ3JlYXRlQ2hlY2tVcmxSZXF1ZXN0EgwKBG5hbWUYASABKAkiJgoWQ3JlYXRlQ2hlY2tVcmxSZXNwb25zZRIMCgRwYXRoGAEgASgJIs8BCghOb3RpZmllchIMCgRuYW1lGAEgASgJEgsKA3NldBgCIAEoCRIMCgRraW5kGAMgASgJEg4KBmFjdGlvbhgEIAEoCRIOCgZwYXVzZWQYBSABKAgSDwoHcGVuZGluZxgGIAEoBBIuCgp3b3JrZXJfaWRzGAcgAygJQg+iqCYLGglXb3JrZXIuaWRSCXdvcmtlcklEcxIXCgdwcm9ibGVtGAggASgJQgaiqCYCCAESIAoGaGVhbHRoGAkgASgLMhAuc3RpbnQudjAuSGVhbHRoIhYKFExpc3ROb3RpZmllcnNSZXF1ZXN0Ij4KFUxpc3ROb3RpZmllcnNSZXNwb25zZRIlCglub3RpZmllcnMYASADKAsyEi5zdGludC52MC5Ob3RpZmllciIjChNUZXN0Tm90aWZpZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkyWgoJQXR0ZW50aW9uEk0KDEdldEF0dGVudGlvbhIdLnN0aW50LnYwLkdldEF0dGVudGlvblJlcXVlc3QaHi5zdGludC52MC5HZXRBdHRlbnRpb25SZXNwb25zZTLkAQoGQ2hlY2tzEkcKCkxpc3RDaGVja3MSGy5zdGludC52MC5MaXN0Q2hlY2tzUmVxdWVzdBocLnN0aW50LnYwLkxpc3RDaGVja3NSZXNwb25zZRI8CgtSZXBvcnRDaGVjaxIcLnN0aW50LnYwLlJlcG9ydENoZWNrUmVxdWVzdBoPLnN0aW50LnYwLkNoZWNrElMKDkNyZWF0ZUNoZWNrVXJsEh8uc3RpbnQudjAuQ3JlYXRlQ2hlY2tVcmxSZXF1ZXN0GiAuc3RpbnQudjAuQ3JlYXRlQ2hlY2tVcmxSZXNwb25zZTKbAQoJTm90aWZpZXJzElAKDUxpc3ROb3RpZmllcnMSHi5zdGludC52MC5MaXN0Tm90aWZpZXJzUmVxdWVzdBofLnN0aW50LnYwLkxpc3ROb3RpZmllcnNSZXNwb25zZRI8CgxUZXN0Tm90aWZpZXISHS5zdGludC52MC5UZXN0Tm90aWZpZXJSZXF1ZXN0Gg0uc3RpbnQudjAuSm9iQkRCE0F0dGVudGlvbk91dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
+  fileDesc("ChhzdGludC92MC9hdHRlbnRpb24ucHJvdG8SCHN0aW50LnYwIroCCgZIZWFsdGgSKAoIbGFzdF9ydW4YASABKAsyES5zdGludC52MC5MYXN0UnVuSACIAQESNQoMbGFzdF9zdWNjZXNzGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgBiAEBEhAKCGZhaWx1cmVzGAMgASgEEjYKDWZhaWxpbmdfc2luY2UYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAKIAQESNAoLZXhwZWN0ZWRfYnkYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAOIAQESDwoHbWlzc2luZxgGIAEoCEILCglfbGFzdF9ydW5CDwoNX2xhc3Rfc3VjY2Vzc0IQCg5fZmFpbGluZ19zaW5jZUIOCgxfZXhwZWN0ZWRfYnkioAEKB0xhc3RSdW4SJQoGam9iX2lkGAEgASgJQg6iqCYKCAEaBkpvYi5pZFIFam9iSUQSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiAKBnN0YXR1cxgDIAEoCUIQoqgmDBoKSm9iLnN0YXR1cxIWCglleGl0X2NvZGUYBCABKAVIAIgBAUIMCgpfZXhpdF9jb2RlIhUKE0dldEF0dGVudGlvblJlcXVlc3QiuAIKFEdldEF0dGVudGlvblJlc3BvbnNlEiYKBWl0ZW1zGAEgAygLMhcuc3RpbnQudjAuQXR0ZW50aW9uSXRlbRI9CghsZWZ0X291dBgCIAMoCzIrLnN0aW50LnYwLkdldEF0dGVudGlvblJlc3BvbnNlLkxlZnRPdXRFbnRyeRI3Cgp1bnJlc29sdmVkGBQgASgLMh4uc3RpbnQudjAuTGlzdEZhaWx1cmVzUmVzcG9uc2VIAIgBARImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASGQoJZm9yZWNhc3RzGAQgAygJQgaiqCYCCAEaLgoMTGVmdE91dEVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBDoCOAFCDQoLX3VucmVzb2x2ZWQioAQKDUF0dGVudGlvbkl0ZW0SDAoEa2luZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEhMKC2Rlc2NyaXB0aW9uGAMgASgJEi4KBXNpbmNlGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAiAEBEg0KBWNvdW50GAUgASgEEhYKBmFjdGlvbhgGIAEoCUIGoqgmAggBEhQKBG5hbWUYByABKAlCBqKoJgIIARInCgdjcm9uX2lkGAggASgJQg6iqCYKCAEaBkpvYi5pZFIGY3JvbklEEiUKBmpvYl9pZBgJIAEoCUIOoqgmCggBGgZKb2IuaWRSBWpvYklEEhUKBWNhdXNlGBQgASgJQgaiqCYCCAESLgoJd29ya2VyX2lkGAogASgJQhGiqCYNCAEaCVdvcmtlci5pZFIId29ya2VySUQSGwoLY3Jvbl9wYXVzZWQYCyABKAhCBqKoJgIIARIcCgxxdWV1ZV9wYXVzZWQYDCABKAhCBqKoJgIIARIpCgttYWludGVuYW5jZRiMASABKAsyDi5zdGludC52MC5Ib2xkSAGIAQESJQoGaGVhbHRoGA0gASgLMhAuc3RpbnQudjAuSGVhbHRoSAKIAQESJQoFaG9sZXMYeCADKAsyDi5zdGludC52MC5Ib2xlQgaiqCYCCAFCCAoGX3NpbmNlQg4KDF9tYWludGVuYW5jZUIJCgdfaGVhbHRoInYKBEhvbGUSDAoEZnJvbRgBIAEoCRIKCgJ0bxgCIAEoCRIpCgVhZnRlchgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFdW50aWwYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wItUBCgVDaGVjaxIMCgRuYW1lGAEgASgJEgsKA3NldBgCIAEoCRIOCgZzdGF0dXMYAyABKAkSFAoMZXhwZWN0X2V2ZXJ5GAQgASgJEgwKBHNsb3cYBSABKAkSMwoKc3RhcnRlZF9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARIXCgdoYXNfdXJsGAcgASgIUgZoYXNVUkwSIAoGaGVhbHRoGAggASgLMhAuc3RpbnQudjAuSGVhbHRoQg0KC19zdGFydGVkX2F0IjEKEUxpc3RDaGVja3NSZXF1ZXN0Eg0KBWFmdGVyGAEgASgJEg0KBWxpbWl0GAIgASgEIksKEkxpc3RDaGVja3NSZXNwb25zZRIfCgZjaGVja3MYASADKAsyDy5zdGludC52MC5DaGVjaxIUCgRuZXh0GAIgASgJQgaiqCYCCAEikQEKElJlcG9ydENoZWNrUmVxdWVzdBIMCgRuYW1lGAEgASgJEi4KBWV2ZW50GAIgASgJQh+iqCYbMgAyBXN0YXJ0MgdzdWNjZXNzMgdmYWlsdXJlEh8KCWV4aXRfY29kZRgDIAEoDUIHoqgmA1D/AUgAiAEBEg4KBm91dHB1dBgEIAEoCUIMCgpfZXhpdF9jb2RlIiUKFUNyZWF0ZUNoZWNrVXJsUmVxdWVzdBIMCgRuYW1lGAEgASgJIiYKFkNyZWF0ZUNoZWNrVXJsUmVzcG9uc2USDAoEcGF0aBgBIAEoCSLPAQoITm90aWZpZXISDAoEbmFtZRgBIAEoCRILCgNzZXQYAiABKAkSDAoEa2luZBgDIAEoCRIOCgZhY3Rpb24YBCABKAkSDgoGcGF1c2VkGAUgASgIEg8KB3BlbmRpbmcYBiABKAQSLgoKd29ya2VyX2lkcxgHIAMoCUIPoqgmCxoJV29ya2VyLmlkUgl3b3JrZXJJRHMSFwoHcHJvYmxlbRgIIAEoCUIGoqgmAggBEiAKBmhlYWx0aBgJIAEoCzIQLnN0aW50LnYwLkhlYWx0aCIWChRMaXN0Tm90aWZpZXJzUmVxdWVzdCI+ChVMaXN0Tm90aWZpZXJzUmVzcG9uc2USJQoJbm90aWZpZXJzGAEgAygLMhIuc3RpbnQudjAuTm90aWZpZXIiIwoTVGVzdE5vdGlmaWVyUmVxdWVzdBIMCgRuYW1lGAEgASgJMloKCUF0dGVudGlvbhJNCgxHZXRBdHRlbnRpb24SHS5zdGludC52MC5HZXRBdHRlbnRpb25SZXF1ZXN0Gh4uc3RpbnQudjAuR2V0QXR0ZW50aW9uUmVzcG9uc2Uy5AEKBkNoZWNrcxJHCgpMaXN0Q2hlY2tzEhsuc3RpbnQudjAuTGlzdENoZWNrc1JlcXVlc3QaHC5zdGludC52MC5MaXN0Q2hlY2tzUmVzcG9uc2USPAoLUmVwb3J0Q2hlY2sSHC5zdGludC52MC5SZXBvcnRDaGVja1JlcXVlc3QaDy5zdGludC52MC5DaGVjaxJTCg5DcmVhdGVDaGVja1VybBIfLnN0aW50LnYwLkNyZWF0ZUNoZWNrVXJsUmVxdWVzdBogLnN0aW50LnYwLkNyZWF0ZUNoZWNrVXJsUmVzcG9uc2UymwEKCU5vdGlmaWVycxJQCg1MaXN0Tm90aWZpZXJzEh4uc3RpbnQudjAuTGlzdE5vdGlmaWVyc1JlcXVlc3QaHy5zdGludC52MC5MaXN0Tm90aWZpZXJzUmVzcG9uc2USPAoMVGVzdE5vdGlmaWVyEh0uc3RpbnQudjAuVGVzdE5vdGlmaWVyUmVxdWVzdBoNLnN0aW50LnYwLkpvYkJEQhNBdHRlbnRpb25PdXRlckNsYXNzWi1naXRodWIuY29tL3N0aW50L3N0aW50L3Byb3RvL3N0aW50L3YwO3N0aW50djBiBnByb3RvMw", [file_google_protobuf_timestamp, file_stint_v0_failures, file_stint_v0_jobs]);
 
 /**
  * The recent outcomes of a cron, check or notifier. They are kept after the jobs are removed.
@@ -148,6 +150,13 @@ export type GetAttentionResponse = Message<"stint.v0.GetAttentionResponse"> & {
   leftOut: { [key: string]: bigint };
 
   /**
+   * The unresolved work, as in `GET /failures`. Absent if there is none and none was removed.
+   *
+   * @generated from field: optional stint.v0.ListFailuresResponse unresolved = 20;
+   */
+  unresolved?: ListFailuresResponse | undefined;
+
+  /**
    * The current cluster time.
    *
    * @generated from field: google.protobuf.Timestamp at = 3;
@@ -180,7 +189,7 @@ export type AttentionItem = Message<"stint.v0.AttentionItem"> & {
    * The kind of problem: critical (the cluster accepts no changes), failing (until the next success), missing
    * (no success within `expect_every`), failed (jobs without a schedule, for 24 hours or until a success),
    * stuck (no worker can run the jobs, or runs are in a deadlock), late, slow, dead, saturated, paused, draining,
-   * warning, or approval (a step waits for a person).
+   * hole (no job has covered some of a schedule's time), warning, maintenance, or approval (a step waits for a person).
    *
    * @generated from field: string kind = 1;
    */
@@ -247,6 +256,13 @@ export type AttentionItem = Message<"stint.v0.AttentionItem"> & {
   jobId: string;
 
   /**
+   * The id of that job's cause, while it is unresolved.
+   *
+   * @generated from field: string cause = 20;
+   */
+  cause: string;
+
+  /**
    * The worker that is dead, saturated or draining.
    *
    * @generated from field: string worker_id = 10 [json_name = "workerID"];
@@ -268,11 +284,25 @@ export type AttentionItem = Message<"stint.v0.AttentionItem"> & {
   queuePaused: boolean;
 
   /**
+   * For maintenance, who started it, why, and until when.
+   *
+   * @generated from field: optional stint.v0.Hold maintenance = 140;
+   */
+  maintenance?: Hold | undefined;
+
+  /**
    * The recent outcomes, for failing, missing and failed.
    *
    * @generated from field: optional stint.v0.Health health = 13;
    */
   health?: Health | undefined;
+
+  /**
+   * For hole, the days to backfill, oldest first.
+   *
+   * @generated from field: repeated stint.v0.Hole holes = 120;
+   */
+  holes: Hole[];
 };
 
 /**
@@ -281,6 +311,48 @@ export type AttentionItem = Message<"stint.v0.AttentionItem"> & {
  */
 export const AttentionItemSchema: GenMessage<AttentionItem> = /*@__PURE__*/
   messageDesc(file_stint_v0_attention, 4);
+
+/**
+ * Consecutive days on which ticks of a cron were skipped, or their jobs canceled. A backfill of these days fills them.
+ *
+ * @generated from message stint.v0.Hole
+ */
+export type Hole = Message<"stint.v0.Hole"> & {
+  /**
+   * The first day, in the cron's time zone.
+   *
+   * @generated from field: string from = 1;
+   */
+  from: string;
+
+  /**
+   * The last day, which is included.
+   *
+   * @generated from field: string to = 2;
+   */
+  to: string;
+
+  /**
+   * The start of the first period that no job has covered.
+   *
+   * @generated from field: google.protobuf.Timestamp after = 3;
+   */
+  after?: Timestamp | undefined;
+
+  /**
+   * The end of the last such period.
+   *
+   * @generated from field: google.protobuf.Timestamp until = 4;
+   */
+  until?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message stint.v0.Hole.
+ * Use `create(HoleSchema)` to create a new message.
+ */
+export const HoleSchema: GenMessage<Hole> = /*@__PURE__*/
+  messageDesc(file_stint_v0_attention, 5);
 
 /**
  * A monitor for a job that runs outside stint and reports its outcome.
@@ -348,7 +420,7 @@ export type Check = Message<"stint.v0.Check"> & {
  * Use `create(CheckSchema)` to create a new message.
  */
 export const CheckSchema: GenMessage<Check> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 5);
+  messageDesc(file_stint_v0_attention, 6);
 
 /**
  * @generated from message stint.v0.ListChecksRequest
@@ -374,7 +446,7 @@ export type ListChecksRequest = Message<"stint.v0.ListChecksRequest"> & {
  * Use `create(ListChecksRequestSchema)` to create a new message.
  */
 export const ListChecksRequestSchema: GenMessage<ListChecksRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 6);
+  messageDesc(file_stint_v0_attention, 7);
 
 /**
  * @generated from message stint.v0.ListChecksResponse
@@ -400,7 +472,7 @@ export type ListChecksResponse = Message<"stint.v0.ListChecksResponse"> & {
  * Use `create(ListChecksResponseSchema)` to create a new message.
  */
 export const ListChecksResponseSchema: GenMessage<ListChecksResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 7);
+  messageDesc(file_stint_v0_attention, 8);
 
 /**
  * @generated from message stint.v0.ReportCheckRequest
@@ -438,7 +510,7 @@ export type ReportCheckRequest = Message<"stint.v0.ReportCheckRequest"> & {
  * Use `create(ReportCheckRequestSchema)` to create a new message.
  */
 export const ReportCheckRequestSchema: GenMessage<ReportCheckRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 8);
+  messageDesc(file_stint_v0_attention, 9);
 
 /**
  * @generated from message stint.v0.CreateCheckUrlRequest
@@ -455,7 +527,7 @@ export type CreateCheckUrlRequest = Message<"stint.v0.CreateCheckUrlRequest"> & 
  * Use `create(CreateCheckUrlRequestSchema)` to create a new message.
  */
 export const CreateCheckUrlRequestSchema: GenMessage<CreateCheckUrlRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 9);
+  messageDesc(file_stint_v0_attention, 10);
 
 /**
  * @generated from message stint.v0.CreateCheckUrlResponse
@@ -476,7 +548,7 @@ export type CreateCheckUrlResponse = Message<"stint.v0.CreateCheckUrlResponse"> 
  * Use `create(CreateCheckUrlResponseSchema)` to create a new message.
  */
 export const CreateCheckUrlResponseSchema: GenMessage<CreateCheckUrlResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 10);
+  messageDesc(file_stint_v0_attention, 11);
 
 /**
  * A destination for notifications.
@@ -551,7 +623,7 @@ export type Notifier = Message<"stint.v0.Notifier"> & {
  * Use `create(NotifierSchema)` to create a new message.
  */
 export const NotifierSchema: GenMessage<Notifier> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 11);
+  messageDesc(file_stint_v0_attention, 12);
 
 /**
  * @generated from message stint.v0.ListNotifiersRequest
@@ -564,7 +636,7 @@ export type ListNotifiersRequest = Message<"stint.v0.ListNotifiersRequest"> & {
  * Use `create(ListNotifiersRequestSchema)` to create a new message.
  */
 export const ListNotifiersRequestSchema: GenMessage<ListNotifiersRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 12);
+  messageDesc(file_stint_v0_attention, 13);
 
 /**
  * @generated from message stint.v0.ListNotifiersResponse
@@ -583,7 +655,7 @@ export type ListNotifiersResponse = Message<"stint.v0.ListNotifiersResponse"> & 
  * Use `create(ListNotifiersResponseSchema)` to create a new message.
  */
 export const ListNotifiersResponseSchema: GenMessage<ListNotifiersResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 13);
+  messageDesc(file_stint_v0_attention, 14);
 
 /**
  * @generated from message stint.v0.TestNotifierRequest
@@ -600,7 +672,7 @@ export type TestNotifierRequest = Message<"stint.v0.TestNotifierRequest"> & {
  * Use `create(TestNotifierRequestSchema)` to create a new message.
  */
 export const TestNotifierRequestSchema: GenMessage<TestNotifierRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_attention, 14);
+  messageDesc(file_stint_v0_attention, 15);
 
 /**
  * @generated from service stint.v0.Attention

@@ -6,6 +6,8 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { Timestamp } from "@bufbuild/protobuf/wkt";
+import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import { file_stint_v0_jobs } from "./jobs_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -13,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/declarations.proto.
  */
 export const file_stint_v0_declarations: GenFile = /*@__PURE__*/
-  fileDesc("ChtzdGludC92MC9kZWNsYXJhdGlvbnMucHJvdG8SCHN0aW50LnYwIkYKFkdldERlY2xhcmF0aW9uc1JlcXVlc3QSHAoDc2V0GAEgASgJQg+iqCYLGglDcm9uLm5hbWUSDgoGYWN0aW9uGAIgASgJIicKF0dldERlY2xhcmF0aW9uc1Jlc3BvbnNlEgwKBHRleHQYASABKAkilwEKDkRlY2xhcmVSZXF1ZXN0EhYKBHRleHQYASABKAlCCKKoJgQQATgBEhwKA3NldBgCIAEoCUIPoqgmCxoJQ3Jvbi5uYW1lEg8KB2RyeV9ydW4YAyABKAgSDQoFcHJ1bmUYBCABKAgSDgoGYWN0aW9uGAUgASgJEgwKBHBsYW4YBiABKAkSEQoJdGFrZV9vdmVyGAcgASgIIp0BCg9EZWNsYXJlUmVzcG9uc2USCwoDc2V0GAEgASgJEg8KB2NoYW5nZWQYAiABKAgSDwoHZHJ5X3J1bhgDIAEoCBIpCgtkaWZmZXJlbmNlcxgEIAMoCzIULnN0aW50LnYwLkRpZmZlcmVuY2USEAoIbGVmdF9vdXQYBSABKAQSDAoEcGxhbhgGIAEoCRIQCgh3YXJuaW5ncxgHIAMoCSL5AQoKRGlmZmVyZW5jZRIpCgZjaGFuZ2UYASABKAlCGaKoJhUyA2FkZDIGY2hhbmdlMgZyZW1vdmUScwoEa2luZBgCIAEoCUJloqgmYTIDc2V0MgdjbHVzdGVyMgR0ZWFtMghkZWZhdWx0czIIbm90aWZpZXIyBWxpbWl0MgVjaGVjazIIY2FsZW5kYXIyBmFjdGlvbjINYWN0aW9uX2NvbmZpZzIIc2NoZWR1bGUSDgoGYWN0aW9uGAMgASgJEhQKBG5hbWUYBCABKAlCBqKoJgIIARIMCgR0ZXh0GAUgASgJEhcKD3VuZmluaXNoZWRfam9icxgGIAEoBCISChBMaXN0VGVhbXNSZXF1ZXN0IjgKEUxpc3RUZWFtc1Jlc3BvbnNlEiMKBXRlYW1zGAEgAygLMhQuc3RpbnQudjAuVGVhbVN0YXR1cyKXAQoKVGVhbVN0YXR1cxIMCgRuYW1lGAEgASgJEiMKBnF1b3RhcxgCIAMoCzITLnN0aW50LnYwLlRlYW1RdW90YRIUCgxoaXN0b3J5X2pvYnMYAyABKAQSFwoPaGlzdG9yeV9yZXNlcnZlGAQgASgEEicKCHJlc2VydmVzGAUgAygLMhUuc3RpbnQudjAuVGVhbVJlc2VydmUiSAoLVGVhbVJlc2VydmUSDAoEbmFtZRgBIAEoCRIMCgR1c2VkGAIgASgEEg0KBWxpbWl0GAMgASgEEg4KBndvcmtlchgEIAEoCSJGCglUZWFtUXVvdGESDAoEbmFtZRgBIAEoCRIMCgR1c2VkGAIgASgEEg0KBWxpbWl0GAMgASgEEg4KBmlzX3NldBgEIAEoCDLsAQoMRGVjbGFyYXRpb25zElYKD0dldERlY2xhcmF0aW9ucxIgLnN0aW50LnYwLkdldERlY2xhcmF0aW9uc1JlcXVlc3QaIS5zdGludC52MC5HZXREZWNsYXJhdGlvbnNSZXNwb25zZRI+CgdEZWNsYXJlEhguc3RpbnQudjAuRGVjbGFyZVJlcXVlc3QaGS5zdGludC52MC5EZWNsYXJlUmVzcG9uc2USRAoJTGlzdFRlYW1zEhouc3RpbnQudjAuTGlzdFRlYW1zUmVxdWVzdBobLnN0aW50LnYwLkxpc3RUZWFtc1Jlc3BvbnNlQkdCFkRlY2xhcmF0aW9uc091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_stint_v0_jobs]);
+  fileDesc("ChtzdGludC92MC9kZWNsYXJhdGlvbnMucHJvdG8SCHN0aW50LnYwIkYKFkdldERlY2xhcmF0aW9uc1JlcXVlc3QSHAoDc2V0GAEgASgJQg+iqCYLGglDcm9uLm5hbWUSDgoGYWN0aW9uGAIgASgJIicKF0dldERlY2xhcmF0aW9uc1Jlc3BvbnNlEgwKBHRleHQYASABKAkiwQEKDkRlY2xhcmVSZXF1ZXN0EhYKBHRleHQYASABKAlCCKKoJgQQATgBEhwKA3NldBgCIAEoCUIPoqgmCxoJQ3Jvbi5uYW1lEg8KB2RyeV9ydW4YAyABKAgSDQoFcHJ1bmUYBCABKAgSDgoGYWN0aW9uGAUgASgJEgwKBHBsYW4YBiABKAkSEQoJdGFrZV9vdmVyGAcgASgIEhgKC3JvbGxiYWNrX29mGAggASgNSACIAQFCDgoMX3JvbGxiYWNrX29mIrABCg9EZWNsYXJlUmVzcG9uc2USCwoDc2V0GAEgASgJEg8KB2NoYW5nZWQYAiABKAgSDwoHZHJ5X3J1bhgDIAEoCBIpCgtkaWZmZXJlbmNlcxgEIAMoCzIULnN0aW50LnYwLkRpZmZlcmVuY2USEAoIbGVmdF9vdXQYBSABKAQSDAoEcGxhbhgGIAEoCRIQCgh3YXJuaW5ncxgHIAMoCRIRCglyZW1haW5pbmcYCCADKAki+QEKCkRpZmZlcmVuY2USKQoGY2hhbmdlGAEgASgJQhmiqCYVMgNhZGQyBmNoYW5nZTIGcmVtb3ZlEnMKBGtpbmQYAiABKAlCZaKoJmEyA3NldDIHY2x1c3RlcjIEdGVhbTIIZGVmYXVsdHMyCG5vdGlmaWVyMgVsaW1pdDIFY2hlY2syCGNhbGVuZGFyMgZhY3Rpb24yDWFjdGlvbl9jb25maWcyCHNjaGVkdWxlEg4KBmFjdGlvbhgDIAEoCRIUCgRuYW1lGAQgASgJQgaiqCYCCAESDAoEdGV4dBgFIAEoCRIXCg91bmZpbmlzaGVkX2pvYnMYBiABKAQiRAoUTGlzdFJldmlzaW9uc1JlcXVlc3QSHAoDc2V0GAEgASgJQg+iqCYLGglDcm9uLm5hbWUSDgoGYWN0aW9uGAIgASgJIj4KFUxpc3RSZXZpc2lvbnNSZXNwb25zZRIlCglyZXZpc2lvbnMYASADKAsyEi5zdGludC52MC5SZXZpc2lvbiIxChJHZXRSZXZpc2lvblJlcXVlc3QSCwoDc2V0GAEgASgJEg4KBm51bWJlchgCIAEoDSJeChNHZXRSZXZpc2lvblJlc3BvbnNlEiQKCHJldmlzaW9uGAEgASgLMhIuc3RpbnQudjAuUmV2aXNpb24SEwoLZGlmZmVyZW5jZXMYAiABKAkSDAoEdGV4dBgDIAEoCSKYAQoIUmV2aXNpb24SCwoDc2V0GAEgASgJEg4KBm51bWJlchgCIAEoBBImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEdXNlchgEIAEoCRIPCgdzdW1tYXJ5GAUgASgJEhgKC3JvbGxiYWNrX29mGAYgASgESACIAQFCDgoMX3JvbGxiYWNrX29mIhIKEExpc3RUZWFtc1JlcXVlc3QiOAoRTGlzdFRlYW1zUmVzcG9uc2USIwoFdGVhbXMYASADKAsyFC5zdGludC52MC5UZWFtU3RhdHVzIpcBCgpUZWFtU3RhdHVzEgwKBG5hbWUYASABKAkSIwoGcXVvdGFzGAIgAygLMhMuc3RpbnQudjAuVGVhbVF1b3RhEhQKDGhpc3Rvcnlfam9icxgDIAEoBBIXCg9oaXN0b3J5X3Jlc2VydmUYBCABKAQSJwoIcmVzZXJ2ZXMYBSADKAsyFS5zdGludC52MC5UZWFtUmVzZXJ2ZSJICgtUZWFtUmVzZXJ2ZRIMCgRuYW1lGAEgASgJEgwKBHVzZWQYAiABKAQSDQoFbGltaXQYAyABKAQSDgoGd29ya2VyGAQgASgJIkYKCVRlYW1RdW90YRIMCgRuYW1lGAEgASgJEgwKBHVzZWQYAiABKAQSDQoFbGltaXQYAyABKAQSDgoGaXNfc2V0GAQgASgIMooDCgxEZWNsYXJhdGlvbnMSVgoPR2V0RGVjbGFyYXRpb25zEiAuc3RpbnQudjAuR2V0RGVjbGFyYXRpb25zUmVxdWVzdBohLnN0aW50LnYwLkdldERlY2xhcmF0aW9uc1Jlc3BvbnNlEj4KB0RlY2xhcmUSGC5zdGludC52MC5EZWNsYXJlUmVxdWVzdBoZLnN0aW50LnYwLkRlY2xhcmVSZXNwb25zZRJQCg1MaXN0UmV2aXNpb25zEh4uc3RpbnQudjAuTGlzdFJldmlzaW9uc1JlcXVlc3QaHy5zdGludC52MC5MaXN0UmV2aXNpb25zUmVzcG9uc2USSgoLR2V0UmV2aXNpb24SHC5zdGludC52MC5HZXRSZXZpc2lvblJlcXVlc3QaHS5zdGludC52MC5HZXRSZXZpc2lvblJlc3BvbnNlEkQKCUxpc3RUZWFtcxIaLnN0aW50LnYwLkxpc3RUZWFtc1JlcXVlc3QaGy5zdGludC52MC5MaXN0VGVhbXNSZXNwb25zZUJHQhZEZWNsYXJhdGlvbnNPdXRlckNsYXNzWi1naXRodWIuY29tL3N0aW50L3N0aW50L3Byb3RvL3N0aW50L3YwO3N0aW50djBiBnByb3RvMw", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
 
 /**
  * @generated from message stint.v0.GetDeclarationsRequest
@@ -113,6 +115,14 @@ export type DeclareRequest = Message<"stint.v0.DeclareRequest"> & {
    * @generated from field: bool take_over = 7;
    */
   takeOver: boolean;
+
+  /**
+   * Marks the text as that of this revision of the set. It implies `prune`, and keeps the set's owner and the pauses
+   * of its schedules.
+   *
+   * @generated from field: optional uint32 rollback_of = 8;
+   */
+  rollbackOf?: number | undefined;
 };
 
 /**
@@ -174,6 +184,13 @@ export type DeclareResponse = Message<"stint.v0.DeclareResponse"> & {
    * @generated from field: repeated string warnings = 7;
    */
   warnings: string[];
+
+  /**
+   * The ways in which the cluster still differs from the text: declarations that only `prune` removes, and pauses.
+   *
+   * @generated from field: repeated string remaining = 8;
+   */
+  remaining: string[];
 };
 
 /**
@@ -242,6 +259,166 @@ export const DifferenceSchema: GenMessage<Difference> = /*@__PURE__*/
   messageDesc(file_stint_v0_declarations, 4);
 
 /**
+ * @generated from message stint.v0.ListRevisionsRequest
+ */
+export type ListRevisionsRequest = Message<"stint.v0.ListRevisionsRequest"> & {
+  /**
+   * Returns only the revisions of this set.
+   *
+   * @generated from field: string set = 1;
+   */
+  set: string;
+
+  /**
+   * Returns only the revisions that changed this action, its steps, its config or its schedules.
+   *
+   * @generated from field: string action = 2;
+   */
+  action: string;
+};
+
+/**
+ * Describes the message stint.v0.ListRevisionsRequest.
+ * Use `create(ListRevisionsRequestSchema)` to create a new message.
+ */
+export const ListRevisionsRequestSchema: GenMessage<ListRevisionsRequest> = /*@__PURE__*/
+  messageDesc(file_stint_v0_declarations, 5);
+
+/**
+ * @generated from message stint.v0.ListRevisionsResponse
+ */
+export type ListRevisionsResponse = Message<"stint.v0.ListRevisionsResponse"> & {
+  /**
+   * The revisions, newest first.
+   *
+   * @generated from field: repeated stint.v0.Revision revisions = 1;
+   */
+  revisions: Revision[];
+};
+
+/**
+ * Describes the message stint.v0.ListRevisionsResponse.
+ * Use `create(ListRevisionsResponseSchema)` to create a new message.
+ */
+export const ListRevisionsResponseSchema: GenMessage<ListRevisionsResponse> = /*@__PURE__*/
+  messageDesc(file_stint_v0_declarations, 6);
+
+/**
+ * @generated from message stint.v0.GetRevisionRequest
+ */
+export type GetRevisionRequest = Message<"stint.v0.GetRevisionRequest"> & {
+  /**
+   * The name of the set.
+   *
+   * @generated from field: string set = 1;
+   */
+  set: string;
+
+  /**
+   * The number of the revision. 0 selects the last one.
+   *
+   * @generated from field: uint32 number = 2;
+   */
+  number: number;
+};
+
+/**
+ * Describes the message stint.v0.GetRevisionRequest.
+ * Use `create(GetRevisionRequestSchema)` to create a new message.
+ */
+export const GetRevisionRequestSchema: GenMessage<GetRevisionRequest> = /*@__PURE__*/
+  messageDesc(file_stint_v0_declarations, 7);
+
+/**
+ * @generated from message stint.v0.GetRevisionResponse
+ */
+export type GetRevisionResponse = Message<"stint.v0.GetRevisionResponse"> & {
+  /**
+   * The revision.
+   *
+   * @generated from field: stint.v0.Revision revision = 1;
+   */
+  revision?: Revision | undefined;
+
+  /**
+   * Its differences, as they were shown when it was applied.
+   *
+   * @generated from field: string differences = 2;
+   */
+  differences: string;
+
+  /**
+   * The whole set after the change, in TOML. Empty if it exceeded 1 MiB after compression.
+   *
+   * @generated from field: string text = 3;
+   */
+  text: string;
+};
+
+/**
+ * Describes the message stint.v0.GetRevisionResponse.
+ * Use `create(GetRevisionResponseSchema)` to create a new message.
+ */
+export const GetRevisionResponseSchema: GenMessage<GetRevisionResponse> = /*@__PURE__*/
+  messageDesc(file_stint_v0_declarations, 8);
+
+/**
+ * One applied change to a set.
+ *
+ * @generated from message stint.v0.Revision
+ */
+export type Revision = Message<"stint.v0.Revision"> & {
+  /**
+   * The name of the set.
+   *
+   * @generated from field: string set = 1;
+   */
+  set: string;
+
+  /**
+   * Its number within the set, from 1.
+   *
+   * @generated from field: uint64 number = 2;
+   */
+  number: bigint;
+
+  /**
+   * When it was applied.
+   *
+   * @generated from field: google.protobuf.Timestamp at = 3;
+   */
+  at?: Timestamp | undefined;
+
+  /**
+   * The user who applied it. Empty in an open cluster.
+   *
+   * @generated from field: string user = 4;
+   */
+  user: string;
+
+  /**
+   * The first changed declarations.
+   *
+   * @generated from field: string summary = 5;
+   */
+  summary: string;
+
+  /**
+   * The revision that it restored, if it is a rollback.
+   *
+   * @generated from field: optional uint64 rollback_of = 6;
+   */
+  rollbackOf?: bigint | undefined;
+};
+
+/**
+ * Describes the message stint.v0.Revision.
+ * Use `create(RevisionSchema)` to create a new message.
+ */
+export const RevisionSchema: GenMessage<Revision> = /*@__PURE__*/
+  messageDesc(file_stint_v0_declarations, 9);
+
+/**
  * @generated from message stint.v0.ListTeamsRequest
  */
 export type ListTeamsRequest = Message<"stint.v0.ListTeamsRequest"> & {
@@ -252,7 +429,7 @@ export type ListTeamsRequest = Message<"stint.v0.ListTeamsRequest"> & {
  * Use `create(ListTeamsRequestSchema)` to create a new message.
  */
 export const ListTeamsRequestSchema: GenMessage<ListTeamsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_declarations, 5);
+  messageDesc(file_stint_v0_declarations, 10);
 
 /**
  * @generated from message stint.v0.ListTeamsResponse
@@ -271,7 +448,7 @@ export type ListTeamsResponse = Message<"stint.v0.ListTeamsResponse"> & {
  * Use `create(ListTeamsResponseSchema)` to create a new message.
  */
 export const ListTeamsResponseSchema: GenMessage<ListTeamsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_declarations, 6);
+  messageDesc(file_stint_v0_declarations, 11);
 
 /**
  * A team's use of the resources that it shares with others.
@@ -320,7 +497,7 @@ export type TeamStatus = Message<"stint.v0.TeamStatus"> & {
  * Use `create(TeamStatusSchema)` to create a new message.
  */
 export const TeamStatusSchema: GenMessage<TeamStatus> = /*@__PURE__*/
-  messageDesc(file_stint_v0_declarations, 7);
+  messageDesc(file_stint_v0_declarations, 12);
 
 /**
  * A team's use of a resource that has a fixed rule instead of a quota.
@@ -362,7 +539,7 @@ export type TeamReserve = Message<"stint.v0.TeamReserve"> & {
  * Use `create(TeamReserveSchema)` to create a new message.
  */
 export const TeamReserveSchema: GenMessage<TeamReserve> = /*@__PURE__*/
-  messageDesc(file_stint_v0_declarations, 8);
+  messageDesc(file_stint_v0_declarations, 13);
 
 /**
  * One quota of a team.
@@ -404,7 +581,7 @@ export type TeamQuota = Message<"stint.v0.TeamQuota"> & {
  * Use `create(TeamQuotaSchema)` to create a new message.
  */
 export const TeamQuotaSchema: GenMessage<TeamQuota> = /*@__PURE__*/
-  messageDesc(file_stint_v0_declarations, 9);
+  messageDesc(file_stint_v0_declarations, 14);
 
 /**
  * @generated from service stint.v0.Declarations
@@ -431,6 +608,28 @@ export const Declarations: GenService<{
     methodKind: "unary";
     input: typeof DeclareRequestSchema;
     output: typeof DeclareResponseSchema;
+  },
+  /**
+   * Returns up to 100 recorded changes of sets, newest first.
+   * GET /api/v0/revisions
+   *
+   * @generated from rpc stint.v0.Declarations.ListRevisions
+   */
+  listRevisions: {
+    methodKind: "unary";
+    input: typeof ListRevisionsRequestSchema;
+    output: typeof ListRevisionsResponseSchema;
+  },
+  /**
+   * Returns one revision of a set, with its differences and the set's declarations.
+   * GET /api/v0/revisions/{id}
+   *
+   * @generated from rpc stint.v0.Declarations.GetRevision
+   */
+  getRevision: {
+    methodKind: "unary";
+    input: typeof GetRevisionRequestSchema;
+    output: typeof GetRevisionResponseSchema;
   },
   /**
    * Returns the caller's teams with their use of every quota.

@@ -24,7 +24,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/jobs.proto.
  */
 export const file_stint_v0_jobs: GenFile = /*@__PURE__*/
-  fileDesc("ChNzdGludC92MC9qb2JzLnByb3RvEghzdGludC52MCJuCglTdHJpbmdNYXASMQoHZW50cmllcxgBIAMoCzIgLnN0aW50LnYwLlN0cmluZ01hcC5FbnRyaWVzRW50cnkaLgoMRW50cmllc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiegoLQ2FwYWNpdHlNYXASOwoHZW50cmllcxgBIAMoCzIiLnN0aW50LnYwLkNhcGFjaXR5TWFwLkVudHJpZXNFbnRyeUIGoqgmAkgAGi4KDEVudHJpZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAM6AjgBItsUCgNKb2ISUAoCaWQYASABKAlCRKKoJkAqPl5bMC05YS1mXXs4fS1bMC05YS1mXXs0fS1bMC05YS1mXXs0fS1bMC05YS1mXXs0fS1bMC05YS1mXXsxMn0kEjAKDXJldHJ5X2Zyb21faWQYAiABKAlCDKKoJggaBkpvYi5pZFILcmV0cnlGcm9tSUQSNAoJd29ya2VyX2lkGAMgASgJQheiqCYTKhFeKFswLTlhLWZdezEyfSk/JFIId29ya2VySUQShwEKBnN0YXR1cxgEIAEoCUJ3oqgmczIHd2FpdGluZzIHcnVubmluZzIEZG9uZTIFZXJyb3IyDmNhbmNlbF9yZXF1ZXN0MgZjYW5jZWwyB2RlbGV0ZWQyC3dvcmtlcl9kZWFkMg93b3JrZXJfc2h1dGRvd24yE3dvcmtlcl9yZXN1cnJlY3Rpb24SMAoMc2NoZWR1bGVkX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxsYXN0X3VwZGF0ZWQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFjdGlvbhgHIAEoCRIUCgxyZXRyaWVzX2xlZnQYCCABKA0SFQoNcmV0cmllc190b3RhbBgJIAEoDRIwCgxjYXBhY2l0eV9tYXAYCiABKAsyFS5zdGludC52MC5DYXBhY2l0eU1hcEgAiAEBEiwKCnBhcmFtZXRlcnMYCyABKAsyEy5zdGludC52MC5TdHJpbmdNYXBIAYgBARIYCghkZWFkbGluZRgMIAEoCUIGoqgmAiABEhwKDHN0b3BfdGltZW91dBgNIAEoCUIGoqgmAiABEg8KB2F0dGVtcHQYFCABKA0SKwoIYXR0ZW1wdHMYFSADKAsyES5zdGludC52MC5BdHRlbXB0QgaiqCYCYBASGwoLd2FpdF9yZWFzb24YFiABKAlCBqKoJgIIARISCgpsaW5lX2NvdW50GBcgASgEEicKB2Nyb25faWQYGCABKAlCDqKoJgoIARoGSm9iLmlkUgZjcm9uSUQSMgoJY3Jvbl90aWNrGBkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgCiAEBEisKCXBhcmVudF9pZBgaIAEoCUIOoqgmCggBGgZKb2IuaWRSCHBhcmVudElEEhoKDWNoaWxkcmVuX2xlZnQYGyABKA1IA4gBARIcCg9jaGlsZHJlbl9mYWlsZWQYHCABKA1IBIgBARIuCgt3YWl0X2RldGFpbBgdIAEoCzIULnN0aW50LnYwLldhaXREZXRhaWxIBYgBARIYCghwcmlvcml0eRgoIAEoDUIGoqgmAlBkEhoKCnVuaXF1ZV9rZXkYKSABKAlCBqKoJgIIARIwCgx1bmlxdWVfdW50aWwYhwEgASgJQhmiqCYVCAEyCGZpbmlzaGVkMgdzdGFydGVkEjcKD3N1Ym1pdHRlZF9ieV9pZBiIASABKAlCDqKoJgoIARoGSm9iLmlkUg1zdWJtaXR0ZWRCeUlEEhwKC3RyYWNlcGFyZW50GIkBIAEoCUIGoqgmAggBEjMKCmV4cGlyZXNfYXQYKiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAaIAQESyAEKCmVuZF9yZWFzb24YKyABKAlCswGiqCauAQgBMgdleHBpcmVkMg91cHN0cmVhbV9mYWlsZWQyEHVwc3RyZWFtX3NraXBwZWQyDm5vdGhpbmdfZmFpbGVkMgxydW5fY2FuY2VsZWQyB3NraXBwZWQyCWJhZF9pbnB1dDIIcmVqZWN0ZWQyEGFwcHJvdmFsX3RpbWVvdXQyCGRlYWRsaW5lMgtzdGVwX2ZhaWxlZDILbWFya2VkX2RvbmUyDHdhaXRfdGltZW91dBIyCg1yZXRyaWVkX2J5X2lkGCwgASgJQg6iqCYKCAEaBkpvYi5pZFILcmV0cmllZEJ5SUQSGAoIZXhpc3RpbmcYLSABKAhCBqKoJgIIARI0CgtmaW5pc2hlZF9hdBguIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIB4gBARIYCgV3aGVyZRgyIAEoCUIJoqgmBQgBQIAIEioKBnByZWZlchgzIAEoCUIaoqgmFggBMgZzcHJlYWQyBHBhY2syBHNhbWUSOwoQcGlubmVkX3dvcmtlcl9pZBg0IAEoCUIRoqgmDQgBGglXb3JrZXIuaWRSDnBpbm5lZFdvcmtlcklEEhMKBnJlc3VsdBg1IAEoCUgIiAEBEjgKEHJlc3VsdF9yZWZlcmVuY2UYNiABKAsyGS5zdGludC52MC5SZXN1bHRSZWZlcmVuY2VICYgBARI2Cg1zY2hlZHVsZWRfZm9yGDwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgKiAEBEh4KDnNjaGVkdWxlZF9kYXRlGD0gASgJQgaiqCYCCAESGAoIYmFja2ZpbGwYPiABKAhCBqKoJgIIARIaCgplbmRfZGV0YWlsGEYgASgJQgaiqCYCCAESMgoEcm9sZRhHIAEoCUIkoqgmIAgBMgNydW4yB2Zhbl9vdXQyCGFwcHJvdmFsMgR3YWl0EiUKBnJ1bl9pZBhIIAEoCUIOoqgmCggBGgZKb2IuaWRSBXJ1bklEEhQKBHN0ZXAYSSABKAlCBqKoJgIIARIRCgRpdGVtGEogASgNSAuIAQESHQoFYWZ0ZXIYSyADKAlCDqKoJgoIARoGSm9iLmlkEjsKBHdoZW4YTCABKAlCLaKoJikIATIHc3VjY2VzczIHZmFpbHVyZTIGYWx3YXlzMgtub25lX2ZhaWxlZBIpCghhcHByb3ZhbBhNIAEoCzISLnN0aW50LnYwLkFwcHJvdmFsSAyIAQESGwoLd29ya2VyX2hvc3QYbiABKAlCBqKoJgIIARIhCghzaG9ydF9pZBhvIAEoCUIGoqgmAggBUgdzaG9ydElEEiIKEnBpbm5lZF93b3JrZXJfaG9zdBhwIAEoCUIGoqgmAggBEjMKCnN0YXJ0ZWRfYXQYTiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSA2IAQESKQoIcHJvZ3Jlc3MYWiABKAsyEi5zdGludC52MC5Qcm9ncmVzc0gOiAEBEhsKCnByZWZldGNoZWQYmwEgASgIQgaiqCYCCAFCDwoNX2NhcGFjaXR5X21hcEINCgtfcGFyYW1ldGVyc0IMCgpfY3Jvbl90aWNrQhAKDl9jaGlsZHJlbl9sZWZ0QhIKEF9jaGlsZHJlbl9mYWlsZWRCDgoMX3dhaXRfZGV0YWlsQg0KC19leHBpcmVzX2F0Qg4KDF9maW5pc2hlZF9hdEIJCgdfcmVzdWx0QhMKEV9yZXN1bHRfcmVmZXJlbmNlQhAKDl9zY2hlZHVsZWRfZm9yQgcKBV9pdGVtQgsKCV9hcHByb3ZhbEINCgtfc3RhcnRlZF9hdEILCglfcHJvZ3Jlc3MibQoIUHJvZ3Jlc3MSHAoHcGVyY2VudBgBIAEoDUIGoqgmAlBkSACIAQESDwoHbWVzc2FnZRgCIAEoCRImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCCgoIX3BlcmNlbnQirgEKCEFwcHJvdmFsEg8KB21lc3NhZ2UYASABKAkSNQoMdGltZXNfb3V0X2F0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAiAEBEiwKCGRlY2lzaW9uGAMgASgJQhqiqCYWMgAyCGFwcHJvdmVkMghyZWplY3RlZBIKCgJieRgEIAEoCRIPCgdjb21tZW50GAUgASgJQg8KDV90aW1lc19vdXRfYXQiQgoPUmVzdWx0UmVmZXJlbmNlEhAKCGxvY2F0aW9uGAEgASgJEg0KBWJ5dGVzGAIgASgEEg4KBnNoYTI1NhgDIAEoCSLUBAoKV2FpdERldGFpbBK6AQoEa2luZBgBIAEoCUKrAaKoJqYBMgdub3RfZHVlMhBub193b3JrZXJfb2ZmZXJzMg1ub193b3JrZXJfaGFzMg9jYXBhY2l0eV9pbl91c2UyCGRyYWluaW5nMglzYXR1cmF0ZWQyBnBhdXNlZDIFbGltaXQyD2NvbmN1cnJlbmN5X2tleTIEcmF0ZTIFbGFiZWwyBndvcmtlcjIFYWZ0ZXIyCGFwcHJvdmFsMgh3YWl0X2ZvcjIEc29vbhIWCgZhY3Rpb24YAiABKAlCBqKoJgIIARI4CgxjYXBhY2l0eV9tYXAYAyABKAsyFS5zdGludC52MC5DYXBhY2l0eU1hcEIGoqgmAggBSACIAQESKQoHam9iX2lkcxgEIAMoCUIQoqgmDAgBGgZKb2IuaWRgCFIGam9iSURzEjIKCndvcmtlcl9pZHMYBSADKAlCE6KoJg8IARoJV29ya2VyLmlkYAhSCXdvcmtlcklEcxIuCgV1bnRpbBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAYgBARIVCgVsaW1pdBgHIAEoCUIGoqgmAggBEhMKA2tleRgIIAEoCUIGoqgmAggBEhgKC21heF9ydW5uaW5nGAkgASgNSAKIAQESFQoFbGFiZWwYCiABKAlCBqKoJgIIARIgCgV3aGVyZRgLIAEoCUIRoqgmDQgBGglKb2Iud2hlcmVCDwoNX2NhcGFjaXR5X21hcEIICgZfdW50aWxCDgoMX21heF9ydW5uaW5nIpIFCgdBdHRlbXB0Eg4KBm51bWJlchgBIAEoDRIsCgl3b3JrZXJfaWQYAiABKAlCD6KoJgsaCVdvcmtlci5pZFIId29ya2VySUQSDQoFbGVhc2UYAyABKAQSLgoKc3RhcnRlZF9hdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMQoIZW5kZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSACIAQESfQoDZW5kGAYgASgJQnCiqCZsMgAyBmV4aXRlZDIIc2lnbmFsZWQyCGRlYWRsaW5lMghjYW5jZWxlZDIPY291bGRfbm90X3N0YXJ0Mgt3b3JrZXJfZGVhZDIPd29ya2VyX3NodXRkb3duMgdzbm9vemVkMgpiYWRfcmVzdWx0EhYKCWV4aXRfY29kZRgHIAEoBUgBiAEBEhMKBnNpZ25hbBgIIAEoBUgCiAEBEg4KBnJlYXNvbhgJIAEoCRIiChJkaXNjb25uZWN0X3RpbWVvdXQYHiABKAlCBqKoJgIIARIbCgt3b3JrZXJfaG9zdBhuIAEoCUIGoqgmAggBEhgKC2NwdV9zZWNvbmRzGCggASgBSAOIAQESHgoRcGVha19tZW1vcnlfYnl0ZXMYKSABKARIBIgBARIXCgpyZWFkX2J5dGVzGCogASgESAWIAQESGgoNd3JpdHRlbl9ieXRlcxgrIAEoBEgGiAEBQgsKCV9lbmRlZF9hdEIMCgpfZXhpdF9jb2RlQgkKB19zaWduYWxCDgoMX2NwdV9zZWNvbmRzQhQKEl9wZWFrX21lbW9yeV9ieXRlc0INCgtfcmVhZF9ieXRlc0IQCg5fd3JpdHRlbl9ieXRlcyLRBwoPTGlzdEpvYnNSZXF1ZXN0EhkKBmFjdGlvbhgBIAEoCUIJoqgmBWoDYW55EhkKBndvcmtlchgCIAEoCUIJoqgmBWoDYW55ElgKB3J1bm5pbmcYAyABKAlCR6KoJkMyA2FueTIBMTIBdDIBVDIEdHJ1ZTIEVFJVRTIEVHJ1ZTIBMDIBZjIBRjIFZmFsc2UyBUZBTFNFMgVGYWxzZWoDYW55EhoKBXN0YXJ0GAQgASgNQguiqCYHUMCEPWoBMBIcCgVsaW1pdBgFIAEoDUIIoqgmBGoCMTBIAIgBARKBAQoGc3RhdHVzGCggASgJQnGiqCZtMgd3YWl0aW5nMgdydW5uaW5nMgRkb25lMgVlcnJvcjIOY2FuY2VsX3JlcXVlc3QyBmNhbmNlbDILd29ya2VyX2RlYWQyD3dvcmtlcl9zaHV0ZG93bjITd29ya2VyX3Jlc3VycmVjdGlvboABARIxCgVzaW5jZRgpIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBqKoJgJyABIxCgV1bnRpbBgqIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBqKoJgJyABI5Cg1zdGFydGVkX3NpbmNlGDQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIGoqgmAnIAEjkKDXN0YXJ0ZWRfdW50aWwYNSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgaiqCYCcgASNwoLZW5kZWRfc2luY2UYKyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgaiqCYCcgASNwoLZW5kZWRfdW50aWwYLCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgaiqCYCcgASDAoEY3JvbhgtIAEoCRIVCgR0ZXh0GC4gASgJQgeiqCYDQIACEiAKCHByaW9yaXR5GC8gASgNQgmiqCYFUGSQAQFIAYgBARISCgp1bmlxdWVfa2V5GDAgASgJEg4KBmZhaWxlZBgxIAEoCBINCgVhZnRlchgyIAEoCRIOCgZwYXJlbnQYMyABKAkSKwoFb3JkZXIYNiABKAlCHKKoJhgyBm5ld2VzdDIGb2xkZXN0agZuZXdlc3QSHQoVd2l0aG91dF9ub3RpZmljYXRpb25zGG4gASgIEgsKA3RhZxhwIAEoCRILCgNzZXQYcSABKAkSGwoJc2hvcnRfaWRzGG8gASgIUghzaG9ydElEc0IICgZfbGltaXRCCwoJX3ByaW9yaXR5IkUKEExpc3RKb2JzUmVzcG9uc2USGwoEam9icxgBIAMoCzINLnN0aW50LnYwLkpvYhIUCgRuZXh0GCggASgJQgaiqCYCCAEivgUKEFN1Ym1pdEpvYlJlcXVlc3QSGwoGYWN0aW9uGAEgASgJQguiqCYHEAE4AUCAARInCgpwYXJhbWV0ZXJzGAIgASgLMhMuc3RpbnQudjAuU3RyaW5nTWFwEh0KB3JldHJpZXMYAyABKA1CB6KoJgNQ6AdIAIgBARIrCgxjYXBhY2l0eV9tYXAYBCABKAsyFS5zdGludC52MC5DYXBhY2l0eU1hcBIYCghkZWFkbGluZRgFIAEoCUIGoqgmAiABEhwKDHN0b3BfdGltZW91dBgGIAEoCUIGoqgmAiABEjAKDHNjaGVkdWxlZF9hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFwoPaWRlbXBvdGVuY3lfa2V5GAggASgJEiAKCHByaW9yaXR5GCggASgNQgmiqCYFUGSQAQFIAYgBARIbCgp1bmlxdWVfa2V5GCkgASgJQgeiqCYDQIABEi0KDHVuaXF1ZV91bnRpbBiIASABKAlCFqKoJhIaEEpvYi51bmlxdWVfdW50aWwSFgoFZGVsYXkYhwEgASgJQgaiqCYCIAESFAoLdHJhY2VwYXJlbnQYiQEgASgJEhMKCnRyYWNlc3RhdGUYigEgASgJEi4KCmV4cGlyZXNfYXQYKiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEh4KBXdoZXJlGDIgASgJQg+iqCYLGglKb2Iud2hlcmUSIAoGcHJlZmVyGDMgASgJQhCiqCYMGgpKb2IucHJlZmVyEhYKBWFmdGVyGEYgAygJQgeiqCYDYIACEhwKBHdoZW4YRyABKAlCDqKoJgoaCEpvYi53aGVuEgwKBG9ubHkYSCABKAkSFQoEd2FpdBibASABKAlCBqKoJgIgAUIKCghfcmV0cmllc0ILCglfcHJpb3JpdHkiZQoRU3VibWl0Sm9ic1JlcXVlc3QSNwoEam9icxgBIAMoCzIaLnN0aW50LnYwLlN1Ym1pdEpvYlJlcXVlc3RCDaKoJgkQAVgBYJBOeAESFwoPaWRlbXBvdGVuY3lfa2V5GAIgASgJIjoKElN1Ym1pdEpvYnNSZXNwb25zZRIkCgRqb2JzGAEgAygLMhYuc3RpbnQudjAuU3VibWl0dGVkSm9iIjoKDFN1Ym1pdHRlZEpvYhIYCgJpZBgBIAEoCUIMoqgmCBoGSm9iLmlkEhAKCGV4aXN0aW5nGAIgASgIIk4KDUdldEpvYlJlcXVlc3QSCgoCaWQYASABKAkSFAoEd2FpdBgCIAEoCUIGoqgmAiABEhsKCXNob3J0X2lkcxhuIAEoCFIIc2hvcnRJRHMiHgoQRGVsZXRlSm9iUmVxdWVzdBIKCgJpZBgBIAEoCSITChFEZWxldGVKb2JSZXNwb25zZSItChBDYW5jZWxKb2JSZXF1ZXN0EgoKAmlkGAEgASgJEg0KBWZvcmNlGEYgASgIIhMKEUNhbmNlbEpvYlJlc3BvbnNlIjYKD1JldHJ5Sm9iUmVxdWVzdBIKCgJpZBgBIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYAiABKAkiowQKCUpvYkZpbHRlchIOCgZhY3Rpb24YASABKAkSDgoGd29ya2VyGAIgASgJEhgKB3J1bm5pbmcYAyABKAlCB6KoJgOIAQESFwoGc3RhdHVzGCggASgJQgeiqCYDgAEBEjEKDXN0YXJ0ZWRfc2luY2UYNCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDXN0YXJ0ZWRfdW50aWwYNSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXNpbmNlGCkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgqIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZW5kZWRfc2luY2UYKyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2VuZGVkX3VudGlsGCwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRjcm9uGC0gASgJEhUKBHRleHQYLiABKAlCB6KoJgNAgAISIAoIcHJpb3JpdHkYLyABKA1CCaKoJgVQZJABAUgAiAEBEhIKCnVuaXF1ZV9rZXkYMCABKAkSDgoGZmFpbGVkGDEgASgIEg4KBnBhcmVudBgzIAEoCRIdChV3aXRob3V0X25vdGlmaWNhdGlvbnMYbiABKAhCCwoJX3ByaW9yaXR5IrUBCg9CdWxrSm9ic1JlcXVlc3QSMAoJb3BlcmF0aW9uGAEgASgJQh2iqCYZEAEyBmNhbmNlbDIGZGVsZXRlMgVyZXRyeRIrCgZmaWx0ZXIYAiABKAsyEy5zdGludC52MC5Kb2JGaWx0ZXJCBqKoJgJ4ARILCgNhbGwYAyABKAgSDwoHZHJ5X3J1bhgEIAEoCBIMCgRuZXh0GAUgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgGIAEoCSK9AQoQQnVsa0pvYnNSZXNwb25zZRIyCglvcGVyYXRpb24YASABKAlCH6KoJhsaGUJ1bGtKb2JzUmVxdWVzdC5vcGVyYXRpb24SDwoHZHJ5X3J1bhgCIAEoCBIPCgdtYXRjaGVkGAMgASgEEg8KB2NoYW5nZWQYBCABKAQSDwoHcmVmdXNlZBgFIAEoBBIbCgNpZHMYBiADKAlCDqKoJgoaBkpvYi5pZGAUEhQKBG5leHQYByABKAlCBqKoJgIIASKmAQoRR2V0Sm9iTG9nc1JlcXVlc3QSCgoCaWQYASABKAkSVAoGc3RyZWFtGAIgASgIQkSiqCZAMgExMgF0MgFUMgR0cnVlMgRUUlVFMgRUcnVlMgEwMgFmMgFGMgVmYWxzZTIFRkFMU0UyBUZhbHNlagVmYWxzZRIXCgZvZmZzZXQYAyABKARCB6KoJgNqATASFgoFbGltaXQYBCABKARCB6KoJgNqATAiNgoSR2V0Sm9iTG9nc1Jlc3BvbnNlEiAKBWxpbmVzGAEgAygLMhEuc3RpbnQudjAuTG9nTGluZSJWCgdMb2dMaW5lEgwKBGRhdGEYASABKAkSEAoIbGluZV9udW0YAiABKAQSKwoGc291cmNlGAMgASgJQhuiqCYXMgZzdGRvdXQyBnN0ZGVycjIFc3RpbnQiJAoWTGlzdEpvYkF0dGVtcHRzUmVxdWVzdBIKCgJpZBgBIAEoCSJWChdMaXN0Sm9iQXR0ZW1wdHNSZXNwb25zZRIsCghhdHRlbXB0cxgBIAMoCzIRLnN0aW50LnYwLkF0dGVtcHRCB6KoJgNg6AcSDQoFdG90YWwYAiABKA0iKQobTGlzdEpvYk5vdGlmaWNhdGlvbnNSZXF1ZXN0EgoKAmlkGAEgASgJIjsKHExpc3RKb2JOb3RpZmljYXRpb25zUmVzcG9uc2USGwoEam9icxgBIAMoCzINLnN0aW50LnYwLkpvYiLZAwoJRmllbGRSdWxlEhIKCm9taXRfZW1wdHkYASABKAgSEAoIcmVxdWlyZWQYAiABKAgSDwoHc2FtZV9hcxgDIAEoCRIQCghkdXJhdGlvbhgEIAEoCBIPCgdwYXR0ZXJuGAUgASgJEg4KBnZhbHVlcxgGIAMoCRIXCgptaW5fbGVuZ3RoGAcgASgESACIAQESFwoKbWF4X2xlbmd0aBgIIAEoBEgBiAEBEhQKB21pbmltdW0YCSABKARIAogBARIUCgdtYXhpbXVtGAogASgESAOIAQESFgoJbWluX2l0ZW1zGAsgASgESASIAQESFgoJbWF4X2l0ZW1zGAwgASgESAWIAQESFQoNZGVmYXVsdF92YWx1ZRgNIAEoCRITCgZmb3JtYXQYDiABKAlIBogBARIOCgZjbG9zZWQYDyABKAgSFwoPY29tbWFfc2VwYXJhdGVkGBAgASgIEhQKDGFjY2VwdHNfYm9vbBgRIAEoCBIMCgR3aWRlGBIgASgIQg0KC19taW5fbGVuZ3RoQg0KC19tYXhfbGVuZ3RoQgoKCF9taW5pbXVtQgoKCF9tYXhpbXVtQgwKCl9taW5faXRlbXNCDAoKX21heF9pdGVtc0IJCgdfZm9ybWF0MosGCgRKb2JzEkEKCExpc3RKb2JzEhkuc3RpbnQudjAuTGlzdEpvYnNSZXF1ZXN0Ghouc3RpbnQudjAuTGlzdEpvYnNSZXNwb25zZRI2CglTdWJtaXRKb2ISGi5zdGludC52MC5TdWJtaXRKb2JSZXF1ZXN0Gg0uc3RpbnQudjAuSm9iEkcKClN1Ym1pdEpvYnMSGy5zdGludC52MC5TdWJtaXRKb2JzUmVxdWVzdBocLnN0aW50LnYwLlN1Ym1pdEpvYnNSZXNwb25zZRIwCgZHZXRKb2ISFy5zdGludC52MC5HZXRKb2JSZXF1ZXN0Gg0uc3RpbnQudjAuSm9iEkQKCURlbGV0ZUpvYhIaLnN0aW50LnYwLkRlbGV0ZUpvYlJlcXVlc3QaGy5zdGludC52MC5EZWxldGVKb2JSZXNwb25zZRJECglDYW5jZWxKb2ISGi5zdGludC52MC5DYW5jZWxKb2JSZXF1ZXN0Ghsuc3RpbnQudjAuQ2FuY2VsSm9iUmVzcG9uc2USNAoIUmV0cnlKb2ISGS5zdGludC52MC5SZXRyeUpvYlJlcXVlc3QaDS5zdGludC52MC5Kb2ISQQoIQnVsa0pvYnMSGS5zdGludC52MC5CdWxrSm9ic1JlcXVlc3QaGi5zdGludC52MC5CdWxrSm9ic1Jlc3BvbnNlEkkKCkdldEpvYkxvZ3MSGy5zdGludC52MC5HZXRKb2JMb2dzUmVxdWVzdBocLnN0aW50LnYwLkdldEpvYkxvZ3NSZXNwb25zZTABElYKD0xpc3RKb2JBdHRlbXB0cxIgLnN0aW50LnYwLkxpc3RKb2JBdHRlbXB0c1JlcXVlc3QaIS5zdGludC52MC5MaXN0Sm9iQXR0ZW1wdHNSZXNwb25zZRJlChRMaXN0Sm9iTm90aWZpY2F0aW9ucxIlLnN0aW50LnYwLkxpc3RKb2JOb3RpZmljYXRpb25zUmVxdWVzdBomLnN0aW50LnYwLkxpc3RKb2JOb3RpZmljYXRpb25zUmVzcG9uc2U6SAoEcnVsZRIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMYhOUEIAEoCzITLnN0aW50LnYwLkZpZWxkUnVsZVIEcnVsZUI/Qg5Kb2JzT3V0ZXJDbGFzc1otZ2l0aHViLmNvbS9zdGludC9zdGludC9wcm90by9zdGludC92MDtzdGludHYwYgZwcm90bzM", [file_google_protobuf_descriptor, file_google_protobuf_timestamp]);
+  fileDesc("ChNzdGludC92MC9qb2JzLnByb3RvEghzdGludC52MCJuCglTdHJpbmdNYXASMQoHZW50cmllcxgBIAMoCzIgLnN0aW50LnYwLlN0cmluZ01hcC5FbnRyaWVzRW50cnkaLgoMRW50cmllc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiegoLQ2FwYWNpdHlNYXASOwoHZW50cmllcxgBIAMoCzIiLnN0aW50LnYwLkNhcGFjaXR5TWFwLkVudHJpZXNFbnRyeUIGoqgmAkgAGi4KDEVudHJpZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAM6AjgBIr8WCgNKb2ISUAoCaWQYASABKAlCRKKoJkAqPl5bMC05YS1mXXs4fS1bMC05YS1mXXs0fS1bMC05YS1mXXs0fS1bMC05YS1mXXs0fS1bMC05YS1mXXsxMn0kEjAKDXJldHJ5X2Zyb21faWQYAiABKAlCDKKoJggaBkpvYi5pZFILcmV0cnlGcm9tSUQSNAoJd29ya2VyX2lkGAMgASgJQheiqCYTKhFeKFswLTlhLWZdezEyfSk/JFIId29ya2VySUQShwEKBnN0YXR1cxgEIAEoCUJ3oqgmczIHd2FpdGluZzIHcnVubmluZzIEZG9uZTIFZXJyb3IyDmNhbmNlbF9yZXF1ZXN0MgZjYW5jZWwyB2RlbGV0ZWQyC3dvcmtlcl9kZWFkMg93b3JrZXJfc2h1dGRvd24yE3dvcmtlcl9yZXN1cnJlY3Rpb24SMAoMc2NoZWR1bGVkX2F0GAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIwCgxsYXN0X3VwZGF0ZWQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBmFjdGlvbhgHIAEoCRIUCgxyZXRyaWVzX2xlZnQYCCABKA0SFQoNcmV0cmllc190b3RhbBgJIAEoDRIwCgxjYXBhY2l0eV9tYXAYCiABKAsyFS5zdGludC52MC5DYXBhY2l0eU1hcEgAiAEBEiwKCnBhcmFtZXRlcnMYCyABKAsyEy5zdGludC52MC5TdHJpbmdNYXBIAYgBARIYCghkZWFkbGluZRgMIAEoCUIGoqgmAiABEhwKDHN0b3BfdGltZW91dBgNIAEoCUIGoqgmAiABEg8KB2F0dGVtcHQYFCABKA0SKwoIYXR0ZW1wdHMYFSADKAsyES5zdGludC52MC5BdHRlbXB0QgaiqCYCYBASGwoLd2FpdF9yZWFzb24YFiABKAlCBqKoJgIIARISCgpsaW5lX2NvdW50GBcgASgEEicKB2Nyb25faWQYGCABKAlCDqKoJgoIARoGSm9iLmlkUgZjcm9uSUQSMgoJY3Jvbl90aWNrGBkgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgCiAEBEisKCXBhcmVudF9pZBgaIAEoCUIOoqgmCggBGgZKb2IuaWRSCHBhcmVudElEEhoKDWNoaWxkcmVuX2xlZnQYGyABKA1IA4gBARIcCg9jaGlsZHJlbl9mYWlsZWQYHCABKA1IBIgBARIuCgt3YWl0X2RldGFpbBgdIAEoCzIULnN0aW50LnYwLldhaXREZXRhaWxIBYgBARIYCghwcmlvcml0eRgoIAEoDUIGoqgmAlBkEhoKCnVuaXF1ZV9rZXkYKSABKAlCBqKoJgIIARIwCgx1bmlxdWVfdW50aWwYhwEgASgJQhmiqCYVCAEyCGZpbmlzaGVkMgdzdGFydGVkEjcKD3N1Ym1pdHRlZF9ieV9pZBiIASABKAlCDqKoJgoIARoGSm9iLmlkUg1zdWJtaXR0ZWRCeUlEEhoKCXN1Ym1pdHRlchiMASABKAlCBqKoJgIIARIcCgt0cmFjZXBhcmVudBiJASABKAlCBqKoJgIIARIzCgpleHBpcmVzX2F0GCogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgGiAEBEsgBCgplbmRfcmVhc29uGCsgASgJQrMBoqgmrgEIATIHZXhwaXJlZDIPdXBzdHJlYW1fZmFpbGVkMhB1cHN0cmVhbV9za2lwcGVkMg5ub3RoaW5nX2ZhaWxlZDIMcnVuX2NhbmNlbGVkMgdza2lwcGVkMgliYWRfaW5wdXQyCHJlamVjdGVkMhBhcHByb3ZhbF90aW1lb3V0MghkZWFkbGluZTILc3RlcF9mYWlsZWQyC21hcmtlZF9kb25lMgx3YWl0X3RpbWVvdXQSMgoNcmV0cmllZF9ieV9pZBgsIAEoCUIOoqgmCggBGgZKb2IuaWRSC3JldHJpZWRCeUlEEjkKEGVhcmxpZXJfcmV0cnlfaWQYoAEgASgJQg6iqCYKCAEaBkpvYi5pZFIOZWFybGllclJldHJ5SUQSFgoFY2F1c2UYoQEgASgJQgaiqCYCCAESGwoKZXJyb3JfbGluZRiiASABKAlCBqKoJgIIARIaCglkaXNtaXNzZWQYowEgASgIQgaiqCYCCAESGAoIZXhpc3RpbmcYLSABKAhCBqKoJgIIARI0CgtmaW5pc2hlZF9hdBguIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIB4gBARIYCgV3aGVyZRgyIAEoCUIJoqgmBQgBQIAIEioKBnByZWZlchgzIAEoCUIaoqgmFggBMgZzcHJlYWQyBHBhY2syBHNhbWUSOwoQcGlubmVkX3dvcmtlcl9pZBg0IAEoCUIRoqgmDQgBGglXb3JrZXIuaWRSDnBpbm5lZFdvcmtlcklEEhMKBnJlc3VsdBg1IAEoCUgIiAEBEjgKEHJlc3VsdF9yZWZlcmVuY2UYNiABKAsyGS5zdGludC52MC5SZXN1bHRSZWZlcmVuY2VICYgBARI2Cg1zY2hlZHVsZWRfZm9yGDwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgKiAEBEh4KDnNjaGVkdWxlZF9kYXRlGD0gASgJQgaiqCYCCAESGAoIYmFja2ZpbGwYPiABKAhCBqKoJgIIARIVCgV0cmlhbBh/IAEoCEIGoqgmAggBEhoKCmVuZF9kZXRhaWwYRiABKAlCBqKoJgIIARIyCgRyb2xlGEcgASgJQiSiqCYgCAEyA3J1bjIHZmFuX291dDIIYXBwcm92YWwyBHdhaXQSJQoGcnVuX2lkGEggASgJQg6iqCYKCAEaBkpvYi5pZFIFcnVuSUQSFAoEc3RlcBhJIAEoCUIGoqgmAggBEhEKBGl0ZW0YSiABKA1IC4gBARIdCgVhZnRlchhLIAMoCUIOoqgmCggBGgZKb2IuaWQSOwoEd2hlbhhMIAEoCUItoqgmKQgBMgdzdWNjZXNzMgdmYWlsdXJlMgZhbHdheXMyC25vbmVfZmFpbGVkEikKCGFwcHJvdmFsGE0gASgLMhIuc3RpbnQudjAuQXBwcm92YWxIDIgBARIbCgt3b3JrZXJfaG9zdBhuIAEoCUIGoqgmAggBEiEKCHNob3J0X2lkGG8gASgJQgaiqCYCCAFSB3Nob3J0SUQSIgoScGlubmVkX3dvcmtlcl9ob3N0GHAgASgJQgaiqCYCCAESMwoKc3RhcnRlZF9hdBhOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIDYgBARIpCghwcm9ncmVzcxhaIAEoCzISLnN0aW50LnYwLlByb2dyZXNzSA6IAQESFgoIcmV2aXNpb24YvgEgASgESA+IAQESGwoKcHJlZmV0Y2hlZBibASABKAhCBqKoJgIIAUIPCg1fY2FwYWNpdHlfbWFwQg0KC19wYXJhbWV0ZXJzQgwKCl9jcm9uX3RpY2tCEAoOX2NoaWxkcmVuX2xlZnRCEgoQX2NoaWxkcmVuX2ZhaWxlZEIOCgxfd2FpdF9kZXRhaWxCDQoLX2V4cGlyZXNfYXRCDgoMX2ZpbmlzaGVkX2F0QgkKB19yZXN1bHRCEwoRX3Jlc3VsdF9yZWZlcmVuY2VCEAoOX3NjaGVkdWxlZF9mb3JCBwoFX2l0ZW1CCwoJX2FwcHJvdmFsQg0KC19zdGFydGVkX2F0QgsKCV9wcm9ncmVzc0ILCglfcmV2aXNpb24ibQoIUHJvZ3Jlc3MSHAoHcGVyY2VudBgBIAEoDUIGoqgmAlBkSACIAQESDwoHbWVzc2FnZRgCIAEoCRImCgJhdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCCgoIX3BlcmNlbnQirgEKCEFwcHJvdmFsEg8KB21lc3NhZ2UYASABKAkSNQoMdGltZXNfb3V0X2F0GAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEgAiAEBEiwKCGRlY2lzaW9uGAMgASgJQhqiqCYWMgAyCGFwcHJvdmVkMghyZWplY3RlZBIKCgJieRgEIAEoCRIPCgdjb21tZW50GAUgASgJQg8KDV90aW1lc19vdXRfYXQiQgoPUmVzdWx0UmVmZXJlbmNlEhAKCGxvY2F0aW9uGAEgASgJEg0KBWJ5dGVzGAIgASgEEg4KBnNoYTI1NhgDIAEoCSKcBQoKV2FpdERldGFpbBLHAQoEa2luZBgBIAEoCUK4AaKoJrMBMgdub3RfZHVlMhBub193b3JrZXJfb2ZmZXJzMg1ub193b3JrZXJfaGFzMg9jYXBhY2l0eV9pbl91c2UyCGRyYWluaW5nMglzYXR1cmF0ZWQyBnBhdXNlZDIFbGltaXQyD2NvbmN1cnJlbmN5X2tleTIEcmF0ZTIFbGFiZWwyBndvcmtlcjIFYWZ0ZXIyCGFwcHJvdmFsMgh3YWl0X2ZvcjIEc29vbjILbWFpbnRlbmFuY2USFgoGYWN0aW9uGAIgASgJQgaiqCYCCAESOAoMY2FwYWNpdHlfbWFwGAMgASgLMhUuc3RpbnQudjAuQ2FwYWNpdHlNYXBCBqKoJgIIAUgAiAEBEikKB2pvYl9pZHMYBCADKAlCEKKoJgwIARoGSm9iLmlkYAhSBmpvYklEcxIyCgp3b3JrZXJfaWRzGAUgAygJQhOiqCYPCAEaCVdvcmtlci5pZGAIUgl3b3JrZXJJRHMSLgoFdW50aWwYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAGIAQESFQoFbGltaXQYByABKAlCBqKoJgIIARITCgNrZXkYCCABKAlCBqKoJgIIARIYCgttYXhfcnVubmluZxgJIAEoDUgCiAEBEhUKBWxhYmVsGAogASgJQgaiqCYCCAESIAoFd2hlcmUYCyABKAlCEaKoJg0IARoJSm9iLndoZXJlEikKC21haW50ZW5hbmNlGIwBIAEoCzIOLnN0aW50LnYwLkhvbGRIA4gBAUIPCg1fY2FwYWNpdHlfbWFwQggKBl91bnRpbEIOCgxfbWF4X3J1bm5pbmdCDgoMX21haW50ZW5hbmNlImcKBEhvbGQSGAoCaWQYASABKAlCDKKoJggaBkpvYi5pZBIKCgJieRgCIAEoCRIOCgZyZWFzb24YAyABKAkSKQoFdW50aWwYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpIFCgdBdHRlbXB0Eg4KBm51bWJlchgBIAEoDRIsCgl3b3JrZXJfaWQYAiABKAlCD6KoJgsaCVdvcmtlci5pZFIId29ya2VySUQSDQoFbGVhc2UYAyABKAQSLgoKc3RhcnRlZF9hdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMQoIZW5kZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSACIAQESfQoDZW5kGAYgASgJQnCiqCZsMgAyBmV4aXRlZDIIc2lnbmFsZWQyCGRlYWRsaW5lMghjYW5jZWxlZDIPY291bGRfbm90X3N0YXJ0Mgt3b3JrZXJfZGVhZDIPd29ya2VyX3NodXRkb3duMgdzbm9vemVkMgpiYWRfcmVzdWx0EhYKCWV4aXRfY29kZRgHIAEoBUgBiAEBEhMKBnNpZ25hbBgIIAEoBUgCiAEBEg4KBnJlYXNvbhgJIAEoCRIiChJkaXNjb25uZWN0X3RpbWVvdXQYHiABKAlCBqKoJgIIARIbCgt3b3JrZXJfaG9zdBhuIAEoCUIGoqgmAggBEhgKC2NwdV9zZWNvbmRzGCggASgBSAOIAQESHgoRcGVha19tZW1vcnlfYnl0ZXMYKSABKARIBIgBARIXCgpyZWFkX2J5dGVzGCogASgESAWIAQESGgoNd3JpdHRlbl9ieXRlcxgrIAEoBEgGiAEBQgsKCV9lbmRlZF9hdEIMCgpfZXhpdF9jb2RlQgkKB19zaWduYWxCDgoMX2NwdV9zZWNvbmRzQhQKEl9wZWFrX21lbW9yeV9ieXRlc0INCgtfcmVhZF9ieXRlc0IQCg5fd3JpdHRlbl9ieXRlcyLBCAoPTGlzdEpvYnNSZXF1ZXN0EhkKBmFjdGlvbhgBIAEoCUIJoqgmBWoDYW55EhkKBndvcmtlchgCIAEoCUIJoqgmBWoDYW55ElgKB3J1bm5pbmcYAyABKAlCR6KoJkMyA2FueTIBMTIBdDIBVDIEdHJ1ZTIEVFJVRTIEVHJ1ZTIBMDIBZjIBRjIFZmFsc2UyBUZBTFNFMgVGYWxzZWoDYW55EhoKBXN0YXJ0GAQgASgNQguiqCYHUMCEPWoBMBIcCgVsaW1pdBgFIAEoDUIIoqgmBGoCMTBIAIgBARKBAQoGc3RhdHVzGCggASgJQnGiqCZtMgd3YWl0aW5nMgdydW5uaW5nMgRkb25lMgVlcnJvcjIOY2FuY2VsX3JlcXVlc3QyBmNhbmNlbDILd29ya2VyX2RlYWQyD3dvcmtlcl9zaHV0ZG93bjITd29ya2VyX3Jlc3VycmVjdGlvboABARIxCgVzaW5jZRgpIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBqKoJgJyABIxCgV1bnRpbBgqIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBCBqKoJgJyABI5Cg1zdGFydGVkX3NpbmNlGDQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcEIGoqgmAnIAEjkKDXN0YXJ0ZWRfdW50aWwYNSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgaiqCYCcgASNwoLZW5kZWRfc2luY2UYKyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgaiqCYCcgASNwoLZW5kZWRfdW50aWwYLCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wQgaiqCYCcgASDAoEY3JvbhgtIAEoCRIVCgR0ZXh0GC4gASgJQgeiqCYDQIACEiAKCHByaW9yaXR5GC8gASgNQgmiqCYFUGSQAQFIAYgBARISCgp1bmlxdWVfa2V5GDAgASgJEg4KBmZhaWxlZBgxIAEoCBITCgp1bnJlc29sdmVkGKABIAEoCBIXCgVjYXVzZRihASABKAlCB6KoJgNAgAISIwoJZXhpdF9jb2RlGKIBIAEoDUIKoqgmBlD/AZABAUgCiAEBEg0KBHVzZXMYowEgASgJEg0KBWFmdGVyGDIgASgJEg4KBnBhcmVudBgzIAEoCRIrCgVvcmRlchg2IAEoCUIcoqgmGDIGbmV3ZXN0MgZvbGRlc3RqBm5ld2VzdBIdChV3aXRob3V0X25vdGlmaWNhdGlvbnMYbiABKAgSCwoDdGFnGHAgASgJEgsKA3NldBhxIAEoCRIbCglzaG9ydF9pZHMYbyABKAhSCHNob3J0SURzQggKBl9saW1pdEILCglfcHJpb3JpdHlCDAoKX2V4aXRfY29kZSJFChBMaXN0Sm9ic1Jlc3BvbnNlEhsKBGpvYnMYASADKAsyDS5zdGludC52MC5Kb2ISFAoEbmV4dBgoIAEoCUIGoqgmAggBIr4FChBTdWJtaXRKb2JSZXF1ZXN0EhsKBmFjdGlvbhgBIAEoCUILoqgmBxABOAFAgAESJwoKcGFyYW1ldGVycxgCIAEoCzITLnN0aW50LnYwLlN0cmluZ01hcBIdCgdyZXRyaWVzGAMgASgNQgeiqCYDUOgHSACIAQESKwoMY2FwYWNpdHlfbWFwGAQgASgLMhUuc3RpbnQudjAuQ2FwYWNpdHlNYXASGAoIZGVhZGxpbmUYBSABKAlCBqKoJgIgARIcCgxzdG9wX3RpbWVvdXQYBiABKAlCBqKoJgIgARIwCgxzY2hlZHVsZWRfYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhcKD2lkZW1wb3RlbmN5X2tleRgIIAEoCRIgCghwcmlvcml0eRgoIAEoDUIJoqgmBVBkkAEBSAGIAQESGwoKdW5pcXVlX2tleRgpIAEoCUIHoqgmA0CAARItCgx1bmlxdWVfdW50aWwYiAEgASgJQhaiqCYSGhBKb2IudW5pcXVlX3VudGlsEhYKBWRlbGF5GIcBIAEoCUIGoqgmAiABEhQKC3RyYWNlcGFyZW50GIkBIAEoCRITCgp0cmFjZXN0YXRlGIoBIAEoCRIuCgpleHBpcmVzX2F0GCogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIeCgV3aGVyZRgyIAEoCUIPoqgmCxoJSm9iLndoZXJlEiAKBnByZWZlchgzIAEoCUIQoqgmDBoKSm9iLnByZWZlchIWCgVhZnRlchhGIAMoCUIHoqgmA2CAAhIcCgR3aGVuGEcgASgJQg6iqCYKGghKb2Iud2hlbhIMCgRvbmx5GEggASgJEhUKBHdhaXQYmwEgASgJQgaiqCYCIAFCCgoIX3JldHJpZXNCCwoJX3ByaW9yaXR5ImUKEVN1Ym1pdEpvYnNSZXF1ZXN0EjcKBGpvYnMYASADKAsyGi5zdGludC52MC5TdWJtaXRKb2JSZXF1ZXN0Qg2iqCYJEAFYAWCQTngBEhcKD2lkZW1wb3RlbmN5X2tleRgCIAEoCSI6ChJTdWJtaXRKb2JzUmVzcG9uc2USJAoEam9icxgBIAMoCzIWLnN0aW50LnYwLlN1Ym1pdHRlZEpvYiI6CgxTdWJtaXR0ZWRKb2ISGAoCaWQYASABKAlCDKKoJggaBkpvYi5pZBIQCghleGlzdGluZxgCIAEoCCJOCg1HZXRKb2JSZXF1ZXN0EgoKAmlkGAEgASgJEhQKBHdhaXQYAiABKAlCBqKoJgIgARIbCglzaG9ydF9pZHMYbiABKAhSCHNob3J0SURzIh4KEERlbGV0ZUpvYlJlcXVlc3QSCgoCaWQYASABKAkiEwoRRGVsZXRlSm9iUmVzcG9uc2UiLQoQQ2FuY2VsSm9iUmVxdWVzdBIKCgJpZBgBIAEoCRINCgVmb3JjZRhGIAEoCCITChFDYW5jZWxKb2JSZXNwb25zZSJGCg9SZXRyeUpvYlJlcXVlc3QSCgoCaWQYASABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAIgASgJEg4KBmZhaWxlZBgDIAEoCCKtBQoJSm9iRmlsdGVyEg4KBmFjdGlvbhgBIAEoCRIOCgZ3b3JrZXIYAiABKAkSGAoHcnVubmluZxgDIAEoCUIHoqgmA4gBARIXCgZzdGF0dXMYKCABKAlCB6KoJgOAAQESMQoNc3RhcnRlZF9zaW5jZRg0IAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMQoNc3RhcnRlZF91bnRpbBg1IAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoFc2luY2UYKSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKBXVudGlsGCogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtlbmRlZF9zaW5jZRgrIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZW5kZWRfdW50aWwYLCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEgwKBGNyb24YLSABKAkSFQoEdGV4dBguIAEoCUIHoqgmA0CAAhIgCghwcmlvcml0eRgvIAEoDUIJoqgmBVBkkAEBSACIAQESEgoKdW5pcXVlX2tleRgwIAEoCRIOCgZmYWlsZWQYMSABKAgSEwoKdW5yZXNvbHZlZBigASABKAgSFwoFY2F1c2UYoQEgASgJQgeiqCYDQIACEiMKCWV4aXRfY29kZRiiASABKA1CCqKoJgZQ/wGQAQFIAYgBARINCgR1c2VzGKMBIAEoCRILCgN0YWcYcCABKAkSCwoDc2V0GHEgASgJEg4KBnBhcmVudBgzIAEoCRIdChV3aXRob3V0X25vdGlmaWNhdGlvbnMYbiABKAhCCwoJX3ByaW9yaXR5QgwKCl9leGl0X2NvZGUivgEKD0J1bGtKb2JzUmVxdWVzdBI5CglvcGVyYXRpb24YASABKAlCJqKoJiIQATIGY2FuY2VsMgZkZWxldGUyBXJldHJ5MgdkaXNtaXNzEisKBmZpbHRlchgCIAEoCzITLnN0aW50LnYwLkpvYkZpbHRlckIGoqgmAngBEgsKA2FsbBgDIAEoCBIPCgdkcnlfcnVuGAQgASgIEgwKBG5leHQYBSABKAkSFwoPaWRlbXBvdGVuY3lfa2V5GAYgASgJIq8CChBCdWxrSm9ic1Jlc3BvbnNlEjIKCW9wZXJhdGlvbhgBIAEoCUIfoqgmGxoZQnVsa0pvYnNSZXF1ZXN0Lm9wZXJhdGlvbhIPCgdkcnlfcnVuGAIgASgIEg8KB21hdGNoZWQYAyABKAQSDwoHY2hhbmdlZBgEIAEoBBIPCgdyZWZ1c2VkGAUgASgEEkAKB3NraXBwZWQYCCADKAsyJy5zdGludC52MC5CdWxrSm9ic1Jlc3BvbnNlLlNraXBwZWRFbnRyeUIGoqgmAggBEhsKA2lkcxgGIAMoCUIOoqgmChoGSm9iLmlkYBQSFAoEbmV4dBgHIAEoCUIGoqgmAggBGi4KDFNraXBwZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAQ6AjgBIroBChFHZXRKb2JMb2dzUmVxdWVzdBIKCgJpZBgBIAEoCRJUCgZzdHJlYW0YAiABKAhCRKKoJkAyATEyAXQyAVQyBHRydWUyBFRSVUUyBFRydWUyATAyAWYyAUYyBWZhbHNlMgVGQUxTRTIFRmFsc2VqBWZhbHNlEhcKBm9mZnNldBgDIAEoBEIHoqgmA2oBMBIWCgVsaW1pdBgEIAEoBEIHoqgmA2oBMBISCgp0aW1lc3RhbXBzGAUgASgIIjYKEkdldEpvYkxvZ3NSZXNwb25zZRIgCgVsaW5lcxgBIAMoCzIRLnN0aW50LnYwLkxvZ0xpbmUiigEKB0xvZ0xpbmUSDAoEZGF0YRgBIAEoCRIQCghsaW5lX251bRgCIAEoBBIrCgZzb3VyY2UYAyABKAlCG6KoJhcyBnN0ZG91dDIGc3RkZXJyMgVzdGludBIrCgJhdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBAUIFCgNfYXQiJAoWTGlzdEpvYkF0dGVtcHRzUmVxdWVzdBIKCgJpZBgBIAEoCSJWChdMaXN0Sm9iQXR0ZW1wdHNSZXNwb25zZRIsCghhdHRlbXB0cxgBIAMoCzIRLnN0aW50LnYwLkF0dGVtcHRCB6KoJgNg6AcSDQoFdG90YWwYAiABKA0iKQobTGlzdEpvYk5vdGlmaWNhdGlvbnNSZXF1ZXN0EgoKAmlkGAEgASgJIjsKHExpc3RKb2JOb3RpZmljYXRpb25zUmVzcG9uc2USGwoEam9icxgBIAMoCzINLnN0aW50LnYwLkpvYiLZAwoJRmllbGRSdWxlEhIKCm9taXRfZW1wdHkYASABKAgSEAoIcmVxdWlyZWQYAiABKAgSDwoHc2FtZV9hcxgDIAEoCRIQCghkdXJhdGlvbhgEIAEoCBIPCgdwYXR0ZXJuGAUgASgJEg4KBnZhbHVlcxgGIAMoCRIXCgptaW5fbGVuZ3RoGAcgASgESACIAQESFwoKbWF4X2xlbmd0aBgIIAEoBEgBiAEBEhQKB21pbmltdW0YCSABKARIAogBARIUCgdtYXhpbXVtGAogASgESAOIAQESFgoJbWluX2l0ZW1zGAsgASgESASIAQESFgoJbWF4X2l0ZW1zGAwgASgESAWIAQESFQoNZGVmYXVsdF92YWx1ZRgNIAEoCRITCgZmb3JtYXQYDiABKAlIBogBARIOCgZjbG9zZWQYDyABKAgSFwoPY29tbWFfc2VwYXJhdGVkGBAgASgIEhQKDGFjY2VwdHNfYm9vbBgRIAEoCBIMCgR3aWRlGBIgASgIQg0KC19taW5fbGVuZ3RoQg0KC19tYXhfbGVuZ3RoQgoKCF9taW5pbXVtQgoKCF9tYXhpbXVtQgwKCl9taW5faXRlbXNCDAoKX21heF9pdGVtc0IJCgdfZm9ybWF0MosGCgRKb2JzEkEKCExpc3RKb2JzEhkuc3RpbnQudjAuTGlzdEpvYnNSZXF1ZXN0Ghouc3RpbnQudjAuTGlzdEpvYnNSZXNwb25zZRI2CglTdWJtaXRKb2ISGi5zdGludC52MC5TdWJtaXRKb2JSZXF1ZXN0Gg0uc3RpbnQudjAuSm9iEkcKClN1Ym1pdEpvYnMSGy5zdGludC52MC5TdWJtaXRKb2JzUmVxdWVzdBocLnN0aW50LnYwLlN1Ym1pdEpvYnNSZXNwb25zZRIwCgZHZXRKb2ISFy5zdGludC52MC5HZXRKb2JSZXF1ZXN0Gg0uc3RpbnQudjAuSm9iEkQKCURlbGV0ZUpvYhIaLnN0aW50LnYwLkRlbGV0ZUpvYlJlcXVlc3QaGy5zdGludC52MC5EZWxldGVKb2JSZXNwb25zZRJECglDYW5jZWxKb2ISGi5zdGludC52MC5DYW5jZWxKb2JSZXF1ZXN0Ghsuc3RpbnQudjAuQ2FuY2VsSm9iUmVzcG9uc2USNAoIUmV0cnlKb2ISGS5zdGludC52MC5SZXRyeUpvYlJlcXVlc3QaDS5zdGludC52MC5Kb2ISQQoIQnVsa0pvYnMSGS5zdGludC52MC5CdWxrSm9ic1JlcXVlc3QaGi5zdGludC52MC5CdWxrSm9ic1Jlc3BvbnNlEkkKCkdldEpvYkxvZ3MSGy5zdGludC52MC5HZXRKb2JMb2dzUmVxdWVzdBocLnN0aW50LnYwLkdldEpvYkxvZ3NSZXNwb25zZTABElYKD0xpc3RKb2JBdHRlbXB0cxIgLnN0aW50LnYwLkxpc3RKb2JBdHRlbXB0c1JlcXVlc3QaIS5zdGludC52MC5MaXN0Sm9iQXR0ZW1wdHNSZXNwb25zZRJlChRMaXN0Sm9iTm90aWZpY2F0aW9ucxIlLnN0aW50LnYwLkxpc3RKb2JOb3RpZmljYXRpb25zUmVxdWVzdBomLnN0aW50LnYwLkxpc3RKb2JOb3RpZmljYXRpb25zUmVzcG9uc2U6SAoEcnVsZRIdLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE9wdGlvbnMYhOUEIAEoCzITLnN0aW50LnYwLkZpZWxkUnVsZVIEcnVsZUI/Qg5Kb2JzT3V0ZXJDbGFzc1otZ2l0aHViLmNvbS9zdGludC9zdGludC9wcm90by9zdGludC92MDtzdGludHYwYgZwcm90bzM", [file_google_protobuf_descriptor, file_google_protobuf_timestamp]);
 
 /**
  * A wrapper that distinguishes an unset map (absent) from an empty one (present).
@@ -258,6 +258,14 @@ export type Job = Message<"stint.v0.Job"> & {
   submittedById: string;
 
   /**
+   * The user who submitted or retried the job, or its workflow run. Empty if a schedule or another job created it, and
+   * in an open cluster.
+   *
+   * @generated from field: string submitter = 140;
+   */
+  submitter: string;
+
+  /**
    * The W3C trace context that the job continues, if any.
    *
    * @generated from field: string traceparent = 137;
@@ -285,6 +293,34 @@ export type Job = Message<"stint.v0.Job"> & {
    * @generated from field: string retried_by_id = 44 [json_name = "retriedByID"];
    */
   retriedById: string;
+
+  /**
+   * In the response to a retry by id, the retry that the original job already had, if any.
+   *
+   * @generated from field: string earlier_retry_id = 160 [json_name = "earlierRetryID"];
+   */
+  earlierRetryId: string;
+
+  /**
+   * The id of the cause of its failure. An unfinished or canceled retry has the cause of the job that it retries.
+   *
+   * @generated from field: string cause = 161;
+   */
+  cause: string;
+
+  /**
+   * The last error line of a failed job or, without one, the way in which it ended.
+   *
+   * @generated from field: string error_line = 162;
+   */
+  errorLine: string;
+
+  /**
+   * Whether a user has given up on its failed work.
+   *
+   * @generated from field: bool dismissed = 163;
+   */
+  dismissed: boolean;
 
   /**
    * True in the response to a submission that created nothing, because this unfinished job has the same
@@ -358,6 +394,13 @@ export type Job = Message<"stint.v0.Job"> & {
    * @generated from field: bool backfill = 62;
    */
   backfill: boolean;
+
+  /**
+   * Whether the job is a trial run of a cron, or retries or descends from one.
+   *
+   * @generated from field: bool trial = 127;
+   */
+  trial: boolean;
 
   /**
    * A human-readable form of `endReason`, such as the step that failed.
@@ -449,6 +492,13 @@ export type Job = Message<"stint.v0.Job"> & {
    * @generated from field: optional stint.v0.Progress progress = 90;
    */
   progress?: Progress | undefined;
+
+  /**
+   * The revision of its action's set that its last attempt ran, or that a workflow run was submitted with.
+   *
+   * @generated from field: optional uint64 revision = 190;
+   */
+  revision?: bigint | undefined;
 
   /**
    * True while the job has the status running, but is behind other jobs on its worker because of `prefetch`.
@@ -592,7 +642,7 @@ export const ResultReferenceSchema: GenMessage<ResultReference> = /*@__PURE__*/
 export type WaitDetail = Message<"stint.v0.WaitDetail"> & {
   /**
    * One of not_due, no_worker_offers, no_worker_has, capacity_in_use, draining, saturated, paused, limit,
-   * concurrency_key, rate, label, worker, after, approval, wait_for or soon.
+   * concurrency_key, rate, label, worker, after, approval, wait_for, maintenance or soon.
    *
    * @generated from field: string kind = 1;
    */
@@ -668,6 +718,13 @@ export type WaitDetail = Message<"stint.v0.WaitDetail"> & {
    * @generated from field: string where = 11;
    */
   where: string;
+
+  /**
+   * For maintenance, who holds the job, why, and until when.
+   *
+   * @generated from field: optional stint.v0.Hold maintenance = 140;
+   */
+  maintenance?: Hold | undefined;
 };
 
 /**
@@ -676,6 +733,48 @@ export type WaitDetail = Message<"stint.v0.WaitDetail"> & {
  */
 export const WaitDetailSchema: GenMessage<WaitDetail> = /*@__PURE__*/
   messageDesc(file_stint_v0_jobs, 6);
+
+/**
+ * The maintenance that holds a job, queue, cron or action. Of several, this is the one that ends last.
+ *
+ * @generated from message stint.v0.Hold
+ */
+export type Hold = Message<"stint.v0.Hold"> & {
+  /**
+   * The id of the maintenance.
+   *
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The user who started it. Empty in an open cluster.
+   *
+   * @generated from field: string by = 2;
+   */
+  by: string;
+
+  /**
+   * That user's explanation, which may be empty.
+   *
+   * @generated from field: string reason = 3;
+   */
+  reason: string;
+
+  /**
+   * When it ends by itself.
+   *
+   * @generated from field: google.protobuf.Timestamp until = 4;
+   */
+  until?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message stint.v0.Hold.
+ * Use `create(HoldSchema)` to create a new message.
+ */
+export const HoldSchema: GenMessage<Hold> = /*@__PURE__*/
+  messageDesc(file_stint_v0_jobs, 7);
 
 /**
  * One run of a job, under one lease.
@@ -796,7 +895,7 @@ export type Attempt = Message<"stint.v0.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 7);
+  messageDesc(file_stint_v0_jobs, 8);
 
 /**
  * @generated from message stint.v0.ListJobsRequest
@@ -915,11 +1014,40 @@ export type ListJobsRequest = Message<"stint.v0.ListJobsRequest"> & {
   uniqueKey: string;
 
   /**
-   * Only jobs that ended in error or were lost with their worker, and have not been retried.
+   * Only jobs that ended in error, were lost with their worker or expired after an attempt, and have been neither
+   * retried nor dismissed.
    *
    * @generated from field: bool failed = 49;
    */
   failed: boolean;
+
+  /**
+   * Only the jobs that `GET /failures` counts.
+   *
+   * @generated from field: bool unresolved = 160;
+   */
+  unresolved: boolean;
+
+  /**
+   * Only unresolved jobs and unfinished retries with this cause: its id, or a part of the error line.
+   *
+   * @generated from field: string cause = 161;
+   */
+  cause: string;
+
+  /**
+   * Only jobs that last exited with this code, and their unfinished retries.
+   *
+   * @generated from field: optional uint32 exit_code = 162;
+   */
+  exitCode?: number | undefined;
+
+  /**
+   * Only jobs whose action uses this shared limit.
+   *
+   * @generated from field: string uses = 163;
+   */
+  uses: string;
 
   /**
    * The `next` value of the previous page.
@@ -976,7 +1104,7 @@ export type ListJobsRequest = Message<"stint.v0.ListJobsRequest"> & {
  * Use `create(ListJobsRequestSchema)` to create a new message.
  */
 export const ListJobsRequestSchema: GenMessage<ListJobsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 8);
+  messageDesc(file_stint_v0_jobs, 9);
 
 /**
  * @generated from message stint.v0.ListJobsResponse
@@ -1001,7 +1129,7 @@ export type ListJobsResponse = Message<"stint.v0.ListJobsResponse"> & {
  * Use `create(ListJobsResponseSchema)` to create a new message.
  */
 export const ListJobsResponseSchema: GenMessage<ListJobsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 9);
+  messageDesc(file_stint_v0_jobs, 10);
 
 /**
  * @generated from message stint.v0.SubmitJobRequest
@@ -1166,7 +1294,7 @@ export type SubmitJobRequest = Message<"stint.v0.SubmitJobRequest"> & {
  * Use `create(SubmitJobRequestSchema)` to create a new message.
  */
 export const SubmitJobRequestSchema: GenMessage<SubmitJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 10);
+  messageDesc(file_stint_v0_jobs, 11);
 
 /**
  * @generated from message stint.v0.SubmitJobsRequest
@@ -1194,7 +1322,7 @@ export type SubmitJobsRequest = Message<"stint.v0.SubmitJobsRequest"> & {
  * Use `create(SubmitJobsRequestSchema)` to create a new message.
  */
 export const SubmitJobsRequestSchema: GenMessage<SubmitJobsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 11);
+  messageDesc(file_stint_v0_jobs, 12);
 
 /**
  * @generated from message stint.v0.SubmitJobsResponse
@@ -1213,7 +1341,7 @@ export type SubmitJobsResponse = Message<"stint.v0.SubmitJobsResponse"> & {
  * Use `create(SubmitJobsResponseSchema)` to create a new message.
  */
 export const SubmitJobsResponseSchema: GenMessage<SubmitJobsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 12);
+  messageDesc(file_stint_v0_jobs, 13);
 
 /**
  * The outcome for one job of a batch.
@@ -1241,7 +1369,7 @@ export type SubmittedJob = Message<"stint.v0.SubmittedJob"> & {
  * Use `create(SubmittedJobSchema)` to create a new message.
  */
 export const SubmittedJobSchema: GenMessage<SubmittedJob> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 13);
+  messageDesc(file_stint_v0_jobs, 14);
 
 /**
  * @generated from message stint.v0.GetJobRequest
@@ -1273,7 +1401,7 @@ export type GetJobRequest = Message<"stint.v0.GetJobRequest"> & {
  * Use `create(GetJobRequestSchema)` to create a new message.
  */
 export const GetJobRequestSchema: GenMessage<GetJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 14);
+  messageDesc(file_stint_v0_jobs, 15);
 
 /**
  * @generated from message stint.v0.DeleteJobRequest
@@ -1290,7 +1418,7 @@ export type DeleteJobRequest = Message<"stint.v0.DeleteJobRequest"> & {
  * Use `create(DeleteJobRequestSchema)` to create a new message.
  */
 export const DeleteJobRequestSchema: GenMessage<DeleteJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 15);
+  messageDesc(file_stint_v0_jobs, 16);
 
 /**
  * @generated from message stint.v0.DeleteJobResponse
@@ -1303,7 +1431,7 @@ export type DeleteJobResponse = Message<"stint.v0.DeleteJobResponse"> & {
  * Use `create(DeleteJobResponseSchema)` to create a new message.
  */
 export const DeleteJobResponseSchema: GenMessage<DeleteJobResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 16);
+  messageDesc(file_stint_v0_jobs, 17);
 
 /**
  * @generated from message stint.v0.CancelJobRequest
@@ -1327,7 +1455,7 @@ export type CancelJobRequest = Message<"stint.v0.CancelJobRequest"> & {
  * Use `create(CancelJobRequestSchema)` to create a new message.
  */
 export const CancelJobRequestSchema: GenMessage<CancelJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 17);
+  messageDesc(file_stint_v0_jobs, 18);
 
 /**
  * @generated from message stint.v0.CancelJobResponse
@@ -1340,7 +1468,7 @@ export type CancelJobResponse = Message<"stint.v0.CancelJobResponse"> & {
  * Use `create(CancelJobResponseSchema)` to create a new message.
  */
 export const CancelJobResponseSchema: GenMessage<CancelJobResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 18);
+  messageDesc(file_stint_v0_jobs, 19);
 
 /**
  * @generated from message stint.v0.RetryJobRequest
@@ -1357,6 +1485,13 @@ export type RetryJobRequest = Message<"stint.v0.RetryJobRequest"> & {
    * @generated from field: string idempotency_key = 2;
    */
   idempotencyKey: string;
+
+  /**
+   * Retries the job, or its latest retry, only if that work is still unresolved. Otherwise the call is a conflict.
+   *
+   * @generated from field: bool failed = 3;
+   */
+  failed: boolean;
 };
 
 /**
@@ -1364,7 +1499,7 @@ export type RetryJobRequest = Message<"stint.v0.RetryJobRequest"> & {
  * Use `create(RetryJobRequestSchema)` to create a new message.
  */
 export const RetryJobRequestSchema: GenMessage<RetryJobRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 19);
+  messageDesc(file_stint_v0_jobs, 20);
 
 /**
  * The filter fields of ListJobsRequest.
@@ -1448,6 +1583,36 @@ export type JobFilter = Message<"stint.v0.JobFilter"> & {
   failed: boolean;
 
   /**
+   * @generated from field: bool unresolved = 160;
+   */
+  unresolved: boolean;
+
+  /**
+   * @generated from field: string cause = 161;
+   */
+  cause: string;
+
+  /**
+   * @generated from field: optional uint32 exit_code = 162;
+   */
+  exitCode?: number | undefined;
+
+  /**
+   * @generated from field: string uses = 163;
+   */
+  uses: string;
+
+  /**
+   * @generated from field: string tag = 112;
+   */
+  tag: string;
+
+  /**
+   * @generated from field: string set = 113;
+   */
+  set: string;
+
+  /**
    * @generated from field: string parent = 51;
    */
   parent: string;
@@ -1463,14 +1628,15 @@ export type JobFilter = Message<"stint.v0.JobFilter"> & {
  * Use `create(JobFilterSchema)` to create a new message.
  */
 export const JobFilterSchema: GenMessage<JobFilter> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 20);
+  messageDesc(file_stint_v0_jobs, 21);
 
 /**
  * @generated from message stint.v0.BulkJobsRequest
  */
 export type BulkJobsRequest = Message<"stint.v0.BulkJobsRequest"> & {
   /**
-   * The operation to apply to each job: cancel, delete or retry.
+   * The operation to apply to each job: cancel, delete, retry or dismiss. With the filter `unresolved` or `cause`, a
+   * retry resumes the runs of workflows.
    *
    * @generated from field: string operation = 1;
    */
@@ -1517,7 +1683,7 @@ export type BulkJobsRequest = Message<"stint.v0.BulkJobsRequest"> & {
  * Use `create(BulkJobsRequestSchema)` to create a new message.
  */
 export const BulkJobsRequestSchema: GenMessage<BulkJobsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 21);
+  messageDesc(file_stint_v0_jobs, 22);
 
 /**
  * The progress of one call. A request with `next` is safe to repeat.
@@ -1538,7 +1704,7 @@ export type BulkJobsResponse = Message<"stint.v0.BulkJobsResponse"> & {
   dryRun: boolean;
 
   /**
-   * The number of matching jobs among those that this call scanned.
+   * The number of matching jobs to which the operation applies, among those that this call scanned.
    *
    * @generated from field: uint64 matched = 3;
    */
@@ -1557,6 +1723,13 @@ export type BulkJobsResponse = Message<"stint.v0.BulkJobsResponse"> & {
    * @generated from field: uint64 refused = 5;
    */
   refused: bigint;
+
+  /**
+   * The number of jobs that match the filter and were left unchanged, by a human-readable reason. It includes `refused`.
+   *
+   * @generated from field: map<string, uint64> skipped = 8;
+   */
+  skipped: { [key: string]: bigint };
 
   /**
    * The ids of the first matching jobs.
@@ -1578,7 +1751,7 @@ export type BulkJobsResponse = Message<"stint.v0.BulkJobsResponse"> & {
  * Use `create(BulkJobsResponseSchema)` to create a new message.
  */
 export const BulkJobsResponseSchema: GenMessage<BulkJobsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 22);
+  messageDesc(file_stint_v0_jobs, 23);
 
 /**
  * @generated from message stint.v0.GetJobLogsRequest
@@ -1609,6 +1782,13 @@ export type GetJobLogsRequest = Message<"stint.v0.GetJobLogsRequest"> & {
    * @generated from field: uint64 limit = 4;
    */
   limit: bigint;
+
+  /**
+   * Adds `at` to the lines.
+   *
+   * @generated from field: bool timestamps = 5;
+   */
+  timestamps: boolean;
 };
 
 /**
@@ -1616,7 +1796,7 @@ export type GetJobLogsRequest = Message<"stint.v0.GetJobLogsRequest"> & {
  * Use `create(GetJobLogsRequestSchema)` to create a new message.
  */
 export const GetJobLogsRequestSchema: GenMessage<GetJobLogsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 23);
+  messageDesc(file_stint_v0_jobs, 24);
 
 /**
  * @generated from message stint.v0.GetJobLogsResponse
@@ -1633,7 +1813,7 @@ export type GetJobLogsResponse = Message<"stint.v0.GetJobLogsResponse"> & {
  * Use `create(GetJobLogsResponseSchema)` to create a new message.
  */
 export const GetJobLogsResponseSchema: GenMessage<GetJobLogsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 24);
+  messageDesc(file_stint_v0_jobs, 25);
 
 /**
  * @generated from message stint.v0.LogLine
@@ -1659,6 +1839,13 @@ export type LogLine = Message<"stint.v0.LogLine"> & {
    * @generated from field: string source = 3;
    */
   source: string;
+
+  /**
+   * When the cluster received the line, if the request set `timestamps`. Absent for output from before feature level 8.
+   *
+   * @generated from field: optional google.protobuf.Timestamp at = 4;
+   */
+  at?: Timestamp | undefined;
 };
 
 /**
@@ -1666,7 +1853,7 @@ export type LogLine = Message<"stint.v0.LogLine"> & {
  * Use `create(LogLineSchema)` to create a new message.
  */
 export const LogLineSchema: GenMessage<LogLine> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 25);
+  messageDesc(file_stint_v0_jobs, 26);
 
 /**
  * @generated from message stint.v0.ListJobAttemptsRequest
@@ -1683,7 +1870,7 @@ export type ListJobAttemptsRequest = Message<"stint.v0.ListJobAttemptsRequest"> 
  * Use `create(ListJobAttemptsRequestSchema)` to create a new message.
  */
 export const ListJobAttemptsRequestSchema: GenMessage<ListJobAttemptsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 26);
+  messageDesc(file_stint_v0_jobs, 27);
 
 /**
  * @generated from message stint.v0.ListJobAttemptsResponse
@@ -1709,7 +1896,7 @@ export type ListJobAttemptsResponse = Message<"stint.v0.ListJobAttemptsResponse"
  * Use `create(ListJobAttemptsResponseSchema)` to create a new message.
  */
 export const ListJobAttemptsResponseSchema: GenMessage<ListJobAttemptsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 27);
+  messageDesc(file_stint_v0_jobs, 28);
 
 /**
  * @generated from message stint.v0.ListJobNotificationsRequest
@@ -1726,7 +1913,7 @@ export type ListJobNotificationsRequest = Message<"stint.v0.ListJobNotifications
  * Use `create(ListJobNotificationsRequestSchema)` to create a new message.
  */
 export const ListJobNotificationsRequestSchema: GenMessage<ListJobNotificationsRequest> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 28);
+  messageDesc(file_stint_v0_jobs, 29);
 
 /**
  * @generated from message stint.v0.ListJobNotificationsResponse
@@ -1746,7 +1933,7 @@ export type ListJobNotificationsResponse = Message<"stint.v0.ListJobNotification
  * Use `create(ListJobNotificationsResponseSchema)` to create a new message.
  */
 export const ListJobNotificationsResponseSchema: GenMessage<ListJobNotificationsResponse> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 29);
+  messageDesc(file_stint_v0_jobs, 30);
 
 /**
  * The constraints and the JSON behavior of a field. The JSON decoder, the JSON encoder and `docs.json` are derived
@@ -1881,7 +2068,7 @@ export type FieldRule = Message<"stint.v0.FieldRule"> & {
  * Use `create(FieldRuleSchema)` to create a new message.
  */
 export const FieldRuleSchema: GenMessage<FieldRule> = /*@__PURE__*/
-  messageDesc(file_stint_v0_jobs, 30);
+  messageDesc(file_stint_v0_jobs, 31);
 
 /**
  * @generated from service stint.v0.Jobs
@@ -1958,7 +2145,7 @@ export const Jobs: GenService<{
     output: typeof CancelJobResponseSchema;
   },
   /**
-   * Runs a finished job again, as a new job.
+   * Runs a finished job again, as a new job. With `failed`, it is safe to repeat.
    * POST /api/v0/jobs/{id}/retry
    *
    * @generated from rpc stint.v0.Jobs.RetryJob
@@ -1969,8 +2156,8 @@ export const Jobs: GenService<{
     output: typeof JobSchema;
   },
   /**
-   * Cancels, deletes or retries all jobs that match a filter, or counts them. Call again with `next` until
-   * it is empty.
+   * Cancels, deletes, retries or dismisses all jobs that match a filter, or counts them. Call again with `next`
+   * until it is empty. A retry skips the jobs that already have one, so it runs each piece of work once.
    * POST /api/v0/jobs/bulk
    *
    * @generated from rpc stint.v0.Jobs.BulkJobs

@@ -8,6 +8,7 @@ import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegen
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
+import type { Hold } from "./jobs_pb.js";
 import { file_stint_v0_jobs } from "./jobs_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -15,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file stint/v0/queues.proto.
  */
 export const file_stint_v0_queues: GenFile = /*@__PURE__*/
-  fileDesc("ChVzdGludC92MC9xdWV1ZXMucHJvdG8SCHN0aW50LnYwIpcCCgVRdWV1ZRIOCgZhY3Rpb24YASABKAkSDgoGcGF1c2VkGAIgASgIEjIKCXBhdXNlZF9hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARILCgNkdWUYBCABKAQSEQoJc2NoZWR1bGVkGAUgASgEEg8KB3J1bm5pbmcYBiABKAQSMwoKb2xkZXN0X2R1ZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAYgBARIZCglwYXVzZWRfYnkYCCABKAlCBqKoJgIIARIcCgxwYXVzZV9yZWFzb24YCSABKAlCBqKoJgIIAUIMCgpfcGF1c2VkX2F0Qg0KC19vbGRlc3RfZHVlIiIKEUxpc3RRdWV1ZXNSZXF1ZXN0Eg0KBWFmdGVyGAEgASgJIksKEkxpc3RRdWV1ZXNSZXNwb25zZRIfCgZxdWV1ZXMYASADKAsyDy5zdGludC52MC5RdWV1ZRIUCgRuZXh0GAIgASgJQgaiqCYCCAEiPAoRUGF1c2VRdWV1ZVJlcXVlc3QSDgoGYWN0aW9uGAEgASgJEhcKBnJlYXNvbhgCIAEoCUIHoqgmA0CAAiIkChJSZXN1bWVRdWV1ZVJlcXVlc3QSDgoGYWN0aW9uGAEgASgJMssBCgZRdWV1ZXMSRwoKTGlzdFF1ZXVlcxIbLnN0aW50LnYwLkxpc3RRdWV1ZXNSZXF1ZXN0Ghwuc3RpbnQudjAuTGlzdFF1ZXVlc1Jlc3BvbnNlEjoKClBhdXNlUXVldWUSGy5zdGludC52MC5QYXVzZVF1ZXVlUmVxdWVzdBoPLnN0aW50LnYwLlF1ZXVlEjwKC1Jlc3VtZVF1ZXVlEhwuc3RpbnQudjAuUmVzdW1lUXVldWVSZXF1ZXN0Gg8uc3RpbnQudjAuUXVldWVCQUIQUXVldWVzT3V0ZXJDbGFzc1otZ2l0aHViLmNvbS9zdGludC9zdGludC9wcm90by9zdGludC92MDtzdGludHYwYgZwcm90bzM", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
+  fileDesc("ChVzdGludC92MC9xdWV1ZXMucHJvdG8SCHN0aW50LnYwIpYECgVRdWV1ZRIOCgZhY3Rpb24YASABKAkSDgoGcGF1c2VkGAIgASgIEjIKCXBhdXNlZF9hdBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAIgBARIpCgttYWludGVuYW5jZRiMASABKAsyDi5zdGludC52MC5Ib2xkSAGIAQESIQoQY29udGludWluZ19zdGVwcxiNASADKAlCBqKoJgIIARILCgNkdWUYBCABKAQSEQoJc2NoZWR1bGVkGAUgASgEEg8KB3J1bm5pbmcYBiABKAQSMwoKb2xkZXN0X2R1ZRgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIAogBARISCgp1bnJlc29sdmVkGBQgASgEEhsKE2Fycml2YWxzX3Blcl9taW51dGUYFSABKAESHgoWY29tcGxldGlvbnNfcGVyX21pbnV0ZRgWIAEoARIaCgpsaW1pdGVkX2J5GBcgASgJQgaiqCYCCAESHQoQZW1wdHlfaW5fc2Vjb25kcxgYIAEoBEgDiAEBEhkKCXBhdXNlZF9ieRgIIAEoCUIGoqgmAggBEhwKDHBhdXNlX3JlYXNvbhgJIAEoCUIGoqgmAggBQgwKCl9wYXVzZWRfYXRCDgoMX21haW50ZW5hbmNlQg0KC19vbGRlc3RfZHVlQhMKEV9lbXB0eV9pbl9zZWNvbmRzIiIKEUxpc3RRdWV1ZXNSZXF1ZXN0Eg0KBWFmdGVyGAEgASgJIksKEkxpc3RRdWV1ZXNSZXNwb25zZRIfCgZxdWV1ZXMYASADKAsyDy5zdGludC52MC5RdWV1ZRIUCgRuZXh0GAIgASgJQgaiqCYCCAEiPAoRUGF1c2VRdWV1ZVJlcXVlc3QSDgoGYWN0aW9uGAEgASgJEhcKBnJlYXNvbhgCIAEoCUIHoqgmA0CAAiIkChJSZXN1bWVRdWV1ZVJlcXVlc3QSDgoGYWN0aW9uGAEgASgJIv0BCgtNYWludGVuYW5jZRIYCgJpZBgBIAEoCUIMoqgmCBoGSm9iLmlkEgoKAmJ5GAIgASgJEg4KBnJlYXNvbhgDIAEoCRIuCgpzdGFydGVkX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFwoHYWN0aW9ucxgGIAMoCUIGoqgmAmAUEhQKDGFjdGlvbl9jb3VudBgHIAEoBBIMCgRoZWxkGAggASgEEg8KB3J1bm5pbmcYCSABKAQSDwoHbWF5X2VuZBgKIAEoCCIYChZMaXN0TWFpbnRlbmFuY2VSZXF1ZXN0IkUKF0xpc3RNYWludGVuYW5jZVJlc3BvbnNlEioKC21haW50ZW5hbmNlGAEgAygLMhUuc3RpbnQudjAuTWFpbnRlbmFuY2UilgEKF1N0YXJ0TWFpbnRlbmFuY2VSZXF1ZXN0Eg8KB2FjdGlvbnMYASADKAkSDAoEdGFncxgCIAMoCRIMCgRzZXRzGAMgAygJEgwKBHVzZXMYBCADKAkSCwoDYWxsGAUgASgIEhoKCGR1cmF0aW9uGAYgASgJQgiiqCYEEAEgARIXCgZyZWFzb24YByABKAlCB6KoJgNAgAIiIwoVRW5kTWFpbnRlbmFuY2VSZXF1ZXN0EgoKAmlkGAEgASgJIhgKFkVuZE1haW50ZW5hbmNlUmVzcG9uc2UyxgMKBlF1ZXVlcxJHCgpMaXN0UXVldWVzEhsuc3RpbnQudjAuTGlzdFF1ZXVlc1JlcXVlc3QaHC5zdGludC52MC5MaXN0UXVldWVzUmVzcG9uc2USOgoKUGF1c2VRdWV1ZRIbLnN0aW50LnYwLlBhdXNlUXVldWVSZXF1ZXN0Gg8uc3RpbnQudjAuUXVldWUSPAoLUmVzdW1lUXVldWUSHC5zdGludC52MC5SZXN1bWVRdWV1ZVJlcXVlc3QaDy5zdGludC52MC5RdWV1ZRJWCg9MaXN0TWFpbnRlbmFuY2USIC5zdGludC52MC5MaXN0TWFpbnRlbmFuY2VSZXF1ZXN0GiEuc3RpbnQudjAuTGlzdE1haW50ZW5hbmNlUmVzcG9uc2USTAoQU3RhcnRNYWludGVuYW5jZRIhLnN0aW50LnYwLlN0YXJ0TWFpbnRlbmFuY2VSZXF1ZXN0GhUuc3RpbnQudjAuTWFpbnRlbmFuY2USUwoORW5kTWFpbnRlbmFuY2USHy5zdGludC52MC5FbmRNYWludGVuYW5jZVJlcXVlc3QaIC5zdGludC52MC5FbmRNYWludGVuYW5jZVJlc3BvbnNlQkFCEFF1ZXVlc091dGVyQ2xhc3NaLWdpdGh1Yi5jb20vc3RpbnQvc3RpbnQvcHJvdG8vc3RpbnQvdjA7c3RpbnR2MGIGcHJvdG8z", [file_google_protobuf_timestamp, file_stint_v0_jobs]);
 
 /**
  * @generated from message stint.v0.Queue
@@ -39,6 +40,20 @@ export type Queue = Message<"stint.v0.Queue"> & {
    * @generated from field: optional google.protobuf.Timestamp paused_at = 3;
    */
   pausedAt?: Timestamp | undefined;
+
+  /**
+   * Set while maintenance holds the action, or workflow steps in its queue.
+   *
+   * @generated from field: optional stint.v0.Hold maintenance = 140;
+   */
+  maintenance?: Hold | undefined;
+
+  /**
+   * In the response to a pause of a workflow, the steps that its started runs will still start.
+   *
+   * @generated from field: repeated string continuing_steps = 141;
+   */
+  continuingSteps: string[];
 
   /**
    * The number of jobs that are due but unclaimed.
@@ -67,6 +82,41 @@ export type Queue = Message<"stint.v0.Queue"> & {
    * @generated from field: optional google.protobuf.Timestamp oldest_due = 7;
    */
   oldestDue?: Timestamp | undefined;
+
+  /**
+   * The number of failed jobs that were neither retried nor dismissed.
+   *
+   * @generated from field: uint64 unresolved = 20;
+   */
+  unresolved: bigint;
+
+  /**
+   * The rate at which jobs became due, over at most the last five minutes.
+   *
+   * @generated from field: double arrivals_per_minute = 21;
+   */
+  arrivalsPerMinute: number;
+
+  /**
+   * The rate at which runs ended, whatever their outcome.
+   *
+   * @generated from field: double completions_per_minute = 22;
+   */
+  completionsPerMinute: number;
+
+  /**
+   * A human-readable reason why the due jobs wait. Empty if none is due.
+   *
+   * @generated from field: string limited_by = 23;
+   */
+  limitedBy: string;
+
+  /**
+   * The estimated time until no job is due. Absent if none is due, or if the queue is not shrinking.
+   *
+   * @generated from field: optional uint64 empty_in_seconds = 24;
+   */
+  emptyInSeconds?: bigint | undefined;
 
   /**
    * The user who paused the queue, if known.
@@ -177,6 +227,213 @@ export const ResumeQueueRequestSchema: GenMessage<ResumeQueueRequest> = /*@__PUR
   messageDesc(file_stint_v0_queues, 4);
 
 /**
+ * A period in which some actions start no jobs. A team sees only its own actions and jobs in it.
+ *
+ * @generated from message stint.v0.Maintenance
+ */
+export type Maintenance = Message<"stint.v0.Maintenance"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The user who started it. Empty in an open cluster.
+   *
+   * @generated from field: string by = 2;
+   */
+  by: string;
+
+  /**
+   * That user's explanation, which may be empty.
+   *
+   * @generated from field: string reason = 3;
+   */
+  reason: string;
+
+  /**
+   * When it started.
+   *
+   * @generated from field: google.protobuf.Timestamp started_at = 4;
+   */
+  startedAt?: Timestamp | undefined;
+
+  /**
+   * When it ends by itself.
+   *
+   * @generated from field: google.protobuf.Timestamp until = 5;
+   */
+  until?: Timestamp | undefined;
+
+  /**
+   * The first 20 actions that it holds, by name.
+   *
+   * @generated from field: repeated string actions = 6;
+   */
+  actions: string[];
+
+  /**
+   * The number of actions that it holds.
+   *
+   * @generated from field: uint64 action_count = 7;
+   */
+  actionCount: bigint;
+
+  /**
+   * The number of due jobs that it holds.
+   *
+   * @generated from field: uint64 held = 8;
+   */
+  held: bigint;
+
+  /**
+   * The number of selected jobs that workers had already claimed, and that have not finished.
+   *
+   * @generated from field: uint64 running = 9;
+   */
+  running: bigint;
+
+  /**
+   * Whether the caller may end it.
+   *
+   * @generated from field: bool may_end = 10;
+   */
+  mayEnd: boolean;
+};
+
+/**
+ * Describes the message stint.v0.Maintenance.
+ * Use `create(MaintenanceSchema)` to create a new message.
+ */
+export const MaintenanceSchema: GenMessage<Maintenance> = /*@__PURE__*/
+  messageDesc(file_stint_v0_queues, 5);
+
+/**
+ * @generated from message stint.v0.ListMaintenanceRequest
+ */
+export type ListMaintenanceRequest = Message<"stint.v0.ListMaintenanceRequest"> & {
+};
+
+/**
+ * Describes the message stint.v0.ListMaintenanceRequest.
+ * Use `create(ListMaintenanceRequestSchema)` to create a new message.
+ */
+export const ListMaintenanceRequestSchema: GenMessage<ListMaintenanceRequest> = /*@__PURE__*/
+  messageDesc(file_stint_v0_queues, 6);
+
+/**
+ * @generated from message stint.v0.ListMaintenanceResponse
+ */
+export type ListMaintenanceResponse = Message<"stint.v0.ListMaintenanceResponse"> & {
+  /**
+   * Oldest first.
+   *
+   * @generated from field: repeated stint.v0.Maintenance maintenance = 1;
+   */
+  maintenance: Maintenance[];
+};
+
+/**
+ * Describes the message stint.v0.ListMaintenanceResponse.
+ * Use `create(ListMaintenanceResponseSchema)` to create a new message.
+ */
+export const ListMaintenanceResponseSchema: GenMessage<ListMaintenanceResponse> = /*@__PURE__*/
+  messageDesc(file_stint_v0_queues, 7);
+
+/**
+ * An action is selected if it matches one value of each list that is not empty.
+ *
+ * @generated from message stint.v0.StartMaintenanceRequest
+ */
+export type StartMaintenanceRequest = Message<"stint.v0.StartMaintenanceRequest"> & {
+  /**
+   * The names of actions.
+   *
+   * @generated from field: repeated string actions = 1;
+   */
+  actions: string[];
+
+  /**
+   * The tags of actions.
+   *
+   * @generated from field: repeated string tags = 2;
+   */
+  tags: string[];
+
+  /**
+   * The sets that declare actions.
+   *
+   * @generated from field: repeated string sets = 3;
+   */
+  sets: string[];
+
+  /**
+   * The shared limits that actions use.
+   *
+   * @generated from field: repeated string uses = 4;
+   */
+  uses: string[];
+
+  /**
+   * Selects all of the caller's actions, instead of the lists.
+   *
+   * @generated from field: bool all = 5;
+   */
+  all: boolean;
+
+  /**
+   * The time after which it ends, from 1s to 720h.
+   *
+   * @generated from field: string duration = 6;
+   */
+  duration: string;
+
+  /**
+   * An explanation for other users, at most 256 bytes.
+   *
+   * @generated from field: string reason = 7;
+   */
+  reason: string;
+};
+
+/**
+ * Describes the message stint.v0.StartMaintenanceRequest.
+ * Use `create(StartMaintenanceRequestSchema)` to create a new message.
+ */
+export const StartMaintenanceRequestSchema: GenMessage<StartMaintenanceRequest> = /*@__PURE__*/
+  messageDesc(file_stint_v0_queues, 8);
+
+/**
+ * @generated from message stint.v0.EndMaintenanceRequest
+ */
+export type EndMaintenanceRequest = Message<"stint.v0.EndMaintenanceRequest"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+};
+
+/**
+ * Describes the message stint.v0.EndMaintenanceRequest.
+ * Use `create(EndMaintenanceRequestSchema)` to create a new message.
+ */
+export const EndMaintenanceRequestSchema: GenMessage<EndMaintenanceRequest> = /*@__PURE__*/
+  messageDesc(file_stint_v0_queues, 9);
+
+/**
+ * @generated from message stint.v0.EndMaintenanceResponse
+ */
+export type EndMaintenanceResponse = Message<"stint.v0.EndMaintenanceResponse"> & {
+};
+
+/**
+ * Describes the message stint.v0.EndMaintenanceResponse.
+ * Use `create(EndMaintenanceResponseSchema)` to create a new message.
+ */
+export const EndMaintenanceResponseSchema: GenMessage<EndMaintenanceResponse> = /*@__PURE__*/
+  messageDesc(file_stint_v0_queues, 10);
+
+/**
  * @generated from service stint.v0.Queues
  */
 export const Queues: GenService<{
@@ -212,6 +469,39 @@ export const Queues: GenService<{
     methodKind: "unary";
     input: typeof ResumeQueueRequestSchema;
     output: typeof QueueSchema;
+  },
+  /**
+   * Lists the maintenance in progress.
+   * GET /api/v0/maintenance
+   *
+   * @generated from rpc stint.v0.Queues.ListMaintenance
+   */
+  listMaintenance: {
+    methodKind: "unary";
+    input: typeof ListMaintenanceRequestSchema;
+    output: typeof ListMaintenanceResponseSchema;
+  },
+  /**
+   * Holds the jobs, workflow steps and ticks of the selected actions for a time, and silences their alarms.
+   * POST /api/v0/maintenance
+   *
+   * @generated from rpc stint.v0.Queues.StartMaintenance
+   */
+  startMaintenance: {
+    methodKind: "unary";
+    input: typeof StartMaintenanceRequestSchema;
+    output: typeof MaintenanceSchema;
+  },
+  /**
+   * Ends maintenance early. Pauses and other maintenance stay in force.
+   * DELETE /api/v0/maintenance/{id}
+   *
+   * @generated from rpc stint.v0.Queues.EndMaintenance
+   */
+  endMaintenance: {
+    methodKind: "unary";
+    input: typeof EndMaintenanceRequestSchema;
+    output: typeof EndMaintenanceResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_stint_v0_queues, 0);

@@ -101,8 +101,8 @@ export type WatchResponse = Message<"stint.v0.WatchResponse"> & {
    * job_worker_returned, job_resurrected, job_snoozed, job_requeued, job_awaits_children, job_ended,
    * job_expired (instead of job_ended),
    * job_deleted, worker_changed, worker_lost, worker_left, worker_removed, cron_changed, cron_deleted,
-   * cron_fired, cron_skipped, queue_paused or queue_resumed. A bookmark means that all events up to its index
-   * have been sent.
+   * cron_fired, cron_skipped, queue_paused, queue_resumed or queue_hold_changed (maintenance began or ended).
+   * A bookmark means that all events up to its index have been sent.
    *
    * @generated from field: string kind = 5;
    */
