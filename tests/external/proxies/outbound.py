@@ -25,6 +25,7 @@ CONFIG = f"""
 proxy = "{PROXY}"
 no_proxy = [".direct.example"]
 [webhook]
+allow = ["chat.example:80", "chat.example:443", "chat.example:8443"]
 ca = "site.pem"
 [traces]
 endpoint = "https://traces.example"
@@ -146,7 +147,7 @@ def webhooks_follow_the_address_rules() -> None:
     assert {"/secure", "/plain?a=1"} <= received.keys(), received
     assert_webhook("https://chat.example:8443/", "the proxy 10.9.0.1:3128 answered 403")
     assert_webhook("https://chat.direct.example/", "failed to lookup address")
-    for host in ["127.0.0.2", "2130706434", "10.9.0.1", "chat", "chat.internal"]:
+    for host in ["127.0.0.2", "2130706434", "10.9.0.1", "chat", "chat.internal", "id.example"]:
         assert_webhook(f"http://{host}/internal", "`allow` in the worker's [webhook]")
     assert "/internal" not in log("proxy")
 
@@ -159,11 +160,12 @@ def workers_use_their_own_settings(inside: str) -> None:
         ("unset", f"HTTPS_PROXY={PROXY}", 'HTTPS_PROXY is set, but is used only with proxy = "environment"'),
     ]:
         invitation = run(f"{STINT} worker invite").split()[-1]
-        options = (
-            f"--invitation {invitation} --data-dir {name} --set webhook.ca=site.pem --set worker.labels.case={name}"
-        )
+        settings = ["webhook.ca=site.pem", 'webhook.allow=["unresolved"]', f"worker.labels.case={name}"]
+        options = f"--invitation {invitation} --data-dir {name} " + " ".join(f"--set '{it}'" for it in settings)
         with running(name, f"{inside} env {variables} {STINT} worker run {options}"):
             assert_webhook("https://chat.example/worker", expected, f"--where 'case == {name}'")
+            if name == "right":
+                assert_webhook("https://chat.internal/", "cannot resolve", "--where 'case == right'")
 
 
 with contextlib.ExitStack() as servers:

@@ -86,7 +86,7 @@ pub(crate) async fn reachable(
 
 /// Checks a host that a proxy will resolve. All its addresses must be allowed, because the proxy may choose any.
 ///
-/// A network with a proxy often has no DNS for public names, so a host that does not resolve is judged by its name.
+/// A network with a proxy often has no DNS for public names, but any name that only the proxy resolves may be internal.
 pub(crate) async fn check_proxied(to: &Origin, allow: &[Allowed]) -> Result<(), String> {
     let Origin { host, port, .. } = to;
     let is_named = allow.contains(&Allowed::Host(host.clone(), *port));
@@ -97,9 +97,9 @@ pub(crate) async fn check_proxied(to: &Origin, allow: &[Allowed]) -> Result<(), 
         Ok(Ok(mut addresses)) => addresses
             .find(|address| !target::may_reach(allow, host, *address))
             .map_or(Ok(()), |address| Err(refusal(host, address))),
-        _ if target::is_public_name(host) => Ok(()),
+        _ if allow.contains(&Allowed::Unresolved) && target::is_public_name(host) => Ok(()),
         _ => Err(format!(
-            "{host} is an internal name that this worker cannot resolve; to reach it through the proxy, add \
+            "this worker cannot resolve {host} to check its address; to reach it through the proxy, add \
              \"{host}:{port}\" to `allow` in the worker's [webhook] section"
         )),
     }

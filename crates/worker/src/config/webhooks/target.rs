@@ -14,6 +14,8 @@ pub enum Allowed {
     Network(IpAddr, u8),
     /// A host name as written in URLs, and a port.
     Host(String, u16),
+    /// Any public-looking name that the worker cannot resolve, through a proxy that checks the address itself.
+    Unresolved,
 }
 
 impl FromStr for Allowed {
@@ -26,6 +28,9 @@ impl FromStr for Allowed {
                  10.0.0.1, or a host and a port like hooks.internal:8080"
             )
         };
+        if text == "unresolved" {
+            return Ok(Self::Unresolved);
+        }
         if let Some((address, bits)) = text.split_once('/') {
             let address: IpAddr = address.parse().map_err(|_| invalid())?;
             let bits: u8 = bits.parse().map_err(|_| invalid())?;
@@ -56,6 +61,7 @@ impl Allowed {
 
     fn matches_target(&self, host: &str, address: SocketAddr) -> bool {
         match self {
+            Self::Unresolved => false,
             Self::Host(name, port) => *name == host && *port == address.port(),
             Self::Network(network, bits) => {
                 let shift = address_bits(*network).saturating_sub(*bits);
