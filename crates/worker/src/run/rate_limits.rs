@@ -39,6 +39,8 @@ pub(crate) struct Pace {
     /// The number of rounds between the last probe and the next.
     unprobed: u32,
     unprobed_left: u32,
+    /// The number of rounds that began too early.
+    early_rounds: u32,
     /// The amount of output that the destination took after it had refused more.
     pub(crate) output_bytes_max: Option<usize>,
 }
@@ -66,18 +68,25 @@ impl Pace {
         self.resumes_at.map(|at| at.saturating_duration_since(now))
     }
 
-    /// Records a request that exceeded the limit. Without `retry_after`, pauses grow by an eighth, which bounds the
-    /// time that is wasted after the destination has reopened.
+    /// Records a request that exceeded the limit. Without `retry_after`, a pause starts at half of the previous one
+    /// and grows by an eighth, which bounds the time that is wasted after the destination has reopened.
     pub(crate) fn record_refusal(&mut self, now: Instant, retry_after: Option<Duration>) {
-        let guess = (self.current.pause / 8).min(RATE_LIMIT_MEMORY);
-        let pause = retry_after.unwrap_or(guess).max(RATE_LIMIT_PAUSE_MIN);
+        let guess = if self.current.pause.is_zero() && self.current.admitted > 0 {
+            Duration::from_secs(self.previous.pause.as_secs() / 2)
+        } else {
+            self.current.pause / 8
+        };
+        if self.current == Round::default() && self.unprobed > 0 {
+            self.early_rounds += 1;
+        }
+        let pause = retry_after.unwrap_or(guess.min(RATE_LIMIT_MEMORY)).max(RATE_LIMIT_PAUSE_MIN);
         // Concurrent requests report the same pause.
         self.current.pause += pause.saturating_sub(self.delay(now).unwrap_or_default());
         self.resumes_at = self.resumes_at.max(Some(now + pause));
     }
 
     /// Records a request that was within the limit.
-    pub(crate) fn record_admission(&mut self, now: Instant) {
+    pub(crate) fn record_admission(&mut self, sent_at: Instant, now: Instant) {
         if self.delay(now) != Some(Duration::ZERO) {
             return;
         }
@@ -94,7 +103,9 @@ impl Pace {
         } else if self.unprobed_left > 0 && self.current.admitted == self.previous.admitted {
             self.unprobed_left -= 1;
             self.current = Round::default();
-            self.resumes_at = Some(now + self.previous.pause);
+            // The time that a slow response took is part of the pause, except for a margin for jitter.
+            let margin = self.previous.pause / 16 * (self.early_rounds + 1);
+            self.resumes_at = Some(now.min(sent_at + margin) + self.previous.pause);
         }
     }
 }
@@ -107,19 +118,25 @@ mod tests {
     const LATENCY: Duration = Duration::from_millis(20);
 
     /// Sends all messages to a token bucket. Returns the time and the number of requests.
-    fn send_all(interval: Duration, burst: u32, has_retry_after: bool) -> (Duration, u32) {
+    fn send_all(
+        interval: Duration,
+        burst: u32,
+        has_retry_after: bool,
+        latency: Duration,
+    ) -> (Duration, u32) {
         let start = Instant::now();
         let mut pace = Pace::default();
         let [mut now, mut full_at] = [start; 2];
         let [mut sent, mut requests] = [0; 2];
         while sent < MESSAGES {
-            now += pace.delay(now).unwrap_or_default() + LATENCY;
+            let sent_at = now + pace.delay(now).unwrap_or_default();
+            now = sent_at + latency;
             requests += 1;
             let early = full_at.saturating_duration_since(now + interval * (burst - 1));
             if early.is_zero() {
                 full_at = full_at.max(now) + interval;
                 sent += 1;
-                pace.record_admission(now);
+                pace.record_admission(sent_at, now);
             } else {
                 let seconds = Duration::from_secs_f64(early.as_secs_f64().ceil());
                 pace.record_refusal(now, has_retry_after.then_some(seconds));
@@ -137,14 +154,22 @@ mod tests {
             (3_000, 20, true, 120),
             (100, 20, true, 120),
             (400, 5, true, 150),
-            // Without `Retry-After`, each probe costs one request for each second of the pause.
-            (5_000, 60, false, 160),
+            (5_000, 60, false, 150),
         ] {
             let interval = Duration::from_millis(interval_ms);
-            let (time, requests) = send_all(interval, burst, has_retry_after);
+            let (time, requests) = send_all(interval, burst, has_retry_after, LATENCY);
             let case = format!("every {interval:?} after {burst}: {time:?}, {requests} requests");
             assert!(time <= interval * (MESSAGES - burst) * 6 / 5, "{case}");
             assert!(requests <= requests_max, "{case}");
+        }
+    }
+
+    #[test]
+    fn slow_responses_do_not_slow_the_pace() {
+        for interval in [1_000, 1_200, 2_000].map(Duration::from_millis) {
+            let (time, requests) = send_all(interval, 1, true, Duration::from_millis(300));
+            assert!(time <= interval * (MESSAGES - 1) * 6 / 5, "{interval:?}: {time:?}");
+            assert!(requests <= 120, "{interval:?}: {requests}");
         }
     }
 
@@ -154,7 +179,7 @@ mod tests {
         let mut pace = Pace::default();
         pace.record_refusal(now, None);
         for _ in 0..=PACED_ROUND_REQUESTS_MAX {
-            pace.record_admission(now + RATE_LIMIT_PAUSE_MIN);
+            pace.record_admission(now, now + RATE_LIMIT_PAUSE_MIN);
         }
         assert_eq!(pace.delay(now), None);
     }

@@ -73,6 +73,7 @@ impl SendAttempt<'_> {
                     break postponed(None);
                 }
             }
+            let sent_at = Instant::now();
             let outcome = Box::pin(self.send(permit, &message)).await?;
             let now = Instant::now();
             let mut pace = limit.pace.lock();
@@ -84,7 +85,7 @@ impl SendAttempt<'_> {
                 notes.push(note(reason(&outcome)));
                 continue;
             }
-            pace.record_admission(now);
+            pace.record_admission(sent_at, now);
             if outcome.is_success {
                 pace.output_bytes_max = shortened_to.or(pace.output_bytes_max);
             }
