@@ -81,12 +81,15 @@ fn an_oversized_message_is_sent_again_shorter() {
 }
 
 #[test]
-fn an_error_in_the_body_fails_the_test_message() {
+fn an_error_in_the_body_fails_only_a_chat_message() {
     let cluster = cluster(&["declared_actions = true"]);
     let reply = r#"{"ok":false,"error":"not_in_channel"}"#;
     let chat = Receiver::with_responses(move |_, _| ("200 OK", reply.to_owned()));
-    apply(&cluster, &notifier("chat", &chat));
-    let tested = cluster.stint(&["notifier", "test", "chat", "--timeout", "60s"]);
-    assert!(format!("{tested:?}").contains("not_in_channel"), "{tested:?}");
-    tested.assert_code(1);
+    let slack = format!("notifiers.chat.webhook = {{ url = '{}', form = 'slack' }}", chat.url);
+    apply(&cluster, &format!("{}{slack}", notifier("program", &chat)));
+    for (name, code) in [("chat", 1), ("program", 0)] {
+        let tested = cluster.stint(&["notifier", "test", name, "--timeout", "60s"]);
+        assert!(format!("{tested:?}").contains("not_in_channel"), "{tested:?}");
+        tested.assert_code(code);
+    }
 }

@@ -84,7 +84,7 @@ async fn post(
     let reply = outcome.lines.extract_if(.., |line| line.stream == Stream::Out);
     let reply = reply.map(|line| line.text).collect::<Vec<_>>().join("\n");
     if outcome.is_success
-        && let Some(status) = status_in_body(&reply)
+        && let Some(status) = status_in_body(&webhook.form, &reply)
     {
         outcome = Outcome { is_success: false, ..Outcome::of_status(status, None, outcome.lines) };
     }
@@ -98,15 +98,19 @@ async fn post(
 }
 
 /// Detects a failure in the body of a 2xx response, as from Teams or Slack's Web API. Returns the equivalent status.
-fn status_in_body(reply: &str) -> Option<u16> {
+fn status_in_body(form: &Form, reply: &str) -> Option<u16> {
     if let Some((_, rest)) = reply.split_once(TEAMS_ERROR) {
         return Some(rest.get(..3).and_then(|digits| digits.parse().ok()).unwrap_or(500));
+    }
+    // The other forms cannot reach that API, and their receivers may mean anything by `ok`.
+    if !matches!(form, Form::Slack | Form::Template(_)) {
+        return None;
     }
     let reply: Value = serde_json::from_str(reply).ok()?;
     if reply.get("ok")?.as_bool()? {
         return None;
     }
-    Some(match reply.get("error").and_then(Value::as_str).unwrap_or_default() {
+    Some(match reply.get("error")?.as_str()? {
         "ratelimited" | "rate_limited" => 429,
         "msg_too_long" | "msg_blocks_too_long" | "invalid_blocks" => 413,
         "internal_error" | "fatal_error" | "service_unavailable" | "request_timeout" => 503,
