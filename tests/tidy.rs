@@ -85,7 +85,7 @@ const CRATES: &[Crate] = &[
         exclusive: &["axum", "prometheus-client"],
     },
     Crate { dir: "web", internal: &[], exclusive: &["askama"] },
-    Crate { dir: "client", internal: &["proto", "text"], exclusive: &[] },
+    Crate { dir: "client", internal: &["proto", "text", "tls"], exclusive: &[] },
     Crate { dir: "top", internal: &["client", "text"], exclusive: &["ratatui", "crossterm"] },
     Crate {
         dir: "console",

@@ -10,6 +10,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::ring::default_provider;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
@@ -41,6 +42,18 @@ impl Trust {
         };
         trust.roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         Ok(trust)
+    }
+
+    /// Trusts only the certificates in `text`, and skips any that are unsupported.
+    ///
+    /// # Errors
+    /// If the text is not valid PEM.
+    pub fn from_pem(text: &str) -> io::Result<Self> {
+        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
+        let all = all.map_err(io::Error::other)?;
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(all.iter().cloned());
+        Ok(Self::new(roots, all))
     }
 
     pub(crate) fn only(pem: &Pem) -> Result<Self, Error> {

@@ -57,7 +57,7 @@ def wait_until_ready(n: int) -> None:
 
 
 def configure_nginx() -> None:
-    self_sign("IP:127.0.0.1", "-addext basicConstraints=CA:FALSE -config /dev/null")
+    self_sign("IP:127.0.0.1")
     text = MANUAL.read_text().split("```nginx")[1].split("```")[0]
     text = text.replace("/etc/nginx/tools", "site").replace("/etc/nginx/stint-ca.pem", "data1/ca.pem")
     for n in REPLICAS:

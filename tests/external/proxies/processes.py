@@ -52,7 +52,7 @@ def until(what: str, condition: Callable[[], object]) -> None:
     raise AssertionError(f"timed out waiting for {what}; last error: {failure}")
 
 
-def self_sign(names: str, options: str = "") -> None:
+def self_sign(names: str) -> None:
     """Creates site.pem and site.key."""
     key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout site.key"
-    run(f"openssl req -x509 {key} -out site.pem -subj /CN=site -addext subjectAltName={names} {options}")
+    run(f"openssl req -x509 {key} -out site.pem -subj /CN=site -addext subjectAltName={names}")

@@ -80,6 +80,29 @@ fn cli_explains_tls_misconfiguration() {
     assert!(run.err.contains("http://"), "{run:?}");
 }
 
+#[test]
+fn cli_accepts_the_self_signed_certificate_that_ca_names() {
+    let mut cluster = Cluster::prepare(&options(1));
+    let address = cluster.replicas[0].address.clone();
+    let mut params = rcgen::CertificateParams::new([address.replace(":7400", "")]).unwrap();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    let key = rcgen::KeyPair::generate().unwrap();
+    let pem = cluster.dir().join("1-client.pem");
+    fs::write(&pem, params.self_signed(&key).unwrap().pem()).unwrap();
+    fs::write(pem.with_extension("key"), key.serialize_pem()).unwrap();
+    cluster.spawn(0);
+    let list =
+        |ca: &Path| stint(&["job", "list", "--address", &address, "--ca", ca.to_str().unwrap()]);
+
+    wait_for("the replica to answer", || {
+        let run = list(&pem);
+        if run.code == Some(0) { Ok(()) } else { Err(run) }
+    });
+
+    let run = list(ca(&cluster)).assert_code(6);
+    assert!(run.err.contains("not signed by"), "{run:?}");
+}
+
 /// Tries a bundle of an old CA and the signing CA, in the forms that `cat` and editors produce.
 #[test]
 fn concatenated_ca_bundles_are_read_completely() {

@@ -2,14 +2,16 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 
-use tonic::transport::{Certificate, ClientTlsConfig};
+use stint_tls::Trust;
+use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use crate::error::Error;
 
 /// The CA certificates from one PEM file.
 #[derive(Debug, Clone)]
-pub(crate) struct Authority(Certificate);
+pub(crate) struct Authority(Arc<Trust>);
 
 impl Authority {
     pub(crate) fn read(file: &Path) -> Result<Self, Error> {
@@ -25,23 +27,19 @@ impl Authority {
                  starts with -----BEGIN CERTIFICATE-----";
             return Err(bad(reason.to_owned()));
         }
-        let authority = Self(Certificate::from_pem(text));
-        tonic::transport::Endpoint::from_static("https://localhost")
-            .tls_config(authority.config())
-            .map_err(|error| {
-                bad(format!("not a CA certificate in PEM format: {}", describe(&error)))
-            })?;
-        Ok(authority)
+        let trust = Trust::from_pem(&text)
+            .map_err(|error| bad(format!("not a CA certificate in PEM format: {error}")))?;
+        Ok(Self(Arc::new(trust)))
     }
 
-    /// Returns the TLS settings. A replica's certificate must match the host name used to reach it.
-    pub(crate) fn config(&self) -> ClientTlsConfig {
-        ClientTlsConfig::new().ca_certificate(self.0.clone())
+    /// Enables TLS. A replica's certificate must match the host name used to reach it.
+    pub(crate) fn secure(&self, endpoint: Endpoint) -> Result<Endpoint, tonic::transport::Error> {
+        endpoint.tls_config_with_verifier(ClientTlsConfig::new(), Arc::<Trust>::clone(&self.0))
     }
 
     #[cfg(test)]
     pub(crate) fn empty() -> Self {
-        Self(Certificate::from_pem(""))
+        Self(Arc::new(Trust::from_pem("").unwrap()))
     }
 }
 

@@ -108,7 +108,7 @@ impl Endpoint {
         let connector = match authority {
             _ if !is_tls => connector,
             Some(authority) => {
-                connector.tls_config(authority.config()).map_err(|error| bad(&describe(&error)))?
+                authority.secure(connector).map_err(|error| bad(&describe(&error)))?
             }
             None => connector.tls_config(ClientTlsConfig::new().with_native_roots()).map_err(
                 |error| {

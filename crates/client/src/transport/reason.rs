@@ -99,16 +99,10 @@ fn kind(status: &Status, text: &str) -> FailureKind {
 /// only through tonic, which does not export the error's type.
 fn advice(text: &str) -> Option<&'static str> {
     let mentions = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    if mentions(&["UnknownIssuer", "BadSignature"]) {
+    if mentions(&["UnknownIssuer", "BadSignature", "CaUsedAsEndEntity"]) {
         return Some(
             "the server's certificate is not signed by a trusted CA; name its CA with --ca FILE or \
              STINT_CA, which replaces the system's",
-        );
-    }
-    if mentions(&["CaUsedAsEndEntity"]) {
-        return Some(
-            "the server's certificate is marked as a CA; create it again with \
-             `-addext basicConstraints=CA:FALSE`",
         );
     }
     if mentions(&["not valid for name", "NotValidForName"]) {

@@ -220,6 +220,8 @@ fn hint(why: &str) -> &'static str {
     let mentions = |words: &[&str]| words.iter().any(|word| why.contains(word));
     if mentions(&["no space left"]) {
         "; free up space on the engine's disk, or shorten worker.containers.keep_images"
+    } else if mentions(&["x509:"]) {
+        "; the engine verifies the registry, so add its certificate to the engine's certs.d directory"
     } else if mentions(&["unauthorized", "denied", "no basic auth"]) {
         "; check the name of the image, and `credentials` or the worker's host_credentials and team_images"
     } else if mentions(&["not found", "manifest unknown"]) {
