@@ -29,7 +29,7 @@ const CRATES: &[Crate] = &[
     Crate {
         dir: "trace",
         internal: &["core", "outbound", "tls"],
-        exclusive: &["opentelemetry", "opentelemetry_sdk", "opentelemetry-otlp"],
+        exclusive: &["opentelemetry", "opentelemetry_sdk", "opentelemetry-proto"],
     },
     Crate { dir: "text", internal: &[], exclusive: &["encoding_rs"] },
     Crate {

@@ -1,21 +1,35 @@
-//! Sends spans to the collector, and counts those that are lost. The SDK reports neither a failed export nor a full
-//! queue to its caller.
+//! Sends spans to the collector, and counts those that are lost. The SDK does not report a full queue to its caller,
+//! and its OTLP exporter hides the spans that a collector rejects in a partial success.
 
-use std::io;
+use std::error::Error as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+use std::{env, io};
 
 use hyper_util::rt::TokioIo;
-use opentelemetry_otlp::{WithExportConfig as _, WithTonicConfig as _};
+use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTracePartialSuccess, ExportTraceServiceRequest,
+};
+use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
+use opentelemetry_proto::transform::trace::tonic::group_spans_by_resource_and_scope;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use parking_lot::Mutex;
 use stint_outbound::{Origin, Outbound};
 use stint_tls::Outgoing;
-use tonic::transport::{Endpoint, Uri};
+use tonic::codegen::http::{HeaderName, HeaderValue};
+use tonic::metadata::MetadataMap;
+use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::{Code, Extensions, Request, Status};
+use tonic_types::StatusExt as _;
 
-use crate::limits::{CONNECT_TIMEOUT, EXPORT_TIMEOUT, SPANS_QUEUED_MAX};
+use crate::limits::{
+    CONNECT_TIMEOUT, EXPORT_RETRY_PAUSES, EXPORT_TIMEOUT, REASON_CHARS_MAX, SPANS_QUEUED_MAX,
+};
+use crate::resource::parse_pairs;
 
 /// The results of exporting since the process started.
 #[derive(Debug, Clone, Default)]
@@ -54,9 +68,12 @@ impl ExportCounters {
 }
 
 /// An OTLP exporter that counts its results.
-#[derive(Debug)]
+#[derive(derive_more::Debug)]
+#[debug("Collector")]
 pub(crate) struct Collector {
-    exporter: opentelemetry_otlp::SpanExporter,
+    client: TraceServiceClient<Channel>,
+    headers: MetadataMap,
+    resource: ResourceAttributesWithSchema,
     endpoint: String,
     pub(crate) counters: Arc<ExportCounters>,
 }
@@ -80,13 +97,36 @@ impl Collector {
                 connecting.await.map_err(timed_out)?.map(TokioIo::new)
             }
         });
-        let exporter = opentelemetry_otlp::SpanExporter::builder()
-            .with_tonic()
-            .with_channel(plain.connect_with_connector_lazy(connector))
-            .with_timeout(EXPORT_TIMEOUT)
-            .build()
-            .map_err(|error| error.to_string())?;
-        Ok(Self { exporter, endpoint: endpoint.to_owned(), counters: Arc::default() })
+        Ok(Self {
+            client: TraceServiceClient::new(plain.connect_with_connector_lazy(connector)),
+            headers: headers_from_environment(),
+            resource: ResourceAttributesWithSchema::default(),
+            endpoint: endpoint.to_owned(),
+            counters: Arc::default(),
+        })
+    }
+
+    /// Sends a batch, with retries. It runs on the SDK's own thread, which has no runtime and may block.
+    async fn send(&self, batch: Vec<SpanData>) -> Result<ExportTracePartialSuccess, Status> {
+        let resource_spans = group_spans_by_resource_and_scope(batch, &self.resource);
+        let message = ExportTraceServiceRequest { resource_spans };
+        let began = Instant::now();
+        let mut pauses = EXPORT_RETRY_PAUSES.into_iter();
+        loop {
+            let request =
+                Request::from_parts(self.headers.clone(), Extensions::new(), message.clone());
+            let status = match self.client.clone().export(request).await {
+                Ok(response) => {
+                    return Ok(response.into_inner().partial_success.unwrap_or_default());
+                }
+                Err(status) => status,
+            };
+            let time_left = EXPORT_TIMEOUT.saturating_sub(began.elapsed());
+            match pauses.next().zip(retry_delay(&status)).map(|(own, asked)| own.max(asked)) {
+                Some(pause) if pause < time_left => std::thread::sleep(pause),
+                Some(_) | None => return Err(status),
+            }
+        }
     }
 }
 
@@ -94,35 +134,66 @@ impl SpanExporter for Collector {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let count = batch.len();
         self.counters.queued.fetch_sub(count, Ordering::Relaxed);
-        let result = self.exporter.export(batch).await;
-        match &result {
-            Ok(()) => self.counters.totals.lock().sent += count,
-            Err(error) => {
-                let reason = format!(
-                    "{}: {}; traces.endpoint must be the collector's OTLP/gRPC port, usually 4317",
-                    self.endpoint,
-                    causes(&error.to_string())
-                );
-                self.counters.lose(count, &reason);
-            }
+        let (lost, cause) = match self.send(batch).await {
+            Ok(partial) => (
+                usize::try_from(partial.rejected_spans).unwrap_or(0).min(count),
+                format!(
+                    "the collector rejected them: {:.REASON_CHARS_MAX$}",
+                    partial.error_message
+                ),
+            ),
+            Err(status) => (count, describe(&status)),
+        };
+        self.counters.totals.lock().sent += count - lost;
+        if lost > 0 {
+            self.counters.lose(lost, &format!("{}: {cause}", self.endpoint));
         }
-        result
+        Ok(())
     }
 
     fn set_resource(&mut self, resource: &Resource) {
-        self.exporter.set_resource(resource);
+        self.resource = resource.into();
     }
 }
 
-/// Shortens an error of the SDK, which starts with internal names and repeats its causes.
-fn causes(error: &str) -> String {
-    let mut parts = Vec::new();
-    for part in error.split_once("failed with ").map_or(error, |(_, rest)| rest).split(": ") {
-        if !parts.contains(&part) {
-            parts.push(part);
-        }
+fn headers_from_environment() -> MetadataMap {
+    let list = env::var("OTEL_EXPORTER_OTLP_TRACES_HEADERS")
+        .or_else(|_| env::var("OTEL_EXPORTER_OTLP_HEADERS"))
+        .unwrap_or_default();
+    let headers = parse_pairs(&list).filter_map(|(name, value)| {
+        Some((name.parse::<HeaderName>().ok()?, value.parse::<HeaderValue>().ok()?))
+    });
+    MetadataMap::from_headers(headers.collect())
+}
+
+/// Returns the least delay before a retry, or `None` if OTLP allows none after this status.
+fn retry_delay(status: &Status) -> Option<Duration> {
+    const TEMPORARY: [Code; 6] = [
+        Code::Cancelled,
+        Code::DeadlineExceeded,
+        Code::Aborted,
+        Code::OutOfRange,
+        Code::Unavailable,
+        Code::DataLoss,
+    ];
+    let asked = status.get_details_retry_info().and_then(|info| info.retry_delay);
+    if status.code() == Code::ResourceExhausted {
+        return asked;
     }
-    parts.join(": ")
+    TEMPORARY.contains(&status.code()).then(|| asked.unwrap_or_default())
+}
+
+/// Describes a failed export by its innermost cause, with advice.
+fn describe(status: &Status) -> String {
+    let innermost = std::iter::successors(status.source(), |&error| error.source()).last();
+    let cause = innermost
+        .map_or_else(|| format!("{:?}: {}", status.code(), status.message()), ToString::to_string);
+    let advice = if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) {
+        "check OTEL_EXPORTER_OTLP_HEADERS"
+    } else {
+        "traces.endpoint must be the collector's OTLP/gRPC port, usually 4317"
+    };
+    format!("{cause:.REASON_CHARS_MAX$}; {advice}")
 }
 
 #[cfg(test)]

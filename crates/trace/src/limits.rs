@@ -17,5 +17,12 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout of one export request.
 pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The pauses before the retries of an export, unless the collector asks for longer ones.
+pub(crate) const EXPORT_RETRY_PAUSES: [Duration; 3] =
+    [Duration::from_millis(150), Duration::from_millis(300), Duration::from_millis(600)];
+
+/// How much of the cause of a loss is kept. The collector chooses a part of that text.
+pub(crate) const REASON_CHARS_MAX: usize = 300;
+
 /// How long a shutdown waits for the final export.
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -13,17 +13,22 @@ pub(crate) fn from_environment(replica: WorkerId) -> Resource {
 }
 
 fn build(replica: WorkerId, attributes: &str, service_name: &str) -> Resource {
-    let decode = |text: &str| percent_decode_str(text.trim()).decode_utf8_lossy().into_owned();
-    let pairs = attributes.split(',').filter_map(|pair| pair.split_once('='));
     let mut builder = Resource::builder_empty()
         .with_service_name("stint")
         .with_attribute(KeyValue::new("service.instance.id", replica.to_string()))
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
-        .with_attributes(pairs.map(|(key, value)| KeyValue::new(decode(key), decode(value))));
+        .with_attributes(parse_pairs(attributes).map(|(key, value)| KeyValue::new(key, value)));
     if !service_name.is_empty() {
         builder = builder.with_service_name(service_name.to_owned());
     }
     builder.build()
+}
+
+/// Parses a variable of the form `key=value,key=value`, with percent-encoding.
+pub(crate) fn parse_pairs(list: &str) -> impl Iterator<Item = (String, String)> {
+    let decode = |text: &str| percent_decode_str(text.trim()).decode_utf8_lossy().into_owned();
+    let pairs = list.split(',').filter_map(|pair| pair.split_once('='));
+    pairs.map(move |(key, value)| (decode(key), decode(value)))
 }
 
 #[cfg(test)]

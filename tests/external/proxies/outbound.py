@@ -41,6 +41,7 @@ cluster = { heartbeat = "https://chat.example/heartbeat", heartbeat_every = "1s"
 notifiers.chat.webhook = { url = "https://chat.example/alert", form = "slack" }
 actions.backup = { shell = "echo disk full; exit 3", notify.failure = "chat" }
 """
+ONE_SPAN_IS_TOO_OLD = b"\x0a\x0b\x08\x01\x12\x07too old"
 
 received: dict[str, bytes] = {}
 exports: list[bytes] = []
@@ -60,6 +61,7 @@ def main(stack: contextlib.ExitStack) -> None:
     with Path("stint.toml").open("a") as file:
         file.write(CONFIG)
     variables = "OTEL_SERVICE_NAME=billing-jobs OTEL_RESOURCE_ATTRIBUTES=site=north%20hall"
+    variables += " OTEL_EXPORTER_OTLP_HEADERS=Api-Key=a%20b"
     stack.enter_context(running("replica", f"{inside} env {variables} {STINT} serve --config stint.toml"))
     until("the replica", lambda: run(f"{STINT} login {URL} --ca data/ca.pem --token-file admin.token"))
     Path("jobs.toml").write_text(JOBS)
@@ -70,6 +72,8 @@ def main(stack: contextlib.ExitStack) -> None:
     until("the alert", lambda: b"disk full" in received.get("/alert", b""))
     until("the heartbeat", lambda: "/heartbeat" in received)
     until("a trace", lambda: any(b"billing-jobs" in it and b"north hall" in it for it in exports))
+    until("a warning", lambda: "rejected them: too old" in run(f"{STINT} cluster status"))
+    assert exports[0] == exports[1], "the first export was not retried"
     webhooks_follow_the_address_rules()
     workers_use_their_own_settings(inside)
     assert "sesame" not in log("replica")
@@ -104,9 +108,12 @@ def start_services(stack: contextlib.ExitStack) -> None:
             chat.socket = context.wrap_socket(chat.socket, server_side=True)
         threading.Thread(target=chat.serve_forever, daemon=True).start()
 
-    def export(request: bytes, _context: object) -> bytes:
+    def export(request: bytes, call: grpc.ServicerContext) -> bytes:
+        assert ("api-key", "a b") in call.invocation_metadata()
         exports.append(request)
-        return b""
+        if len(exports) == 1:
+            call.abort(grpc.StatusCode.UNAVAILABLE, "starting")
+        return ONE_SPAN_IS_TOO_OLD
 
     methods = {"Export": grpc.unary_unary_rpc_method_handler(export)}
     service = grpc.method_handlers_generic_handler("opentelemetry.proto.collector.trace.v1.TraceService", methods)
