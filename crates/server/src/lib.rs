@@ -21,6 +21,7 @@ pub use config::{Config, variables as config_variables};
 pub use describe::describe_backup;
 pub use inspect::action::run as check_action;
 pub use inspect::run as inspect_config;
+pub use limits::FINISH_LIMIT_SUGGESTED;
 pub use readdress::run as readdress;
 pub use remote_worker::join::run as join_worker;
 pub use remote_worker::remove_containers;

@@ -55,7 +55,7 @@ pub(crate) const WORKER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The `worker.finish_limit` of generated files. The stop timeouts in `deploy` allow for it.
-pub(crate) const FINISH_LIMIT_SUGGESTED: &str = "5m";
+pub const FINISH_LIMIT_SUGGESTED: &str = "5m";
 
 /// The time that a stop needs after its jobs: to report results, transfer leadership and flush to disk.
 pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(90);

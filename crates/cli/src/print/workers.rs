@@ -7,6 +7,7 @@ use stint_client::v0;
 use stint_console::args::Output;
 use stint_console::local;
 use stint_gateway::Invitation;
+use stint_server::FINISH_LIMIT_SUGGESTED;
 use stint_top::{full_worker_name, worker_host};
 
 use super::{Error, Printer, counted, json, line, note, plain, shell_word, table};
@@ -53,7 +54,9 @@ impl Printer {
             "{workers} can join with this command until {until}; it is shown only once:"
         ));
         let invitation = shell_word(&invited.invitation);
-        let command = format!("stint worker run --invitation {invitation}");
+        let command = format!(
+            "stint worker run --set worker.finish_limit={FINISH_LIMIT_SUGGESTED} --invitation {invitation}"
+        );
         if Invitation::parse(&invited.invitation).is_ok_and(|parsed| parsed.authority.is_some()) {
             line(&format!("stint worker join {invitation}"))?;
         } else if let Some(ca) = ca {
