@@ -197,11 +197,22 @@ pub(crate) fn notify_success(
 fn shared_recovery_notifiers(state: &State, recovered: &[Subject]) -> BTreeSet<String> {
     match recovered {
         [schedule, action] if state.level.supports(Feature::FailureStreaks) => {
-            &state.notifiers_of(schedule, Occasion::Recovery)
-                & &state.notifiers_of(action, Occasion::Recovery)
+            let mut names = &state.notifiers_of(schedule, Occasion::Recovery)
+                & &state.notifiers_of(action, Occasion::Recovery);
+            names.retain(|name| !has_older_sender(state, name));
+            names
         }
         _ => BTreeSet::new(),
     }
+}
+
+/// Checks whether a notifier's message may go to an older worker, which would resolve only the schedule's incident.
+fn has_older_sender(state: &State, name: &str) -> bool {
+    let Some(notifier) = state.notifier_in_force(name) else { return false };
+    state.workers_of_action(&notifier.action).any(|worker| {
+        !worker.is_revoked()
+            && worker.level().is_some_and(|level| !level.supports(Feature::FailureStreaks))
+    })
 }
 
 fn notification_for(occasion: Occasion, subject: Subject, run: LastRun) -> Notification {

@@ -6,7 +6,8 @@ use stint_core::Occasion::{Failure, Recovery, Skipped, Success, WorkerLost};
 use stint_core::{
     Alerts, CapacityMap, Command, CronPolicy, DeclaredChange, DeclaredOffer, Epoch, Event,
     Incarnation, Job, JobSpec, Level, NewCron, NewJob, Notification, Notify, Offer, Overlap,
-    Refusal, Registration, Report, Rule, RuleKey, SET_DEFAULT, Slow, Span, Subject, limits,
+    Profile, Refusal, Registration, Report, Rule, RuleKey, SET_DEFAULT, Slow, Span, Subject,
+    limits,
 };
 
 use super::cluster::{
@@ -277,6 +278,21 @@ fn failures_are_reported_only_after_a_streak() {
     cluster.rule([notify_rule(action(), notify)]);
     let counts = [1, 1, 0, 1, 1, 1, 1, 0].map(|code| cluster.job_exits(code).len());
     assert_eq!(counts, [0, 0, 0, 0, 0, 1, 1, 1]);
+}
+
+#[test]
+fn an_older_worker_keeps_two_recovery_messages() {
+    for (level, count) in [(Level::SEVENTH, 2), (Level::NEWEST, 1)] {
+        let mut cluster = watched(10);
+        let profile = Some(Arc::new(Profile { level, runs_max: 1, ..Profile::default() }));
+        cluster.ok(Command::Register(Registration { profile, ..registration(2) }));
+        cluster.ok(put_cron(new_cron()));
+        let alerts = Alerts { expect_every: HOUR, ..Alerts::default() };
+        cluster.rule([put(Rule::Alerts(action(), alerts))]);
+        cluster.cron_exits(1);
+        cluster.notifications_after(HOUR_MS);
+        assert_eq!(cluster.cron_exits(0), vec!["ops recovery"; count]);
+    }
 }
 
 #[test]
