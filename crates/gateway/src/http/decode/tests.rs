@@ -211,6 +211,7 @@ fn misspelled_names_are_rejected_with_a_suggestion() {
         ("capacity-map", "capacityMap"),
         ("retires", "retries"),
         ("parameter", "parameters"),
+        ("expires", "expiresAt"),
         ("expiresIn", "expiresAt"),
         ("sheduledAt", "scheduledAt"),
     ] {

@@ -18,6 +18,7 @@ const NAMES: &[(&str, &str)] = &[
     ("InviteWorkerResponse", "WorkerInvitation"),
     ("ListJobAttemptsResponse", "Attempts"),
     ("GetJobLogsResponse", "LogLines"),
+    ("GetRevisionResponse", "RevisionDetails"),
     ("ResumeJobRequest", "RunResume"),
     ("DecideJobRequest", "ApprovalDecision"),
     ("BulkJobsRequest", "BulkForm"),
