@@ -1,5 +1,6 @@
 """Checks `stint schema` with Taplo, the TOML language server of most editors: jobs_schema.py STINT."""
 
+import json
 import re
 import subprocess
 import sys
@@ -29,6 +30,9 @@ def main(program: str) -> None:
     assert len(valid) >= 20, f"only {len(valid)} examples are jobs files"
     with tempfile.NamedTemporaryFile("w", suffix=".json") as schema:
         subprocess.run([program, "schema"], stdout=schema, check=True)
+        keys = json.loads(Path(schema.name).read_text())["definitions"]["action"]["properties"]
+        described = keys["schedules"]["items"]["properties"]["expires"]["description"]
+        assert "is skipped" in described and "Default: never" in described, described
         lint = ["taplo", "lint", "--no-auto-config", f"--schema=file://{schema.name}", "-"]
         for text in valid + INVALID:
             done = run(lint, text)

@@ -80,7 +80,7 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         Command::Revision(args) => {
             block_on(command::declarations::revision::run(&caller()?, args))?
         }
-        Command::Schema => command::declarations::schema(),
+        Command::Schema => command::declarations::schema::run(),
         Command::Import(args) => command::import::run(args),
         Command::Dev(args) => {
             command::context::warn_if_current();

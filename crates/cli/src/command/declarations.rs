@@ -1,4 +1,4 @@
-//! `stint apply`, `stint export` and `stint schema`.
+//! `stint apply` and `stint export`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,6 +17,7 @@ use crate::print::{self, counted};
 mod calendars;
 mod duplicates;
 pub(crate) mod revision;
+pub(crate) mod schema;
 
 pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit> {
     let text = caller.client.declarations(&args.set.unwrap_or_default()).await?;
@@ -24,11 +25,6 @@ pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit
         Output::Table => print::text(&text)?,
         Output::Json => print::json(&v0::GetDeclarationsResponse { text })?,
     }
-    Ok(Exit::Done)
-}
-
-pub(crate) fn schema() -> anyhow::Result<Exit> {
-    print::line(&format!("{:#}", stint_declare::json_schema()))?;
     Ok(Exit::Done)
 }
 
