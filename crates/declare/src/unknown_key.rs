@@ -26,7 +26,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
 pub(crate) fn with_suggestion(message: String) -> String {
     let suggested = || {
         let (key, _) = message.split_once("unknown key \"")?.1.split_once("\"; expected")?;
-        let meant = closest(&key.to_lowercase().replace('-', "_"), &expected_names(&message))?;
+        let meant = closest(key, &expected_names(&message))?;
         Some(message.replacen(
             "\"; expected",
             &format!("\" (did you mean \"{meant}\"?); expected"),
@@ -43,7 +43,10 @@ pub(crate) fn expected_names(message: &str) -> Vec<&str> {
     list.split([' ', ',', '"', '`']).filter(|word| !["", "or"].contains(word)).collect()
 }
 
-fn closest<'a>(key: &str, known: &[&'a str]) -> Option<&'a str> {
+/// Returns the known key that is a synonym of `key`, or has nearly its spelling.
+pub(crate) fn closest<'a>(key: &str, known: &[&'a str]) -> Option<&'a str> {
+    let key = key.to_lowercase().replace('-', "_");
+    let key = key.as_str();
     let is_synonym =
         |name: &&str| SYNONYMS.iter().any(|(ours, theirs)| ours == name && theirs.contains(&key));
     let edits_max = if key.len() < 6 { 1 } else { 2 };

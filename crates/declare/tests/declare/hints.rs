@@ -18,10 +18,12 @@ fn an_unknown_key_suggests_the_right_one() {
         ("notify.sucess = 'ops'", Some("success")),
         ("colour = 1", None),
     ] {
-        let message = action(&format!("shell = 'true'\n{line}")).unwrap_err().remove(0).message;
-        let found =
-            message.split_once("did you mean \"").and_then(|(_, rest)| rest.split('"').next());
-        assert_eq!(found, meant, "{message}");
+        for work in ["shell = 'true'", "steps.b.shell = 'true'"] {
+            let message = action(&format!("{work}\n{line}")).unwrap_err().remove(0).message;
+            let found =
+                message.split_once("did you mean \"").and_then(|(_, rest)| rest.split('"').next());
+            assert_eq!(found, meant, "{message}");
+        }
     }
 }
 

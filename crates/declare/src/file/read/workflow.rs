@@ -16,6 +16,7 @@ use crate::file::rules::ACTION_RULE_KEYS;
 use crate::file::tables::{for_each, split_off, table};
 use crate::limits::INHERITED_BYTES_MAX;
 use crate::memory::memory_to_keep;
+use crate::unknown_key::closest;
 use crate::{Action, Schedule};
 
 /// The keys of an action's definition that apply to a whole run.
@@ -305,8 +306,18 @@ fn run_keys(
     let empty = Spanned::new(value.span(), DeValue::Table(DeTable::new()));
     let own = split_off(&mut value, WORKFLOW_KEYS).unwrap_or(empty);
     for key in value.get_ref().as_table().into_iter().flat_map(|keys| keys.keys()) {
+        let of_runs =
+            [WORKFLOW_KEYS, ACTION_RULE_KEYS, &["defaults", "workspace", "schedules"]].concat();
+        let of_steps = ["retries", "backoff", "environment", "working_dir"];
+        let fix = match (closest(key.get_ref(), &of_runs), closest(key.get_ref(), &of_steps)) {
+            (Some(meant), _) => format!(" (did you mean {meant:?}?)"),
+            (None, Some(meant)) if *key.get_ref() != meant => {
+                format!(" (did you mean {meant:?}?); set it on a step")
+            }
+            (None, _) => "; set it on a step".to_owned(),
+        };
         let what = format!(
-            "{path}: a workflow cannot have the key {:?}; set it on a step. A workflow accepts {}, defaults, \
+            "{path}: a workflow cannot have the key {:?}{fix}. A workflow accepts {}, defaults, \
              workspace, schedules, limits and alarms",
             key.get_ref(),
             WORKFLOW_KEYS.join(", ")
