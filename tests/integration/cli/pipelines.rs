@@ -155,7 +155,7 @@ fn wait_outlasts_a_failure_and_a_restart() {
     assert_eq!(cluster.job(0, &run)["status"], "running");
 
     fs::remove_file(cluster.dir().join("2020-01-02")).expect("I/O error");
-    run_until(&cluster, "cron run orders --at 2020-01-02", "done");
+    run_until(&cluster, "cron run orders --at 2020-01-02T09:00:00+13:00", "done");
 
     cluster.wait_for_status(0, &run, "done");
 }

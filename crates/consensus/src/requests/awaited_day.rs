@@ -1,7 +1,9 @@
 //! Finds out whether an action has succeeded for a scheduled date or period.
 //!
 //! The records of its schedules decide that. Only an action that has no such record is judged by its latest job.
+//! Where one job is a whole date's work, a success by hand with the schedule's parameters can stand in for the tick.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -27,8 +29,10 @@ struct DayCheck {
     /// The action's jobs that are not in history yet.
     recent: Vec<Arc<Job>>,
     store: StateStore,
-    /// Whether the action has a schedule with `everywhere`.
-    runs_everywhere: bool,
+    /// One of the action's schedules with `everywhere`.
+    everywhere: Option<Arc<Cron>>,
+    /// The action's default parameters.
+    defaults: BTreeMap<String, String>,
 }
 
 /// The ticks of one schedule that a date or period needs.
@@ -43,7 +47,7 @@ impl Requests {
     /// Checks whether the steps that wait for this day can succeed. This reads local data.
     pub(crate) async fn has_succeeded(&self, awaited: AwaitedDay) -> Result<bool, Error> {
         let names = self.names_in_history(&awaited.action);
-        let (crons, recent, runs_everywhere) = {
+        let (crons, recent, everywhere, defaults) = {
             let (view, action) = (self.node.applied.read(), &awaited.action);
             let crons = || view.state.crons_of(action).filter(|cron| !cron.policy.everywhere);
             let are_paused = crons().all(|cron| cron.is_paused());
@@ -56,14 +60,16 @@ impl Requests {
             recent.extend(
                 view.leaving.values().filter(|job| names.contains(&job.spec.action)).cloned(),
             );
-            (crons, recent, view.state.crons_of(action).any(|cron| cron.policy.everywhere))
+            let everywhere = view.state.crons_of(action).find(|cron| cron.policy.everywhere);
+            (crons, recent, everywhere.cloned(), view.state.default_parameters(action))
         };
         let check = DayCheck {
             awaited,
             names,
             recent,
             store: self.node.applied.store().state.clone(),
-            runs_everywhere,
+            everywhere,
+            defaults,
         };
         let decide = move || {
             let mut all = Vec::new();
@@ -83,31 +89,49 @@ impl Requests {
 impl DayCheck {
     fn has_succeeded(&self, mut all: Vec<DayTicks>) -> Result<bool, Error> {
         if all.is_empty() {
-            let is_busy = self.recent.iter().any(|job| self.counts(job) && !job.is_finished());
-            return Ok(!is_busy && self.latest_job()? == Some(true));
+            return self.latest_job(self.everywhere.as_deref());
         }
-        if all.iter().all(|it| it.timeline.ticks(it.after, it.until).next().is_none()) {
+        let count = all.iter().flat_map(|it| it.timeline.ticks(it.after, it.until)).take(2).count();
+        if count == 0 {
             all = all.into_iter().filter_map(|it| it.previous(&self.awaited)).collect();
             let latest = all.iter().map(|it| it.until).max();
             all.retain(|it| Some(it.until) == latest);
         }
         for ticks in &all {
             if !self.have_succeeded(ticks)? {
-                return Ok(false);
+                let is_whole_date = count < 2 && self.awaited.period.is_none();
+                return Ok(is_whole_date && self.latest_job(Some(&ticks.cron))?);
             }
         }
         Ok(!all.is_empty())
     }
 
-    fn counts(&self, job: &Job) -> bool {
+    fn counts(&self, job: &Job, cron: Option<&Cron>) -> bool {
         let time = job.scheduled_time();
         let period = self.awaited.period.filter(|it| it.after < it.until);
         period.map_or(time.day == self.awaited.day, |it| it.after < time.at && time.at <= it.until)
-            && (job.extra().cron.is_some() || !self.runs_everywhere)
             && !job.is_trial()
             && job.status != Status::Deleted
             && job.only_step().is_none()
             && job.step().is_none_or(|link| link.item.is_none())
+            && cron.is_none_or(|cron| {
+                job.extra().cron.is_some() && (time.is_period || cron.policy.everywhere)
+                    || self.stands_in(job, cron)
+            })
+    }
+
+    /// Checks whether a job outside the record has succeeded with the parameters that the schedule would give it.
+    fn stands_in(&self, job: &Job, cron: &Cron) -> bool {
+        let time = job.scheduled_time();
+        if job.status != Status::Done || time.is_period && job.extra().cron.is_some() {
+            return false;
+        }
+        let defaults = self.defaults.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let declared: BTreeMap<_, _> =
+            defaults.chain(cron.spec.parameters.iter().flatten()).collect();
+        let given =
+            job.spec.parameters.iter().flatten().map(|(name, value)| (name, Cow::Borrowed(value)));
+        given.eq(declared.into_iter().map(|(name, value)| (name, time.expand(value))))
     }
 
     fn have_succeeded(
@@ -132,8 +156,12 @@ impl DayCheck {
         Ok(true)
     }
 
-    /// Returns whether the latest job for the date has succeeded, on every worker if its jobs run `everywhere`.
-    fn latest_job(&self) -> Result<Option<bool>, Error> {
+    /// Returns whether the latest job for the date has succeeded, on every worker if its jobs run `everywhere`. If `cron`
+    /// has a record, that job has to stand in for its tick.
+    fn latest_job(&self, cron: Option<&Cron>) -> Result<bool, Error> {
+        if self.recent.iter().any(|job| !job.is_finished() && self.counts(job, cron)) {
+            return Ok(false);
+        }
         // A first job is listed at its scheduled time, which is within a day of the same date in UTC.
         let midnight = u64::try_from(self.awaited.day.0).unwrap_or(0) * DAY_MS;
         let mut ids = BTreeSet::new();
@@ -156,9 +184,13 @@ impl DayCheck {
         }
         let mut latest = BTreeMap::new();
         let mut add = |job: &Job| {
-            self.counts(job).then_some(())?;
+            if !self.counts(job, cron) {
+                return job.extra().retried_by.filter(|_| self.counts(job, None));
+            }
+            let is_done = job.status == Status::Done
+                && cron.is_none_or(|cron| cron.policy.everywhere || self.stands_in(job, cron));
             // A canceled job says nothing about the work of another.
-            let own = ((job.status != Status::Cancel, job.sequence), job.status == Status::Done);
+            let own = ((job.status != Status::Cancel, job.sequence), is_done);
             let known = latest.entry(job.extra().cron.and(job.policy.pinned_to())).or_insert(own);
             *known = own.max(*known);
             job.extra().retried_by
@@ -169,7 +201,7 @@ impl DayCheck {
                 ids.extend(add(&*decoded(&body)?));
             }
         }
-        Ok(latest.values().map(|(_, has_succeeded)| *has_succeeded).min())
+        Ok(latest.values().map(|(_, has_succeeded)| *has_succeeded).min() == Some(true))
     }
 }
 

@@ -4,7 +4,7 @@
 //! job in the same way. An offer has no command line, which stays in the worker's configuration. Only declared
 //! actions have their commands in the log (see `declare`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::bounds::{refused_within_limits, truncate_profile, truncated};
 use crate::record::{
@@ -79,6 +79,13 @@ pub(crate) fn defaults<'a>(
     let declared =
         declared.filter(move |(name, _)| config.is_none_or(|all| !all.contains_key(name)));
     config.into_iter().flatten().chain(declared)
+}
+
+impl State {
+    /// Returns the parameters that a job of this action gets if it sets none, with their placeholders.
+    pub fn default_parameters(&self, action: &str) -> BTreeMap<String, String> {
+        defaults(self, action).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
 }
 
 fn configured_parameters<'a>(
