@@ -26,9 +26,9 @@ impl State {
     ) -> Result<(), Refusal> {
         self.rename_definitions(names)?;
         self.rename_jobs(names)?;
-        // Backfills and retained rules have yet to see the jobs that ended earlier in this entry.
+        // Backfills and retained rules have yet to see the jobs that ended earlier in this entry, and their retries.
         for event in events.iter_mut() {
-            if let Event::Ended(job) = event {
+            if let Event::Ended(job) | Event::Submitted(job) = event {
                 rename(&mut Arc::make_mut(job).spec.action, names);
             }
         }

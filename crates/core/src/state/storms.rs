@@ -30,6 +30,20 @@ impl Storms {
         Some(storm)
     }
 
+    /// Applies `rename` to all subjects. A storm that a removed subject has left under a new name is merged.
+    pub(crate) fn rename(&mut self, rename: impl Fn(&mut Subject)) {
+        for mut storm in std::mem::take(self).by_key.into_values() {
+            rename(&mut storm.last.subject);
+            if let Some(mut older) = self.take(&storm.last, storm.is_of_changes) {
+                if older.last.at > storm.last.at {
+                    std::mem::swap(&mut older, &mut storm);
+                }
+                storm.last.folded += older.last.folded;
+            }
+            self.put(storm);
+        }
+    }
+
     /// Returns whether notifications of this notifier are held back, to be sent as one later.
     pub(crate) fn holds_back(&self, notifier: &str) -> bool {
         let first =

@@ -12,14 +12,14 @@ fn stint(cluster: &Cluster, command: &str) -> String {
 }
 
 #[test]
-fn only_the_job_of_a_tick_decides_a_wait() {
+fn tests_and_canceled_jobs_decide_no_wait() {
     let cluster = start(Options::one_replica(), &DAILY.replace("TICKS", "0 1 * * *"));
     touch(&cluster, "2020-01-02");
     run_until(&cluster, "cron run orders --at 2020-01-02", "error");
     run_until(&cluster, "cron run orders --at 2020-01-03", "done");
     fs::remove_file(cluster.dir().join("2020-01-02")).unwrap();
     run_until(&cluster, "cron run orders --at 2020-01-02 --trial", "done");
-    run_until(&cluster, "cron run orders --at 2020-01-02T09:00:00+13:00", "done");
+    run_until(&cluster, "cron run orders --at 2020-01-02T09:00:00+13:00 -p shop=test", "done");
     stint(&cluster, "queue pause orders");
     for at in ["2020-01-03", "2020-01-03T09:00:00+13:00"] {
         let extra = id_of(&cluster, &format!("cron run orders --at {at}"));
@@ -102,6 +102,20 @@ fn a_hole_is_listed_only_while_it_matters() {
     assert!(status().contains("--from 2020-01-02 --to 2020-01-03"));
     stint(&cluster, "cron backfill noop --from 2020-01-02 --to 2020-01-02 --dismiss");
     assert!(status().contains("--from 2020-01-03 --to 2020-01-03"));
+}
+
+#[test]
+fn a_renamed_workflow_still_lists_its_holes() {
+    let keys = "schedules = [{ schedule = '0 2 * * *', paused = true }]\n\
+        steps.a = { shell = 'true', parameters.day = '{scheduled:date}' }";
+    let cluster = start(Options::one_replica(), &format!("[actions.old]\n{keys}"));
+    stint(&cluster, "queue pause old");
+    let job = id_of(&cluster, "cron run old --at 2020-01-02");
+    stint(&cluster, &format!("job cancel {job}"));
+
+    cluster.apply(&format!("[actions.new]\nrenamed_from = 'old'\n{keys}"));
+
+    assert!(cluster.stint(&["status"]).out.contains("backfill new --from 2020-01-02"));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Checks the renames of a declaration. `state/rename.rs` moves the records.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
     ActionName, CronKey, Declare, Event, Events, Refusal, RuleKey, SENDER_PREFIX, SetName, Step,
@@ -33,11 +35,28 @@ pub(super) fn apply(state: &mut State, events: &mut Events, new: &Declare) -> Re
         state.rename_actions(events, &names)?;
         at_most("bytes of declared actions", state.declared.bytes(), limits::DECLARED_BYTES_MAX)?;
     }
-    for (from, to) in schedules {
+    for &(from, to) in &schedules {
         check_schedule(state, &new.set, from, to)?;
         events.extend(state.rename_schedule(from, to).map(Event::CronChanged));
     }
+    rename_storms(state, &names, &schedules.into_iter().collect());
     at_most("bytes of all crons", state.crons.bytes(), limits::CRONS_BYTES_MAX)
+}
+
+/// Moves held-back notifications, so that a failure under the old name cannot follow a recovery under the new one.
+fn rename_storms(state: &mut State, names: &NewNames, schedules: &BTreeMap<&CronKey, &CronKey>) {
+    state.storms.rename(|subject| {
+        if let Subject::Action(action) | Subject::Schedule(CronKey { action, .. }) = subject
+            && let Some(name) = names.get(&*action)
+        {
+            action.clone_from(name);
+        }
+        if let Subject::Schedule(key) = subject
+            && let Some(new) = schedules.get(&*key).map(|new| CronKey::clone(new))
+        {
+            *key = new;
+        }
+    });
 }
 
 /// Adds an action to `names`, with the actions that are named after its steps.
@@ -92,7 +111,7 @@ fn is_free(state: &State, name: &ActionName, action: &str) -> bool {
 }
 
 fn check_together(state: &State, names: &NewNames) -> Result<(), Refusal> {
-    let mut taken = std::collections::BTreeSet::new();
+    let mut taken = BTreeSet::new();
     if let Some(name) = names.values().find(|name| !taken.insert(*name)) {
         return Err(refusal(name, "two actions cannot get this name"));
     }

@@ -41,6 +41,19 @@ fn failed_work_stays_unresolved_under_the_new_name() {
 }
 
 #[test]
+fn a_storm_continues_under_the_new_name() {
+    let mut cluster = cluster();
+    cluster.notify_failures_of(&["dump"]);
+    let job = cluster.start("dump");
+    cluster.claim();
+    cluster.exit(job, 1, "");
+    cluster.declare(vec![rename("dump", "export")]);
+    let mut actions: Vec<_> = cluster.state.storms().map(|it| it.last.subject.action()).collect();
+    actions.dedup();
+    assert_eq!(actions, [Some("export")]);
+}
+
+#[test]
 fn a_run_continues_with_the_new_names() {
     let mut cluster = Cluster::with(vec![step("a", &[]), step("b", &["a"])]);
     cluster.declare(vec![put_script(WORK, "a")]);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use stint_consensus::{Error, blocking};
 use stint_core::{
-    Cron, Day, Holes, Missed, Parameters, ScheduledTime, State, StepKind, TimeRange, Timestamp,
+    Cron, Day, Holes, Missed, Parameters, ScheduledTime, State, Step, StepKind, TimeRange,
+    Timestamp,
 };
 use stint_proto::v0;
 use stint_schedule::Timeline;
@@ -71,6 +72,7 @@ fn uses_period(state: &State, action: &str) -> bool {
             || declared.any(|it| it.default.as_deref().is_some_and(names_period))
             || state.action_config(action).is_some_and(|it| has_period(it.parameters.as_ref()))
             || steps.iter().any(|step| matches!(step.kind, StepKind::Wait { .. }))
+            || steps.iter().flat_map(Step::templates).any(|(_, it)| names_period(it.text()))
         {
             return true;
         }
