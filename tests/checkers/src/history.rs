@@ -31,6 +31,8 @@ pub struct History {
     pub final_jobs: Vec<FinalJob>,
     /// The graph of each workflow run, if the entries came from a watch, whose events do not include it.
     pub graphs: BTreeMap<JobId, Arc<Workflow>>,
+    /// The names that actions were renamed to, which the graphs of unfinished runs follow.
+    pub new_names: BTreeSet<String>,
     /// The index of the last entry at the time all faults were healed.
     pub healed_at_index: Option<u64>,
     /// When the final check of every job on every member finished.

@@ -18,6 +18,14 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl PendingNotifications {
+    /// Expects the held-back failures of an action under its new name.
+    pub fn rename(&mut self, from: &ActionName, to: &ActionName) {
+        for ((notifier, action), count) in std::mem::take(&mut self.0) {
+            let action = if action == *from { to.clone() } else { action };
+            *self.0.entry((notifier, action)).or_default() += count;
+        }
+    }
+
     /// Matches the next log entry's failures with its notifications, and reports any mismatch.
     pub fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         let mut failed = BTreeSet::new();

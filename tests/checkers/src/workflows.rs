@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{EndKind, Event, Job, JobId, Status, Step, StepState, When, Workflow};
+use stint_core::{EndKind, Event, Job, JobId, Status, Step, StepKind, StepState, When, Workflow};
 
 use crate::{CallKind, Entry, History, Reporter, entries};
 
@@ -107,7 +107,7 @@ fn check_run_event(
         runs.extend(graph.map(|graph| (job.id, WorkflowProgress::new(graph, job))));
     }
     let Some(run) = runs.get_mut(&job.id) else { return };
-    if job.workflow_run().is_some_and(|now| now.workflow != run.graph) {
+    if job.workflow_run().is_some_and(|now| !is_same_graph(history, &run.graph, &now.workflow)) {
         report("its graph changed after the submission".to_owned());
     }
     match event {
@@ -119,6 +119,25 @@ fn check_run_event(
         }
         _ => {}
     }
+}
+
+/// Checks that a graph has changed only by renames. The action of a step's own command is named after its workflow.
+fn is_same_graph(history: &History, old: &Workflow, new: &Workflow) -> bool {
+    let is_new = |name: &str| history.new_names.iter().any(|it| name.starts_with(it.as_str()));
+    let is_same = |(old, new): (&Step, &Step)| {
+        let mut renamed = old.clone();
+        if is_new(&new.action) {
+            renamed.action.clone_from(&new.action);
+        }
+        if let StepKind::Wait { action, .. } = &mut renamed.kind
+            && let Some(name) = new.named_action().filter(|name| is_new(name.as_str()))
+        {
+            action.clone_from(name);
+        }
+        renamed == *new
+    };
+    let outline = |it: &Workflow| (it.steps().len(), it.has_workspace(), it.frees_workspace());
+    old == new || outline(old) == outline(new) && old.steps().iter().zip(new.steps()).all(is_same)
 }
 
 impl WorkflowProgress {

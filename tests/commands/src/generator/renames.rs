@@ -1,10 +1,12 @@
 //! Generates renames of actions and schedules, with their revisions and rollbacks.
 
 use stint_core::{
-    CronKey, DeclaredChange, NewRevision, RevisionNote, Rule, RuleKey, SetName, Subject, limits,
+    Command, CronKey, DeclaredChange, NewRevision, RevisionNote, Rule, RuleKey, SetName, Subject,
+    limits,
 };
 
 use super::Generator;
+use crate::plan::Feature;
 
 impl Generator<'_> {
     /// Renames something and makes a few other moves. Most renames are rolled back, because the other moves use fixed names.
@@ -22,7 +24,7 @@ impl Generator<'_> {
             changes.push(DeclaredChange::Rename { from: from.clone(), to: to.clone() });
         }
         changes.extend(self.maybe(3, || self.declared_change()));
-        self.declare_in(set.clone(), changes);
+        self.declare_rename(set.clone(), changes);
         for _ in 0..self.index(6) {
             self.move_clock();
             self.some_move()(self);
@@ -33,6 +35,15 @@ impl Generator<'_> {
         ];
         if !self.one_in(6) {
             changes.push(DeclaredChange::Rename { from: to, to: from });
+        }
+        self.declare_rename(set, changes);
+    }
+
+    fn declare_rename(&mut self, set: SetName, changes: Vec<DeclaredChange>) {
+        // The oracle of notifications reads the rules after each entry, so no job may fail in one that moves them.
+        if self.has(Feature::Alerts) && !self.has(Feature::ChangingAlerts) {
+            self.propose(Command::Tick);
+            self.cluster.finish_pending_work(usize::MAX);
         }
         self.declare_in(set, changes);
     }

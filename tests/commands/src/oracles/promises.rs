@@ -8,8 +8,9 @@ use stint_checkers::{
     Capacities, Entry, JobSnapshot, Leases, Limits, PendingNotifications, check_jobs,
 };
 use stint_core::{
-    AttemptEnd, Command, CronKey, Event, Generation, Job, JobId, Level, Outcome, Rule, RuleKey,
-    SENDER_PREFIX, State, Status, TickOutcome, Timestamp, UniqueUntil, WorkerId, WorkerStatus,
+    AttemptEnd, Command, CronKey, Declare, Event, Generation, Job, JobId, Level, Outcome, Rule,
+    RuleKey, SENDER_PREFIX, State, Status, Subject, TickOutcome, Timestamp, UniqueUntil, WorkerId,
+    WorkerStatus,
 };
 
 use crate::plan::{Feature, Plan};
@@ -26,7 +27,7 @@ pub(crate) struct Observer {
     capacities: Capacities,
     statuses: Statuses,
     limits: Limits,
-    /// `None` if alerts or names can change, which the checker does not describe.
+    /// `None` if alerts can change, which the checker does not describe.
     notifications: Option<PendingNotifications>,
     last_generation: Generation,
     generations: BTreeMap<CronKey, Generation>,
@@ -56,8 +57,7 @@ impl Observer {
             sequence: parts.sequence,
             leases: Leases::after(parts.last_lease),
             last_generation: parts.last_generation,
-            notifications: (!plan.has(Feature::ChangingAlerts) && !plan.has(Feature::Renames))
-                .then(PendingNotifications::default),
+            notifications: (!plan.has(Feature::ChangingAlerts)).then(PendingNotifications::default),
             ..Self::default()
         }
     }
@@ -67,8 +67,11 @@ impl Observer {
         if matches!(command, Command::ResetTime(_)) && outcome.reply.is_ok() {
             self.rewind(after);
         }
-        if matches!(command, Command::Declare(new) if new.renames().next().is_some()) {
-            self.follow_renames(outcome, after);
+        if let Command::Declare(new) = command
+            && new.renames().next().is_some()
+            && outcome.reply.is_ok()
+        {
+            self.follow_renames(new, outcome, after);
         }
         ensure(after.now() >= self.now, || format!("time went back from {:?}", self.now))?;
         self.now = after.now();
@@ -88,8 +91,15 @@ impl Observer {
         Ok(())
     }
 
-    /// Moves crons and running jobs to their new names. All other promises must hold across a rename.
-    fn follow_renames(&mut self, outcome: &Outcome, after: &State) {
+    /// Moves crons, notifications and running jobs to their new names. All other promises must hold across a rename.
+    fn follow_renames(&mut self, new: &Declare, outcome: &Outcome, after: &State) {
+        for pair in new.renames() {
+            if let (Subject::Action(from), Subject::Action(to)) = pair
+                && let Some(notifications) = &mut self.notifications
+            {
+                notifications.rename(from, to);
+            }
+        }
         self.limits.reload_running(|id| after.job(id).cloned());
         for event in &outcome.events {
             let Event::CronChanged(cron) = event else { continue };

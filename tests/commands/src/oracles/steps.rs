@@ -48,6 +48,11 @@ impl Steps {
             self.watch_event(event);
         }
         let Some(history) = &mut self.shared else { return };
+        if let Command::Declare(new) = command {
+            history
+                .new_names
+                .extend(new.renames().filter_map(|(_, to)| to.action()).map(str::to_owned));
+        }
         history.calls.extend(canceled_by(command).iter().map(|job| Call {
             via: String::new(),
             started: Duration::ZERO,
