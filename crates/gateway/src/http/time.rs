@@ -18,8 +18,15 @@ pub(super) fn parse(field: &str, text: &str) -> Result<Option<Timestamp>, ApiErr
         let expected = "a time since 1970 like 2017-02-17T01:09:47Z";
         ApiError::field(field, expected, quoted(text))
     };
-    let at =
-        DateTime::parse_from_rfc3339(&stint_text::normalize_offset(text)).map_err(|_| invalid())?;
+    // An unescaped plus sign in a query arrives as a space.
+    let restored = match text.rsplit_once(' ') {
+        Some((time, offset)) if time.contains(':') && offset.starts_with(['0', '1']) => {
+            format!("{time}+{offset}")
+        }
+        Some(_) | None => text.to_owned(),
+    };
+    let at = DateTime::parse_from_rfc3339(&stint_text::normalize_offset(&restored))
+        .map_err(|_| invalid())?;
     let ms = u64::try_from(at.timestamp_millis()).map_err(|_| invalid())?;
     Ok(Some(Timestamp::from_ms(ms)))
 }
@@ -35,6 +42,7 @@ mod tests {
             ("2017-02-17T03:09:47.771+02:00", 1_487_293_787_771),
             ("2017-02-16T20:09:47.7719-05:00", 1_487_293_787_771),
             ("2017-02-17T02:09:47.771+0100", 1_487_293_787_771),
+            ("2017-02-17T02:09:47.771 0100", 1_487_293_787_771),
             ("1970-01-01T00:00:00Z", 0),
         ] {
             assert_eq!(parse("t", text), Ok(Some(Timestamp::from_ms(ms))), "{text}");
