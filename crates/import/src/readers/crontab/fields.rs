@@ -76,7 +76,7 @@ pub(super) fn resolve(schedule: &str, cron: Cron, seed: &str) -> Fields {
     fields.text = if fields.never_ran { whole } else { ran }.join(" ");
     if !backward.is_empty() {
         let outcome = if fields.never_ran {
-            "they never ran this entry and its schedule is paused. Without `paused` the range wraps around"
+            "they never ran this entry and its schedule is paused. With `paused = false` the range wraps around"
         } else {
             "the range is omitted"
         };
