@@ -252,6 +252,12 @@ impl Range {
                 )));
             }
         }
+        if total == 0 && within.is_some() {
+            return Err(ApiError::InvalidParameters(format!(
+                "the schedule has changed, and these holes now belong to a tick on {to} that has not fired; run this \
+                 again after that tick, or dismiss them"
+            )));
+        }
         if total == 0 {
             return Err(ApiError::InvalidParameters(format!(
                 "the schedule has no past ticks from {from} to {to}; check its times and calendars, and that it was \
