@@ -1,20 +1,23 @@
 #!/usr/bin/env python3
 """Measures what unresolved work costs `stint status` and the home page, and fails if that more than doubles.
 
-Two clusters get the same jobs, of which 100 fail in one and 100,000 in the other. Their measurements take
-turns. Needs an idle machine, and 4 GB of disk.
+Three clusters of one replica begin with copies of one history. In the first, 100,000 jobs of twenty actions then fail.
+The control runs the same jobs, of which 100 fail. In the third, those actions run only the 100 failures, which shows what
+the overview pays for busy actions whatever their results. The measurements take turns. Needs 3 GB of disk.
 """
 
 import argparse
 import json
 import os
+import shutil
 import statistics
 import subprocess
 import sys
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from harness import ENVIRONMENT, Cluster, format_figure, timed
+from harness import ENVIRONMENT, Cluster, format_figure, timed, wait_until
 from history import BATCH_JOBS, fill, submit, wait_for_queue
 
 RATIO_MAX = 2
@@ -33,19 +36,34 @@ def send(cluster: Cluster, each: int, code: int) -> None:
             wait_for_queue(cluster, 0)
 
 
-def prepare(cluster: Cluster, jobs: int, sent: int, failures: int) -> None:
-    """Runs `sent` of the jobs by `ACTIONS`. The overview reads more for a busy action, whatever its results."""
-    each = failures // len(ACTIONS)
-    send(cluster, sent // len(ACTIONS) - each, code=0)
-    send(cluster, each, code=1)
-    fill(cluster, jobs - sent)
-    groups = cluster.call("/failures")["groups"]
-    assert [it["count"] for it in groups] == [each * len(ACTIONS)], groups
+def copy_history(source: Cluster, target: Cluster) -> None:
+    for cluster in (source, target):
+        cluster.stop_replicas()
+    shutil.rmtree(target.replicas[0].data_dir)
+    subprocess.run(["cp", "-a", source.replicas[0].data_dir, target.replicas[0].data_dir], check=True)
+    for cluster in (target, source):
+        cluster.replicas[0].restart()
 
 
-def run_status(cluster: Cluster) -> None:
+def upgrade(cluster: Cluster, program: str) -> None:
+    def has_newest_level() -> bool:
+        status = cluster.call("/meta/cluster_status")
+        return bool(status["featureLevel"] == status["newestFeatureLevel"])
+
+    cluster.program = cluster.replicas[0].command[0] = program
+    cluster.replicas[0].restart()
+    wait_until("the newest feature level", has_newest_level)
+
+
+def fail(cluster: Cluster, failures: int) -> None:
+    send(cluster, failures // len(ACTIONS), code=1)
+    assert f" {failures} unresolved jobs" in run_status(cluster), run_status(cluster)
+
+
+def run_status(cluster: Cluster) -> str:
     done = subprocess.run(cluster.command("status"), capture_output=True, text=True, env=ENVIRONMENT, check=False)
     assert "connection refused" in done.stdout, done
+    return done.stdout
 
 
 def load_home_page(cluster: Cluster) -> None:
@@ -54,12 +72,12 @@ def load_home_page(cluster: Cluster) -> None:
 
 
 def resident_mib(cluster: Cluster) -> float:
-    pages = (int(Path(f"/proc/{it.pid}/statm").read_text().split()[1]) for it in cluster.replicas)
-    return statistics.median(pages) * os.sysconf("SC_PAGE_SIZE") / 2**20
+    pages = int(Path(f"/proc/{cluster.replicas[0].pid}/statm").read_text().split()[1])
+    return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
 
 
-def report(name: str, few: float, many: float) -> float:
-    print(f"| {name} | {format_figure(few)} | {format_figure(many)} | {many / few:.2f} |", flush=True)
+def report(name: str, many: float, few: float, quiet: float) -> float:
+    print(f"| {name} |", *(f"{format_figure(it)} |" for it in (many, few, many / few, quiet)), flush=True)
     return many / few
 
 
@@ -69,17 +87,30 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=1_000_000, help="default: %(default)s")
     parser.add_argument("--failures", type=int, default=100_000, help="default: %(default)s")
     parser.add_argument("--rounds", type=int, default=50, help="default: %(default)s")
+    parser.add_argument("--filler", type=os.path.abspath, help="a faster program that runs the jobs that succeed")
     options = parser.parse_args()
-    with Cluster(options.program) as few, Cluster(options.program) as many:
-        prepare(few, options.jobs, options.failures, FEW_FAILURES)
-        prepare(many, options.jobs, options.failures, options.failures)
-        print(f"| of {options.jobs:,} jobs | {FEW_FAILURES} failed | {options.failures:,} failed | ratio |")
-        print("|---|---|---|---|")
+    with ExitStack() as stack:
+        filler = options.filler or options.program
+        many, few, quiet = clusters = [stack.enter_context(Cluster(filler, size=1)) for _ in range(3)]
+        fill(many, options.jobs - options.failures)
+        copy_history(many, few)
+        copy_history(many, quiet)
+        send(few, (options.failures - FEW_FAILURES) // len(ACTIONS), code=0)
+        fill(quiet, options.failures - FEW_FAILURES)
+        for cluster, failures in ((few, FEW_FAILURES), (quiet, FEW_FAILURES), (many, options.failures)):
+            upgrade(cluster, options.program)
+            fail(cluster, failures)
+        print(f"| of {options.jobs:,} jobs | {options.failures:,} failed | {FEW_FAILURES} | ratio | quiet actions |")
+        print("|---|---|---|---|---|")
         ratios = []
         for name, work in {"stint status, ms": run_status, "the home page's requests, ms": load_home_page}.items():
-            rounds = [[1000 * timed(partial(work, it)) for it in (few, many)] for _ in range(options.rounds)]
+            rounds = [[1000 * timed(partial(work, it)) for it in clusters] for _ in range(options.rounds)]
             ratios.append(report(name, *map(statistics.median, zip(*rounds, strict=True))))
-        report("memory of a replica, MiB", resident_mib(few), resident_mib(many))
+        report("memory of a replica, MiB", *map(resident_mib, clusters))
+        for cluster in clusters:
+            cluster.replicas[0].restart()
+        report("memory after a restart, MiB", *map(resident_mib, clusters))
+        assert many.call("/failures")["total"] == options.failures
         seconds = timed(lambda: many.cli("job", "dismiss", "--unresolved"))
         assert json.loads(many.cli("--output=json", "job", "failures"))["total"] == 0
         print(f"dismissing all of them took {format_figure(seconds)} s")
