@@ -45,6 +45,8 @@ fn a_started_run_stays_held_across_a_restart() {
     cluster.wait_until_healthy();
 
     cluster.run_job(0, r#"{"action": "load"}"#);
+    let attention = cluster.get_json(0, "/api/v0/attention");
+    assert!(!attention["items"].to_string().contains("vacuum"), "it is no problem: {attention}");
     let get = format!("job get {run}");
     let lists = ["job list", "cron list", "queue list", "status"];
     for line in lists.into_iter().chain([get.as_str(), "cron get report", "action show etl"]) {

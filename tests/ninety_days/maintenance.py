@@ -22,7 +22,7 @@ def maintain(company: Company) -> None:
     company.settle()
     if early := [it.name for it in held if it.name not in company.ledger.open[it.action]]:
         company.report("ledger", f"{len(early)} pieces were done during maintenance, such as {early[0]}")
-    counts = [it["count"] for it in cluster.call("/attention")["items"] if it["kind"] == "maintenance"]
+    counts = [it["count"] for it in cluster.call("/attention").get("maintenance", [])]
     if counts != [101]:
         company.report("alarms", f"maintenance holds 100 receipts and a run, but the status counts {counts}")
     cluster.cli("maintenance", "end", started.strip())

@@ -4,7 +4,7 @@ import { act, fill, h, keyed, toast } from "./dom.js";
 import { get, may, post, query } from "./api.js";
 import { place } from "./cron.js";
 import { counted, number, short, time } from "./format.js";
-import { endButton, loadMaintenance, progressOf, startButton } from "./maintenance.js";
+import { endButton, progressOf, startButton, withDetails } from "./maintenance.js";
 import { canResume, resume } from "./run.js";
 import { ago } from "./time.js";
 import { LOOK_MS, bus, follow, status } from "./watch.js";
@@ -35,13 +35,11 @@ fill(document.getElementById("main"), h("div.title", h("h1", "Needs attention"),
 bus.addEventListener("status", () => { calm.hidden ||= !status.replica || !status.leader; });
 
 async function load() {
-  const { items, leftOut, unresolved } = await get("/attention").catch((error) => {
+  const { items, leftOut, unresolved, maintenance = [] } = await get("/attention").catch((error) => {
     calm.hidden = true;
     throw error;
   });
-  const maintenance = await loadMaintenance(items);
-  for (const item of items) item.maintenance &&= maintenance.get(item.maintenance.id);
-  const rows = withGroups(items, unresolved);
+  const rows = [...withGroups(items, unresolved), ...await withDetails(maintenance)];
   await loadFailedJobs(rows);
   const others = Object.entries(leftOut ?? {});
   const count = others.reduce((sum, [, more]) => sum + more, rows.length);

@@ -33,14 +33,13 @@ export function startButton(action) {
 }
 
 /**
- * Returns the details of the maintenance that these attention items are about, by id.
- * @param {{maintenance?: Hold}[]} items
- * @returns {Promise<Map<string, Maintenance>>}
+ * Adds the details to the attention items about maintenance.
+ * @param {{maintenance: Hold}[]} items
  */
-export async function loadMaintenance(items) {
+export async function withDetails(items) {
   /** @type {Maintenance[]} */
-  const all = items.some((it) => it.maintenance) ? (await get("/maintenance")).maintenance : [];
-  return new Map(all.map((it) => [it.id, it]));
+  const all = items.length ? (await get("/maintenance")).maintenance : [];
+  return items.map((item) => ({ ...item, maintenance: all.find((it) => it.id === item.maintenance.id) }));
 }
 
 /**
@@ -69,7 +68,7 @@ function openForm(action) {
   const names = h("input", { name: "names", value: action, required: true, autocomplete: "off" });
   const duration = h("input", { name: "duration", value: "1h", required: true });
   const reason = h("input", { name: "reason", maxlength: 256 });
-  const problem = h("p.bad", { role: "alert" });
+  const problem = h("p.problem", { role: "alert" });
   const submit = h("button.primary", "Hold jobs");
   kind.addEventListener("change", () => { names.disabled = kind.value === "all"; });
   const start = async () => {

@@ -25,15 +25,12 @@ pub(crate) async fn run(caller: &Caller, is_strict: bool) -> anyhow::Result<Exit
     if is_strict && found.unresolved.as_ref().is_some_and(|work| work.total > 0) {
         return Ok(Exit::Failed);
     }
-    // Approvals and maintenance are planned, and must not fail a health check.
-    Ok(
-        if found.items.iter().all(|item| ["approval", "maintenance"].contains(&item.kind.as_str()))
-        {
-            Exit::Done
-        } else {
-            Exit::Failed
-        },
-    )
+    // Waiting for a person is the normal course of a workflow, and must not fail a health check.
+    Ok(if found.items.iter().all(|item| item.kind == "approval") {
+        Exit::Done
+    } else {
+        Exit::Failed
+    })
 }
 
 /// Returns the IDs of the failed jobs that are runs of workflows. They only choose a hint, so an error ends the search.

@@ -18,6 +18,7 @@ impl Printer {
         match self.0 {
             Output::Table
                 if found.items.is_empty()
+                    && found.maintenance.is_empty()
                     && found.forecasts.is_empty()
                     && found.unresolved.is_none() =>
             {
@@ -26,7 +27,7 @@ impl Printer {
             Output::Table => {
                 let more = found.left_out.iter();
                 let more = more.map(|(kind, count)| format!("{:9} and {count} more", plain(kind)));
-                let mut items: Vec<_> = found.items.iter().collect();
+                let mut items: Vec<_> = found.items.iter().chain(&found.maintenance).collect();
                 let work = found
                     .unresolved
                     .as_ref()

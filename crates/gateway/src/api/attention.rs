@@ -106,9 +106,12 @@ impl Api {
         }
         let forecasts = if view.is_all() { forecasts::full_disks(&status) } else { Vec::new() };
         all.add_replicas(status);
+        // Released clients count an item of an unknown kind as a problem.
+        let maintenance = all.items.remove(&ProblemKind::Maintenance).unwrap_or_default();
         let items = all.items.into_values().flatten().collect();
         Ok(v0::GetAttentionResponse {
             items,
+            maintenance,
             left_out: all.left_out,
             unresolved: all.unresolved,
             at: Some(timestamp(all.at)),
