@@ -177,6 +177,24 @@ fn one_cause_is_retried_across_actions_and_workflows() {
 }
 
 #[test]
+fn a_single_failure_is_one_entry_of_the_status() {
+    let shop = Shop::open(Options::one_replica());
+    shop.fail(&["invoice"]);
+    let status = shop.run("status").out;
+    assert!(status.contains("connection refused") && !status.contains("undone"), "{status}");
+}
+
+#[test]
+fn the_status_suggests_no_second_retry() {
+    let shop = Shop::open(Options::one_replica());
+    shop.fail(&["invoice"]);
+    shop.json("maintenance start --all --for 1h");
+    shop.json("job retry --unresolved");
+    let status = shop.run("status").out;
+    assert!(status.contains("a retry is under way") && !status.contains("job retry"), "{status}");
+}
+
+#[test]
 fn all_commands_share_the_filters() {
     let shop = Shop::open(Options::one_replica());
     shop.fail(&["receipt", "invoice", "invoice", "false"]);

@@ -76,7 +76,7 @@ function row(item) {
     h("div", h("a.plain", { href: pageOf(item), "data-name": "open" }, description[0].toUpperCase() + description.slice(1)),
       h("span.why", since && ["since ", time(since), ago(since, { before: " (", after: ")" })],
         item.maintenance && progressOf(item.maintenance),
-        health?.lastSuccess && [", last success ", time(health.lastSuccess)]),
+        health?.lastSuccess && [", last success ", time(health.lastSuccess)], item.retrying && "; a retry is under way"),
       item.holes?.map((it) => h("span.why", h("code", `stint cron backfill ${item.action}${item.name ? ` --name ${item.name}` : ""} --from ${it.from} --to ${it.to} --holes`))),
       item.jobID && ["failing", "failed"].includes(kind) && errorLine(item.jobID)),
     h("div.buttons", { role: "group", "aria-label": description }, links(item), buttons(item)));
@@ -109,8 +109,8 @@ function buttons(item) {
   const hasFailed = kind === "failing" || kind === "failed";
   const queue = `/queues/${encode(item.action)}`;
   return [
-    item.isResumable && act("Resume run", { kind: "primary", "data-name": "resume run", title: "Start a run that keeps the steps that succeeded" }, () => resume(failedJobs.get(jobID))),
-    hasFailed && jobID && !item.retryID && button("Retry", "retry", "RetryJob", `/jobs/${jobID}/retry?failed=true`, (job) => { retries.set(jobID, job.id); started(job); }),
+    item.isResumable && !item.retrying && act("Resume run", { kind: "primary", "data-name": "resume run", title: "Start a run that keeps the steps that succeeded" }, () => resume(failedJobs.get(jobID))),
+    hasFailed && jobID && !item.retryID && !item.retrying && button("Retry", "retry", "RetryJob", `/jobs/${jobID}/retry?failed=true`, (job) => { retries.set(jobID, job.id); started(job); }),
     item.cause && dismissButton({ id: jobID, action: item.action }, refresh),
     cronID && !jobID && kind !== "paused" && button("Run now", "run", "RunCron", place(item, "/run"), started),
     cronID && (item.cronPaused ? button("Resume", "pause", "ResumeCron", place(item, "/resume")) : button("Pause", "pause", "PauseCron", place(item, "/pause"))),

@@ -10,7 +10,7 @@ import { ago } from "./time.js";
  * @typedef {{cause: string, errorLine: string, count: number, actions: Record<string, number>, actionCount: number,
  *   since: string, jobID: string}} Group
  * @typedef {{groups: Group[], total: number, removed: number}} Summary
- * @typedef {{kind: string, cause?: string, cronPaused?: boolean}} Item
+ * @typedef {{kind: string, action?: string, cause?: string, cronPaused?: boolean, queuePaused?: boolean, retrying?: boolean}} Item
  */
 
 const ACTIONS_NAMED = 4;
@@ -21,14 +21,19 @@ const OPERATIONS = {
 
 /**
  * Returns the rows of the home page. A group replaces the items with its cause, unless one item already shows all of it.
+ * After "Retry all" those items have no group, so they share another row until their retries end.
  * @type {(items: Item[], summary?: Summary) => object[]}
  */
 export function withGroups(items, summary) {
   const groups = (summary?.groups ?? []).filter((group) => group.count > 1 || !items.some((it) => it.cause === group.cause));
   const causes = new Set(groups.map((it) => it.cause));
-  const others = items.filter((it) => it.cronPaused || !causes.has(it.cause ?? ""));
+  const retrying = items.filter((it) => it.retrying && !it.cronPaused && !it.queuePaused);
+  const merged = retrying.length > 1 ? retrying : [];
+  const others = items.filter((it) => (it.cronPaused || !causes.has(it.cause ?? "")) && !merged.includes(it));
+  const actions = [...new Set(merged.map((it) => it.action))].join(", ");
+  const retries = actions ? [{ kind: "retrying", subject: "queue", description: `failed jobs are being retried: ${actions}` }] : [];
   const rows = groups.map((group) => ({ key: `cause ${group.cause}`, group }));
-  return [...others.filter((it) => it.kind === "critical"), ...rows, ...others.filter((it) => it.kind !== "critical")];
+  return [...others.filter((it) => it.kind === "critical"), ...rows, ...retries, ...others.filter((it) => it.kind !== "critical")];
 }
 
 /**

@@ -32,10 +32,12 @@ impl Printer {
                     .unresolved
                     .as_ref()
                     .map(|work| failures::status_entries(work, &mut items));
-                let items = items
-                    .iter()
-                    .map(|one| item(one, runs.contains(&one.job_id)))
-                    .chain(work.into_iter().flatten());
+                let groups = || found.unresolved.iter().flat_map(|work| &work.groups);
+                let entry = |one: &v0::AttentionItem| {
+                    let group = groups().find(|group| failures::covers(group, one));
+                    item(one, runs.contains(&one.job_id), group)
+                };
+                let items = items.into_iter().map(entry).chain(work.into_iter().flatten());
                 let forecasts =
                     found.forecasts.iter().map(|text| format!("{:10}{}", "forecast", plain(text)));
                 line(&items.chain(more).chain(forecasts).collect::<Vec<_>>().join("\n"))
@@ -112,19 +114,23 @@ impl Printer {
     }
 }
 
-/// Formats an item with its kind at the start of the line, for `grep`, and everything else indented.
-fn item(item: &v0::AttentionItem, is_run: bool) -> String {
+/// Formats an item with its kind at the start of the line, for `grep`, and everything else indented. `group` is
+/// the unresolved work with its cause.
+fn item(item: &v0::AttentionItem, is_run: bool, group: Option<&v0::FailureGroup>) -> String {
     let since = item.since.map(|since| format!("since {}", local::brief(&since)));
     let success = item.health.as_ref().map(|health| match health.last_success {
         Some(at) => format!("last success {}", local::brief(&at)),
         None => "no success yet".to_owned(),
     });
     let until = item.maintenance.as_ref().map(|hold| format!("until {}", brief(hold.until)));
-    let times = since.into_iter().chain(until).chain(success).collect::<Vec<_>>().join("; ");
+    let retry = item.retrying.then(|| "a retry is under way".to_owned());
+    let times =
+        since.into_iter().chain(until).chain(success).chain(retry).collect::<Vec<_>>().join("; ");
     let kind = if item.maintenance.is_some() { "held" } else { &item.kind };
     let mut lines = vec![format!("{:10}{}", plain(kind), plain(&item.description))];
     lines.extend((!times.is_empty()).then(|| format!("{:10}{times}", "")));
     lines.extend(commands(item, is_run).iter().map(|command| format!("{:12}stint {command}", "")));
+    lines.extend(group.into_iter().flat_map(failures::below_item));
     lines.join("\n")
 }
 
@@ -143,6 +149,7 @@ fn commands(item: &v0::AttentionItem, is_run: bool) -> Vec<String> {
     let (has_job, has_cron) = (!item.job_id.is_empty(), !item.cron_id.is_empty());
     let mut all = match (item.kind.as_str(), item.subject.as_str()) {
         (_, "check") => vec!["check".to_owned()],
+        _ if item.retrying => vec![format!("job logs {job}")],
         ("failing" | "failed", _) if has_job => {
             let again = if is_run {
                 format!("job resume {job}")

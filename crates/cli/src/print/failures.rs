@@ -36,29 +36,46 @@ impl Printer {
 }
 
 /// Returns the entries of `stint status` for the unresolved work, and removes the items that they replace. Several items
-/// with one cause become one entry, which keeps their kind for scripts that search for it.
+/// with one cause become one entry, which keeps their kind for scripts that search for it. A single item stays, and
+/// its group is printed below it.
 pub(super) fn status_entries(
     found: &v0::ListFailuresResponse,
     items: &mut Vec<&v0::AttentionItem>,
 ) -> Vec<String> {
     let mut entries = Vec::new();
     for group in &found.groups {
-        let is_covered = |item: &v0::AttentionItem| item.cause == group.cause && !item.cron_paused;
         let kinds: Vec<_> =
-            items.iter().filter(|item| is_covered(item)).map(|item| plain(&item.kind)).collect();
-        let mut kind = "undone";
-        if let [first, _, ..] = kinds.as_slice() {
-            kind = first;
-            items.retain(|item| !is_covered(item));
+            items.iter().filter(|item| covers(group, item)).map(|item| plain(&item.kind)).collect();
+        if kinds.len() != 1 {
+            items.retain(|item| !covers(group, item));
+            entries.extend(entry(kinds.first().map_or("undone", String::as_str), group));
         }
-        let jobs = counted(group.count, "unresolved job");
-        entries.push(format!("{kind:10}{jobs}: {}", plain(&group.error_line)));
-        entries.push(format!("{:10}since {}; {}", "", since(group), actions(group, usize::MAX)));
-        let command = |verb| format!("{:12}stint job {verb} --cause {}", "", plain(&group.cause));
-        entries.extend(["list", "retry", "dismiss"].map(command));
     }
     entries.extend(remarks(found).map(|(kind, text)| format!("{kind:10}{text}")));
     entries
+}
+
+/// Checks whether a group says all that an item does.
+pub(super) fn covers(group: &v0::FailureGroup, item: &v0::AttentionItem) -> bool {
+    item.cause == group.cause && !item.cron_paused
+}
+
+/// Returns the lines that a group adds to the only item with its cause.
+pub(super) fn below_item(group: &v0::FailureGroup) -> Vec<String> {
+    if group.count > 1 {
+        return entry("", group);
+    }
+    vec![heading("", group), format!("{:12}stint job dismiss {}", "", plain(&group.job_id))]
+}
+
+fn entry(kind: &str, group: &v0::FailureGroup) -> Vec<String> {
+    let extent = format!("{:10}since {}; {}", "", since(group), actions(group, usize::MAX));
+    let command = |verb: &str| format!("{:12}stint job {verb} --cause {}", "", plain(&group.cause));
+    vec![heading(kind, group), extent, command("list"), command("retry"), command("dismiss")]
+}
+
+fn heading(kind: &str, group: &v0::FailureGroup) -> String {
+    format!("{kind:10}{}: {}", counted(group.count, "unresolved job"), plain(&group.error_line))
 }
 
 /// Describes the work that the groups do not show, each with its kind in `stint status`.

@@ -100,7 +100,7 @@ impl Api {
                 all.add_up_to(ATTENTION_PER_KIND_MAX / 2, ProblemKind::Warning, item);
             }
             self.add_holes(&mut all).await?;
-            self.clear_removed_job_ids(&mut all).await?;
+            self.follow_jobs(&mut all).await?;
         } else if health::no_leader(&status).is_none() {
             return Err(ApiError::NoLeader("a leader has just been elected; try again".to_owned()));
         }
@@ -120,14 +120,16 @@ impl Api {
     }
 
     /// Clears references to jobs that are no longer in history, so that clients do not offer their output or
-    /// a retry.
-    async fn clear_removed_job_ids(&self, all: &mut Attention) -> Result<(), ApiError> {
+    /// a retry, and marks the failures whose retry is under way.
+    async fn follow_jobs(&self, all: &mut Attention) -> Result<(), ApiError> {
         let jobs = all.items.values().flatten().map(|item| item.job_id.parse().ok()).collect();
         let standings = self.replica.job_statuses(jobs).await.map_err(ApiError::from_read_error)?;
         for (item, standing) in all.items.values_mut().flatten().zip(standings) {
             if standing.is_none_or(|status| status == Status::Deleted) {
                 item.job_id.clear();
             }
+            item.retrying = item.health.is_some()
+                && matches!(standing, Some(Status::Waiting | Status::Running));
         }
         Ok(())
     }
