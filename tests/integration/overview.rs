@@ -90,6 +90,7 @@ fn a_failure_stays_listed_after_many_successes() {
     });
     assert_eq!(column(&day["failed"], "jobID"), format!("{failing} {early}"));
     assert_eq!(column(&day["failed"], "recovered"), "false true");
+    assert_eq!(column(&day["failed"], "unresolved"), "1 1");
     assert_eq!([&day["failures"], &day["failedActions"]], [2, 2]);
     let slowest = day["slowest"].as_array().unwrap().iter().map(|run| run["durationMs"].as_u64());
     assert!(slowest.clone().rev().is_sorted() && slowest.max() >= Some(Some(1_000)), "{day}");

@@ -8,7 +8,7 @@ import { counted, number, span, time } from "./format.js";
 import { follow } from "./watch.js";
 
 /**
- * @typedef {{action: string, runs: number, failures: number, recovered: boolean, jobID?: string, failedAt: string}} Failures
+ * @typedef {{action: string, runs: number, failures: number, recovered: boolean, unresolved: number, jobID?: string, failedAt: string}} Failures
  * @typedef {{action: string, jobID?: string, durationMs: number, usualMs?: number}} Slowest
  * @typedef {{action: string, name: string, nextRun: string, ticks: number, inWords: string, timeZone: string}} Upcoming
  */
@@ -22,11 +22,14 @@ const PAUSE_FACTOR = 20;
 /** @param {{action: string, jobID?: string}} item */
 const link = ({ action, jobID }) => h("a", { href: jobID ? `/jobs/${jobID}#output` : `/actions/${encodeURIComponent(action)}`, "data-name": "open" }, h("b", action));
 
-/** @param {Failures} it */
+/**
+ * Omits the error of unresolved work, which the list above shows once for all actions.
+ * @param {Failures} it
+ */
 const failureRow = (it) => h("li",
   h("div", link(it), h("span.why", h("a", { href: `/jobs${query({ action: it.action, status: "error,worker_dead,worker_shutdown" })}` }, `${number(it.failures)} of ${counted(it.runs, "run")} failed`),
-    it.jobID ? ", last at " : ", last in the hour from ", time(it.failedAt)), it.jobID && errorLine(it.jobID)),
-  it.recovered ? h("span.pill.good", "recovered") : h("span.pill.bad", "failed"));
+    it.jobID ? ", last at " : ", last in the hour from ", time(it.failedAt)), it.jobID && !it.unresolved && errorLine(it.jobID)),
+  it.recovered && !it.unresolved ? h("span.pill.good", "recovered") : h("span.pill.bad", it.unresolved ? `${number(it.unresolved)} unresolved` : "failed"));
 
 /** @param {Slowest} it */
 const slowRow = (it) => h("li", link(it), h("span", it.usualMs !== undefined && h("span.faint", `usually ${span(it.usualMs)} · `), h("span.num", span(it.durationMs))));

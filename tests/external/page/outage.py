@@ -43,7 +43,8 @@ def an_outage_is_repaired_from_the_home_page(cluster: Cluster, browser: Browser)
         row = f".needs [data-key='cause {group['cause']}']"
         browser.go(f"{cluster.url(0)}/")
         browser.until_text("3,005 failed jobs are unresolved", row)
-        assert browser.text(".needs").count("5432 refused") == 1, browser.text(".needs")
+        browser.until_text("3,000 unresolved", "[aria-label=Failures] [data-key=receipt]")
+        assert browser.text("main").count("5432 refused") == 1, browser.text("main")
         fit(browser, "outage")
 
         (cluster.work / "database-is-up").touch()

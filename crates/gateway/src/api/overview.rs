@@ -119,11 +119,14 @@ impl Api {
             let (jobs, _) = found.map_err(ApiError::from_read_error)?;
             last = jobs.first().map(|job| (job.last_updated, Some(job.id))).or(last);
         }
+        let unresolved =
+            self.replica.with_state(|state| state.unresolved_counts().get(&day.action).copied());
         Ok(v0::ActionFailures {
             action: day.action.to_string(),
             runs: day.total.runs,
             failures: day.total.failures,
             has_recovered: day.has_recovered,
+            unresolved: u64::try_from(unresolved.unwrap_or(0)).unwrap_or(u64::MAX),
             job_id: or_empty(last.and_then(|(_, job)| job)),
             failed_at: last.map(|(at, _)| timestamp(at)),
         })
