@@ -110,8 +110,9 @@ impl Operation {
                 Ok(format!("rejected {}", client.reject_job(id, "", "").await?.step))
             }
             Self::PauseQueue(action) => {
-                client.pause_queue(action, "").await?;
-                Ok(format!("paused the queue of {action}"))
+                let steps = client.pause_queue(action, "").await?.continuing_steps.join(", ");
+                let rest = if steps.is_empty() { "" } else { "; its runs still start " };
+                Ok(format!("paused the queue of {action}{rest}{steps}"))
             }
             Self::ResumeQueue(action) => {
                 client.resume_queue(action).await?;

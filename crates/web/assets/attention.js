@@ -4,7 +4,7 @@ import { act, fill, h, keyed, toast } from "./dom.js";
 import { get, may, post, query } from "./api.js";
 import { place } from "./cron.js";
 import { counted, number, short, time } from "./format.js";
-import { endButton, progressOf, startButton, withDetails } from "./maintenance.js";
+import { endButton, progressOf, showContinuingSteps, startButton, withDetails } from "./maintenance.js";
 import { canResume, resume } from "./run.js";
 import { ago } from "./time.js";
 import { LOOK_MS, bus, follow, status } from "./watch.js";
@@ -115,7 +115,7 @@ function buttons(item) {
     cronID && !jobID && kind !== "paused" && button("Run now", "run", "RunCron", place(item, "/run"), started),
     cronID && (item.cronPaused ? button("Resume", "pause", "ResumeCron", place(item, "/resume")) : button("Pause", "pause", "PauseCron", place(item, "/pause"))),
     hasFailed && subject === "notifier" && button("Send a test", "test", "TestNotifier", `/notifiers/${encode(item.name)}/test`, started),
-    item.queuePaused ? button("Resume queue", "queue", "ResumeQueue", `${queue}/resume`) : kind === "failed" && button("Pause queue", "queue", "PauseQueue", `${queue}/pause`),
+    item.queuePaused ? button("Resume queue", "queue", "ResumeQueue", `${queue}/resume`) : kind === "failed" && button("Pause queue", "queue", "PauseQueue", `${queue}/pause`, showContinuingSteps),
     kind === "draining" && button("Resume", "resume", "ResumeWorker", `/workers/${item.workerID}/resume`),
     item.maintenance && endButton(item.maintenance),
   ];

@@ -25,6 +25,14 @@ export const held = (hold) => hold && [h("span.pill.warn", "held"),
   h("span.why", hold.by && `by ${hold.by} `, "until ", time(hold.until), hold.reason && `: ${hold.reason}`)];
 
 /**
+ * Names the steps that a pause does not hold.
+ * @param {{continuingSteps?: string[]}} queue The response to the pause.
+ */
+export function showContinuingSteps({ continuingSteps }) {
+  if (continuingSteps?.length) toast(`Unfinished runs still start these steps: ${continuingSteps.join(", ")}. To hold them, start maintenance.`);
+}
+
+/**
  * Returns the button that opens the form.
  * @param {string} [action] The action to suggest.
  */

@@ -1,10 +1,10 @@
 // The page of the queues: how much work each action has, how fast it moves, and what limits it.
 
-import { act, confirm, fill, h, header, keyed, region, toast } from "./dom.js";
+import { act, confirm, fill, h, header, keyed, region } from "./dom.js";
 import { get, may, post, query } from "./api.js";
 import { emptyIn, unresolvedJobs } from "./backlog.js";
 import { counted, number, time } from "./format.js";
-import { held } from "./maintenance.js";
+import { held, showContinuingSteps } from "./maintenance.js";
 import { ago } from "./time.js";
 import { LOOK_MS, follow } from "./watch.js";
 
@@ -69,10 +69,7 @@ function pauseButton(queue) {
     const reason = h("input", { name: "reason", maxlength: 256, autocomplete: "off" });
     const fields = [h("p", "No job of this action starts until the queue is resumed. Running jobs continue."), h("label.field", h("span", "Reason (visible to others)"), reason)];
     if (queue.paused) await post(`${path}/resume`);
-    else if (await confirm(label, fields, verb, "primary")) {
-      const { continuingSteps } = await post(`${path}/pause`, { reason: reason.value.trim() });
-      if (continuingSteps?.length) toast(`Unfinished runs still start these steps: ${continuingSteps.join(", ")}. Maintenance holds them too.`);
-    }
+    else if (await confirm(label, fields, verb, "primary")) showContinuingSteps(await post(`${path}/pause`, { reason: reason.value.trim() }));
     refresh();
   });
 }
