@@ -79,6 +79,22 @@ fn a_pause_names_the_steps_that_still_start() {
 }
 
 #[test]
+fn a_wait_includes_prefetched_jobs() {
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
+    cluster.wait_for_newest_level();
+    let ledger = cluster.dir().join("ledger");
+    let script = format!("echo >> {}; sleep 0.1", path(&ledger));
+    cluster
+        .apply(&format!("actions.send = {{ shell = '{script}', max_running = 1, prefetch = 16 }}"));
+    cluster.submit_many(200, &serde_json::json!({"action": "send"}));
+    wait_for("the first job", || fs::metadata(&ledger));
+    cluster.stint_ok(&words("maintenance start --action send --for 1h --wait"));
+    let sent = fs::metadata(&ledger).expect("I/O error").len();
+    assert_eq!(cluster.get_json(0, "/api/v0/maintenance")["maintenance"][0]["held"], 200 - sent);
+}
+
+#[test]
 fn a_wait_fails_if_the_maintenance_ends_first() {
     let (cluster, _) = with_started_run();
     let run = cluster.stint(&words("maintenance start --all --for 2s --wait")).assert_code(1);
