@@ -75,6 +75,8 @@ def release_the_backlog(cluster: Cluster, browser: Browser) -> None:
     for words in ("3,000", "not shrinking", "paused"):
         browser.until_text(words, "tr[data-key=receipt]")
     fit(browser, "queues")
+    browser.until_text("warning", "#health")
+    assert browser.js("return document.querySelector('.top').offsetHeight") < 50, "the header has two lines"
     browser.click("tr[data-key=receipt] button", "Resume")
     browser.until_text("Pause", "tr[data-key=receipt] .acts")
 
