@@ -103,6 +103,9 @@ test("a job controls its retries", async () => {
   await assert.rejects(gone.result(), /no such address/);
   assert.equal((await client.jobs({ action, failed: true }).next()).value?.id, gone.id);
   await assert.rejects(client.result((await client.retry(gone.id)).id), /no such address/);
+  assert.ok((await client.failures({ action })).groups.length > 0);
+  await client.dismiss(gone.id);
+  await assert.rejects(client.retry(gone.id, { failed: true }), /was dismissed/);
 });
 
 test("keys find the jobs of a paused queue", async () => {
