@@ -22,6 +22,23 @@ fn a_token_follows_only_its_own_action() {
 }
 
 #[test]
+fn a_token_gains_no_jobs_of_a_removed_action() {
+    let cluster = cluster();
+    cluster.apply("actions.dump.shell = 'true'\nactions.pay.shell = 'true'");
+    for action in ["dump", "pay"] {
+        let job = User::with_options(&cluster, action, &["--action", action]).submit(action);
+        cluster.stint_ok(&["job", "cancel", &job]);
+    }
+    cluster.try_apply("actions.dump.shell = 'true'", &["--prune"]).assert_code(0);
+
+    let file = "actions.pay = { shell = 'true', renamed_from = 'dump' }";
+    assert_refused(&cluster.try_apply(file, &[]), "a token would gain");
+
+    cluster.apply("actions.export = { shell = 'true', renamed_from = 'dump' }");
+    cluster.apply("actions.dump = { shell = 'true', renamed_from = 'export' }");
+}
+
+#[test]
 fn a_team_cannot_rename_the_action_of_another() {
     let cluster = cluster();
     let [amber, cobalt] = ["amber", "cobalt"].map(|team| User::of_team(&cluster, team, "admin"));

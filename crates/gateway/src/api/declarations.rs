@@ -217,7 +217,7 @@ impl Api {
         Ok((plan, warnings))
     }
 
-    /// Refuses action names that a team would get together with the jobs of others.
+    /// Refuses action names that a team or a token would get together with the jobs of others.
     async fn check_no_history(&self, new_names: BTreeSet<ActionName>) -> Result<(), ApiError> {
         if !new_names.is_empty() {
             let filter = Filter { actions: Some(Arc::new(new_names)), ..Filter::default() };
@@ -226,8 +226,8 @@ impl Api {
                 self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?;
             if let Some(job) = jobs.first() {
                 return Err(ApiError::InvalidParameters(format!(
-                    "action {}: history has jobs of this name from outside the team: choose another name, or let an \
- administrator of the cluster apply the file with --take-over",
+                    "action {}: history has jobs of this name from outside the team, or that a token would gain by \
+                     a rename: choose another name, or let an administrator of the cluster apply the file with --take-over",
                     job.spec.action
                 )));
             }
@@ -246,8 +246,8 @@ impl Api {
     }
 }
 
-/// Returns the plan of a request, its warnings, and the action names that are new to its team. Only a rename calls
-/// `copy_state`.
+/// Returns the plan of a request, its warnings, and the action names that are new to its team or to a token.
+/// Only a rename calls `copy_state`.
 fn checked_plan(
     current: &CurrentDeclarations,
     request: &Request,
@@ -260,6 +260,9 @@ fn checked_plan(
     let mut owned = ownership::check(current, request)?;
     let renames = renames::find(current, request)?;
     let after_renames = renames::apply(current, &file.set, &renames, copy_state)?;
+    if !request.may_move() {
+        owned.new_names.extend(renames.iter().filter_map(|it| it.new_grant(current)).cloned());
+    }
     let original = current;
     let current = after_renames.as_ref().unwrap_or(original);
     if request.rollback_of.is_some() {

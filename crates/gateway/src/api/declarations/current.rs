@@ -36,7 +36,7 @@ pub(super) struct CurrentDeclarations {
     unfinished: BTreeMap<(ActionName, Option<CronId>), usize>,
     removed: teams::Removed,
     /// The tokens that name actions.
-    tokens: Vec<Arc<Token>>,
+    pub(super) tokens: Vec<Arc<Token>>,
     /// The current name for each former name of an action or schedule.
     pub(super) past_renames: BTreeMap<stint_core::Subject, stint_core::Subject>,
     pub(super) paused_queues: BTreeSet<ActionName>,

@@ -29,7 +29,7 @@ pub(super) struct Request {
 
 impl Request {
     /// Only an administrator of the cluster can move anything between teams, and has to ask for it.
-    fn may_move(&self) -> bool {
+    pub(super) fn may_move(&self) -> bool {
         self.take_over && self.view.is_all()
     }
 }

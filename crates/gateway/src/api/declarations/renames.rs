@@ -26,6 +26,15 @@ impl Rename {
         DeclaredChange::Rename { from: self.from.clone(), to: self.to.clone() }
     }
 
+    /// Returns the new name if a token will follow the action there, unless the action has had that name before.
+    pub(super) fn new_grant(&self, current: &CurrentDeclarations) -> Option<&ActionName> {
+        let (Subject::Action(from), Subject::Action(to)) = (&self.from, &self.to) else {
+            return None;
+        };
+        let has_token = current.tokens.iter().any(|token| token.grants.actions.contains(from));
+        (has_token && current.past_renames.get(&self.to) != Some(&self.from)).then_some(to)
+    }
+
     /// Returns a difference that needs no further change.
     pub(super) fn difference(&self) -> Difference {
         Difference {
