@@ -166,7 +166,11 @@ fn snapshot(cluster: &Cluster, of: &Belongings) -> Vec<String> {
     let admin = User::of_team(cluster, of.team, "admin");
     let paths =
         "/jobs?limit=0 /crons /queues /maintenance /action_configs /checks /secrets /declarations";
-    paths.split(' ').map(|path| admin.get(path).body).collect()
+    // The rates of a queue fall as time passes.
+    let without_rates = |body: &str| -> String {
+        body.split_inclusive(',').filter(|field| !field.contains("PerMinute")).collect()
+    };
+    paths.split(' ').map(|path| without_rates(&admin.get(path).body)).collect()
 }
 
 /// Returns the words of a response that belong to `other`, except those that the request had.
