@@ -62,7 +62,7 @@ struct DiskComparison {
     previous_end: Option<u64>,
     /// When the next leader last lacked an entry of the previous check.
     lagged_at: Option<Instant>,
-    /// The end of the log when this disk was first found to be slow.
+    /// The end of the log one check before this disk was found to be slow. Newer entries may still be in transit.
     slow_at: Option<u64>,
 }
 
@@ -71,13 +71,13 @@ impl DiskComparison {
     /// Call it every [`MAINTENANCE_INTERVAL`].
     fn is_next_leader_faster(&mut self, node: &Node) -> bool {
         let end = if node.is_leader() { node.metrics().last_log_index } else { None };
-        let previous_end = std::mem::replace(&mut self.previous_end, end);
-        if end.and(previous_end).is_some_and(|index| !node.next_leader_has(index)) {
+        let previous_end = end.and(std::mem::replace(&mut self.previous_end, end));
+        if previous_end.is_some_and(|index| !node.next_leader_has(index)) {
             self.lagged_at = Some(Instant::now());
         }
         let wait = node.log.longest_wait();
         let hung_after = node.timing.election_max * APPEND_TIMEOUT_FACTOR;
-        self.slow_at = self.slow_at.or(end).filter(|_| wait >= DISK_SLOW);
+        self.slow_at = self.slow_at.or(previous_end).filter(|_| wait >= DISK_SLOW);
         let has_kept_up = self.lagged_at.is_none_or(|at| at.elapsed() >= hung_after);
         (has_kept_up || wait >= hung_after)
             && self.slow_at.is_some_and(|index| node.next_leader_has(index))
