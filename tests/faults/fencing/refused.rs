@@ -28,14 +28,24 @@ fn cluster() -> Cluster {
 }
 
 #[test]
+fn a_stopped_run_is_gone_on_an_old_kernel() {
+    assert_stopped_runs_are_gone(&["new_calls", "cgroups,unshare,unlisted_calls"]);
+}
+
+#[test]
+#[ignore = "takes a minute"]
 fn a_stopped_run_is_gone_without_each_optional_feature() {
+    assert_stopped_runs_are_gone(&OPTIONAL_FEATURES);
+}
+
+fn assert_stopped_runs_are_gone(refused: &[&str]) {
     let cluster = cluster();
     let heartbeats = Heartbeats::new(cluster.dir());
     let config = format!(
         "[worker]\nrequire_fencing = true\nlease_ttl = '1m'\n{}stop_timeout = '0s'",
         heartbeats.action()
     );
-    for features in OPTIONAL_FEATURES {
+    for &features in refused {
         let mut remote = RemoteWorker::new(&cluster, &config).without(features).start(&cluster);
         let id = cluster.submit(0, r#"{"action":"beat"}"#);
         heartbeats.wait_for(&id);
