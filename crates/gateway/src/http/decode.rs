@@ -196,15 +196,7 @@ fn body_fields(
     );
     let lenient = if operation == Operation::SubmitJob { LATER_JOB_FIELDS } else { &[] };
     let is_omitted = bytes.is_empty() && is_body_optional(operation);
-    let mut fields: Fields = json::parse(
-        if is_omitted { b"{}" } else { bytes },
-        Fields::new(names).with_lenient(lenient),
-    )?;
-    // In a cron that is sent as a job, `expires` is no misspelling of `expiresAt`.
-    if operation == Operation::SubmitJob && fields.unknown.iter().any(|name| name == "schedule") {
-        fields.unknown.retain(|name| name != "expires");
-    }
-    Ok(fields)
+    json::parse(if is_omitted { b"{}" } else { bytes }, Fields::new(names).with_lenient(lenient))
 }
 
 /// Converts a query parameter to the value that the field would have in JSON. An empty one is absent.

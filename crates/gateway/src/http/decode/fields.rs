@@ -66,7 +66,9 @@ impl Fields {
 
     /// Rejects a near miss, which is probably a typo. Other unknown names may come from another version.
     pub(super) fn check_misspellings(&self, place: &str) -> Result<(), ApiError> {
-        for sent in &self.unknown {
+        // In a cron that is sent as a job, `expires` is no misspelling of `expiresAt`.
+        let is_cron = self.unknown.iter().any(|name| name == "schedule");
+        for sent in self.unknown.iter().filter(|name| !is_cron || name.as_str() != "expires") {
             let strict = self.names().filter(|name| !self.lenient.contains(name));
             if let Some(meant) = Self::closest_name(strict, sent) {
                 let problem = format!("there is no such field; do you mean {place}{meant}?");
