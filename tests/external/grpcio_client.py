@@ -17,12 +17,13 @@ from grpc_status import rpc_status
 from stint.v0 import actions_pb2, action_configs_pb2, audit_pb2, cluster_pb2, crons_pb2, jobs_pb2, queues_pb2
 from stint.v0 import attention_pb2, declarations_pb2, settings_pb2, tokens_pb2, watch_pb2, workers_pb2
 from stint.v0 import stats_pb2, waits_pb2, workflows_pb2
-from stint.v0 import secrets_pb2
+from stint.v0 import failures_pb2, secrets_pb2
 from stint.v0 import jobs_pb2_grpc, watch_pb2_grpc
 
 FILES = [
     stats_pb2,
     secrets_pb2,
+    failures_pb2,
     waits_pb2,
     actions_pb2, action_configs_pb2, audit_pb2, cluster_pb2, crons_pb2, declarations_pb2, jobs_pb2, queues_pb2,
     attention_pb2, settings_pb2, tokens_pb2, watch_pb2, workers_pb2, workflows_pb2,
