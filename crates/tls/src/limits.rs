@@ -49,3 +49,9 @@ pub(crate) const PREDECESSORS_MAX: usize = 4;
 
 /// The timeout for presenting an announcement to a peer with outdated keys, which has just answered a handshake.
 pub(crate) const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The shortest shared secret. A proof allows guessing offline, which 32 random hexadecimal digits withstand.
+pub(crate) const SECRET_CHARS_MIN: usize = 32;
+
+/// The most lines of a shared secret. A rotation needs two.
+pub(crate) const SECRET_LINES_MAX: usize = 4;
