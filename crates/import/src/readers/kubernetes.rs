@@ -14,6 +14,12 @@ mod expansion;
 const CONTAINERS: &str = "These jobs run in containers: workers need `[worker.containers]` in their configuration, with `bridge` \
      among its `networks`. Remove `container` if the program is installed on the workers.";
 
+/// The note for users whose workers are pods.
+const POOLS: &str = "Workers on Kubernetes have no container engine, so there these jobs would wait forever. Instead, give the \
+     Helm chart a pool in the job's image (`pools.NAME.image`) with its variables and volumes. Then remove `container`, \
+     `user` and `group`, write the whole command with the image's entry point and without `docker run`, and set \
+     `where = \"pool == NAME\"`. See docs/operations/kubernetes.md.";
+
 /// The default `backoffLimit` of Kubernetes.
 const RETRIES_DEFAULT: i64 = 6;
 
@@ -61,7 +67,7 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
         }
     }
     if plan.actions().next().is_some() {
-        plan.notes.extend([CONTAINERS.to_owned(), timing::zone_note(options)]);
+        plan.notes.extend([CONTAINERS.to_owned(), POOLS.to_owned(), timing::zone_note(options)]);
         let input = options.input_name.as_deref().or(plan.only_action());
         let parts: Vec<_> = plan.scope.as_deref().into_iter().chain(input).collect();
         plan.scope = Some(parts.join("-"));

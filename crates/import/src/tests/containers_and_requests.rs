@@ -22,6 +22,12 @@ fn request(config: &str) -> Applied {
 }
 
 #[test]
+fn the_notes_explain_workers_in_pods() {
+    let notes = container("image: 'a:1'").imported.notes;
+    assert!(notes.iter().any(|note| note.contains("pools.NAME.image")), "{notes:?}");
+}
+
+#[test]
 fn two_dollar_signs_become_one() {
     let applied = container(
         "image: 'a:1', env: [{name: P, value: old}, {name: P, value: 5$$}], \
