@@ -101,7 +101,7 @@ services:
     <<: *confined
     image: ${STINT_IMAGE:-stint}
     command: [worker, run, --config, /etc/stint/config/worker.toml]
-    # A worker has no port to probe.
+    # This worker sets no `health_address`.
     healthcheck: { disable: true }
     volumes:
       - ./config:/etc/stint/config:ro

@@ -11,6 +11,7 @@ mod members;
 mod restore;
 mod scheduled_backup;
 pub(crate) mod site;
+mod worker_secret;
 
 use std::fs;
 use std::path::Path;

@@ -144,7 +144,8 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
             RemoteWorkersChange::Invite { hash, .. } => {
                 ("InviteWorker", TokenId::of(*hash).to_string())
             }
-            RemoteWorkersChange::Admit { worker, .. } => ("JoinWorker", worker.to_string()),
+            RemoteWorkersChange::Admit { worker, .. }
+            | RemoteWorkersChange::Enroll { worker, .. } => ("JoinWorker", worker.to_string()),
             RemoteWorkersChange::Revoke { worker } => ("RevokeWorker", worker.to_string()),
             RemoteWorkersChange::Readmit { .. } => ("ReadmitWorkers", String::new()),
         },

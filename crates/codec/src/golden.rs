@@ -186,6 +186,15 @@ fn secrets_match_the_golden_file() {
 }
 
 #[test]
+fn ephemeral_workers_keep_their_numbers() {
+    let (command, parts) = samples::machines::ephemeral();
+    let encoded = of_level(Level::EIGHTH, vec![("enroll", command)], &parts);
+    let hashes = format!("0a20{}1220{}18", "08".repeat(32), "09".repeat(32));
+    assert!(hex(&encoded[0].1).contains(&hashes));
+    assert!(hex(&encoded[1].1).contains("20013001"));
+}
+
+#[test]
 fn fencing_results_keep_their_numbers() {
     for (fencing, field) in
         [(Fencing::Namespace, "f03f01"), (Fencing::Guardian, "f03f02"), (Fencing::Failed, "f03f03")]

@@ -359,7 +359,7 @@ pub struct Init {
 /// `stint health`.
 #[derive(Debug, Args)]
 pub struct Health {
-    /// The replica's client address.
+    /// The replica's client address, or a remote worker's `machine.health_address`.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7400")]
     pub replica: String,
 }

@@ -7,12 +7,16 @@
 
 mod compat;
 mod limits;
+mod proofs;
 mod remote;
 mod replica;
 mod wire;
 
-pub use remote::discovery::{Application, Discovered, Enrolled, discover, refresh_authorities};
-pub use remote::{Route, Tls, connect, join};
+pub use proofs::{SecretFiles, ticket};
+pub use remote::discovery::{
+    Application, Discovered, Enrolled, discover, discover_by_secret, refresh_authorities,
+};
+pub use remote::{Credential, Route, Tls, connect, join, join_with};
 pub use replica::Dispatcher;
 pub use replica::enrollment::probe;
 pub use wire::Identity;

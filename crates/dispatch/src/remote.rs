@@ -29,22 +29,50 @@ use crate::wire::{self, Identity};
 pub use route::{Route, Tls};
 use stream::{Connection, PendingCall};
 
+/// A worker's right to join.
+#[derive(Clone, Copy)]
+pub enum Credential<'a> {
+    /// The secret of an invitation.
+    Invitation(&'a str),
+    /// The result of [`crate::ticket`].
+    Ticket(&'a [u8]),
+}
+
 /// Joins the cluster as `identity`, using an invitation secret. This is idempotent.
 ///
 /// # Errors
 /// [`Error::Refused`] with the cluster's reason, or [`Error::Unavailable`] if no replica answers in time.
 pub async fn join(route: &Route, invitation: &str, identity: &Identity) -> Result<(), Error> {
+    join_with(route, Credential::Invitation(invitation), identity, false).await.map(drop)
+}
+
+/// Joins with any credential, and returns the cluster's ID. With a ticket, the ID in `identity` is ignored.
+///
+/// # Errors
+/// As for [`join`].
+pub async fn join_with(
+    route: &Route,
+    credential: Credential<'_>,
+    identity: &Identity,
+    is_ephemeral: bool,
+) -> Result<[u8; 16], Error> {
+    let mut message = pb::JoinRequest { is_ephemeral, ..Default::default() };
+    match credential {
+        Credential::Invitation(secret) => secret.clone_into(&mut message.invitation),
+        Credential::Ticket(ticket) => ticket.clone_into(&mut message.ticket),
+    }
     let joining = search::first(
         route,
         &route.addresses,
         FIRST_HEAD_START,
         Some(CALL_TIMEOUT),
         |mut client| {
-            let request = identity.sign(pb::JoinRequest { invitation: invitation.to_owned() });
+            let request = identity.sign(message.clone());
             async move { client.join(request).await }
         },
     );
-    joining.await.map(drop)
+    let (_, answer) = joining.await?;
+    Ok(answer.into_inner().cluster.try_into().unwrap_or(identity.cluster))
 }
 
 /// Connects a remote worker that has joined. The link finds a replica, and fails over to another until it is

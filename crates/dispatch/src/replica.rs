@@ -26,6 +26,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::service::Routes;
 
 use crate::limits::{LEVEL_POLL_INTERVAL, MAINTENANCE_INTERVAL, OUTPUT_BYTES_MAX, UPDATES_MAX};
+use crate::proofs::SecretFiles;
 
 use admission::Refusals;
 use offers::SessionId;
@@ -87,7 +88,12 @@ impl Dispatcher {
 
     /// Returns the gRPC service for remote workers, to be served on the client port.
     pub fn service(&self) -> Routes {
-        service::routes(self.clone())
+        self.service_with(SecretFiles::default())
+    }
+
+    /// Returns [`Self::service`] for a replica that has shared secrets.
+    pub fn service_with(&self, secrets: SecretFiles) -> Routes {
+        service::routes(self.clone(), secrets)
     }
 
     fn open_session(&self, worker: WorkerId) -> (SessionHandle, mpsc::Receiver<Update>) {

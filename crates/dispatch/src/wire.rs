@@ -20,6 +20,9 @@ use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX, VERSION_BYTES_
 /// return the same status code, and a worker must not kill its jobs for that.
 pub(crate) const VERDICT: &str = "stint-verdict";
 
+/// A metadata key with which a worker says that it can join again by itself.
+pub(crate) const HAS_TICKET: &str = "stint-has-ticket";
+
 /// A remote worker's credentials. It generates its own ID and token before joining.
 #[derive(Clone)]
 pub struct Identity {

@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stint_tls::SharedSecret;
 use stint_trace::Traces;
 use tonic::service::Routes;
 
@@ -56,6 +57,8 @@ pub struct Config {
     pub requests_at_once: NonZeroU32,
     /// Whether requests without a token are accepted. It has no effect once the cluster has had a token.
     pub is_open: bool,
+    /// A bearer token that can read `/metrics`, and nothing else. None by default.
+    pub metrics_token: Option<SharedSecret>,
     /// The URL at which a proxy serves the cluster. None by default.
     pub public_url: Option<PublicUrl>,
     /// The origins whose pages may read responses in a browser. Empty by default.
@@ -90,6 +93,7 @@ impl Default for Config {
             requests_per_second: limits::REQUESTS_PER_SECOND,
             requests_at_once: limits::REQUESTS_AT_ONCE,
             is_open: false,
+            metrics_token: None,
             public_url: None,
             allowed_origins: Arc::default(),
             single_sign_on: None,

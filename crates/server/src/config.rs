@@ -82,6 +82,10 @@ pub struct Config {
     pub(crate) timing: Timing,
     /// `None` if the replica runs no jobs.
     pub worker: Option<stint_worker::Config>,
+    /// The file with the secret that admits remote workers.
+    pub(crate) worker_secret_file: Option<PathBuf>,
+    /// The file with a token that can only read `/metrics`.
+    pub(crate) metrics_token_file: Option<PathBuf>,
     pub(crate) log: Log,
     /// `None` if tracing is off.
     pub(crate) traces: Option<stint_trace::Config>,

@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod certificates;
+pub(crate) mod client_secrets;
 pub(crate) mod logging;
 pub(crate) mod memory;
 pub(crate) mod reload;

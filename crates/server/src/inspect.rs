@@ -6,6 +6,7 @@ use stint_console::print;
 
 use crate::config::{self, Config, Layers, RemoteWorker};
 use crate::daemon::certificates::Certificates;
+use crate::daemon::client_secrets::ClientSecrets;
 use crate::daemon::logging;
 use crate::describe::describe_replica;
 use crate::limits::FINISH_LIMIT_SUGGESTED;
@@ -39,6 +40,7 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
     Certificates::load(&config)?;
     logging::filter(&config.log)?;
     check_actions(&layers)?;
+    ClientSecrets::load(&config)?;
     let file = layered.config.display();
     for address in config::overridden_addresses(&layers, &config.member)? {
         print::note(&format!(

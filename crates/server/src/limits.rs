@@ -51,6 +51,15 @@ pub(crate) const WORKER_THREADS: usize = 2;
 /// How long a remote worker's background tasks get to finish at exit.
 pub(crate) const WORKER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How often a remote worker without a lease fetches the authorities with its secret. An election is much shorter.
+pub(crate) const AUTHORITY_SEARCH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a remote worker keeps the connection of a health probe open.
+pub(crate) const HEALTH_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The most health probes that a remote worker serves at once, so that they cannot use up its descriptors.
+pub(crate) const HEALTH_PROBES_MAX: usize = 32;
+
 /// The delay between a remote worker's attempts to join.
 pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 

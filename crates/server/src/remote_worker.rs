@@ -28,12 +28,15 @@ use crate::upgrade::{
 mod authority;
 mod data_dir;
 mod enroll;
+mod health;
 pub(crate) mod join;
 pub(crate) mod readdress;
 mod routing;
+mod secret;
 
 use data_dir::{DataDir, SavedState, Stage};
 use enroll::Enrollment;
+use health::HealthServer;
 
 /// Runs `stint worker run`.
 pub fn run(args: &RunWorker) -> anyhow::Result<Exit> {
@@ -63,6 +66,7 @@ pub(crate) fn check(config: &RemoteWorker) -> anyhow::Result<Option<String>> {
     let dir = &config.worker.data_dir;
     Ok(match SavedState::read(dir)?.filter(|saved| saved.stage == Stage::Joined) {
         Some(saved) => enrollment.resume(saved).map(|_| None)?,
+        None if secret::configured(config, None)?.is_some() => None,
         None if enrollment.invitation()?.is_some() => None,
         None => Some(format!(
             "{}: the worker has not joined; it needs an invitation from: stint worker invite",
@@ -117,8 +121,10 @@ fn start(args: &RunWorker, layers: &Layers, config: &RemoteWorker) -> anyhow::Re
     let enrollment = Enrollment { config, given };
     let outcome = runtime.block_on(async {
         let stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
+        let health = HealthServer::bind(config.health_address).await?;
         tokio::select! {
-            outcome = Box::pin(join_and_run(layers, &enrollment, &dir, stop_requests, inherited)) => outcome,
+            never = health.serve() => match never {},
+            outcome = Box::pin(join_and_run(layers, &enrollment, &dir, &health, stop_requests, inherited)) => outcome,
             never = supervisor::keep_alive() => match never {},
         }
     });
@@ -131,6 +137,7 @@ async fn join_and_run(
     layers: &Layers,
     enrollment: &Enrollment<'_>,
     dir: &DataDir,
+    health: &HealthServer,
     mut stop_requests: StopRequests,
     mut inherited: Option<InheritedState>,
 ) -> anyhow::Result<NextStep> {
@@ -140,7 +147,7 @@ async fn join_and_run(
         let sighups = certificates::listen_for_sighup()?;
         stint_worker::unblock_signals()?;
         let mut saved = tokio::select! {
-            saved = enrollment.enroll(dir, is_forgotten) => saved?,
+            saved = Box::pin(enrollment.enroll(dir, is_forgotten)) => saved?,
             why = stop_requests.next() => {
                 tracing::info!(why, "stopped before joining");
                 return Ok(NextStep::Exit(Exit::Done));
@@ -148,7 +155,8 @@ async fn join_and_run(
         };
         let data_dir = config.worker.data_dir.clone();
         tracing::info!(worker = %saved.identity.worker, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
-        let route = routing::route(config, &saved.addresses);
+        let mut route = routing::route(config, &saved.addresses);
+        route.has_ticket = !saved.ticket.is_empty();
         let page_url = routing::page_url(&route);
         // Keep reloaded settings after rejoining.
         let latest =
@@ -161,6 +169,7 @@ async fn join_and_run(
             InheritedState::start_worker(inherited.take(), Some((link, latest)))?;
         let worker = worker.expect("start_worker returns a worker if configured");
         let upgrades = UpgradeListener::listen(ImmutableSettings::of_remote_worker(config));
+        health.report_on(&worker);
         supervisor::ready();
         let (process, reloader) = (ProcessKind::RemoteWorker { page_url }, Some(worker.reloader()));
         let reload = Reload {
@@ -176,6 +185,7 @@ async fn join_and_run(
             never = Requester::answer(requester) => match never {},
             never = reload.run(sighups) => match never {},
             never = Box::pin(authority::refresh(config, route, &cluster)) => match never {},
+            never = Box::pin(secret::follow_authority(config, worker.readiness())) => match never {},
             never = routing::save_new_addresses(&cluster, dir, &mut saved) => match never {},
         };
         match stop_reason {

@@ -26,6 +26,7 @@ use crate::config;
 use crate::config::{Config, LogFormat};
 use crate::daemon::addresses::{self, SavedAddresses};
 use crate::daemon::certificates::{self, Certificates};
+use crate::daemon::client_secrets::ClientSecrets;
 use crate::daemon::reload::{ProcessKind, Reload};
 use crate::daemon::stop::let_jobs_finish;
 use crate::daemon::{logging, supervisor};
@@ -52,6 +53,7 @@ pub fn run(args: &Serve) -> anyhow::Result<Exit> {
         check_initialized(&config, args)?;
         Certificates::load(&config)?;
         first_token::hash(&config)?;
+        ClientSecrets::load(&config)?;
         return upgrade::accept(&ImmutableSettings::of_replica(&config));
     }
     let process_info = Arc::default();
@@ -170,6 +172,7 @@ async fn start(
     inherited: Option<InheritedState>,
 ) -> anyhow::Result<(Components, Option<Requester>)> {
     let first_token = first_token::hash(&config)?;
+    let ClientSecrets { files, metrics_token } = ClientSecrets::load(&config)?;
     let reset_token = reset_admin::pending_hash(&config.data_dir)?;
     let is_open = config.gateway.is_open && first_token.is_none();
     let addresses = SavedAddresses::read(&config.data_dir).with_configured(&config);
@@ -207,9 +210,14 @@ async fn start(
     if let Some(url) = &config.gateway.public_url {
         dispatcher.set_public_url(url.as_str());
     }
-    let workers = Some(dispatcher.service());
-    let gateway_config =
-        stint_gateway::Config { is_open, workers, traces: traces.clone(), ..config.gateway };
+    let workers = Some(dispatcher.service_with(files));
+    let gateway_config = stint_gateway::Config {
+        is_open,
+        metrics_token,
+        workers,
+        traces: traces.clone(),
+        ..config.gateway
+    };
     let gateway = Gateway::start(clients, replica.clone(), gateway_config, certificates.clients)?;
     if inherited.is_some() {
         catch_up(&replica).await?;

@@ -105,6 +105,8 @@ pub(crate) struct Agent {
 
     upgrade: Upgrade,
     finishing: Finishing,
+    /// Whether the worker holds a lease and is not stopping.
+    is_ready: watch::Sender<bool>,
     stopping: Option<Stopping>,
     /// When the drain deadline passes and the remaining runs are stopped.
     drain_deadline: Option<Instant>,
@@ -208,6 +210,7 @@ impl Agent {
             leftovers_logged_at: None,
             upgrade: Upgrade::new(),
             finishing: Finishing::new(),
+            is_ready: watch::Sender::default(),
             stopping: None,
             drain_deadline: None,
             is_drain_overdue: false,
@@ -235,6 +238,10 @@ impl Agent {
         self.searches.shutdown().await;
         self.leave_if_revoked().await;
         self.fatal_error.take().map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn readiness(&self) -> watch::Receiver<bool> {
+        self.is_ready.subscribe()
     }
 
     fn cluster(&self) -> &Cluster {
@@ -312,6 +319,8 @@ impl Agent {
         self.claim(now);
         self.end_finishing(now);
         self.leave(now);
+        let is_ready = matches!(self.phase, Phase::Active(_)) && !self.is_leaving();
+        self.is_ready.send_if_modified(|was| std::mem::replace(was, is_ready) != is_ready);
     }
 
     /// Returns the earliest time at which the agent must wake without an event.

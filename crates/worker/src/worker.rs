@@ -27,6 +27,7 @@ use crate::run::{Context, result};
 pub struct Worker {
     agent: JoinHandle<()>,
     finishes: mpsc::Sender<FinishRequest>,
+    readiness: watch::Receiver<bool>,
     shutdown: Option<oneshot::Sender<()>>,
     handovers: mpsc::Sender<Request>,
     config: watch::Sender<Config>,
@@ -106,6 +107,7 @@ impl Worker {
         let mut agent = Agent::new(context, link.updates, configs, asked);
         let (prepared, handovers) = (prepare(&mut agent)?, agent.handover_requests());
         let finishes = agent.finish_requests();
+        let readiness = agent.readiness();
         let agent = tokio::spawn(async move {
             let worked = tokio::select! {
                 biased;
@@ -117,7 +119,10 @@ impl Worker {
             }
         });
         let shutdown = Some(shutdown);
-        Ok((Self { agent, finishes, shutdown, handovers, config: sender, failure }, prepared))
+        Ok((
+            Self { agent, finishes, readiness, shutdown, handovers, config: sender, failure },
+            prepared,
+        ))
     }
 
     /// Adds the worker's state and runs to `queue` for the upgraded executable. The worker then stops renewing its
@@ -139,6 +144,11 @@ impl Worker {
     /// Returns a handle for reloading the configuration.
     pub fn reloader(&self) -> Reloader {
         Reloader(self.config.clone())
+    }
+
+    /// Returns a channel whose value is true while the worker holds a lease and is not stopping.
+    pub fn readiness(&self) -> watch::Receiver<bool> {
+        self.readiness.clone()
     }
 
     /// Returns how long jobs can delay a stop, or `None` without a [`Config::finish_limit`].

@@ -41,7 +41,7 @@ kinds! {
     disconnect: Disconnect { Reconnect Expire ConfirmOff }
     exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter Snooze BadResult Unstarted }
     members: MembersChange { Invite Join Remove Lead RevokeInvitation RotateAuthority }
-    remote_workers: RemoteWorkersChange { Invite Admit Revoke Readmit }
+    remote_workers: RemoteWorkersChange { Invite Admit Enroll Revoke Readmit }
     report: Report { Start Success Failure }
     result: JobResult { Inline Reference }
     rule: Rule { Notifier Pool Default Limits Alerts Exclusive Cluster Team Owner RenamedFrom }

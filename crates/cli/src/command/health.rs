@@ -29,7 +29,7 @@ pub(crate) async fn run(args: &Health) -> anyhow::Result<Exit> {
     match status {
         StatusCode::OK => print::line(body.trim())?,
         StatusCode::SERVICE_UNAVAILABLE => {
-            bail!("{address}: the replica is not ready: {}", body.trim())
+            bail!("{address}: not ready: {}", body.trim())
         }
         _ => bail!("{address}: not a stint replica: it responded with {status}"),
     }

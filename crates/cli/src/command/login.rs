@@ -99,10 +99,18 @@ fn explain(error: Error) -> anyhow::Error {
 
 /// Returns the CA certificates in PEM, or `None` if the system's CAs apply or the cluster has no TLS.
 async fn authority(global: &Global, args: &Login) -> anyhow::Result<Option<String>> {
-    if let Some(fingerprint) = args.fingerprint {
-        let addresses: Vec<_> =
-            args.replicas.iter().map(|one| without_scheme(one).to_owned()).collect();
-        return match stint_dispatch::discover(&addresses, fingerprint).await {
+    let addresses: Vec<_> =
+        args.replicas.iter().map(|one| without_scheme(one).to_owned()).collect();
+    let discovered = match (args.fingerprint, &args.secret_file) {
+        (Some(fingerprint), _) => Some(stint_dispatch::discover(&addresses, fingerprint).await),
+        (None, Some(file)) => {
+            let secret = stint_tls::SharedSecret::read(file).context("--secret-file")?;
+            Some(stint_dispatch::discover_by_secret(&addresses, &secret).await)
+        }
+        (None, None) => None,
+    };
+    if let Some(discovered) = discovered {
+        return match discovered {
             Ok(found) => Ok(Some(found.authorities)),
             Err(stint_worker_api::Error::Unavailable(why)) => {
                 bail!("cannot reach the cluster: {why}")

@@ -43,6 +43,20 @@ pub(crate) fn registration_with(fencing: Fencing) -> Command {
     Command::Register(new)
 }
 
+/// Returns the admission of an ephemeral worker, and a state that has one.
+pub(crate) fn ephemeral() -> (Command, Parts) {
+    let change = RemoteWorkersChange::Enroll {
+        invitation: Some(HASH),
+        worker: worker_id(),
+        token: TOKEN,
+        is_ephemeral: true,
+    };
+    let mut parts = parts();
+    let remote = Arc::make_mut(&mut parts.workers[0]).remote.as_mut().unwrap();
+    Arc::make_mut(remote).is_ephemeral = true;
+    (Command::RemoteWorkers(Box::new(change)), parts)
+}
+
 fn placed(prefer: Prefer) -> NewJob {
     let mut new = NewJob::new(JOB, 300, JobSpec::of("encode"));
     new.policy.placement = Some(placement(prefer));
@@ -96,6 +110,7 @@ pub(crate) fn parts() -> Parts {
         joined_at: AT,
         is_revoked: true,
         readmitted_to: None,
+        is_ephemeral: false,
     };
     (worker.remote, worker.profile) = (Some(Arc::new(machine)), Some(profile()));
     worker.declared = Some(DeclaredOffer::default());

@@ -287,8 +287,14 @@ fn of_worker(worker: &Worker) -> usize {
         size_of::<Profile>() + of_labels(labels) + version.len() + texts + reserves
     });
     let remote = remote.as_deref().map_or(0, |remote| {
-        let RemoteIdentity { token: _, labels, joined_at: _, is_revoked: _, readmitted_to: _ } =
-            remote;
+        let RemoteIdentity {
+            token: _,
+            labels,
+            joined_at: _,
+            is_revoked: _,
+            readmitted_to: _,
+            is_ephemeral: _,
+        } = remote;
         size_of::<RemoteIdentity>() + of_labels(labels)
     });
     size_of::<Worker>()

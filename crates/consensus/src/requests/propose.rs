@@ -211,7 +211,11 @@ impl Requests {
     /// about an initial member that has no worker.
     fn check_id_not_member(&self, command: &Command) -> Option<Refusal> {
         let Command::RemoteWorkers(change) = command else { return None };
-        let RemoteWorkersChange::Admit { worker, .. } = **change else { return None };
+        let (RemoteWorkersChange::Admit { worker, .. }
+        | RemoteWorkersChange::Enroll { worker, .. }) = **change
+        else {
+            return None;
+        };
         let is_member =
             self.node.applied.read().membership.nodes().any(|(id, _)| *id == worker.get());
         is_member.then(|| RemoteWorkerRefusal::IdInUse(worker).into())

@@ -1,5 +1,7 @@
 //! Arguments of `stint login`, `stint sso` and `stint context`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 use stint_tls::Fingerprint;
 
@@ -14,6 +16,10 @@ pub struct Login {
     /// authority` prints it, and invitations end with it.
     #[arg(long, value_name = "sha256:HEX")]
     pub fingerprint: Option<Fingerprint>,
+    /// Fetch the cluster's CA and verify it with a copy of the replicas' `cluster.admin_token_file` or
+    /// `cluster.worker_secret_file`, instead of --ca.
+    #[arg(long, value_name = "FILE", conflicts_with = "fingerprint")]
+    pub secret_file: Option<PathBuf>,
     /// The name of the context. An existing one is replaced [default: the first host].
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub name: Option<String>,

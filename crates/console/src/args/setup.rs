@@ -105,9 +105,13 @@ pub const WORKER_CONFIG: &str = "/etc/stint/worker.toml";
 
 /// `stint worker join`.
 #[derive(Debug, Args)]
+#[command(mut_arg("invitation", |arg| arg.required_unless_present("secret_file")))]
 pub struct JoinWorker {
     #[command(flatten)]
     pub invitation: InvitationSource,
+    /// Join with the cluster's worker secret instead of an invitation. The worker then runs without the secret.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["invitation_file", "text"])]
+    pub secret_file: Option<PathBuf>,
     /// The configuration file. It is written unless it exists.
     #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = path_parser(), default_value = WORKER_CONFIG)]
     pub config: PathBuf,

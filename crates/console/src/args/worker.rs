@@ -17,7 +17,7 @@ pub enum Command {
     Join(super::setup::JoinWorker),
     /// Run a remote worker on this host until SIGTERM or SIGINT.
     ///
-    /// The first start needs an invitation from `stint worker invite`.
+    /// The first start needs an invitation from `stint worker invite`, or `machine.secret_file`.
     Run(RunWorker),
     /// Remove the containers that a stopped worker or replica has left running.
     ///

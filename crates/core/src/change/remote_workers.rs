@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use crate::change::consequence;
 use crate::record::{
-    Answer, ConsequenceKind, Event, Events, Refusal, RemoteIdentity, RemoteWorkerRefusal,
-    RemoteWorkersChange, RemovedWorker, Reply, Timestamp, TokenHash, Worker, WorkerId,
-    WorkerInvitation, WorkerStatus, check_labels, limits,
+    Answer, ConsequenceKind, Event, Events, Feature, Labels, Refusal, RemoteIdentity,
+    RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, Reply, Timestamp, TokenHash, Worker,
+    WorkerId, WorkerInvitation, WorkerStatus, check_labels, limits,
 };
 use crate::state::State;
 
@@ -21,10 +21,10 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: RemoteWorker
             invite(state, WorkerInvitation { hash, labels, uses, used: 0, expires_at })?;
         }
         RemoteWorkersChange::Admit { invitation, worker, token } => {
-            state.may_admit(invitation, worker, token, state.now)?;
-            if !state.workers.contains_key(&worker) {
-                admit(state, events, invitation, worker, token);
-            }
+            admit(state, events, Some(invitation), worker, token, false)?;
+        }
+        RemoteWorkersChange::Enroll { invitation, worker, token, is_ephemeral } => {
+            admit(state, events, invitation, worker, token, is_ephemeral)?;
         }
         RemoteWorkersChange::Revoke { worker } => revoke(state, events, worker)?,
         RemoteWorkersChange::Readmit { cluster } => readmit(state, cluster),
@@ -53,24 +53,35 @@ fn invite(state: &mut State, new: WorkerInvitation) -> Result<(), RemoteWorkerRe
     Ok(())
 }
 
-fn admit(state: &mut State, events: &mut Events, by: TokenHash, id: WorkerId, token: TokenHash) {
-    let invitation = state
-        .remote_workers
-        .invitations
-        .get_mut(&by.0)
-        .expect("may_admit checked that the invitation exists");
-    invitation.used += 1;
-    let labels = invitation.labels.clone();
+fn admit(
+    state: &mut State,
+    events: &mut Events,
+    by: Option<TokenHash>,
+    id: WorkerId,
+    token: TokenHash,
+    is_ephemeral: bool,
+) -> Result<(), Refusal> {
+    state.may_admit(by, id, token, state.now)?;
+    if state.workers.contains_key(&id) {
+        return Ok(());
+    }
+    let mut labels = Labels::default();
+    if let Some(invitation) = by.and_then(|by| state.remote_workers.invitations.get_mut(&by.0)) {
+        invitation.used += 1;
+        labels.clone_from(&invitation.labels);
+    }
     let remote = RemoteIdentity {
         token,
         labels,
         joined_at: state.now,
         is_revoked: false,
         readmitted_to: None,
+        is_ephemeral,
     };
     state.remote_workers.removed.retain(|previous| previous.id != id);
     state.put_worker(Worker::admitted(id, remote));
     state.announce(events, id);
+    Ok(())
 }
 
 fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Refusal> {
@@ -149,9 +160,12 @@ fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
     }
     consequence::follow(state, events);
     if worker.remote.is_some() {
+        let keeps_revoked = state.level().supports(Feature::WorkerPools);
         let previous = &mut state.remote_workers.removed;
         if previous.len() >= limits::REMOVED_WORKERS_MAX {
-            previous.pop_front();
+            // A pool's turnover must not displace a revocation, because the worker's ticket is still valid.
+            let oldest = previous.iter().position(|one| !(keeps_revoked && one.is_revoked));
+            previous.remove(oldest.unwrap_or(0));
         }
         previous.push_back(RemovedWorker { id, is_revoked: worker.is_revoked() });
         events.push(Event::WorkerRemoved(worker));

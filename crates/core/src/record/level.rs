@@ -118,6 +118,8 @@ pub enum Feature {
     FencingReports,
     /// Draining workers that finish the workflow runs whose workspaces they hold.
     WorkspaceDrains,
+    /// Workers that join with the worker secret, and ephemeral workers.
+    WorkerPools,
     /// `renamed_from`.
     Renames,
     /// The numbered history of each set.
@@ -207,6 +209,7 @@ impl Feature {
             | Self::ContainerResources
             | Self::FencingReports
             | Self::WorkspaceDrains
+            | Self::WorkerPools
             | Self::Maintenance
             | Self::FailureStreaks
             | Self::Submitters

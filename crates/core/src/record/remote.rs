@@ -17,6 +17,8 @@ pub struct RemoteIdentity {
     /// The ID of the restored cluster that has readmitted it. The worker itself still names the cluster that
     /// invited it.
     pub readmitted_to: Option<[u8; 16]>,
+    /// Whether it is forgotten soon after it stops, whatever the cluster's settings.
+    pub is_ephemeral: bool,
 }
 
 /// A change to the set of remote workers.
@@ -41,6 +43,14 @@ pub enum RemoteWorkersChange {
         worker: WorkerId,
         /// The hash of the secret that the worker has generated.
         token: TokenHash,
+    },
+    /// Admits a worker like [`Self::Admit`], with the options of [`crate::Feature::WorkerPools`].
+    Enroll {
+        /// `None` if the replica has verified that the worker knows the worker secret.
+        invitation: Option<TokenHash>,
+        worker: WorkerId,
+        token: TokenHash,
+        is_ephemeral: bool,
     },
     /// Revokes a worker's identity.
     Revoke { worker: WorkerId },

@@ -34,10 +34,10 @@ impl State {
     /// causes no log entry.
     ///
     /// A worker that is already admitted needs no valid invitation. A caller with neither a token nor an
-    /// invitation learns nothing about the ids in use.
+    /// invitation learns nothing about the ids in use. `invitation` is `None` for a holder of the worker secret.
     pub fn may_admit(
         &self,
-        invitation: TokenHash,
+        invitation: Option<TokenHash>,
         worker: WorkerId,
         token: TokenHash,
         now: Timestamp,
@@ -46,15 +46,24 @@ impl State {
         if known.and_then(|known| known.remote.as_ref()).is_some_and(|own| own.token == token) {
             return self.check_not_revoked_or_forgotten(worker);
         }
-        let invitation = self.remote_workers.invitations.get(&invitation.0);
-        let invitation = invitation.ok_or(RemoteWorkerRefusal::NoSuchInvitation)?;
+        let find = |hash: TokenHash| {
+            self.remote_workers
+                .invitations
+                .get(&hash.0)
+                .ok_or(RemoteWorkerRefusal::NoSuchInvitation)
+        };
+        let invitation = invitation.map(find).transpose()?;
         let mut joining = self.invitations().filter_map(|one| one.taken_by);
         let limit = limits::WORKERS_MAX - limits::WORKERS_RESERVED;
         Err(if self.remote_workers.was_revoked(worker) {
             RemoteWorkerRefusal::Revoked(worker).into()
-        } else if invitation.used >= invitation.uses {
+        } else if let Some(invitation) = invitation
+            && invitation.used >= invitation.uses
+        {
             RemoteWorkerRefusal::InvitationUsedUp { uses: invitation.uses }.into()
-        } else if invitation.expires_at <= now.max(self.now) {
+        } else if let Some(invitation) = invitation
+            && invitation.expires_at <= now.max(self.now)
+        {
             RemoteWorkerRefusal::InvitationExpired(invitation.expires_at).into()
         } else if known.is_some()
             || self.is_removed(worker)
@@ -100,7 +109,8 @@ impl State {
     /// Returns the next remote worker to be forgotten, and when.
     pub(crate) fn next_forgotten(&self) -> Option<(Timestamp, WorkerId)> {
         let (since, id) = self.roster.first_gone()?;
-        Some((self.cleanup_due(since.plus(self.settings.absence_max())), id))
+        let absent = (self.cleanup_due(since.plus(self.settings.absence_max())), id);
+        Some(self.roster.first_ephemeral().map_or(absent, |ephemeral| ephemeral.min(absent)))
     }
 
     /// Checks that the roster matches the workers, and that the remote worker records are valid.

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{ActionName, Selector, Timestamp, Worker, WorkerId, WorkerStatus};
+use crate::record::{
+    ActionName, Epoch, Selector, Timestamp, Worker, WorkerId, WorkerStatus, limits,
+};
 use crate::state::State;
 use crate::state::maps::remove_member;
 use crate::state::queue::keys_after;
@@ -14,6 +16,8 @@ pub(crate) struct Roster {
     offering: BTreeMap<ActionName, BTreeSet<Rank>>,
     /// The absent remote workers without disconnected runs, by the start of their absence.
     gone: BTreeSet<(Timestamp, WorkerId)>,
+    /// The ephemeral workers among them, by the time at which they are forgotten.
+    ephemeral: BTreeSet<(Timestamp, WorkerId)>,
     /// The workers whose invitation matches each team's `workers`.
     invited: BTreeMap<Selector, BTreeSet<WorkerId>>,
 }
@@ -55,6 +59,11 @@ impl Roster {
         self.gone.first().copied()
     }
 
+    /// Returns the ephemeral worker that is forgotten next, and when.
+    pub(crate) fn first_ephemeral(&self) -> Option<(Timestamp, WorkerId)> {
+        self.ephemeral.first().copied()
+    }
+
     fn insert(&mut self, worker: &Worker) {
         let rank = Rank::of(worker);
         for action in worker.actions.keys() {
@@ -62,6 +71,7 @@ impl Roster {
         }
         if rank.is_gone && rank.is_remote && worker.runs.is_empty() {
             self.gone.insert((worker.heartbeat_expiration, worker.id));
+            self.ephemeral.extend(ephemeral_key(worker));
         }
         for (selector, ids) in &mut self.invited {
             ids.extend(worker.is_invited_as(selector).then_some(worker.id));
@@ -73,10 +83,21 @@ impl Roster {
             remove_member(&mut self.offering, action, &Rank::of(worker));
         }
         self.gone.remove(&(worker.heartbeat_expiration, worker.id));
+        if let Some(key) = ephemeral_key(worker) {
+            self.ephemeral.remove(&key);
+        }
         for ids in self.invited.values_mut() {
             ids.remove(&worker.id);
         }
     }
+}
+
+/// Returns when an absent worker is forgotten, and its id, if it is ephemeral.
+fn ephemeral_key(worker: &Worker) -> Option<(Timestamp, WorkerId)> {
+    let has_left = worker.status == WorkerStatus::Shutdown && worker.epoch != Epoch(0);
+    let kept = if has_left { limits::EPHEMERAL_LEFT_MAX } else { limits::EPHEMERAL_ABSENCE_MAX };
+    let key = (worker.heartbeat_expiration.plus(kept), worker.id);
+    worker.remote.as_ref()?.is_ephemeral.then_some(key)
 }
 
 impl State {

@@ -1,7 +1,8 @@
 //! First contact with a cluster that manages its own certificates.
 //!
 //! The host fetches the authorities without verifying the server, and keeps only the one that has the
-//! invitation's fingerprint. Everything else, and every secret, uses a connection that this authority verifies.
+//! invitation's fingerprint, or those that a shared secret proves. Everything else, and every secret,
+//! uses a connection that this authority verifies.
 
 use std::io;
 use std::net::IpAddr;
@@ -12,7 +13,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
 use stint_proto::work::v1 as pb;
-use stint_tls::{Fingerprint, Outgoing};
+use stint_tls::{Fingerprint, Outgoing, SharedSecret};
 use stint_worker_api::Error;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -23,6 +24,14 @@ use super::route::{Client, Route, reason};
 use crate::limits::{
     AUTHORITY_REFRESH_MAX, AUTHORITY_REFRESH_MIN, DISCOVERY_TIMEOUT, ENROLL_TIMEOUT,
 };
+use crate::proofs;
+
+/// The means by which a host recognizes its cluster.
+#[derive(Clone, Copy)]
+enum Anchor<'a> {
+    Fingerprint(Fingerprint),
+    Secret(&'a SharedSecret),
+}
 
 /// A verified connection to a replica.
 #[derive(Debug)]
@@ -66,8 +75,23 @@ pub struct Enrolled {
 /// [`Error::Refused`] if the servers that answered have other authorities or cannot be verified, and
 /// [`Error::Unavailable`] if none answered.
 pub async fn discover(addresses: &[String], fingerprint: Fingerprint) -> Result<Discovered, Error> {
+    discover_any(addresses, Anchor::Fingerprint(fingerprint)).await
+}
+
+/// Connects to the first of `addresses` that proves its authorities with `secret`.
+///
+/// # Errors
+/// As for [`discover`].
+pub async fn discover_by_secret(
+    addresses: &[String],
+    secret: &SharedSecret,
+) -> Result<Discovered, Error> {
+    discover_any(addresses, Anchor::Secret(secret)).await
+}
+
+async fn discover_any(addresses: &[String], anchor: Anchor<'_>) -> Result<Discovered, Error> {
     let attempt = async |address| {
-        (address, timeout(DISCOVERY_TIMEOUT, Box::pin(discover_at(address, fingerprint))).await)
+        (address, timeout(DISCOVERY_TIMEOUT, Box::pin(discover_at(address, anchor))).await)
     };
     let mut attempts: FuturesUnordered<_> =
         addresses.iter().map(String::as_str).map(attempt).collect();
@@ -86,17 +110,26 @@ pub async fn discover(addresses: &[String], fingerprint: Fingerprint) -> Result<
     Err(if is_refused { Error::Refused(failures) } else { Error::Unavailable(failures) })
 }
 
-async fn discover_at(address: &str, fingerprint: Fingerprint) -> Result<Discovered, Status> {
+async fn discover_at(address: &str, anchor: Anchor<'_>) -> Result<Discovered, Status> {
     let (mut unverified, _) = open(address, Outgoing::unverified()).await?;
-    let claimed = unverified.get_authority(pb::GetAuthorityRequest {}).await?.into_inner();
+    let request = match anchor {
+        Anchor::Fingerprint(_) => pb::GetAuthorityRequest::default(),
+        Anchor::Secret(secret) => proofs::challenge(secret)?,
+    };
+    let claimed = unverified.get_authority(request.clone()).await?.into_inner();
     let difference = clock_difference(&claimed);
-    let Some(pinned) = fingerprint.select(&(claimed.trusted + &claimed.previous)) else {
-        return Err(Status::failed_precondition(
+    let pinned = match anchor {
+        Anchor::Fingerprint(fingerprint) => fingerprint.select(&(claimed.trusted + &claimed.previous)).ok_or(
             "the server's authority does not have the expected fingerprint, so no secret was sent; \
              check that the text was copied completely and is for this cluster, or make a new \
              invitation",
-        ));
+        ),
+        Anchor::Secret(secret) => proofs::is_proven(secret, &request, &claimed).then_some(claimed.trusted).ok_or(
+            "the server does not know this secret, which was not sent; compare it with the replicas' \
+             cluster.worker_secret_file, or for a login with their cluster.admin_token_file",
+        ),
     };
+    let pinned = pinned.map_err(Status::failed_precondition)?;
     let tls = Outgoing::trusting(&pinned).map_err(|error| Status::internal(error.to_string()))?;
     let (mut client, local_ip) = open(address, tls).await.map_err(|status| {
         if status.code() != Code::Unauthenticated {
@@ -109,7 +142,7 @@ async fn discover_at(address: &str, fingerprint: Fingerprint) -> Result<Discover
             difference.as_secs()
         ))
     })?;
-    let verified = client.get_authority(pb::GetAuthorityRequest {}).await?.into_inner();
+    let verified = client.get_authority(pb::GetAuthorityRequest::default()).await?.into_inner();
     let clock_difference = clock_difference(&verified);
     Ok(Discovered { authorities: verified.trusted, local_ip, clock_difference, client })
 }
@@ -149,8 +182,9 @@ impl Discovered {
 /// next refresh, or `None` if no replica answers.
 pub async fn refresh_authorities(route: &Route) -> Option<(String, Duration)> {
     for address in &route.addresses {
-        let fetch =
-            async { route.open(address).await?.get_authority(pb::GetAuthorityRequest {}).await };
+        let fetch = async {
+            route.open(address).await?.get_authority(pb::GetAuthorityRequest::default()).await
+        };
         if let Ok(Ok(answer)) = timeout(DISCOVERY_TIMEOUT, Box::pin(fetch)).await {
             let pb::Authority { trusted, refresh_ms, .. } = answer.into_inner();
             let pause = Duration::from_millis(refresh_ms);

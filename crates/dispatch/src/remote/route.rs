@@ -30,6 +30,8 @@ pub struct Route {
     pub tls: Option<Tls>,
     /// The authorities that the connected replica has last announced, in PEM.
     pub authorities: watch::Sender<Option<String>>,
+    /// Whether the worker has a ticket, with which it can also join a restored cluster.
+    pub has_ticket: bool,
     /// A simulated network, or `None` for TCP.
     pub network: Option<Arc<dyn Network>>,
 }

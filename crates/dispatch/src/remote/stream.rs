@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
+use tonic::metadata::MetadataValue;
 
 use super::route::{Route, reason};
 use super::search;
@@ -101,7 +102,10 @@ impl Connection {
             if previous.is_some() { HEAD_START * self.misses } else { FIRST_HEAD_START };
         let found = search::first(&self.route, &addresses, head_start, None, |mut client| {
             let (up, outgoing) = mpsc::channel(UPDATES_MAX);
-            let request = self.identity.sign(ReceiverStream::new(outgoing));
+            let mut request = self.identity.sign(ReceiverStream::new(outgoing));
+            if self.route.has_ticket {
+                request.metadata_mut().insert(wire::HAS_TICKET, MetadataValue::from_static("yes"));
+            }
             async move { Ok((up, client.attach(request).await?.into_inner())) }
         });
         let (address, (up, down)) = found.await?;

@@ -24,6 +24,7 @@ pub(super) fn authority(replica: &Replica) -> Result<pb::Authority, Status> {
         previous: keyring.previous_client_authorities(),
         now_ms: replica.now().as_ms(),
         refresh_ms: wire::ms(AUTHORITY_REFRESH_MAX.min(managed.lifetime() / 3)),
+        proof: Vec::new(),
     })
 }
 

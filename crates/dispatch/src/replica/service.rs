@@ -14,13 +14,20 @@ use tonic::{Request, Response, Status, Streaming};
 use super::worker_stream::{Caller, WorkerStream};
 use super::{Dispatcher, admission, enrollment};
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::wire::{Identity, VERDICT};
+use crate::proofs::SecretFiles;
+use crate::wire::{HAS_TICKET, Identity, VERDICT};
 
-pub(super) fn routes(dispatcher: Dispatcher) -> Routes {
-    Routes::new(WorkServer::new(Service(dispatcher)).max_decoding_message_size(MESSAGE_BYTES_MAX))
+pub(super) fn routes(dispatcher: Dispatcher, secrets: SecretFiles) -> Routes {
+    Routes::new(
+        WorkServer::new(Service { dispatcher, secrets })
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+    )
 }
 
-struct Service(Dispatcher);
+struct Service {
+    dispatcher: Dispatcher,
+    secrets: SecretFiles,
+}
 
 #[tonic::async_trait]
 impl Work for Service {
@@ -28,9 +35,18 @@ impl Work for Service {
         &self,
         request: Request<pb::JoinRequest>,
     ) -> Result<Response<pb::JoinResponse>, Status> {
-        let caller = self.caller(claim_of(&request)?).await?;
-        let (hub, Caller { worker, token, .. }) = (&self.0.hub, caller);
-        let invitation = admission::hash(&request.get_ref().invitation);
+        let hub = &self.dispatcher.hub;
+        let mut claim = claim_of(&request)?;
+        let pb::JoinRequest { invitation, ticket, is_ephemeral } = request.into_inner();
+        let invitation = if ticket.is_empty() {
+            Some(admission::hash(&invitation))
+        } else {
+            self.check_ticket(claim.caller, &ticket).await?;
+            claim.cluster = hub.replica.cluster();
+            None
+        };
+        let caller = self.caller(claim).await?;
+        let Caller { worker, token, .. } = caller;
         let refused =
             |reason: Refusal| verdict(Status::invalid_argument(caller.refuse(hub, &reason)));
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -39,30 +55,37 @@ impl Work for Service {
         hub.replica
             .with_state(|state| state.may_admit(invitation, worker, token, now))
             .map_err(refused)?;
-        let command = Command::RemoteWorkers(Box::new(RemoteWorkersChange::Admit {
-            invitation,
-            worker,
-            token,
-        }));
-        let answer = hub.replica.propose(command).await;
+        let change = match invitation {
+            Some(invitation) if !is_ephemeral => {
+                RemoteWorkersChange::Admit { invitation, worker, token }
+            }
+            Some(_) | None => {
+                RemoteWorkersChange::Enroll { invitation, worker, token, is_ephemeral }
+            }
+        };
+        let answer = hub.replica.propose(Command::RemoteWorkers(Box::new(change))).await;
         answer.map_err(|error| Status::unavailable(error.to_string()))?.map_err(refused)?;
         hub.refusals.lock().forget(worker);
         tracing::info!(%worker, from = caller.source(), "a worker has joined");
-        Ok(Response::new(pb::JoinResponse {}))
+        Ok(Response::new(pb::JoinResponse { cluster: hub.replica.cluster().into() }))
     }
 
     async fn get_authority(
         &self,
-        _request: Request<pb::GetAuthorityRequest>,
+        request: Request<pb::GetAuthorityRequest>,
     ) -> Result<Response<pb::Authority>, Status> {
-        enrollment::authority(&self.0.hub.replica).map(Response::new)
+        let mut answer = enrollment::authority(&self.dispatcher.hub.replica)?;
+        answer.proof = self.secrets.prove_authorities(request.get_ref(), &answer.trusted).await?;
+        Ok(Response::new(answer))
     }
 
     async fn enroll(
         &self,
         request: Request<pb::EnrollRequest>,
     ) -> Result<Response<pb::EnrollResponse>, Status> {
-        enrollment::enroll(&self.0.hub.replica, request.into_inner()).await.map(Response::new)
+        enrollment::enroll(&self.dispatcher.hub.replica, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     type AttachStream = BoxStream<'static, Result<pb::ToWorker, Status>>;
@@ -71,12 +94,25 @@ impl Work for Service {
         &self,
         request: Request<Streaming<pb::FromWorker>>,
     ) -> Result<Response<Self::AttachStream>, Status> {
-        let (hub, caller) = (&self.0.hub, self.caller(claim_of(&request)?).await?);
+        let hub = &self.dispatcher.hub;
+        let claim = claim_of(&request)?;
+        // Such a worker answers this rejection by joining, so operators need no warning.
+        let can_rejoin =
+            self.secrets.worker.is_some() && request.metadata().contains_key(HAS_TICKET);
+        let rejoin = || verdict(Status::unauthenticated("the worker must join again"));
+        if can_rejoin && claim.cluster != hub.replica.cluster() {
+            return Err(rejoin());
+        }
+        let caller = self.caller(claim).await?;
         // This replica's state must not be older than the previous replica's, or the worker would kill its
         // runs.
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
         if caller.is_known(hub) {
-            return Ok(Response::new(WorkerStream::serve(&self.0, caller, request.into_inner())));
+            return Ok(Response::new(WorkerStream::serve(
+                &self.dispatcher,
+                caller,
+                request.into_inner(),
+            )));
         }
         let previous =
             hub.replica.with_state(|state| state.check_not_revoked_or_forgotten(caller.worker));
@@ -84,6 +120,9 @@ impl Work for Service {
             let last =
                 pb::ToWorker { kind: Some(to_worker::Kind::Revoked(true)), ..Default::default() };
             return Ok(Response::new(Box::pin(stream::iter([Ok(last)]))));
+        }
+        if can_rejoin {
+            return Err(rejoin());
         }
         Err(verdict(Status::unauthenticated(
             caller.refuse(hub, &stint_worker_api::Error::Forgotten),
@@ -109,9 +148,18 @@ fn claim_of<T>(request: &Request<T>) -> Result<Claim, Status> {
 }
 
 impl Service {
+    async fn check_ticket(&self, caller: Caller, ticket: &[u8]) -> Result<(), Status> {
+        if self.secrets.accepts_ticket(caller.worker, caller.token, ticket).await? {
+            return Ok(());
+        }
+        let reason = "the worker's secret is not in this replica's cluster.worker_secret_file; join with the \
+            current secret";
+        Err(Status::failed_precondition(caller.refuse(&self.dispatcher.hub, &reason)))
+    }
+
     /// Returns the caller's claimed identity, after checking its cluster and version.
     async fn caller(&self, claim: Claim) -> Result<Caller, Status> {
-        let (hub, Claim { caller, cluster, version }) = (&self.0.hub, claim);
+        let (hub, Claim { caller, cluster, version }) = (&self.dispatcher.hub, claim);
         if cluster != hub.replica.cluster() {
             self.check_readmitted(caller).await?;
         }
@@ -123,7 +171,7 @@ impl Service {
     /// Checks a worker that another cluster has invited. If this cluster knows its token, it was restored from
     /// that cluster's backup. Until the worker is readmitted it is then told to retry, so that it keeps running.
     async fn check_readmitted(&self, caller: Caller) -> Result<(), Status> {
-        let hub = &self.0.hub;
+        let hub = &self.dispatcher.hub;
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let remote = hub.replica.with_state(|state| state.worker(caller.worker)?.remote.clone());
         let Some(remote) = remote.filter(|remote| remote.token == caller.token) else {

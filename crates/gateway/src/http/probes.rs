@@ -5,13 +5,15 @@ use std::sync::Arc;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use http::{StatusCode, header};
+use http::{Method, Request, StatusCode, header};
 use serde_json::json;
+use stint_tls::SharedSecret;
 
 use super::docs::{self, API_VERSION};
 use super::{answer, status};
 use crate::VERSION;
 use crate::api::{Api, Caller, Resource};
+use crate::identity::Credentials;
 use crate::metrics::CONTENT_TYPE;
 use crate::operation::Operation;
 
@@ -79,6 +81,20 @@ async fn metrics(api: &Api, caller: &Caller) -> Response {
     if let Err(error) = api.authorize(caller, Operation::GetStatistics, Resource::Cluster).await {
         return status::response(&error);
     }
+    render_metrics(api).await
+}
+
+/// Returns whether the request asks for the metrics with the token that is configured for them.
+pub(crate) fn is_scrape<B>(request: &Request<B>, token: Option<&SharedSecret>) -> bool {
+    let Some(token) = token else { return false };
+    request.method() == Method::GET
+        && request.uri().path() == METRICS_PATH
+        && Credentials::texts(request.headers()).is_some_and(|(_, text)| {
+            SharedSecret::parse(&text).is_ok_and(|sent| token.overlaps(&sent))
+        })
+}
+
+pub(crate) async fn render_metrics(api: &Api) -> Response {
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], api.metrics.text().await).into_response()
 }
 

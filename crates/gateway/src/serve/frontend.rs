@@ -30,7 +30,7 @@ use crate::config::public_url::PublicUrl;
 use crate::grpc::Deadline;
 use crate::http::page::{self, Visit};
 use crate::http::ping;
-use crate::http::probes::ALIVE_PATH;
+use crate::http::probes::{self, ALIVE_PATH};
 use crate::identity::Credentials;
 use crate::identity::session::{self, Session};
 use crate::metrics::{Code, Route};
@@ -277,6 +277,9 @@ impl Frontend {
         if let Some(visit) = visit {
             let session = self.session(&request);
             return Box::pin(page::receive(&self.api, session, visit, context, request)).await;
+        }
+        if probes::is_scrape(&request, self.config.metrics_token.as_ref()) {
+            return Box::pin(probes::render_metrics(&self.api)).await;
         }
         let admitted = match credentials {
             Ok(credentials) => {

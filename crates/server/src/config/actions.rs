@@ -119,6 +119,7 @@ fn accepts(source: ConfigText<'_>, raw: file::DeclaredActions) -> Accepts {
     match raw {
         file::DeclaredActions::AllOrNone(false) => Accepts::Nothing,
         file::DeclaredActions::AllOrNone(true) => Accepts::Everything,
+        file::DeclaredActions::Named(file::DeclaredKind::Backup) => Accepts::Backup,
         file::DeclaredActions::Some(file::DeclaredRule { users, directories }) => {
             let directories = directories.map(|all| {
                 all.iter().map(|directory| relative_to(source.file, directory)).collect()

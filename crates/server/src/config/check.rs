@@ -78,6 +78,8 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
         member,
         timing: timing(source, &raft)?,
         worker,
+        worker_secret_file: cluster.worker_secret_file.map(|file| relative_to(source.file, &file)),
+        metrics_token_file: cluster.metrics_token_file.map(|file| relative_to(source.file, &file)),
         log: self::log(source, log)?,
         traces: traces::traces(source, id, outbound, traces)?,
     })

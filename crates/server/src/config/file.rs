@@ -58,6 +58,9 @@ pub(super) struct MachineTable {
     pub(super) data_dir: Option<PathBuf>,
     pub(super) addresses: Vec<Address>,
     pub(super) invitation_file: Option<PathBuf>,
+    pub(super) secret_file: Option<Spanned<PathBuf>>,
+    pub(super) ephemeral: bool,
+    pub(super) health_address: Option<ListenAddress>,
     pub(super) insecure_plain_text: bool,
 }
 
@@ -128,6 +131,8 @@ pub(super) struct Cluster {
     pub(super) admin_token_hash: Option<AdminTokenHash>,
     #[serde(default = "no_members")]
     pub(super) members: Spanned<Vec<Member>>,
+    pub(super) worker_secret_file: Option<PathBuf>,
+    pub(super) metrics_token_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -195,12 +200,22 @@ pub(super) struct Containers {
     pub(super) require_fencing: Option<bool>,
 }
 
-/// Which declared actions may run on this worker: all, none, or those that match a rule.
+/// Which declared actions may run on this worker: all, none, the backup, or those that match a rule.
 #[derive(Debug, Deserialize)]
-#[serde(untagged, expecting = "true, false, or a table with users, directories or both")]
+#[serde(
+    untagged,
+    expecting = "\"backup\", true, false, or a table with users, directories or both"
+)]
 pub(super) enum DeclaredActions {
     AllOrNone(bool),
+    Named(DeclaredKind),
     Some(DeclaredRule),
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum DeclaredKind {
+    Backup,
 }
 
 #[derive(Debug, Deserialize)]

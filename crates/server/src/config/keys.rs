@@ -49,6 +49,9 @@ pub(super) const KEYS: &[Key] = &[
     text("machine.data_dir"),
     toml("machine.addresses"),
     text("machine.invitation_file"),
+    text("machine.secret_file"),
+    toml("machine.ephemeral"),
+    text("machine.health_address"),
     toml("machine.insecure_plain_text"),
     text("tls.ca"),
     text("tls.certificate"),
@@ -66,6 +69,8 @@ pub(super) const KEYS: &[Key] = &[
     text("cluster.id"),
     text("cluster.admin_token_hash"),
     toml("cluster.members"),
+    text("cluster.worker_secret_file"),
+    text("cluster.metrics_token_file"),
     toml("limits.requests_per_second"),
     toml("limits.requests_at_once"),
     toml("limits.connections_per_address"),
@@ -151,6 +156,7 @@ pub(super) fn remote_worker_defaults() -> Vec<(&'static str, Value)> {
     let mut all = defaults();
     all.retain(|(key, _)| key.starts_with("worker.") || key.starts_with("log."));
     all.push(("machine.data_dir", default_data_dir().display().to_string().into()));
+    all.push(("machine.ephemeral", false.into()));
     all.push(("machine.insecure_plain_text", false.into()));
     all
 }

@@ -1,6 +1,7 @@
 //! Configuration of a remote worker: the same worker tables as a replica, plus how to reach the cluster.
 
 use std::env;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use stint_core::WorkerId;
@@ -23,6 +24,11 @@ pub(crate) struct RemoteWorker {
     pub(crate) id: Option<WorkerId>,
     pub(crate) addresses: Vec<String>,
     pub(crate) invitation_file: Option<PathBuf>,
+    /// The file with the cluster's worker secret. It takes precedence over `invitation_file`.
+    pub(crate) secret_file: Option<PathBuf>,
+    pub(crate) is_ephemeral: bool,
+    /// The address on which the worker answers health probes.
+    pub(crate) health_address: Option<SocketAddr>,
     /// `None` if no TLS file is configured.
     pub(crate) tls: Option<Tls>,
     /// Whether plain text is also allowed to other hosts.
@@ -45,6 +51,13 @@ impl RemoteWorker {
         }
         let file::RemoteWorker { machine, tls, worker, log, outbound, webhook, actions } =
             source.parse()?;
+        if let Some(file) = &machine.secret_file
+            && machine.addresses.is_empty()
+        {
+            let message =
+                "machine.secret_file needs machine.addresses, such as [\"stint.example.org:7400\"]";
+            return Err(source.error_at(&file.span(), message));
+        }
         let outbound = outbound::outbound(source, outbound)?;
         let data_dir =
             machine.data_dir.map_or_else(default_data_dir, |dir| relative_to(source.file, &dir));
@@ -68,6 +81,9 @@ impl RemoteWorker {
             id: machine.id.map(|id| self::id(source, &id)).transpose()?,
             addresses: machine.addresses.into_iter().map(|address| address.0).collect(),
             invitation_file: machine.invitation_file.map(|file| relative_to(source.file, &file)),
+            secret_file: machine.secret_file.map(|file| relative_to(source.file, file.get_ref())),
+            is_ephemeral: machine.ephemeral,
+            health_address: machine.health_address.map(|address| address.0),
             tls,
             is_plain_allowed: machine.insecure_plain_text,
             worker,

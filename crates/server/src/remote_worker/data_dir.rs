@@ -47,6 +47,8 @@ pub(super) struct SavedState {
     pub(super) invited_by: String,
     /// Replica addresses, newest first.
     pub(super) addresses: Vec<String>,
+    /// The proof with which this identity can join again. Empty if it has never had the worker secret.
+    pub(super) ticket: Vec<u8>,
 }
 
 /// The last known status of the identity in the cluster.
@@ -67,6 +69,8 @@ struct IdentityFile {
     stage: Stage,
     invited_by: String,
     addresses: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    ticket: Vec<u8>,
 }
 
 impl DataDir {
@@ -117,6 +121,7 @@ impl DataDir {
             stage: saved.stage,
             invited_by: saved.invited_by.clone(),
             addresses: saved.addresses.clone(),
+            ticket: saved.ticket.clone(),
         })?;
         let path = self.dir.join(FILE);
         let new = path.with_extension("new");
@@ -131,6 +136,15 @@ impl DataDir {
 }
 
 impl SavedState {
+    /// Returns the state of an identity that is about to join.
+    pub(super) const fn joining(
+        identity: Identity,
+        invited_by: String,
+        addresses: Vec<String>,
+    ) -> Self {
+        Self { identity, stage: Stage::Joining, invited_by, addresses, ticket: Vec::new() }
+    }
+
     /// Reads the saved state, if there is any.
     pub(super) fn read(dir: &Path) -> anyhow::Result<Option<Self>> {
         let path = dir.join(FILE);
@@ -148,14 +162,14 @@ impl SavedState {
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {
-        let IdentityFile { id, cluster, token, stage, invited_by, addresses } =
+        let IdentityFile { id, cluster, token, stage, invited_by, addresses, ticket } =
             serde_json::from_slice(bytes).ok()?;
         let identity = Identity {
             worker: id.parse().ok()?,
             cluster: u128::from_str_radix(&cluster, 16).ok()?.to_be_bytes(),
             token: Secret::parse(&token)?.reveal(),
         };
-        Some(Self { identity, stage, invited_by, addresses })
+        Some(Self { identity, stage, invited_by, addresses, ticket })
     }
 
     /// Moves these addresses to the front, dropping the oldest if there are too many.

@@ -1,4 +1,4 @@
-//! How a remote worker authenticates: with its saved identity, or by joining with an invitation.
+//! How a remote worker authenticates: with its saved identity, or by joining with an invitation or the worker secret.
 //!
 //! The identity is saved before it is sent, so a join whose response is lost is retried with the same
 //! identity. Each invitation yields only one identity per data directory. Otherwise a revoked worker that
@@ -8,12 +8,13 @@ use anyhow::bail;
 use stint_console::print::hex;
 use stint_console::usage::Usage;
 use stint_core::TokenId;
-use stint_dispatch::{Identity, Route};
+use stint_dispatch::{Credential, Identity};
 use stint_gateway::Invitation;
+use stint_tls::SharedSecret;
 use stint_worker_api::{Error, Update};
 
 use super::data_dir::{DataDir, SavedState, Stage};
-use super::{authority, routing};
+use super::{authority, routing, secret};
 use crate::config::RemoteWorker;
 use crate::limits::JOIN_RETRY_DELAY;
 use crate::setup::invitation::{generate_identity, parse_invitation};
@@ -33,7 +34,11 @@ impl Enrollment<'_> {
         dir: &DataDir,
         is_forgotten: bool,
     ) -> anyhow::Result<SavedState> {
-        let previous = match SavedState::read(&self.config.worker.data_dir)? {
+        let previous = SavedState::read(&self.config.worker.data_dir)?;
+        if self.uses_secret(previous.as_ref()) {
+            return self.enroll_by_secret(dir, previous, is_forgotten).await;
+        }
+        let previous = match previous {
             Some(saved) if saved.stage == Stage::Joined && !is_forgotten => {
                 let mut saved = self.resume(saved)?;
                 self.check_revoked(dir, &mut saved).await?;
@@ -72,8 +77,8 @@ impl Enrollment<'_> {
             tracing::warn!("the cluster no longer knows this worker; joining again");
             tokio::time::sleep(JOIN_RETRY_DELAY).await;
         }
-        let route = routing::route(self.config, &saved.addresses);
-        if let Err(refused) = join(&route, &invitation, &saved.identity).await {
+        let text = invitation.secret.reveal();
+        if let Err(refused) = join(self.config, &saved, Credential::Invitation(&text)).await {
             // The ID may be the reason for the refusal, so do not reuse it automatically.
             if saved.stage == Stage::Joining {
                 dir.clear()?;
@@ -83,6 +88,39 @@ impl Enrollment<'_> {
         saved.stage = Stage::Joined;
         dir.save(&saved)?;
         Ok(saved)
+    }
+
+    fn uses_secret(&self, saved: Option<&SavedState>) -> bool {
+        let has_ticket = saved.is_some_and(|saved| !saved.ticket.is_empty());
+        let relies_on_ticket = has_ticket && self.config.invitation_file.is_none();
+        self.given.is_none() && (self.config.secret_file.is_some() || relies_on_ticket)
+    }
+
+    async fn enroll_by_secret(
+        &self,
+        dir: &DataDir,
+        previous: Option<SavedState>,
+        is_forgotten: bool,
+    ) -> anyhow::Result<SavedState> {
+        let secret = secret::configured(self.config, previous.as_ref())?;
+        match previous {
+            Some(saved) if saved.stage == Stage::Joined && !is_forgotten => {
+                let mut saved = self.resume(saved)?;
+                if let Some(secret) = &secret {
+                    saved.ticket = stint_dispatch::ticket(secret, &saved.identity);
+                }
+                Ok(saved)
+            }
+            previous => {
+                if is_forgotten {
+                    tracing::warn!(
+                        "the cluster was restored, or has forgotten this worker; joining again"
+                    );
+                    tokio::time::sleep(JOIN_RETRY_DELAY).await;
+                }
+                join_by_secret(self.config, dir, previous, secret.as_ref()).await
+            }
+        }
     }
 
     /// Continues with the saved identity, unless the configuration or the invitation contradicts it.
@@ -162,13 +200,49 @@ impl Enrollment<'_> {
             let generated = generate_identity(invitation.cluster)?;
             let identity =
                 Identity { worker: self.config.id.unwrap_or(generated.worker), ..generated };
-            return Ok(SavedState { identity, stage: Stage::Joining, invited_by, addresses });
+            return Ok(SavedState::joining(identity, invited_by, addresses));
         };
         if saved.stage == Stage::Joining {
             saved.addresses = addresses;
         }
         Ok(SavedState { invited_by, ..saved })
     }
+}
+
+/// Joins the cluster at the configured addresses with the worker secret, or else with the saved ticket.
+pub(super) async fn join_by_secret(
+    config: &RemoteWorker,
+    dir: &DataDir,
+    previous: Option<SavedState>,
+    secret: Option<&SharedSecret>,
+) -> anyhow::Result<SavedState> {
+    let previous = previous.filter(|saved| config.id.is_none_or(|id| id == saved.identity.worker));
+    let mut saved = if let Some(saved) = previous {
+        saved
+    } else {
+        let mut identity = generate_identity([0; 16])?;
+        identity.worker = config.id.unwrap_or(identity.worker);
+        SavedState::joining(identity, String::new(), Vec::new())
+    };
+    if saved.stage == Stage::Revoked {
+        let path = config.worker.data_dir.display();
+        bail!(Usage(format!("this worker was revoked; to join as a new one, empty {path}")));
+    }
+    if let Some(secret) = secret {
+        secret::pin_authority(config, secret).await?;
+        saved.ticket = stint_dispatch::ticket(secret, &saved.identity);
+    }
+    // After a restore, the discovered addresses may belong to the previous cluster.
+    if !config.addresses.is_empty() {
+        saved.addresses.clone_from(&config.addresses);
+    }
+    if saved.stage == Stage::Joining {
+        dir.save(&saved)?;
+    }
+    saved.identity.cluster = join(config, &saved, Credential::Ticket(&saved.ticket)).await?;
+    saved.stage = Stage::Joined;
+    dir.save(&saved)?;
+    Ok(saved)
 }
 
 pub(super) fn invitation_id(invitation: &Invitation) -> String {
@@ -179,7 +253,14 @@ fn addresses(invitation: &Invitation) -> Vec<String> {
     invitation.peers.iter().map(|(_, address)| address.clone()).collect()
 }
 
-async fn join(route: &Route, invitation: &Invitation, identity: &Identity) -> Result<(), Usage> {
+/// Retries until the cluster decides, and returns its ID.
+async fn join(
+    config: &RemoteWorker,
+    saved: &SavedState,
+    credential: Credential<'_>,
+) -> Result<[u8; 16], Usage> {
+    let route = routing::route(config, &saved.addresses);
+    let identity = &saved.identity;
     let how = match &route.tls {
         None => "in plain text; if the replicas use TLS, pass --ca FILE",
         Some(tls) if tls.ca.is_some() => "over TLS",
@@ -190,8 +271,8 @@ async fn join(route: &Route, invitation: &Invitation, identity: &Identity) -> Re
     };
     tracing::info!(worker = %identity.worker, "joining {how}");
     loop {
-        match stint_dispatch::join(route, &invitation.secret.reveal(), identity).await {
-            Ok(()) => return Ok(()),
+        match stint_dispatch::join_with(&route, credential, identity, config.is_ephemeral).await {
+            Ok(cluster) => return Ok(cluster),
             Err(Error::Unavailable(why)) => tracing::warn!(why, "still trying to join {how}"),
             Err(error) => return Err(Usage(format!("this worker cannot join: {error}"))),
         }

@@ -11,27 +11,33 @@ use stint_console::runtime::block_on;
 use stint_console::usage::Usage;
 use stint_dispatch::Identity;
 use stint_gateway::Invitation;
+use stint_tls::SharedSecret;
 
 use super::data_dir::{DataDir, SavedState, Stage};
-use super::enroll::{Enrollment, invitation_id};
+use super::enroll::{Enrollment, invitation_id, join_by_secret};
 use crate::config::{GeneratedConfig, Layers, RemoteWorker};
 use crate::limits::SETUP_TIMEOUT;
 use crate::setup::{self, host, ownership};
 
 /// Runs `stint worker join`.
 pub fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
-    let invitation = setup::join::read_invitation(&args.invitation)?;
     let generated = generate(args)?;
     let config = match &generated {
         Some(generated) => generated.remote_worker()?,
         None => RemoteWorker::load(&Layers::new(&args.config, &[])?)?,
     };
     host::check_writable("--data-dir", &config.worker.data_dir.join("worker.lock"))?;
-    if let Some(authority) = invitation.authority {
-        block_on(setup::enroll::discover(&invitation, authority))??;
-    }
-    let saved =
-        ownership::as_owner(&config.worker.data_dir, || join(&config, invitation, args.keep_id))?;
+    let saved = if let Some(file) = &args.secret_file {
+        // Root reads the secret here, so the worker's user needs no access to it.
+        let secret = SharedSecret::read(file).context("--secret-file")?;
+        ownership::as_owner(&config.worker.data_dir, || join_with_secret(&config, &secret))?
+    } else {
+        let invitation = setup::join::read_invitation(&args.invitation)?;
+        if let Some(authority) = invitation.authority {
+            block_on(setup::enroll::discover(&invitation, authority))??;
+        }
+        ownership::as_owner(&config.worker.data_dir, || join(&config, invitation, args.keep_id))?
+    };
     if let Some(generated) = generated {
         host::create_parent(&args.config)?;
         generated.write()?;
@@ -99,6 +105,16 @@ fn join(
     joined
 }
 
+fn join_with_secret(config: &RemoteWorker, secret: &SharedSecret) -> anyhow::Result<SavedState> {
+    if config.addresses.is_empty() {
+        let advice = "--secret-file needs machine.addresses, in the file or as --set 'machine.addresses=[\"HOST:7400\"]'";
+        bail!(Usage(advice.to_owned()));
+    }
+    let previous = SavedState::read(&config.worker.data_dir)?;
+    let dir = DataDir::open(&config.worker.data_dir)?;
+    within_timeout(Box::pin(join_by_secret(config, &dir, previous, Some(secret))))?
+}
+
 /// Joins another cluster with the saved ID and token. The worker is unchanged if that fails.
 fn move_to(
     config: &RemoteWorker,
@@ -109,7 +125,7 @@ fn move_to(
     let pinned = fs::read(config.pinned_ca_file()).ok();
     let identity = Identity { cluster: invitation.cluster, ..saved.identity.clone() };
     let invited_by = invitation_id(&invitation);
-    dir.save(&SavedState { identity, stage: Stage::Joining, invited_by, addresses: Vec::new() })?;
+    dir.save(&SavedState::joining(identity, invited_by, Vec::new()))?;
     let joined = enroll(config, invitation, &dir).flatten();
     if joined.is_err() {
         dir.save(saved)?;
@@ -128,8 +144,11 @@ fn enroll(
     dir: &DataDir,
 ) -> anyhow::Result<anyhow::Result<SavedState>> {
     let enrollment = Enrollment { config, given: Some(invitation) };
-    let joining =
-        async { tokio::time::timeout(SETUP_TIMEOUT, enrollment.enroll(dir, false)).await };
+    within_timeout(Box::pin(enrollment.enroll(dir, false)))
+}
+
+fn within_timeout<T>(joining: impl Future<Output = T>) -> anyhow::Result<T> {
+    let joining = async { tokio::time::timeout(SETUP_TIMEOUT, joining).await };
     block_on(joining)?.with_context(|| {
         format!(
             "no replica admitted this worker within {SETUP_TIMEOUT:?}; check that the cluster is \

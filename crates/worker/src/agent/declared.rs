@@ -403,7 +403,10 @@ impl Refreshed {
                 .strip_prefix(SENDER_PREFIX)
                 .map(|notifier| Sender::parse(notifier, definition))
             {
-                None => decisions.push((name, check_policy(rules, &entry.name, definition))),
+                None => {
+                    let decision = check_policy(rules, &name, definition, entry.team.is_some());
+                    decisions.push((name, decision));
+                }
                 Some(Err(problems)) => decisions.push((name, Err(describe_parse_error(&problems)))),
                 Some(Ok(sender)) => drop(senders.insert(name, Arc::new(sender))),
             }
@@ -445,14 +448,22 @@ fn describe_parse_error(problems: &[Problem]) -> String {
     format!("this version cannot parse the definition: {}", problems.join("; "))
 }
 
-fn check_policy(rules: &Rules, name: &str, definition: &str) -> Result<Action, String> {
+fn check_policy(
+    rules: &Rules,
+    name: &str,
+    definition: &str,
+    has_team: bool,
+) -> Result<Action, String> {
     let mut action = Action::parse(name, definition).map_err(|all| describe_parse_error(&all))?;
     action.check(name)?;
-    if stint_declare::is_backup(name, &action) {
+    let is_backup = stint_declare::is_backup(name, &action);
+    if is_backup {
         action.command.set_program(crate::host::path::own_program()?);
     }
     apply_default_user(&mut action, rules.default_user.as_deref());
-    rules.accepts.check_policy(&action)?;
+    if rules.accepts != Accepts::Backup || !is_backup || has_team {
+        rules.accepts.check_policy(&action)?;
+    }
     rules.containers.check_available(&action)?;
     Ok(action)
 }

@@ -16,6 +16,8 @@ pub enum Accepts {
     /// Run none of them, only the actions in the local configuration file.
     #[default]
     Nothing,
+    /// Run only the scheduled backup of the cluster.
+    Backup,
     /// Run all of them, as any user.
     Everything,
     /// Run those that pass the rule.
@@ -36,6 +38,7 @@ impl Accepts {
     pub(crate) fn check_policy(&self, action: &Action) -> Result<(), String> {
         match self {
             Self::Nothing => Err("this worker accepts no declared actions".to_owned()),
+            Self::Backup => Err("this worker runs only the cluster's backups".to_owned()),
             Self::Everything => Ok(()),
             Self::Only(rule) => rule.check(action).map(drop),
         }
@@ -44,7 +47,7 @@ impl Accepts {
     /// Returns the rule that an accepted action is checked against at every start.
     pub(crate) fn rule(&self) -> Option<Rule> {
         match self {
-            Self::Nothing | Self::Everything => None,
+            Self::Nothing | Self::Backup | Self::Everything => None,
             Self::Only(rule) => Some(rule.clone()),
         }
     }

@@ -267,7 +267,10 @@ async fn a_worker_may_be_only_one_version_ahead() {
     let minor: u32 = env!("CARGO_PKG_VERSION_MINOR").parse().unwrap();
     let version = |ahead: u32| format!("{}.{}.0", env!("CARGO_PKG_VERSION_MAJOR"), minor + ahead);
     let request = |version: String| {
-        let mut request = tonic::Request::new(JoinRequest { invitation: INVITATION.to_owned() });
+        let mut request = tonic::Request::new(JoinRequest {
+            invitation: INVITATION.to_owned(),
+            ..Default::default()
+        });
         for (name, value) in [
             ("stint-worker", id(10).to_string()),
             ("stint-cluster", "05".repeat(16)),

@@ -312,7 +312,14 @@ impl Generator<'_> {
             expires_at,
         });
         let token = hash(worker.get());
-        self.change_remote(RemoteWorkersChange::Admit { invitation, worker, token });
+        // The id selects the kind, so that a worker joins in the same way each time.
+        let kind = if self.is_at(Level::EIGHTH) { worker.get() % 4 } else { 0 };
+        self.change_remote(if kind == 0 {
+            RemoteWorkersChange::Admit { invitation, worker, token }
+        } else {
+            let invitation = (kind == 1).then_some(invitation);
+            RemoteWorkersChange::Enroll { invitation, worker, token, is_ephemeral: kind < 3 }
+        });
         if !self.one_in(8) {
             self.start_worker(worker);
         }

@@ -166,6 +166,7 @@ impl RemoteWorkersChange {
             Self::Invite { .. } | Self::Admit { .. } | Self::Revoke { .. } => {
                 Feature::RemoteWorkers.level()
             }
+            Self::Enroll { .. } => Feature::WorkerPools.level(),
             Self::Readmit { .. } => Feature::CredentialRotation.level(),
         }
     }

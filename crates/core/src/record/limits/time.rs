@@ -2,6 +2,13 @@
 
 use crate::record::Span;
 
+/// How long an ephemeral worker is kept after it has left. Its stream must stay open until it has the reply.
+pub const EPHEMERAL_LEFT_MAX: Span = Span::from_ms(1_000);
+
+/// How long an ephemeral worker is kept while it is dead or has not started. It may only be restarting, and still have
+/// the workspaces of workflow runs.
+pub const EPHEMERAL_ABSENCE_MAX: Span = Span::from_ms(3 * 60 * 1_000);
+
 /// The default for how long a remote worker may be absent before it is forgotten.
 pub const FORGET_WORKERS_DEFAULT: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 

@@ -5,8 +5,8 @@ use stint_core::RemoteWorkerRefusal::{
     NoSuchInvitation, NotRemote, Revoked,
 };
 use stint_core::{
-    ActionOffer, Change, Command, Epoch, Event, Level, MembersChange, Refusal, Reply,
-    SettingsChange, Timeout, Timestamp, TokenHash, limits,
+    ActionOffer, Change, Command, Epoch, Event, Level, MembersChange, Refusal, RemoteWorkersChange,
+    Reply, SettingsChange, Timeout, Timestamp, TokenHash, limits,
 };
 
 use super::cluster::{ACTION, Cluster, job, new_job, number, registration, worker};
@@ -170,4 +170,46 @@ fn remote_workers_leave_slots_for_replicas() {
     let renewals = vec![(worker(1), Epoch(1)); limits::WORKERS_MAX + 1];
     cluster.assert_over_limit("renewals", Command::Renew(renewals));
     assert_eq!(cluster.at_deadline().len(), limits::FORGOTTEN_PER_ENTRY_MAX);
+}
+
+fn enroll_ephemeral(number: u64) -> Command {
+    Command::RemoteWorkers(Box::new(RemoteWorkersChange::Enroll {
+        invitation: None,
+        worker: worker(number),
+        token: TokenHash([0; 32]),
+        is_ephemeral: true,
+    }))
+}
+
+#[test]
+fn ephemeral_workers_are_forgotten_early() {
+    let mut cluster = Cluster::fleet(&[""]);
+    for remote in 2..=4 {
+        cluster.ok(enroll_ephemeral(remote));
+    }
+    cluster.boot(2, "");
+    cluster.boot(3, "");
+    for remote in [1, 2] {
+        cluster.ok(Command::Leave { worker: worker(remote), epoch: cluster.epoch(remote) });
+    }
+    cluster.ok(cluster.expiry(3));
+    for (at_ms, remaining) in [(2_000, vec![1, 3, 4]), (181_000, vec![1])] {
+        cluster.at_deadline();
+        cluster.check();
+        let listed: Vec<_> = cluster.state.workers().map(|one| one.id.get()).collect();
+        assert_eq!((cluster.now_ms, listed), (at_ms, remaining));
+    }
+}
+
+#[test]
+fn turnover_does_not_undo_a_revocation() {
+    let mut cluster = Cluster::fleet(&[]);
+    cluster.ok(enroll_ephemeral(1));
+    cluster.ok(revoke(1));
+    for remote in 2..number(limits::REMOVED_WORKERS_MAX) + 4 {
+        cluster.now_ms += limits::EPHEMERAL_ABSENCE_MAX.as_ms();
+        cluster.ok(enroll_ephemeral(remote));
+    }
+    assert_eq!(cluster.state.workers().len(), 1);
+    assert_eq!(cluster.apply(enroll_ephemeral(1)).reply, Err(Revoked(worker(1)).into()));
 }

@@ -1,0 +1,96 @@
+//! Proofs of shared secrets on the client port. The secrets themselves are never sent.
+//!
+//! A replica proves that an authority is its cluster's. A worker then presents a *ticket* over a connection that this
+//! authority verifies. A ticket admits only one identity, so a worker can keep it where its jobs could read it, and
+//! join again without the secret.
+
+use std::path::PathBuf;
+
+use sha2::{Digest as _, Sha256};
+use stint_core::{TokenHash, WorkerId};
+use stint_proto::work::v1 as pb;
+use stint_tls::SharedSecret;
+use tonic::Status;
+
+use crate::wire::Identity;
+
+const CHALLENGE: &str = "client challenge";
+const AUTHORITY: &str = "client authority";
+const TICKET: &str = "worker ticket";
+
+/// A fixed length keeps the nonce apart from the certificates that follow it.
+const NONCE_BYTES: usize = 32;
+
+/// A replica's files with shared secrets. They are read at each use, so a rotation needs no restart.
+#[derive(Debug, Clone, Default)]
+pub struct SecretFiles {
+    /// The secret that admits workers, and with which they verify the cluster.
+    pub worker: Option<PathBuf>,
+    /// The admin token, with which `stint login` can verify the cluster.
+    pub admin: Option<PathBuf>,
+}
+
+impl SecretFiles {
+    /// Returns the proof for `authorities`, which is empty unless the caller has one of the secrets.
+    pub(crate) async fn prove_authorities(
+        &self,
+        request: &pb::GetAuthorityRequest,
+        authorities: &str,
+    ) -> Result<Vec<u8>, Status> {
+        if request.nonce.len() != NONCE_BYTES {
+            return Ok(Vec::new());
+        }
+        for file in self.worker.iter().chain(&self.admin) {
+            let secret = read(file.clone()).await?;
+            if secret.verify(CHALLENGE, &request.nonce, &request.proof) {
+                return Ok(secret.prove(AUTHORITY, &authority_message(request, authorities)));
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    pub(crate) async fn accepts_ticket(
+        &self,
+        worker: WorkerId,
+        token: TokenHash,
+        ticket: &[u8],
+    ) -> Result<bool, Status> {
+        let Some(file) = self.worker.clone() else { return Ok(false) };
+        Ok(read(file).await?.verify(TICKET, &ticket_message(worker, token), ticket))
+    }
+}
+
+/// Returns the ticket with which `identity` can join any cluster that has this worker secret.
+pub fn ticket(secret: &SharedSecret, identity: &Identity) -> Vec<u8> {
+    let token = TokenHash(Sha256::digest(&identity.token).into());
+    secret.prove(TICKET, &ticket_message(identity.worker, token))
+}
+
+/// Returns a request for authorities that are proven with `secret`.
+pub(crate) fn challenge(secret: &SharedSecret) -> Result<pb::GetAuthorityRequest, Status> {
+    let mut nonce = vec![0; NONCE_BYTES];
+    getrandom::fill(&mut nonce).map_err(|error| Status::internal(error.to_string()))?;
+    Ok(pb::GetAuthorityRequest { proof: secret.prove(CHALLENGE, &nonce), nonce })
+}
+
+pub(crate) fn is_proven(
+    secret: &SharedSecret,
+    request: &pb::GetAuthorityRequest,
+    answer: &pb::Authority,
+) -> bool {
+    secret.verify(AUTHORITY, &authority_message(request, &answer.trusted), &answer.proof)
+}
+
+fn authority_message(request: &pb::GetAuthorityRequest, authorities: &str) -> Vec<u8> {
+    [request.nonce.as_slice(), authorities.as_bytes()].concat()
+}
+
+fn ticket_message(worker: WorkerId, token: TokenHash) -> Vec<u8> {
+    [worker.get().to_be_bytes().as_slice(), token.0.as_slice()].concat()
+}
+
+async fn read(file: PathBuf) -> Result<SharedSecret, Status> {
+    let secret = tokio::task::spawn_blocking(move || SharedSecret::read(&file).ok()).await;
+    let reason = "the replica cannot read its secret files; run `stint config check` on its host";
+    secret.ok().flatten().ok_or_else(|| Status::unavailable(reason))
+}
