@@ -4,7 +4,6 @@ metadata:
   name: stint-node
   labels: { app.kubernetes.io/name: stint-node }
 spec:
-  # A worker has no port to probe. It exits if the cluster rejects it, which halts the rollout.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: stint-node }
@@ -34,6 +33,17 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: STINT_WORKER__LABELS
               value: '{ pool = "nodes", node = "$(NODE)" }'
+          ports:
+            - { name: health, containerPort: 7400 }
+          livenessProbe:
+            httpGet: { path: /healthz, port: health }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # A worker is ready once it has joined and holds a lease.
+          readinessProbe:
+            httpGet: { path: /readyz, port: health }
+            periodSeconds: 2
+            timeoutSeconds: 5
           # Shared by the worker and its jobs. Keep requests equal to limits: only in a Guaranteed pod does the
           # OOM killer choose jobs before the worker.
           resources:

@@ -53,6 +53,9 @@ spec:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: STINT_CONFIG, value: "/var/lib/stint/stint.toml" }
+          resources:
+            requests: { cpu: 100m, memory: 128Mi }
+            limits: { cpu: "1", memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -109,7 +112,7 @@ spec:
             failureThreshold: 2
           resources:
             requests: { cpu: 500m, memory: 512Mi }
-            limits: { memory: 2Gi }
+            limits: { cpu: "4", memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -5,7 +5,6 @@ metadata:
   labels: { app.kubernetes.io/name: stint-worker }
 spec:
   replicas: 2
-  # A worker has no port to probe. It exits if the cluster rejects it, which halts the rollout.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: stint-worker }
@@ -35,6 +34,17 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: STINT_WORKER__LABELS
               value: '{ pool = "pods", node = "$(NODE)" }'
+          ports:
+            - { name: health, containerPort: 7400 }
+          livenessProbe:
+            httpGet: { path: /healthz, port: health }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # A worker is ready once it has joined and holds a lease.
+          readinessProbe:
+            httpGet: { path: /readyz, port: health }
+            periodSeconds: 2
+            timeoutSeconds: 5
           # Shared by the worker and its jobs. Keep requests equal to limits: only in a Guaranteed pod does the
           # OOM killer choose jobs before the worker.
           resources:
