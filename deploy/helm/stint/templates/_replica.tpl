@@ -1,0 +1,93 @@
+{{/* The configuration after `peers`. A change to this part restarts the replicas. */}}
+{{- define "stint.replicaConfig" -}}
+{{- $names := .Values.replicas.tlsNames }}
+{{- range list .Release.Name (print .Release.Name "-replicas") }}
+{{- $name := print . "." $.Release.Namespace }}
+{{- $names = concat $names (list . $name (print $name ".svc") (print $name ".svc." $.Values.clusterDomain)) }}
+{{- end -}}
+secret_file = "/etc/stint/secrets/cluster.secret"
+worker_secret_file = "/etc/stint/secrets/worker.secret"
+admin_token_file = "/etc/stint/secrets/admin.token"
+metrics_token_file = "/etc/stint/secrets/metrics.token"
+recovery_key_file = "/etc/stint/secrets/recovery.key"
+{{- if .Values.backup.restore }}
+restore_from = "/var/backups/stint"
+{{- end }}
+
+[replica]
+data_dir = "/var/lib/stint/data"
+
+[tls]
+names = {{ toJson $names }}
+
+[log]
+format = "json"
+
+[worker]
+# Any other job could read the replica's secrets, or use up its memory.
+declared_actions = "backup"
+finish_limit = "5m"
+{{ .Values.replicas.config }}
+{{- end }}
+
+{{- define "stint.replicaPod" -}}
+{{- $labels := include "stint.labels" (list . "replica") -}}
+{{ include "stint.pod" . }}
+# `finish_limit` and `drain_limit`, plus time to transfer leadership and flush to disk.
+terminationGracePeriodSeconds: 360
+topologySpreadConstraints:
+  - maxSkew: 1
+    topologyKey: kubernetes.io/hostname
+    whenUnsatisfiable: DoNotSchedule
+    labelSelector: { matchLabels: {{ $labels }} }
+  - maxSkew: 1
+    topologyKey: topology.kubernetes.io/zone
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector: { matchLabels: {{ $labels }} }
+containers:
+  - name: stint
+    image: {{ include "stint.image" . | quote }}
+    imagePullPolicy: {{ .Values.image.pullPolicy }}
+    args: [serve]
+    env:
+      - { name: STINT_CONFIG, value: /etc/stint/config/stint.toml }
+      {{- include "stint.items" .Values.replicas.env | nindent 6 }}
+    envFrom: {{ toJson .Values.replicas.envFrom }}
+    ports:
+      - { name: client, containerPort: 7400 }
+      - { name: peer, containerPort: 7500 }
+    # The client port opens only when the replica is a member, so allow a day for its peers or a restore.
+    startupProbe:
+      httpGet: { path: /healthz, port: client, scheme: HTTPS }
+      periodSeconds: 2
+      timeoutSeconds: 5
+      failureThreshold: 43200
+    livenessProbe:
+      httpGet: { path: /healthz, port: client, scheme: HTTPS }
+      timeoutSeconds: 5
+      failureThreshold: 6
+    readinessProbe:
+      httpGet: { path: /readyz, port: client, scheme: HTTPS }
+      periodSeconds: 2
+      timeoutSeconds: 5
+      failureThreshold: 2
+    # The service needs a moment to stop sending new connections here.
+    lifecycle: { preStop: { exec: { command: [sleep, "3"] } } }
+    resources: {{ toJson .Values.replicas.resources }}
+    securityContext: {{ include "stint.confined" true }}
+    volumeMounts:
+      - { name: config, mountPath: /etc/stint/config, readOnly: true }
+      - { name: secrets, mountPath: /etc/stint/secrets, readOnly: true }
+      - { name: data, mountPath: /var/lib/stint }
+      - { name: backups, mountPath: /var/backups/stint }
+      - { name: tmp, mountPath: /tmp }
+      {{- include "stint.items" .Values.replicas.volumeMounts | nindent 6 }}
+volumes:
+  - { name: config, configMap: { name: {{ .Release.Name }} } }
+  - { name: secrets, secret: { secretName: {{ include "stint.secret" . }}, defaultMode: 0440 } }
+  - { name: tmp, emptyDir: {} }
+  {{- with .Values.backup.existingClaim }}
+  - { name: backups, persistentVolumeClaim: { claimName: {{ quote . }} } }
+  {{- end }}
+  {{- include "stint.items" .Values.replicas.volumes | nindent 2 }}
+{{- end }}

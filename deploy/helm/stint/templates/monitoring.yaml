@@ -1,0 +1,36 @@
+{{- if .Values.monitoring.enabled }}
+{{- $labels := mergeOverwrite (include "stint.labels" (list . "monitoring") | fromJson) .Values.monitoring.labels | toJson }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{ $labels }}
+spec:
+  selector:
+    matchLabels: {{ include "stint.labels" (list . "replica") }}
+  endpoints:
+    - port: client
+      scheme: https
+      authorization:
+        credentials: { name: {{ include "stint.secret" . }}, key: metrics.token }
+      tlsConfig:
+        {{- with .Values.monitoring.caConfigMap }}
+        ca: { configMap: { name: {{ quote . }}, key: ca.pem } }
+        serverName: {{ include "stint.host" $ }}
+        {{- else }}
+        insecureSkipVerify: true
+        {{- end }}
+      relabelings:
+        - { action: replace, targetLabel: job, replacement: {{ quote .Values.monitoring.job }} }
+        - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{ $labels }}
+spec:
+  {{- .Files.Get "alerts.yml" | replace `job="stint"` (printf "job=%q" .Values.monitoring.job) | nindent 2 }}
+{{- end }}

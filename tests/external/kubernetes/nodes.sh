@@ -1,0 +1,41 @@
+# Runs Kubernetes nodes as containers. Source this file from the repository's root, after assertions.sh. It needs
+# DOCKER_HOST, and $work/node/images with the images for pods.
+
+on() { docker exec --interactive node1 "$@"; }
+kubectl() { on kubectl "$@"; }
+
+# Starts a cluster: NODES
+start_nodes() {
+  local tools=$PWD/target/ci/kubernetes shared=${work:?}/node base number
+  [ -x "$tools/bin/helm" ] || micromamba create --quiet --yes --prefix "$tools" --channel conda-forge \
+    kubernetes-{server,node,client}=1.34 kubernetes-helm=4 etcd coredns
+  cp -r --parents deploy tests/external/kubernetes "$shared"
+  tar -c -C /usr/bin busybox | docker import --change 'ENTRYPOINT ["/busybox", "sleep", "1d"]' - pause > /dev/null
+  docker save --output "$shared/images/pause.tar" pause
+  base=$(tests/external/debian-image)
+  docker import "$base" debian > /dev/null
+  for number in $(seq "$1"); do
+    # The node uses this machine's programs.
+    docker create --name "node$number" --hostname "node$number" --cgroupns private --network none \
+      --cap-add={SYS_ADMIN,NET_ADMIN,SYS_PTRACE} --security-opt={apparmor,seccomp,systempaths}=unconfined \
+      --volume /usr:/usr:ro --volume /etc/alternatives:/etc/alternatives:ro --volume "$tools:/tools:ro" \
+      --volume "$shared:/node" --volume /var/lib --tmpfs /run --workdir /node \
+      --env PATH=/node/bin:/tools/bin:/usr/sbin:/usr/bin --env KUBECONFIG=/node/kubeconfig \
+      debian tini tests/external/kubernetes/node "$number" > /dev/null
+    boot_node "$number"
+  done
+}
+
+# Starts a node's container, and links its bridge to that of the first node: NUMBER
+boot_node() {
+  local first own
+  docker start "node$1" > /dev/null
+  if [ "$1" != 1 ]; then
+    await default docker exec "node$1" ip route
+    first=$(docker inspect --format '{{.State.Pid}}' node1)
+    own=$(docker inspect --format '{{.State.Pid}}' "node$1")
+    nsenter --net --target "$first" ip link add "to$own" up master pods type veth peer name uplink netns "$own"
+    docker exec "node$1" ip link set uplink master pods up
+  fi
+  await ' Ready' kubectl get node "node$1"
+}
