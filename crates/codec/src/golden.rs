@@ -15,6 +15,7 @@ use super::{
 };
 
 const COMMANDS: &str = include_str!("../tests/golden/commands.hex");
+const SIGNATURES: &str = include_str!("../tests/golden/signatures.hex");
 const RENAMES: &str = include_str!("../tests/golden/renames.hex");
 const RULES: &str = include_str!("../tests/golden/rules.hex");
 const MACHINES: &str = include_str!("../tests/golden/machines.hex");
@@ -221,6 +222,14 @@ fn series_match_the_golden_file() {
 fn maintenance_matches_the_golden_file() {
     let commands = samples::maintenance::commands();
     assert_golden(MAINTENANCE, &of_level(Level::EIGHTH, commands, &samples::maintenance::parts()));
+}
+
+#[test]
+fn signatures_match_the_golden_file() {
+    let commands = vec![("signatures", samples::declared::offer_with_signatures())];
+    let mut encoded = of_level(Level::EIGHTH, commands, &samples::renames::parts());
+    encoded.truncate(1);
+    assert_golden(SIGNATURES, &encoded);
 }
 
 #[test]

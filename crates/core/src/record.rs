@@ -57,6 +57,7 @@ mod secret;
 mod selector;
 mod series;
 mod settings;
+mod signature;
 mod slow;
 mod stats;
 mod status;
@@ -151,6 +152,7 @@ pub use secret::{
 pub use selector::{ParseSelectorError, Selector};
 pub use series::SeriesPlace;
 pub use settings::{Change, Settings, SettingsChange};
+pub use signature::{Misfit, Signature};
 pub use slow::{LongRun, Slow};
 pub use stats::{FinishedRun, Histogram, Percentiles, Period, Stats};
 pub use status::Status;

@@ -54,6 +54,7 @@ mod series;
 mod shape;
 mod shared;
 mod shares;
+mod signatures;
 mod stalled;
 mod storms;
 mod team_storage;

@@ -13,10 +13,12 @@ use crate::error::KeyError;
 use crate::limits;
 use crate::problem::Problem;
 use crate::schema::Table as _;
+use application::Membership;
 use command_line::CommandLine;
 use confinement::Confinement;
 use container::Container;
 
+pub(crate) mod application;
 mod backoff;
 pub(crate) mod command_line;
 pub(crate) mod confinement;
@@ -41,12 +43,13 @@ pub struct Action {
     pub description: String,
     /// The words by which lists can be filtered.
     pub tags: BTreeSet<String>,
+    pub application: Membership,
     /// The command line, with placeholders for the job's parameters.
     pub command: CommandLine,
     /// The working directory of the process. `None` means the root directory.
     pub working_dir: Option<PathBuf>,
     /// The configured environment variables. They are added to a fixed `PATH`, which they may override. The
-    /// process inherits nothing from the worker's environment.
+    /// process inherits only the variables of the worker's `pass_environment`.
     pub environment: BTreeMap<String, String>,
     /// The values that a job gets if its submission does not set them.
     pub defaults: JobOptions,
@@ -149,6 +152,7 @@ impl Action {
         let script = self.command.as_script().map_or("", |(_, script)| script);
         let of_workflow = self.workflow.as_deref().map_or(Level::FIRST, Workflow::needs_level);
         of_workflow.max(Level::needed_for(&[
+            (Feature::Applications, self.application.name.is_some()),
             (Feature::Pipelines, self.dir_in_workspace().is_some()),
             (Feature::BackgroundProcesses, self.leaves_background),
             (Feature::Tags, !self.tags.is_empty()),
@@ -178,6 +182,7 @@ impl Action {
         Self {
             description: String::new(),
             tags: BTreeSet::new(),
+            application: Membership::NONE,
             command,
             working_dir: None,
             environment: BTreeMap::new(),

@@ -8,7 +8,7 @@ use stint_core::{
     RuleKey, SET_DEFAULT, ScheduleName, ScheduledTime, SetName, Slow, TeamName,
 };
 
-use crate::{Action, Sender};
+use crate::{APPLICATION_LIMIT_PREFIX, Action, Sender};
 
 pub(crate) mod backup;
 mod calendar;
@@ -124,6 +124,7 @@ impl File {
         let policies = || self.schedules.iter().map(|schedule| &schedule.policy);
         let has_prefetch =
             |rule: &Rule| matches!(rule, Rule::Limits(_, it) if it.prefetch.is_some());
+        let is_application = |rule: &Rule| matches!(rule, Rule::Pool(name, _) if name.starts_with(APPLICATION_LIMIT_PREFIX));
         let has_quotas = |rule: &Rule| matches!(rule, Rule::Team(_, it) if !it.quotas.is_empty());
         let has_auto_slow =
             |rule: &Rule| matches!(rule, Rule::Alerts(_, it) if it.slow == Some(Slow::Auto));
@@ -131,6 +132,7 @@ impl File {
             (Feature::ScheduledBackups, self.has_backup()),
             (Feature::Renames, rules().any(|rule| matches!(rule, Rule::RenamedFrom(..)))),
             (Feature::Prefetch, rules().any(has_prefetch)),
+            (Feature::Applications, rules().any(is_application)),
             (Feature::Quotas, rules().any(has_quotas)),
             (Feature::FailureStreaks, rules().any(Rule::has_notify_after)),
             (Feature::TimeFormats, given.flatten().any(|(_, it)| ScheduledTime::has_format(it))),

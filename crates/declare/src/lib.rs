@@ -22,6 +22,7 @@ mod text;
 mod toml_text;
 mod unknown_key;
 
+pub use action::application::{APPLICATION_LIMIT_PREFIX, Membership, application_in};
 pub use action::command_line::{BadCommand, CommandLine};
 pub use action::confinement::Confinement;
 pub use action::container::{Container, Cpus, Gpus, MountOptions, Pull, SelinuxLabel, Volume};

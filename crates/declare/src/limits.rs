@@ -110,3 +110,7 @@ pub(crate) const WAIT_SCHEDULES_CHECKED_MAX: usize = 512;
 
 /// The days with ticks that it samples for each pair, which include every day of the week.
 pub(crate) const WAIT_DAYS_CHECKED: usize = 7;
+
+/// The default `max_running` of an application. With a connection for each job, it leaves most of the 100 connections
+/// of a default database server to web servers and idle processes.
+pub(crate) const APPLICATION_RUNNING_DEFAULT: u32 = 20;

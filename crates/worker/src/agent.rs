@@ -11,7 +11,7 @@ use std::time::Duration;
 use stint_core::{Epoch, Exit, LeaseId, WorkerId};
 use stint_declare::Action;
 use stint_worker_api::{Cluster, Error, Update, Want};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
@@ -21,6 +21,7 @@ use crate::host::wait::sleep_until;
 use crate::limits::{BACKOFF_MIN, LEFTOVER_PAUSE, UNREPORTED_RUNS_MAX};
 use crate::run::Context;
 
+mod applications;
 mod claim_count;
 mod claims;
 mod declared;
@@ -65,6 +66,8 @@ pub(crate) struct Agent {
     /// The actions that are declared for the whole cluster.
     declared: Declared,
     pending_offer: PendingOffer,
+    /// Notified when the code of an application can run other jobs than before.
+    code_changed: Arc<Notify>,
     host_facts: HostFacts,
     context: Context,
     updates: mpsc::Receiver<Update>,
@@ -163,6 +166,7 @@ enum Wake {
     FinishRequested(FinishRequest),
     ShutdownRequested,
     Reconfigured,
+    CodeChanged,
     Retired,
     TimerDue,
 }
@@ -181,6 +185,7 @@ impl Agent {
             previous_actions: BTreeMap::new(),
             declared: Declared::stale(),
             pending_offer: PendingOffer::default(),
+            code_changed: Arc::default(),
             host_facts: HostFacts::new(&config, context.cluster.host().is_none()),
             load: Load::new(&config, &context.roots),
             disconnects: Disconnects::new(&config, context.cluster.host().is_none()),
@@ -268,6 +273,7 @@ impl Agent {
             Some(request) = self.finishing.requests.recv() => Wake::FinishRequested(request),
             _ = &mut self.shutdown, if self.stopping.is_none() => Wake::ShutdownRequested,
             Ok(()) = self.configs.changed() => Wake::Reconfigured,
+            () = self.code_changed.notified() => Wake::CodeChanged,
             () = self.context.retiring.next_exit() => Wake::Retired,
             () = sleep_until(timer) => Wake::TimerDue,
         }
@@ -288,6 +294,7 @@ impl Agent {
             Wake::FinishRequested(request) => self.begin_finishing(request),
             Wake::ShutdownRequested => self.begin_shutdown(),
             Wake::Reconfigured => self.reconfigure(),
+            Wake::CodeChanged => self.pending_offer.add(),
             Wake::Retired | Wake::TimerDue => {}
         }
     }

@@ -19,12 +19,14 @@ use crate::limits;
 pub(crate) mod accepts;
 mod builtin;
 pub(crate) mod containers;
+pub(crate) mod environment;
 pub(crate) mod runner;
 pub(crate) mod secrets;
 pub(crate) mod webhooks;
 
 use accepts::Accepts;
 use containers::Containers;
+use environment::PassedEnvironment;
 use runner::Runner;
 use secrets::Secrets;
 use webhooks::Webhooks;
@@ -57,6 +59,8 @@ pub struct Config {
     pub accepts: Accepts,
     /// The user for declared actions that do not set `user`. `None` means the worker's own user.
     pub default_user: Option<String>,
+    /// The worker's own variables that its jobs get.
+    pub passed: PassedEnvironment,
     /// Whether the worker sends mail and webhooks for notifiers. By default it does if it accepts declared
     /// actions.
     pub notifiers: Option<bool>,
@@ -95,6 +99,7 @@ impl Config {
             actions: BTreeMap::new(),
             accepts: Accepts::default(),
             default_user: None,
+            passed: PassedEnvironment::default(),
             notifiers: None,
             page_url: None,
             webhooks: Arc::default(),

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use stint_core::{Epoch, Exit};
+use stint_core::{Epoch, Exit, Signature};
 use stint_declare::{Action, Volume};
 use tokio::sync::watch;
 
@@ -12,7 +12,7 @@ use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::requirements::secret_names;
 use crate::run::access::{self, TokenOutcome};
-use crate::run::hand_back::after_failed_start;
+use crate::run::hand_back::{after_failed_start, without_code};
 use crate::run::input::{self, Fetched, InputFiles};
 use crate::run::orders::{self, Orders};
 use crate::run::pool::Generation;
@@ -44,9 +44,12 @@ pub(crate) async fn command(
 ) -> Option<Exit> {
     let mut current = *orders.borrow_and_update();
     let mut access = Vec::new();
-    if current == Orders::default() && (attempt.traits.has_children || !action.submits.is_empty()) {
+    let mut submits = action.submits.clone();
+    if action.submits_application() {
+        submits.insert(Signature::OWN_APPLICATION.to_owned());
+    }
+    if current == Orders::default() && (attempt.traits.has_children || !submits.is_empty()) {
         let ca = context.ca.as_deref();
-        let submits = action.submits.clone();
         match access::issue_token(&context.cluster, job.id, &attempt, submits, ca, &mut orders)
             .await
         {
@@ -78,6 +81,14 @@ pub(crate) async fn command(
             return after_failed_start(&context, &job, &attempt, reason, &mut orders).await;
         }
     };
+    if let Some(code) = context.code.take() {
+        let admitting = Box::pin(code.admit(&context, &job, &action));
+        match orders::unless_stopped(admitting, &mut orders).await {
+            Ok(Ok(number)) => context.code_load = number,
+            Ok(Err(why)) => return without_code(&context, &job, &attempt, &why, &mut orders).await,
+            Err(new) => return new.exit_before_start(),
+        }
+    }
     let watch = disk_watch::files_of(&context, &job, &files)
         .map(|files| disk_watch::start(&context, attempt.lease, files, &mut orders));
     let run = Arc::new(RunInputs { context, job, attempt, action, access, mask: OnceLock::new() });

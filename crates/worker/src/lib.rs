@@ -24,6 +24,7 @@ mod worker;
 pub use config::Config;
 pub use config::accepts::{Accepts, Rule};
 pub use config::containers::Containers;
+pub use config::environment::PassedEnvironment;
 pub use config::runner::{RunOutput, Runner};
 pub use config::webhooks::{Allowed, Secret, Webhooks};
 pub use error::Error;

@@ -53,7 +53,13 @@ impl Preview {
             ("STINT_SCHEDULED_DATE", "<the scheduled date>".to_owned()),
         ];
         let secret = |name: &str| Ok(format!("<the secret {name}>"));
-        let mut invocation = Invocation::resolve(action, &parameters, run_variables, &secret)?;
+        let mut invocation = Invocation::resolve(
+            action,
+            &parameters,
+            run_variables,
+            &crate::PassedEnvironment::default(),
+            &secret,
+        )?;
         invocation
             .environment
             .insert(crate::run::result::VARIABLE.to_owned(), "<the result file>".to_owned());

@@ -23,6 +23,11 @@ const FIRST_LINE_BYTES: u64 = 256;
 /// that causes it. Anything that cannot be checked, such as an unreadable directory, is not reported. Reads
 /// the disk and the user database.
 pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
+    obstacles_in(action, None)
+}
+
+/// Like [`obstacles`], for a worker that may pass its own `PATH` on.
+pub(crate) fn obstacles_in(action: &Action, path: Option<&String>) -> Vec<(&'static str, String)> {
     if action.container.is_some() {
         // Programs, directories and users come from the image.
         return Vec::new();
@@ -32,7 +37,7 @@ pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
     let is_in_workspace = action.dir_in_workspace().is_some();
     let dir_exists = is_in_workspace || !is_missing(dir) && !dir.is_file();
     let no_dir = || ("working_dir", format!("directory not found: {}", dir.display()));
-    let path = action.environment.get("PATH").map_or(PATH_DEFAULT, String::as_str);
+    let path = action.environment.get("PATH").or(path).map_or(PATH_DEFAULT, String::as_str);
     let program = find(action.command.program(), path)
         .and_then(|program| {
             if is_in_workspace && program.is_relative() {

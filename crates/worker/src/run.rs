@@ -16,6 +16,7 @@ use crate::output::mask::Mask;
 use crate::output::pump::{LeaseLost, OutputSink, Pump};
 
 pub(crate) mod access;
+pub(crate) mod code;
 mod context;
 mod directive;
 mod disk_share;
@@ -93,9 +94,13 @@ impl RunInputs {
         let secret = |name: &str| {
             self.context.secrets.get(name).inspect(|value| secrets.borrow_mut().push(value.clone()))
         };
-        let invocation = Invocation::new(&self.action, &self.job, &self.attempt, &secret);
+        let invocation =
+            Invocation::new(&self.action, &self.job, &self.attempt, &self.context.passed, &secret);
         self.mask.get_or_init(|| Mask::new(secrets.take()));
         let mut invocation = invocation?;
+        if self.action.reuse > 0 || self.action.preloads {
+            invocation.note_release(self.context.code_load);
+        }
         if let Some(step) = self.job.step() {
             let variables = [
                 ("STINT_RUN_ID", Some(step.run.to_string())),

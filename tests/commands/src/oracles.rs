@@ -88,6 +88,7 @@ impl Oracles {
             }
         }
         failures::check(&outcome.events, after);
+        outcome.events.iter().for_each(|event| check_code_fits(event, after));
         self.steps.watch(command, &outcome.events, after, is_pending);
         if let Some(model) = &mut self.model {
             let expected = model.apply(at.as_ms(), command);
@@ -132,6 +133,16 @@ impl Oracles {
         if let Some(model) = &self.model {
             coverage.see_rows(&model.rows);
         }
+    }
+}
+
+/// Checks that a claimed job has the parameters that the code of its worker takes.
+fn check_code_fits(event: &Event, after: &State) {
+    if let Event::Claimed(job) = event
+        && let Some(worker) = job.running_attempt().and_then(|run| after.worker(run.worker))
+        && let Some(signature) = worker.signature(&job.spec.action)
+    {
+        assert_eq!(signature.misfit(job), None, "job {}", job.id);
     }
 }
 

@@ -65,6 +65,8 @@ pub(crate) enum Feature {
     Reports,
     /// Claims of busy workers and ticks that wait.
     Overruns,
+    /// Workers whose code accepts only some parameters, and changes.
+    Deployments,
     /// Series of prefetched jobs.
     Prefetch,
     /// Backfills and scheduled times.
@@ -189,6 +191,12 @@ impl Scale {
     }
 }
 
+fn has_deployments(seed: u64) -> bool {
+    Scale::of(seed) != Scale::Modeled
+        && PINNED.iter().all(|(known, _)| *known != seed)
+        && Rng::for_case(seed, u64::MAX - 88).one_in(2)
+}
+
 impl Plan {
     /// Draws the plan of a seed for a cluster that never exceeds the level `newest`.
     pub(crate) fn new(seed: u64, newest: Level) -> Self {
@@ -228,6 +236,7 @@ impl Plan {
         {
             features.push((Feature::Holes, Level::EIGHTH));
         }
+        features.extend(has_deployments(seed).then_some((Feature::Deployments, Level::EIGHTH)));
         let mut plan = Self {
             seed,
             scale,

@@ -42,8 +42,10 @@ impl Replica {
             .open(&layout.log)
             .with_context(|| format!("cannot write {}", layout.log.display()))?;
         let mut command = Command::new(&program);
-        // The environment must not override the generated configuration.
-        for name in stint_server::config_variables() {
+        // The environment must not override the generated configuration, which has no `pass_environment`.
+        for name in
+            stint_server::config_variables().filter(|it| it != "STINT_WORKER__PASS_ENVIRONMENT")
+        {
             command.env_remove(name);
         }
         let mut child = command

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stint_core::{Calendar, Day, Declare, DeclaredAction, DeclaredChange, DeclaredOffer, WorkerId};
+use stint_core::{
+    Calendar, Day, Declare, DeclaredAction, DeclaredChange, DeclaredOffer, Signature, WorkerId,
+};
 use stint_proto::log::v1 as pb;
 
 use crate::DecodeError;
@@ -12,7 +14,8 @@ use crate::convert::{Format, from_wire};
 record! {
     Declare => Declare { set, revision, changes }
     DeclaredAction => DeclaredAction { name, set, team, number, definition, offer: (traits, offer) }
-    DeclaredOffer => DeclaredOffer { number, refused, missing_secrets, also_refused }
+    DeclaredOffer => DeclaredOffer { number, refused, missing_secrets, also_refused, signatures }
+    Signature => Signature { required, optional, deployed }
     Calendar => Calendar { name, set, days with DELTAS }
 }
 

@@ -67,6 +67,25 @@ pub(crate) fn offer_with_declared() -> Command {
     }))
 }
 
+/// Returns the offer of a worker whose code has described itself.
+pub(crate) fn offer_with_signatures() -> Command {
+    let signature = stint_core::Signature {
+        required: ["a".to_owned()].into(),
+        optional: ["b".to_owned()].into(),
+        deployed: "shop@2".to_owned(),
+    };
+    let signatures = Arc::new([("mix".to_owned(), signature)].into());
+    Command::Offer(Box::new(Offer {
+        worker: worker_id(),
+        epoch: Epoch(3),
+        number: 4,
+        capacity: capacity(),
+        actions: [].into(),
+        declared: Some(DeclaredOffer { signatures, ..DeclaredOffer::default() }),
+        profile: None,
+    }))
+}
+
 pub(crate) fn declared_action(name: &str) -> Arc<DeclaredAction> {
     Arc::new(DeclaredAction {
         name: name.into(),

@@ -262,9 +262,13 @@ fn of_worker(worker: &Worker) -> usize {
     } = worker;
     let refused = declared.as_ref().map_or(
         0,
-        |DeclaredOffer { number: _, refused, missing_secrets, also_refused }| {
+        |DeclaredOffer { number: _, refused, missing_secrets, also_refused, signatures }| {
             of_strings(refused.keys().chain(refused.values()))
                 + of_strings(missing_secrets.keys().chain(missing_secrets.values()))
+                + signatures
+                    .iter()
+                    .map(|(name, it)| name.len() + size_of_val(it) + it.bytes())
+                    .sum::<usize>()
                 + also_refused.len() * size_of::<u64>()
         },
     );

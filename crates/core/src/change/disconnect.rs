@@ -12,8 +12,8 @@
 use crate::change::attempt::{self, Loss};
 use crate::change::remote_workers;
 use crate::record::{
-    Answer, Attempt, DISCONNECT_TIMEOUT_PINNED, Disconnect, Epoch, Events, Feature, Job, JobId,
-    Level, Placement, Refusal, Registration, Reply, Span, Worker, WorkerId, WorkerStatus,
+    Answer, Attempt, Disconnect, Epoch, Events, Feature, Job, JobId, Level, Refusal, Registration,
+    Reply, Span, Worker, WorkerId, WorkerStatus,
 };
 use crate::state::State;
 
@@ -80,9 +80,7 @@ pub(crate) fn timeout_for(state: &State, worker: &Worker, job: &Job) -> Option<S
     // An older worker kills all its runs when its lease ends, so waiting for them would gain nothing.
     worker.profile.as_ref().filter(|profile| profile.keeps_runs)?;
     let offer = state.offer_by(worker, &job.spec.action)?;
-    let mut placements = job.policy.placement.iter().chain(&offer.placement).map(AsRef::as_ref);
-    let default = placements.any(Placement::is_for_one_host).then_some(DISCONNECT_TIMEOUT_PINNED);
-    offer.traits.disconnect_timeout.or(default).filter(|timeout| timeout.as_ms() > 0)
+    offer.disconnect_timeout(job.policy.placement.as_deref())
 }
 
 /// Counts a claim of a remote worker that records its own claims.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfigId, ActionName, Backoff, COMPACTION_ACTION, Declarations, JobOptions, Parameters,
-    Placement, Selector, Span, Worker, Workflow,
+    ActionConfigId, ActionName, Backoff, COMPACTION_ACTION, DISCONNECT_TIMEOUT_PINNED,
+    Declarations, JobOptions, Parameters, Placement, Selector, Span, Worker, Workflow,
 };
 
 /// The actions that every replica has without configuration.
@@ -40,6 +40,14 @@ impl ActionOffer {
     /// Returns the action's `where` selector.
     pub fn selector(&self) -> Option<&Selector> {
         self.placement.as_ref()?.selector.as_ref()
+    }
+
+    /// Returns the `disconnect_timeout` of a job that has this placement of its own.
+    pub fn disconnect_timeout(&self, own: Option<&Placement>) -> Option<Span> {
+        let mut placements = own.into_iter().chain(self.placement.as_deref());
+        let default =
+            placements.any(Placement::is_for_one_host).then_some(DISCONNECT_TIMEOUT_PINNED);
+        self.traits.disconnect_timeout.or(default).filter(|timeout| timeout.as_ms() > 0)
     }
 
     /// Checks whether the action's placement allows this worker.

@@ -173,6 +173,7 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
 pub(crate) fn refused_within_limits(declared: &DeclaredOffer) -> Result<(), Refusal> {
     let entries = declared.refused.iter().chain(declared.missing_secrets.iter());
     let bytes = entries.map(|(name, text)| name.len() + text.len()).sum::<usize>()
+        + declared.signatures.iter().map(|(name, it)| name.len() + it.bytes()).sum::<usize>()
         + declared.also_refused.len() * size_of::<u64>();
     let most = limits::REFUSED_ACTIONS_BYTES_MAX;
     at_most("bytes of refused actions", bytes, most)

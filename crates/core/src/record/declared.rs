@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, ActionOffer, CronKey, Day, Feature, Firing, Level, NewCron,
-    NewRevision, Rule, RuleKey, SetName, Subject, TeamName, digest,
+    NewRevision, Rule, RuleKey, SetName, Signature, Subject, TeamName, digest,
 };
 
 /// An action stored in the cluster. Any worker that accepts it can run its jobs.
@@ -184,6 +184,8 @@ pub struct DeclaredOffer {
     pub missing_secrets: Arc<BTreeMap<String, String>>,
     /// The [`Self::digest`] of each refused action that does not fit into `refused`. Empty below feature level 7.
     pub also_refused: Arc<BTreeSet<u64>>,
+    /// The parameters that its code accepts, by action. Any other action accepts all. Empty below feature level 8.
+    pub signatures: Arc<BTreeMap<String, Signature>>,
 }
 
 impl DeclaredOffer {

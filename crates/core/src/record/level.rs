@@ -120,6 +120,8 @@ pub enum Feature {
     WorkspaceDrains,
     /// Workers that join with the worker secret, and ephemeral workers.
     WorkerPools,
+    /// `application`, and workers that report the signatures of their code.
+    Applications,
     /// `renamed_from`.
     Renames,
     /// The numbered history of each set.
@@ -213,6 +215,7 @@ impl Feature {
             | Self::Maintenance
             | Self::FailureStreaks
             | Self::Submitters
+            | Self::Applications
             | Self::Renames
             | Self::Revisions
             | Self::Holes

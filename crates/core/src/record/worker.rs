@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::record::labels::is_word_char;
 use crate::record::{
     ActionName, ActionOffer, CapacityMap, Claims, DeclaredOffer, Epoch, Feature, Incarnation,
-    JobId, Labels, LeaseId, Level, RemoteIdentity, ReserveUse, Saturated, Span, Timestamp,
-    WorkerId,
+    JobId, Labels, LeaseId, Level, RemoteIdentity, ReserveUse, Saturated, Signature, Span,
+    Timestamp, WorkerId,
 };
 
 named_enum! {
@@ -125,6 +125,11 @@ impl Worker {
     pub fn obstacle_to(&self, action: &str) -> Option<&str> {
         let reason = self.profile.as_ref()?.unable.get(action)?;
         self.actions.contains_key(action).then_some(reason.as_str())
+    }
+
+    /// Returns the parameters that its code accepts for a declared action, if it has reported them.
+    pub fn signature(&self, action: &str) -> Option<&Signature> {
+        self.declared.as_ref()?.signatures.get(action)
     }
 
     /// Creates the record of a remote worker that has joined but not yet registered.

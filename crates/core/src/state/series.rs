@@ -93,8 +93,10 @@ impl State {
     pub(crate) fn next_to_prefetch(&self, first: &Job) -> Option<JobId> {
         let id = self.queue.jobs_of(&first.spec.action, &Shape::of(first)).next()?;
         let job = self.jobs.get(&id)?;
+        let worker = self.workers.get(&first.extra().worker?)?;
         let is_suitable = job.extra().attempt_count == 0
             && job.extra().reclaims == 0
+            && !self.lacks_code(worker, &job.spec.action, id)
             && job.policy.unique_until == UniqueUntil::Finished
             && !job.has_expired(self.now.plus(SeriesPlace::HOLD_MAX));
         is_suitable.then_some(id)

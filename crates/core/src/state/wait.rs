@@ -218,9 +218,8 @@ impl<'a> Waits<'a> {
                 | WaitReason::CapacityInUse { .. }
                 | WaitReason::Saturated { .. }
         );
-        Some(
-            has_workers.then(|| state.why_limited(job)).flatten().unwrap_or_else(|| reason.clone()),
-        )
+        let own = has_workers.then(|| state.why_no_code(job).or_else(|| state.why_limited(job)));
+        Some(own.flatten().unwrap_or_else(|| reason.clone()))
     }
 }
 

@@ -35,6 +35,7 @@ mod saturated;
 mod scheduled;
 mod secrets;
 mod series;
+mod signatures;
 mod snoozes;
 mod teams;
 mod throttled;

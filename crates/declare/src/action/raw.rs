@@ -22,6 +22,12 @@ table! {
     pub struct Raw for action: Action, default Action::new(CommandLine::image_default());
     // This key stays first, because replicas remove that line from the definitions that they send to workers.
     pub(super) tags: Option<Spanned<BTreeSet<String>>> => tags,
+    // This key stays second, where `application_in` finds it.
+    pub(super) application: Option<Spanned<String>> => application.name,
+    pub(super) code_revision: Option<Spanned<String>> => application.code_revision,
+    pub(super) code_needs: Option<Spanned<BTreeSet<String>>> => application.code_needs,
+    pub(super) describe: Option<Spanned<bool>> => application.describes,
+    pub(super) submits_application: Option<Spanned<bool>> => application.submits_own,
     description: Option<Text> => description,
     #[serde(default, deserialize_with = "words")]
     pub command: Option<Spanned<Vec<String>>> = write_command(&action.command),

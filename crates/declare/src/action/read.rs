@@ -37,6 +37,7 @@ fn validate(
     mut raw: Raw,
 ) -> Result<Action, Vec<KeyError>> {
     check_tags(&mut errors, &raw);
+    check_application(&mut errors, command.as_ref(), &raw);
     check_confinement(&mut errors, &raw);
     check_reuse(&mut errors, command.as_ref(), &raw);
     check_preload(&mut errors, command.as_ref(), &raw);
@@ -122,6 +123,34 @@ fn check_preload(errors: &mut Errors, command: Option<&CommandLine>, raw: &Raw) 
     }
 }
 
+fn check_application(errors: &mut Errors, command: Option<&CommandLine>, raw: &Raw) {
+    let Some(name) = &raw.application else {
+        for (key, place) in [
+            ("code_revision", raw.code_revision.as_ref().map(Spanned::span)),
+            ("code_needs", raw.code_needs.as_ref().map(Spanned::span)),
+            ("describe", raw.describe.as_ref().map(Spanned::span)),
+            ("submits_application", raw.submits_application.as_ref().map(Spanned::span)),
+        ] {
+            if let Some(place) = place {
+                errors.report(&Spanned::new(place, ()), key, "this key requires `application`");
+            }
+        }
+        return;
+    };
+    if let Err(why) = check_label(name.get_ref()) {
+        errors.report(name, "application", &why);
+    }
+    if let Some(revision) = &raw.code_revision {
+        errors.all.extend(is_name("revision", revision.get_ref(), &revision.span()).err());
+    }
+    if let Some(describe) = raw.describe.as_ref().filter(|it| *it.get_ref()) {
+        check_shared_start(errors, describe, "describe", command, raw);
+        if raw.working_dir.as_ref().is_some_and(|dir| dir.get_ref().starts_with(WORKSPACE)) {
+            errors.report(describe, "describe", "needs a `working_dir` outside the workspace");
+        }
+    }
+}
+
 /// Rejects the settings that need a new start of the command for each job.
 fn check_shared_start<T>(
     errors: &mut Errors,
@@ -200,7 +229,9 @@ fn check_tags(errors: &mut Errors, raw: &Raw) {
 
 fn check_submits(errors: &mut Errors, raw: &Raw) {
     let Some(submits) = &raw.submits else { return };
-    let (count, most) = (submits.get_ref().len(), limits::SUBMITS_MAX);
+    let count = submits.get_ref().len();
+    // The application takes one entry.
+    let most = limits::SUBMITS_MAX - usize::from(raw.application.is_some());
     if count > most {
         errors.report(submits, "submits", &format!("has {count} actions; the limit is {most}"));
     }

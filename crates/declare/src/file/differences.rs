@@ -8,6 +8,7 @@ use similar::algorithms::{Capture, Replace, myers};
 use stint_core::{ActionName, RuleKey, ScheduleName, SetName, TeamName};
 
 use super::{File, Schedule, rules};
+use crate::APPLICATION_LIMIT_PREFIX;
 
 /// One declared item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -179,7 +180,10 @@ impl fmt::Display for Subject {
             Self::Team(name) => write!(f, "team {name}"),
             Self::Defaults(set) => write!(f, "defaults of set {set}"),
             Self::Notifier(name) => write!(f, "notifier {name}"),
-            Self::Limit(name) => write!(f, "limit {name}"),
+            Self::Limit(name) => match name.strip_prefix(APPLICATION_LIMIT_PREFIX) {
+                Some(application) => write!(f, "application {application}"),
+                None => write!(f, "limit {name}"),
+            },
             Self::Check(name) => write!(f, "check {name}"),
             Self::Calendar(name) => write!(f, "calendar {name}"),
             Self::Action(name) => write!(f, "action {name}"),

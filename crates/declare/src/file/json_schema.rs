@@ -25,7 +25,7 @@ pub fn json_schema() -> Value {
         &json!({
             "schedules": { "type": "array", "items": of::<schedule::Raw>() },
             "steps": by_name(&step),
-            "defaults": table(command, &json!({})),
+            "defaults": table(command.clone(), &json!({})),
             "workspace": { "enum": [true, false, "until_success"] },
         }),
     );
@@ -38,6 +38,7 @@ pub fn json_schema() -> Value {
             "exclusive": { "type": "boolean" },
             "defaults": of::<DefaultsTable>(),
             "actions": by_name(&json!({ "$ref": "#/definitions/action" })),
+            "applications": by_name(&table(command, &json!({}))),
             "action_configs": by_name(&of::<ActionConfig>()),
             "calendars": by_name(&of::<calendar::Raw>()),
             "notifiers": by_name(&notifier),

@@ -28,6 +28,7 @@ use crate::schema::{ParameterValues, Value as _};
 use crate::source::SourceFile;
 use crate::{Action, Sender};
 
+mod applications;
 pub(super) mod defaults;
 mod definition;
 mod rule_tables;
@@ -59,7 +60,7 @@ struct Reader {
     defaults: Defaults,
     /// The default `late` and `slow` of each source that has either.
     default_alarms: BTreeMap<usize, Alerts>,
-    /// The memory of all copies that steps have taken of the `defaults` of their workflows.
+    /// The memory of all copies of the defaults of workflows and applications.
     inherited_bytes: u64,
     /// Whether any source has at least one key.
     has_content: bool,
@@ -106,6 +107,7 @@ const KEYS: &[&str] = &[
     "team",
     "teams",
     "sets",
+    "applications",
 ];
 
 /// The top-level keys of a replica's configuration, which may also contain actions.
@@ -138,6 +140,7 @@ impl Reader {
     /// Reads the keys of one set.
     fn root(&mut self, source: &SourceFile, mut root: DeTable<'_>, errors: &mut Vec<KeyError>) {
         let zone = self.read_defaults(root.remove("defaults"), errors);
+        self.read_applications(&mut root, errors);
         for (key, value) in root {
             match &**key.get_ref() {
                 "set" => self.set(&value, errors),
@@ -385,6 +388,7 @@ impl Reader {
         let sets = self.finish_sets(sources);
         self.check_step_names();
         self.inherit_alarms();
+        self.limit_applications();
         // Schedules cannot be validated against an action that failed to parse.
         if self.errors.is_empty() && self.problems.is_empty() {
             self.check_references();

@@ -11,7 +11,6 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::tables::{Read, split_off, table};
-use crate::Action;
 use crate::error::KeyError;
 use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
 use crate::names::is_name;
@@ -19,6 +18,7 @@ use crate::notify::{Names, NotifyTable};
 use crate::schema::{self, ParameterValues, Table as _, Value as _};
 use crate::sender::{self, Sender};
 use crate::toml_text::{Keys, line};
+use crate::{APPLICATION_LIMIT_PREFIX, Action};
 
 pub(super) mod cluster;
 pub(super) mod team;
@@ -117,7 +117,12 @@ pub(super) fn keys(rule: &Rule) -> String {
             keys.add("storm", (!is_default).then(|| Storm::write(notifier).into_inline()));
         }
         Rule::Pool(_, limit) => keys = LimitTable::write(limit),
-        Rule::Limits(_, all) => keys = ActionTable::write(all),
+        Rule::Limits(_, all) => {
+            // The action's `application` implies that limit.
+            let mut all = all.clone();
+            all.uses.retain(|name| !name.starts_with(APPLICATION_LIMIT_PREFIX));
+            keys = ActionTable::write(&all);
+        }
         Rule::Alerts(_, alerts) => keys = AlertsTable::write(alerts),
         Rule::Cluster(alerts) => keys = cluster::Raw::write(alerts),
         Rule::Default(_, notify) => keys.add("notify", NotifyTable::write(notify)),
@@ -321,16 +326,19 @@ fn notifier_parameters(
 pub fn misplaced(root: &DeTable<'_>) -> Option<KeyError> {
     let within = |key: &str| root.get(key).and_then(|value| value.get_ref().as_table());
     let tables =
-        ["defaults", "notifiers", "checks", "calendars", "action_configs", "teams"].into_iter();
+        ["defaults", "notifiers", "checks", "calendars", "action_configs", "teams", "applications"]
+            .into_iter();
     let tables = tables.filter_map(|key| Some((root.get_key_value(key)?.0.span(), key.to_owned())));
     let limits = within("limits").into_iter().flatten();
     let limits = limits.filter(|(_, value)| value.get_ref().is_table());
     let limits = limits.map(|(name, _)| (name.span(), format!("limits.{name}")));
     let of_actions = within("actions").into_iter().flatten().flat_map(|(name, action)| {
-        ACTION_RULE_KEYS.iter().chain(&["schedules", "steps"]).filter_map(move |key| {
-            let (found, _) = action.get_ref().as_table()?.get_key_value(*key)?;
-            Some((found.span(), format!("actions.{name}.{key}")))
-        })
+        ACTION_RULE_KEYS.iter().chain(&["schedules", "steps", "application"]).filter_map(
+            move |key| {
+                let (found, _) = action.get_ref().as_table()?.get_key_value(*key)?;
+                Some((found.span(), format!("actions.{name}.{key}")))
+            },
+        )
     });
     let of_cluster =
         ["notify", "grace", "heartbeat", "heartbeat_every"].into_iter().filter_map(|key| {

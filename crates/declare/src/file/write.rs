@@ -7,10 +7,10 @@ use stint_core::{ActionName, CronKey, Rule, RuleKey, StepKind, Subject};
 use super::backup::BACKUP_ACTION;
 use super::read::ActionConfig;
 use super::{File, rules};
-use crate::Sender;
 use crate::action::StepTable;
 use crate::schema::Table as _;
 use crate::toml_text::{Keys, key, line};
+use crate::{APPLICATION_LIMIT_PREFIX, Sender};
 
 /// Serializes a file. [`read`](super::read) parses the result back to an equal value.
 pub fn write(file: &File) -> String {
@@ -40,7 +40,10 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
                 let sender = file.senders.get(name).map(Sender::definition).unwrap_or_default();
                 table(&header("notifiers", name), &(sender + &keys()));
             }
-            Rule::Pool(name, _) => table(&header("limits", name), &keys()),
+            Rule::Pool(name, _) => match name.strip_prefix(APPLICATION_LIMIT_PREFIX) {
+                Some(application) => table(&header("applications", application), &keys()),
+                None => table(&header("limits", name), &keys()),
+            },
             Rule::Alerts(Subject::Check(name), _) => table(&header("checks", name), &keys()),
             Rule::Limits(action, _)
             | Rule::Alerts(Subject::Action(action), _)

@@ -265,12 +265,7 @@ impl Api {
             name: format!("job:{}", job.id),
             team,
             first: job.first(),
-            submits: self.replica.with_state(|state| {
-                let current = |name: &String| {
-                    state.action_with_alias(name).map_or_else(|| name.clone(), String::from)
-                };
-                job.extra().submits.iter().map(current).collect()
-            }),
+            submits: self.replica.with_state(|state| super::follow_ups::allowed(state, &job)),
             has_children: job.extra().submits.is_empty()
                 || job.running_attempt()?.traits.has_children,
         })

@@ -1,12 +1,32 @@
-//! Follow-ups: the independent jobs that a run submits, of the actions in its `submits`.
+//! Follow-ups: the independent jobs that a run submits, of the actions in its `submits` and its application.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
-use stint_core::{Job, JobId};
+use stint_core::{Job, JobId, Signature, State};
+use stint_declare::application_in;
 
 use super::access::Auth;
 use super::{ApiError, Caller};
 use crate::parse::truncate_action;
+
+/// Returns the actions that a running job may submit as follow-ups. Another set cannot join its application.
+pub(super) fn allowed(state: &State, job: &Job) -> BTreeSet<String> {
+    let current =
+        |name: &String| state.action_with_alias(name).map_or_else(|| name.clone(), String::from);
+    let mut all: BTreeSet<_> = job.extra().submits.iter().map(current).collect();
+    let leaving = || state.leaving_actions().find(|it| it.name == job.spec.action);
+    if all.remove(Signature::OWN_APPLICATION)
+        && let Some(own) = state.declared_action(&job.spec.action).or_else(leaving)
+        && let Some(application) = application_in(&own.definition)
+    {
+        let members = state
+            .declared_actions()
+            .filter(|it| it.set == own.set && application_in(&it.definition) == Some(application));
+        all.extend(members.map(|it| it.name.to_string()));
+    }
+    all
+}
 
 impl Caller {
     /// Returns the job to record as the submitter, if a job of this action would be a follow-up.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use stint_core::{BUILT_IN_ACTIONS, check_labels};
 use stint_declare::{RawAction, capacity, is_name, page_url};
 use stint_outbound::Outbound;
-use stint_worker::{Accepts, Action, Config, Containers, Rule, Webhooks};
+use stint_worker::{Accepts, Action, Config, Containers, PassedEnvironment, Rule, Webhooks};
 use toml::Spanned;
 
 use super::check::relative_to;
@@ -47,6 +47,7 @@ pub(super) fn worker(
     config.accepts =
         worker.declared_actions.map_or(Accepts::Nothing, |which| accepts(source, which));
     config.cores = worker.cores;
+    config.passed = passed_environment(source, worker.pass_environment)?;
     config.notifiers = worker.notifiers;
     if let Some(url) = &worker.page_url {
         let invalid = |why| source.error_at(&url.span(), &format!("worker.page_url: {why}"));
@@ -78,6 +79,18 @@ pub(super) fn worker(
     }
     check_partial_config(source, "actions", &(0..0), &config)?;
     Ok(worker.enabled.is_none_or(Spanned::into_inner).then_some(config))
+}
+
+fn passed_environment(
+    source: ConfigText<'_>,
+    raw: Option<Spanned<Vec<String>>>,
+) -> Result<PassedEnvironment, Error> {
+    let Some(patterns) = raw else { return Ok(PassedEnvironment::default()) };
+    let variables = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    PassedEnvironment::select(patterns.get_ref(), variables).map_err(|why| {
+        source.error_at(&patterns.span(), &format!("worker.pass_environment: {why}"))
+    })
 }
 
 /// Returns `worker.default_user`, falling back to `STINT_DEFAULT_USER` from the systemd unit.

@@ -175,6 +175,7 @@ pub(super) struct Worker {
     pub(super) drain_limit: Option<Spanned<Length>>,
     pub(super) actions_file: Option<Spanned<PathBuf>>,
     pub(super) declared_actions: Option<DeclaredActions>,
+    pub(super) pass_environment: Option<Spanned<Vec<String>>>,
     pub(super) default_user: Option<Spanned<String>>,
     pub(super) notifiers: Option<bool>,
     pub(super) page_url: Option<Spanned<String>>,

@@ -91,6 +91,7 @@ pub(super) const KEYS: &[Key] = &[
     text("worker.actions_file"),
     toml("worker.declared_actions"),
     text("worker.default_user"),
+    toml("worker.pass_environment"),
     toml("worker.notifiers"),
     text("worker.page_url"),
     text("worker.secrets_dir"),

@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Agent;
+use super::applications::Applications;
 use super::local::LocalVerdicts;
 use super::scopes::Scopes;
 use crate::config::accepts::Accepts;
@@ -52,6 +53,7 @@ pub(super) struct Declared {
     /// All senders that parse, even refused ones: the policy is checked again for each message.
     senders: BTreeMap<String, Arc<Sender>>,
     scopes: Scopes,
+    pub(super) applications: Applications,
     /// When the next periodic recheck is due.
     refresh_at: Option<Instant>,
     /// Whether the declarations may have changed since the last refresh.
@@ -161,7 +163,8 @@ impl Declared {
             return None;
         }
         let unable = self.unable.iter().map(|(name, obstacle)| (name, &obstacle.reason));
-        let mut all: Vec<_> = self.refused.iter().chain(unable).collect();
+        let (without_code, mut signatures) = self.applications.offer();
+        let mut all: Vec<_> = self.refused.iter().chain(unable).chain(&without_code).collect();
         // A reason matters least if the action's `where` excludes this worker anyway.
         all.sort_by_key(|(name, _)| self.excluded.contains(*name));
         let mut free_bytes = REFUSED_ACTIONS_BYTES_MAX.saturating_sub(all.len() * size_of::<u64>());
@@ -180,7 +183,14 @@ impl Declared {
                 also_refused.insert(DeclaredOffer::digest(name));
             }
         }
+        // Without its signature, a job is still checked before it starts.
+        signatures.retain(|name, it| {
+            let rest = free_bytes.checked_sub(name.len() + it.bytes());
+            free_bytes = rest.unwrap_or(free_bytes);
+            rest.is_some()
+        });
         Some(DeclaredOffer {
+            signatures: Arc::new(signatures),
             number: self.catalog_number,
             refused: Arc::new(refused),
             missing_secrets: Arc::new(self.secrets_within(free_bytes).collect()),
@@ -342,6 +352,7 @@ impl Agent {
         let teams = self.declared.teams_changed_by(&refreshed);
         self.context.clear_pools_of(|team| teams.contains(team));
         let all = refreshed.all.take();
+        let has_catalog = all.is_some();
         let mut has_changes = self.declared.apply(refreshed);
         if let Some(all) = all {
             self.declared.forget_removed(&all);
@@ -355,6 +366,9 @@ impl Agent {
                     std::mem::replace(&mut self.declared.warning, warning(&shadowed, "worker"));
                 has_changes |= previous != self.declared.warning;
             }
+        }
+        if has_changes || has_catalog {
+            self.watch_applications();
         }
         if has_changes {
             self.pending_offer.add();

@@ -1,5 +1,7 @@
 //! Applies configuration reloads, and sends the worker's current offer to the cluster.
 
+use std::sync::Arc;
+
 use stint_core::{Command, Offer};
 
 use super::phase::Phase;
@@ -79,6 +81,21 @@ impl Agent {
         self.pending_offer.add();
         self.host_facts.invalidate();
         self.context.clear_pools();
+    }
+
+    /// Starts and stops watching the code of applications, after the declared actions have changed.
+    pub(super) fn watch_applications(&mut self) {
+        if self.config.runner.is_some() {
+            return;
+        }
+        let all = self.declared.for_this_worker();
+        let described =
+            all.filter(|(name, it)| it.application.describes && !self.actions.contains_key(*name));
+        let scopes = self.declared.scopes();
+        let actions =
+            described.map(|(name, it)| (name.clone(), Arc::clone(it), scopes.of(name))).collect();
+        let context = self.context.configured(&self.config, self.config.accepts.rule());
+        self.declared.applications.update(actions, &context, &self.code_changed);
     }
 
     /// Sends a changed offer within the current epoch. Registering again would start a new epoch and kill all

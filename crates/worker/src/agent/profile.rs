@@ -21,7 +21,7 @@ use super::scopes::Scopes;
 use crate::config::Config;
 use crate::host::service;
 use crate::limits::{INSPECTION_INTERVAL, RESERVE_REPORT_INTERVAL};
-use crate::requirements::{RequirementChecker, obstacles};
+use crate::requirements::{RequirementChecker, obstacles_in};
 use crate::run::reserves;
 
 /// Facts that the worker has detected about its host.
@@ -179,7 +179,10 @@ fn start_warnings(
             account,
             action.container.is_some(),
         );
-        let missing = known.entry(key).or_insert_with(|| obstacles(action)).first();
+        let missing = known
+            .entry(key)
+            .or_insert_with(|| obstacles_in(action, checker.passed_path.as_ref()))
+            .first();
         let why = missing.map(|(_, why)| service::with_sandbox(why.clone()));
         let why = why.or_else(|| checker.check(action, scopes.of(name)).obstacle)?;
         Some(format!("action \"{name}\" cannot start here: {why}"))

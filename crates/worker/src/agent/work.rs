@@ -268,6 +268,7 @@ impl Agent {
         let mut context = self.context.configured(&self.config, rule);
         if !self.actions.contains_key(claimed.job.spec.action.as_str()) {
             context.secrets.scope = self.declared.scopes().of(&claimed.job.spec.action);
+            context.code = self.declared.applications.code_of(&claimed.job.spec.action);
         }
         let notification =
             is_notification.then(|| notify::parse_notification(&claimed.job)).flatten();

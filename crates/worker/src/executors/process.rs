@@ -21,8 +21,8 @@ use crate::run::stop::Stop;
 use crate::run::supply::{Source, Ticket};
 use crate::run::warm::{self, Warm};
 use crate::run::{
-    Context, Lines, NotStarted, RunInputs, Running, deadline, guard, hand_back, launch, preload,
-    stop_timeout,
+    Context, Lines, NotStarted, RunInputs, Running, deadline, disconnect_timeout, guard, hand_back,
+    launch, preload, stop_timeout,
 };
 
 mod follow;
@@ -50,7 +50,9 @@ pub(super) async fn run(
     let (started, ticket, spare_generation, warm_generation) = loop {
         let (source, ticket) = if action.reuse > 0 || action.preloads {
             let acquiring = Box::pin(
-                context.supply(run.team().unwrap_or_default(), &job.spec.action).acquire(run),
+                context
+                    .supply(&job.spec.action, action, disconnect_timeout(&run.attempt))
+                    .acquire(run),
             );
             match orders::unless_stopped(acquiring, orders).await {
                 Ok((source, ticket)) => (source, Some(ticket)),
@@ -154,7 +156,7 @@ fn start_new(
     result_file: ResultFile,
 ) -> Result<Started, NotStarted> {
     let Context { records, program, roots, .. } = &run.context;
-    let preloads = preload::is_enabled(run);
+    let preloads = preload::is_enabled(&run.context, &run.action);
     let start_error = |error: io::Error| format!("cannot start the guardian process: {error}");
     let (pipes, write_ends) = Pipes::new(run.action.merges_stderr).map_err(start_error)?;
     let warm = (run.action.reuse > 0 || preloads).then(|| Warm::new(run, &invocation, &pipes));

@@ -24,6 +24,8 @@ pub(crate) struct RequirementChecker {
     /// The failure of the fencing test, if the configuration requires fencing.
     fencing_error: Option<String>,
     secrets: Secrets,
+    /// The `PATH` that the worker passes on, if any.
+    pub(crate) passed_path: Option<String>,
     /// The problem with each secret, by team and name.
     known_secrets: BTreeMap<(Option<String>, String), Option<String>>,
     known_accounts: BTreeMap<(Option<String>, Option<String>), Verdict>,
@@ -52,6 +54,7 @@ impl RequirementChecker {
                 None
             },
             secrets: config.secrets(),
+            passed_path: config.passed.0.get("PATH").cloned(),
             known_secrets: BTreeMap::new(),
             known_accounts: BTreeMap::new(),
         }
@@ -145,6 +148,7 @@ mod tests {
             pid_namespace_error: None,
             fencing_error: None,
             secrets: Secrets::default(),
+            passed_path: None,
             known_secrets: BTreeMap::new(),
             known_accounts: BTreeMap::new(),
         };

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use stint_core::{ActionName, JobResult, LeaseId, NewLines, Usage};
+use stint_core::{JobResult, LeaseId, NewLines, Usage};
+use stint_declare::Action;
 use stint_worker_api::Cluster;
 
+use super::code::Code;
 use super::disk_share::DiskShares;
 use super::disk_watch::WatchedRuns;
 use super::pool::Pool;
@@ -21,6 +24,7 @@ use super::workspace::Workspaces;
 use crate::config::Config;
 use crate::config::accepts::Rule;
 use crate::config::containers::Containers;
+use crate::config::environment::PassedEnvironment;
 use crate::config::runner::Runner;
 use crate::config::secrets::Secrets;
 use crate::host::admission::Roots;
@@ -35,8 +39,15 @@ use crate::output::shares::OutputShares;
 use crate::run::lease::Lease;
 use crate::run::parking::Parking;
 
-/// The supplies by team and action.
-type Supplies = BTreeMap<(String, ActionName), Arc<Supply>>;
+/// The supplies by team, and by application or else action.
+type Supplies = BTreeMap<(String, String), Vec<SupplyEntry>>;
+
+/// A supply, and the settings of the job that first needed it.
+struct SupplyEntry {
+    action: Arc<Action>,
+    disconnect_timeout: Duration,
+    supply: Arc<Supply>,
+}
 
 /// Shared state, plus a snapshot of the configuration from when the run started.
 #[derive(Clone)]
@@ -51,6 +62,11 @@ pub(crate) struct Context {
     /// Replaces processes in simulations.
     pub(crate) runner: Option<Arc<dyn Runner>>,
     pub(crate) secrets: Secrets,
+    pub(crate) passed: PassedEnvironment,
+    /// The code of the run's action, if that describes itself.
+    pub(crate) code: Option<Arc<Code>>,
+    /// The number of the load that has admitted the job, or 0.
+    pub(crate) code_load: u64,
     /// The rule that the run must pass, if its action is declared and this worker restricts those.
     pub(crate) rule: Option<Arc<Rule>>,
     pub(crate) containers: Arc<Containers>,
@@ -97,6 +113,9 @@ impl Context {
             ca: config.ca.as_deref().map(Arc::from),
             runner: config.runner.clone(),
             secrets: config.secrets(),
+            passed: config.passed.clone(),
+            code: None,
+            code_load: 0,
             rule: None,
             containers: Arc::new(config.containers.clone()),
             images: Arc::new(Images::new(&config.data_dir)),
@@ -124,6 +143,7 @@ impl Context {
     pub(crate) fn configured(&self, config: &Config, rule: Option<Rule>) -> Self {
         Self {
             secrets: config.secrets(),
+            passed: config.passed.clone(),
             rule: rule.map(Arc::new),
             containers: Arc::new(config.containers.clone()),
             results_dir: config.results_dir.as_deref().map(Arc::from),
@@ -167,11 +187,32 @@ impl Context {
         self.error_lines.lock().remove(&lease)
     }
 
-    pub(crate) fn supply(&self, team: &str, action: &ActionName) -> Arc<Supply> {
-        let new = || Arc::new(Supply::new(self.preloaded.generation(team)));
-        Arc::clone(
-            self.supplies.lock().entry((team.to_owned(), action.clone())).or_insert_with(new),
-        )
+    /// Returns the supply for a job. `name` is that of its action, and is ignored in an application.
+    pub(crate) fn supply(
+        &self,
+        name: &str,
+        action: &Arc<Action>,
+        disconnect_timeout: Duration,
+    ) -> Arc<Supply> {
+        let team = self.secrets.scope.team.as_deref().unwrap_or_default();
+        let application = action.application.name.as_deref();
+        let mut supplies = self.supplies.lock();
+        let all =
+            supplies.entry((team.to_owned(), application.unwrap_or(name).to_owned())).or_default();
+        let known = all.iter().find(|it| match application {
+            Some(_) => {
+                it.action.shares_processes_with(action)
+                    && it.disconnect_timeout == disconnect_timeout
+            }
+            None => it.action.application.name.is_none(),
+        });
+        if let Some(known) = known {
+            return Arc::clone(&known.supply);
+        }
+        let supply = Arc::new(Supply::new(self.preloaded.generation(team)));
+        let action = Arc::clone(action);
+        all.push(SupplyEntry { action, disconnect_timeout, supply: Arc::clone(&supply) });
+        supply
     }
 
     /// Retires idle guardians, and warm and preloaded processes. Busy ones are not reused after their job.

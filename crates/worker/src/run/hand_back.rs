@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::orders::{self, Orders};
 use super::{Context, could_not_start};
 use crate::host::wait::blocking;
-use crate::limits::HAND_BACK_ATTEMPTS_MAX;
+use crate::limits::{CODE_SNOOZE, HAND_BACK_ATTEMPTS_MAX};
 use crate::output::pump::{OutputSink, append_lines};
 
 const HANDED_BACK: Exit = Exit { cause: ExitCause::Shutdown, code: 0, signal: None };
@@ -33,6 +33,22 @@ pub(crate) fn after_lost_guardian(is_allowed: bool) -> (Exit, Option<String>) {
     } else {
         (could_not_start(reason.to_owned()), None)
     }
+}
+
+/// Snoozes a job that this worker's code cannot run. Returns `None` if the lease was lost.
+pub(crate) async fn without_code(
+    context: &Context,
+    job: &Job,
+    attempt: &Attempt,
+    reason: &str,
+    orders: &mut watch::Receiver<Orders>,
+) -> Option<Exit> {
+    let text = format!("this worker did not start the job: {reason}");
+    let sink = OutputSink::of(&context.cluster, job.id, attempt);
+    let note =
+        append_lines(sink, job.extra().line_count, vec![Line { stream: Stream::Note, text }]);
+    orders::unless_lease_lost(note, orders).await.ok()?.ok()?;
+    Some(Exit { cause: ExitCause::Snooze(CODE_SNOOZE.into()), code: 1, signal: None })
 }
 
 /// Returns the exit for a run that failed to start for `reason`, or `None` if the lease was lost.

@@ -1,12 +1,14 @@
 //! Resolves a job's program, arguments, environment and working directory.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use stint_core::{Attempt, Job, Mismatch, Parameters, variable_name};
 use stint_declare::{Action, Confinement};
 use stint_guardian::Account;
 
+use crate::config::environment::PassedEnvironment;
 use crate::config::secrets;
 use crate::host::account::{self, Identity};
 use crate::host::path::{find, not_found};
@@ -31,14 +33,30 @@ pub(crate) struct Invocation {
     pub(crate) account: Option<Account>,
     /// The resource limits and isolation settings.
     pub(crate) confinement: Confinement,
+    pub(crate) release: Release,
+}
+
+/// The version of the code that a process starts with. A process gets no job of another version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Release {
+    /// The device and inode of the working directory, which change when a symlink in its path is switched.
+    directory: Option<(u64, u64)>,
+    code_load: u64,
 }
 
 impl Invocation {
+    /// Records the version of the code, for a process that may outlast its job. Reads the disk.
+    pub(crate) fn note_release(&mut self, code_load: u64) {
+        let directory = self.working_dir.metadata().ok().map(|it| (it.dev(), it.ino()));
+        self.release = Release { directory, code_load };
+    }
+
     /// Resolves the process for an attempt of `job`, or returns why it cannot start.
     pub(crate) fn new(
         action: &Action,
         job: &Job,
         run: &Attempt,
+        passed: &PassedEnvironment,
         secret: Secret<'_>,
     ) -> Result<Self, String> {
         let none = Parameters::new();
@@ -55,9 +73,7 @@ impl Invocation {
             ("STINT_SCHEDULED_DATE", time.date()),
         ];
         run_variables.extend(time.previous_time().map(|at| ("STINT_PREVIOUS_SCHEDULED_AT", at)));
-        // A test cluster keeps all of its jobs away from the developer's login and from the default addresses.
-        run_variables
-            .extend(std::env::var("STINT_TEST_CLUSTER").ok().map(|own| ("STINT_ADDRESS", own)));
+        run_variables.extend(test_cluster());
         if let Some(trace) = &job.extra().trace {
             let all = [
                 ("STINT_TRACEPARENT", "TRACEPARENT", &trace.parent),
@@ -74,7 +90,7 @@ impl Invocation {
                 }
             }
         }
-        Self::resolve(action, parameters, run_variables, secret)
+        Self::resolve(action, parameters, run_variables, passed, secret)
     }
 
     /// Resolves the process from a job's parameters and the variables that identify its run.
@@ -82,9 +98,16 @@ impl Invocation {
         action: &Action,
         parameters: &Parameters,
         run_variables: Vec<(&str, String)>,
+        passed: &PassedEnvironment,
         secret: Secret<'_>,
     ) -> Result<Self, String> {
-        stint_declare::validate_parameters(action.all_declarations(), parameters)?;
+        let mut declared = action.all_declarations();
+        if action.application.describes {
+            // This worker's code decides about the names, and it may be older than the declaration.
+            declared.is_closed = false;
+            declared.parameters.values_mut().for_each(|it| it.is_required = false);
+        }
+        stint_declare::validate_parameters(declared, parameters)?;
         let arguments = action.command.arguments(parameters, secret)?;
         let name = action.command.program().to_owned();
         let mut environment = environment(action, run_variables, parameters, secret)?;
@@ -97,6 +120,9 @@ impl Invocation {
             for (name, value) in variables {
                 environment.entry(name.to_owned()).or_insert(value);
             }
+            for (name, value) in passed.0.iter() {
+                environment.entry(name.clone()).or_insert_with(|| value.clone());
+            }
             let path: &String =
                 environment.entry("PATH".to_owned()).or_insert_with(|| PATH_DEFAULT.to_owned());
             // The error shows the names of secrets in `PATH`, not their values.
@@ -105,8 +131,23 @@ impl Invocation {
         };
         let working_dir = action.working_dir.clone().unwrap_or_else(|| PathBuf::from("/"));
         let confinement = action.confinement.clone();
-        Ok(Self { name, program, arguments, environment, working_dir, account, confinement })
+        let release = Release::default();
+        Ok(Self {
+            name,
+            program,
+            arguments,
+            environment,
+            working_dir,
+            account,
+            confinement,
+            release,
+        })
     }
+}
+
+/// Returns the variable that keeps the jobs of a test cluster away from the developer's login and the default addresses.
+pub(super) fn test_cluster() -> Option<(&'static str, String)> {
+    std::env::var("STINT_TEST_CLUSTER").ok().map(|own| ("STINT_ADDRESS", own))
 }
 
 /// Builds the environment. A client can set only the `STINT_PARAM_*` variables and the trace context.
@@ -151,9 +192,13 @@ mod tests {
 
     fn invocation(action: &Action, parameters: &[(&str, &str)]) -> Result<Invocation, String> {
         let job = job("print", parameters);
-        Invocation::new(action, &job, job.running_attempt().unwrap(), &|name| {
-            Secrets::default().get(name)
-        })
+        Invocation::new(
+            action,
+            &job,
+            job.running_attempt().unwrap(),
+            &PassedEnvironment::default(),
+            &|name| Secrets::default().get(name),
+        )
     }
 
     #[test]
@@ -196,9 +241,13 @@ mod tests {
         let mut action = action(&["sh"]);
         for preloads in [false, true] {
             action.preloads = preloads;
-            let found = Invocation::new(&action, &job, job.running_attempt().unwrap(), &|name| {
-                Secrets::default().get(name)
-            });
+            let found = Invocation::new(
+                &action,
+                &job,
+                job.running_attempt().unwrap(),
+                &PassedEnvironment::default(),
+                &|name| Secrets::default().get(name),
+            );
             let environment = found.unwrap().environment;
             assert_eq!(environment["STINT_TRACEPARENT"], "00-1");
             assert_eq!(environment.contains_key("TRACEPARENT"), !preloads);
@@ -210,10 +259,13 @@ mod tests {
         let mut job = Job::clone(&job("print", &[]));
         job.extra_mut().retry_chain =
             Some(RetryChain { first: JobId::from_bytes([1; 16]), attempts: 4 });
-        let found =
-            Invocation::new(&action(&["sh"]), &job, job.running_attempt().unwrap(), &|name| {
-                Secrets::default().get(name)
-            });
+        let found = Invocation::new(
+            &action(&["sh"]),
+            &job,
+            job.running_attempt().unwrap(),
+            &PassedEnvironment::default(),
+            &|name| Secrets::default().get(name),
+        );
         let found = found.unwrap();
         assert_eq!(found.environment["STINT_ATTEMPT"], "5");
     }
@@ -226,18 +278,26 @@ mod tests {
         let mut action = action(&["sh", "--password={secret:smtp}"]);
         action.environment.insert("URL".to_owned(), "smtp://me:{secret:smtp}@host".to_owned());
         let job = job("print", &[]);
-        let found = Invocation::new(&action, &job, job.running_attempt().unwrap(), &|name| {
-            secrets.get(name)
-        })
+        let found = Invocation::new(
+            &action,
+            &job,
+            job.running_attempt().unwrap(),
+            &PassedEnvironment::default(),
+            &|name| secrets.get(name),
+        )
         .unwrap();
         assert_eq!(found.arguments, ["--password=hunter2"]);
         assert_eq!(found.environment["URL"], "smtp://me:hunter2@host");
         let shown = crate::Preview::new("print", &action, Parameters::new()).unwrap();
         assert_eq!(shown.arguments, ["sh", "--password=<the secret smtp>"]);
         assert_eq!(shown.environment["URL"], "smtp://me:<the secret smtp>@host");
-        let missing = Invocation::new(&action, &job, job.running_attempt().unwrap(), &|name| {
-            Secrets::default().get(name)
-        });
+        let missing = Invocation::new(
+            &action,
+            &job,
+            job.running_attempt().unwrap(),
+            &PassedEnvironment::default(),
+            &|name| Secrets::default().get(name),
+        );
         assert!(missing.unwrap_err().contains("the secret \"smtp\""));
     }
 

@@ -34,8 +34,16 @@ pub(crate) fn for_process(
     cgroups: &Cgroups,
     guardian: &Program,
 ) -> Result<Launch, String> {
-    let Invocation { name, program, arguments, environment, working_dir, account, confinement } =
-        invocation;
+    let Invocation {
+        name,
+        program,
+        arguments,
+        environment,
+        working_dir,
+        account,
+        confinement,
+        release: _,
+    } = invocation;
     let mut limits = rlimits(&confinement, cgroups.missing_controllers(&confinement));
     limits.processes =
         limits.processes.map(|count| count.saturating_add(threads_beside_run(account.as_ref())));

@@ -20,13 +20,13 @@ use rustix::net::sockopt::{Timeout, set_socket_passcred, set_socket_timeout};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::{Pid, setpriority_process};
 use stint_core::LeaseId;
+use stint_declare::Action;
 use stint_guardian::cgroup::Group;
 use stint_guardian::wire::{self, Report};
 use stint_guardian::{LAUNCH_TIMEOUT, Launch, protocol_hash};
 use tokio::sync::Semaphore;
 
 use super::handle::{Process, kill_without_guardian};
-use super::invocation::Invocation;
 use super::retire::Retiring;
 use super::start::Guardian;
 use super::warm::Origin;
@@ -58,12 +58,13 @@ pub(crate) struct Forker {
     /// The first job and its invocation, from which forks inherit their settings.
     pub(crate) origin: Origin,
     pub(crate) permits: Semaphore,
+    /// The stdout and stderr of a load without a job, until the first job shows them.
+    pub(crate) load_output: Mutex<[Vec<u8>; 2]>,
 }
 
-/// Returns whether the run's process may fork others. Without a cgroup, all of them would share one `pids` limit.
-pub(crate) fn is_enabled(run: &RunInputs) -> bool {
-    run.action.preloads
-        && !run.context.records.cgroups.missing_controllers(&run.action.confinement).pids
+/// Returns whether the action's process may fork others. Without a cgroup, all of them would share one `pids` limit.
+pub(crate) fn is_enabled(context: &Context, action: &Action) -> bool {
+    action.preloads && !context.records.cgroups.missing_controllers(&action.confinement).pids
 }
 
 impl Preloaded {
@@ -95,21 +96,15 @@ impl Drop for Preloaded {
 }
 
 impl Forker {
-    pub(crate) fn new(
-        run: &RunInputs,
-        invocation: Invocation,
-        socket: OwnedFd,
-        guardian: Pid,
-    ) -> Self {
-        let origin = Origin::new(run, invocation);
-        Self { socket, guardian, origin, permits: Semaphore::new(FORKS_AT_ONCE_MAX.into()) }
+    pub(crate) fn new(origin: Origin, socket: OwnedFd, guardian: Pid) -> Self {
+        let permits = Semaphore::new(FORKS_AT_ONCE_MAX.into());
+        Self { socket, guardian, origin, permits, load_output: Mutex::default() }
     }
 
     /// Like [`fork`](Self::fork), for the job that has started the preloaded process.
     pub(crate) fn fork_first(&self, run: &RunInputs, files: &[OwnedFd]) -> io::Result<Guardian> {
         let RunId { lease, job } = run.run_id();
-        // A fork counts against its parent's limit until it is moved.
-        cgroup(run, lease, FORKS_AT_ONCE_MAX).create()?;
+        parent_cgroup(&run.context, &run.action, lease).create()?;
         self.fork(run, RunId { lease: LeaseId(lease.0 | FIRST_FORK), job }, files)
     }
 
@@ -164,7 +159,7 @@ fn guard(
     let (pid, disconnect_timeout) = (process.guardian(), disconnect_timeout(&run.attempt));
     records.record_guardian(run_id, pid)?;
     // The guardian is in the job's cgroup, because the job could run anything in its place.
-    let group = cgroup(run, run_id.lease, 1);
+    let group = cgroup(&run.context, &run.action, run_id.lease, 1);
     group.create()?;
     group.admit(pid)?;
     if let (None, Some(nice)) = (run.action.confinement.nice, launch::default_nice(&run.context)) {
@@ -195,11 +190,16 @@ fn guard(
     })
 }
 
+/// Describes the cgroup of a preloaded process. A fork counts against its limit until it is moved.
+pub(super) fn parent_cgroup(context: &Context, action: &Action, lease: LeaseId) -> Group {
+    cgroup(context, action, lease, FORKS_AT_ONCE_MAX)
+}
+
 /// Describes a cgroup that has the action's limits, and space for `extra_pids` processes that are not the job's.
-fn cgroup(run: &RunInputs, lease: LeaseId, extra_pids: u8) -> Group {
-    let mut confinement = run.action.confinement.clone();
+fn cgroup(context: &Context, action: &Action, lease: LeaseId, extra_pids: u8) -> Group {
+    let mut confinement = action.confinement.clone();
     confinement.pids = confinement.pids.map(|count| count.saturating_add(extra_pids.into()));
-    run.context.records.cgroups.group(lease, &confinement)
+    context.records.cgroups.group(lease, &confinement)
 }
 
 /// Receives a packet, and returns its sender's ID in this process's namespace.

@@ -22,7 +22,7 @@ mod pace;
 
 use pace::Pace;
 
-/// The processes of one action.
+/// The processes of one action, or those that the actions of an application share.
 pub(crate) struct Supply {
     /// Its permit belongs to the job that has waited longest.
     turn: Semaphore,
@@ -79,6 +79,14 @@ impl Supply {
         (source, Ticket { supply: Arc::clone(&self), lease })
     }
 
+    /// Offers a process that has loaded its code to the jobs, in place of any earlier one.
+    pub(super) fn share(&self, context: &Context, preloaded: &Arc<Preloaded>) {
+        let mut current = self.preloaded.lock();
+        context.preloaded.take(|kept| current.ptr_eq(&Arc::downgrade(kept)));
+        *current = Arc::downgrade(preloaded);
+        context.preloaded.put(self.generation, Arc::clone(preloaded));
+    }
+
     fn available(&self, run: &RunInputs) -> Option<Source> {
         if let Some(idle) = warm::take_idle(run) {
             return Some(Source::Warm(Box::new(idle)));
@@ -88,17 +96,20 @@ impl Supply {
             return Some(Source::Fork(preloaded));
         }
         let (mut pace, now) = (self.pace.lock(), Instant::now());
-        let may_start = if preload::is_enabled(run) && pace.expects_preload(now) {
-            !pace.is_starting()
-        } else {
-            run.action.reuse <= 1 || pace.may_start(now)
-        };
+        let may_start =
+            if preload::is_enabled(&run.context, &run.action) && pace.expects_preload(now) {
+                !pace.is_starting()
+            } else {
+                run.action.reuse <= 1 || pace.may_start(now)
+            };
         may_start.then_some(Source::New)
     }
 
     /// Finds out which new processes have finished starting.
     async fn check_starts(&self, run: &Arc<RunInputs>) {
-        if preload::is_enabled(run) && self.pace.lock().expects_preload(Instant::now()) {
+        if preload::is_enabled(&run.context, &run.action)
+            && self.pace.lock().expects_preload(Instant::now())
+        {
             return;
         }
         let leases = self.pace.lock().due_checks(Instant::now());
@@ -121,8 +132,7 @@ impl Supply {
 impl Ticket {
     /// Offers the process that this run has loaded to the other jobs.
     pub(crate) fn share(&self, context: &Context, preloaded: &Arc<Preloaded>) {
-        *self.supply.preloaded.lock() = Arc::downgrade(preloaded);
-        self.keep(context, preloaded);
+        self.supply.share(context, preloaded);
         self.supply.pace.lock().preloaded(self.lease);
         self.supply.changed.notify_one();
     }

@@ -31,7 +31,7 @@ use crate::run::invocation::Invocation;
 pub(crate) const VARIABLE: &str = "STINT_REUSE";
 
 /// The reply of a process that has loaded its code and can fork.
-const PRELOADED: &[u8] = b"preloaded\n";
+pub(super) const PRELOADED: &[u8] = b"preloaded\n";
 
 /// The worker's connection to a process that is warm, preloading or forked.
 pub(crate) struct Warm {
@@ -56,6 +56,7 @@ struct Reuse {
 
 /// The settings that a process has started with.
 pub(crate) struct Origin {
+    team: Option<String>,
     action: Arc<Action>,
     disconnect_timeout: Duration,
     /// The invocation of its last job.
@@ -63,23 +64,39 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    pub(crate) fn new(run: &RunInputs, invocation: Invocation) -> Self {
-        let disconnect_timeout = super::disconnect_timeout(&run.attempt);
-        Self { action: Arc::clone(&run.action), disconnect_timeout, invocation }
+    pub(crate) fn new(
+        context: &Context,
+        action: &Arc<Action>,
+        disconnect_timeout: Duration,
+        invocation: Invocation,
+    ) -> Self {
+        let team = context.secrets.scope.team.clone();
+        Self { team, action: Arc::clone(action), disconnect_timeout, invocation }
+    }
+
+    pub(crate) fn of(run: &RunInputs, invocation: Invocation) -> Self {
+        Self::new(&run.context, &run.action, super::disconnect_timeout(&run.attempt), invocation)
     }
 
     /// Returns whether a new process for this run would get the same settings.
     pub(crate) fn fits(&self, run: &RunInputs, invocation: &Invocation) -> bool {
-        self.action == run.action
+        (self.is_shared_with(run) || self.action == run.action)
             && self.disconnect_timeout == super::disconnect_timeout(&run.attempt)
             && without_job_variables(&self.invocation) == without_job_variables(invocation)
     }
+
+    fn is_shared_with(&self, run: &RunInputs) -> bool {
+        self.action.shares_processes_with(&run.action)
+            && self.team.as_deref() == run.team()
+            && self.disconnect_timeout == super::disconnect_timeout(&run.attempt)
+    }
 }
 
-/// Takes an idle warm process of the job's action.
+/// Takes an idle warm process of the job's action or application.
 pub(crate) fn take_idle(run: &RunInputs) -> Option<(Guardian, Warm)> {
-    let is_same_action = |reuse: &Reuse| reuse.action_name == run.job.spec.action;
-    run.context.warm.take(|(_, warm)| warm.reuse.as_ref().is_some_and(is_same_action))
+    let is_own =
+        |it: &Reuse| it.action_name == run.job.spec.action || it.origin.is_shared_with(run);
+    run.context.warm.take(|(_, warm)| warm.reuse.as_ref().is_some_and(is_own))
 }
 
 /// Gives the job to an idle warm process, or retires the process if it does not match.
@@ -110,10 +127,18 @@ pub(crate) fn retire((guardian, warm): (Guardian, Warm)) {
 
 /// Returns the invocation without per-job variables. It still changes when a secret does.
 fn without_job_variables(invocation: &Invocation) -> impl PartialEq {
-    let Invocation { name, program, arguments, environment, working_dir, account, confinement } =
-        invocation;
+    let Invocation {
+        name,
+        program,
+        arguments,
+        environment,
+        working_dir,
+        account,
+        confinement,
+        release,
+    } = invocation;
     let common: Vec<_> = environment.iter().filter(|(name, _)| !is_job_variable(name)).collect();
-    (name, program, arguments, common, working_dir, account, confinement)
+    (name, program, arguments, common, working_dir, account, confinement, release)
 }
 
 fn is_job_variable(variable: &str) -> bool {
@@ -148,7 +173,7 @@ impl Warm {
         ours.set_nonblocking(true)?;
         let reuse = Reuse {
             action_name: run.job.spec.action.clone(),
-            origin: Origin::new(run, invocation.clone()),
+            origin: Origin::of(run, invocation.clone()),
             pipes: pipes.try_clone()?,
             jobs: 1,
         };

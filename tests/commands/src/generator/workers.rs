@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use stint_core::{
     Command, DeclaredOffer, Disconnect, DisconnectedRun, Epoch, Fencing, Incarnation, Level, Offer,
-    Previous, Profile, Registration, RemoteWorkersChange, ReserveUse, Span, Timestamp, Worker,
-    WorkerId, WorkerStatus, limits,
+    Previous, Profile, Registration, RemoteWorkersChange, ReserveUse, Signature, Span, Timestamp,
+    Worker, WorkerId, WorkerStatus, limits,
 };
+use stint_test_rng::Rng;
 
 use super::Generator;
 use super::runs::Held;
@@ -134,6 +135,9 @@ impl Generator<'_> {
             declared.also_refused =
                 Arc::new(names.keys().map(|name| DeclaredOffer::digest(name)).collect());
         }
+        if self.has(Feature::Deployments) {
+            declared.signatures = Arc::new(self.signatures());
+        }
         Offer {
             worker: worker.id,
             epoch: worker.epoch,
@@ -143,6 +147,20 @@ impl Generator<'_> {
             declared: (self.is_at(Level::THIRD) && !self.one_in(16)).then_some(declared),
             profile: worker.profile.clone(),
         }
+    }
+
+    /// Returns the signatures of a new release of a worker's code. They have their own random numbers.
+    fn signatures(&self) -> BTreeMap<String, Signature> {
+        let mut rng = Rng::for_case(self.plan.seed, self.state().now().as_ms());
+        let mut all = BTreeMap::new();
+        for action in self.state().declared_actions().take(8) {
+            let [required, optional] = [6, 2].map(|odds| {
+                ["a", "c"].into_iter().filter(|_| rng.one_in(odds)).map(str::to_owned).collect()
+            });
+            let signature = Signature { required, optional, deployed: "shop".to_owned() };
+            all.extend(rng.one_in(3).then(|| (action.name.to_string(), signature)));
+        }
+        all
     }
 
     pub(super) fn accept_declarations(&mut self, id: WorkerId) {

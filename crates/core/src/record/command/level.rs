@@ -115,6 +115,10 @@ impl Offer {
         });
         offer_level(self.profile.as_deref(), &self.actions).max(Level::needed_for(&[
             (Feature::WorkerLevels, has_reasons),
+            (
+                Feature::Applications,
+                self.declared.as_ref().is_some_and(|it| !it.signatures.is_empty()),
+            ),
             (Feature::Declarations, self.declared.is_some()),
         ]))
     }

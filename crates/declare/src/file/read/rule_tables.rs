@@ -163,7 +163,13 @@ impl Reader {
         }
     }
 
-    fn rule(&mut self, rule: Rule, path: &str, name: &Spanned<String>, errors: &mut Vec<KeyError>) {
+    pub(super) fn rule(
+        &mut self,
+        rule: Rule,
+        path: &str,
+        name: &Spanned<String>,
+        errors: &mut Vec<KeyError>,
+    ) {
         let what = match rule {
             Rule::Limits(..) => "limits for this action",
             Rule::Alerts(Subject::Action(_), _) => "alarms or `notify` for this action",
@@ -192,7 +198,7 @@ pub(super) fn renamed_from(table: &Spanned<DeValue<'_>>) -> Option<String> {
 }
 
 /// Validates a table's name and returns its dotted path. The name is used unescaped in URLs and commands.
-fn path(table: &str, name: &Spanned<String>, errors: &mut Vec<KeyError>) -> String {
+pub(super) fn path(table: &str, name: &Spanned<String>, errors: &mut Vec<KeyError>) -> String {
     let path = format!("{table}.{}", name.get_ref().escape_debug());
     if let Err(why) = check_label(name.get_ref()) {
         errors.push(KeyError::new(&name.span(), &format!("{path}: {why}")));

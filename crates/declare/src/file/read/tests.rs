@@ -162,6 +162,9 @@ fn cross_reference_errors_have_a_location() {
         ("[actions.a]\nshell = 'a'\npreload = true\nleave_background = true", "with `preload`"),
         ("[actions.a]\ncontainer.image = 'a'\nnice = 9", "actions.a.nice: not supported"),
         ("[actions.a]\ncontainer = { image = 'a b' }", "is not an image"),
+        ("[actions.a]\nshell = 'a'\ndescribe = true", "requires `application`"),
+        ("[applications.a]\nmax_runing = 2", "has no effect"),
+        ("[applications.a]\nschedules = []", "cannot have a default"),
         ("set = 'a b'", "set: "),
         ("# [actions.a]\n", "nothing is declared"),
     ] {
@@ -245,4 +248,24 @@ fn the_number_of_reported_problems_is_limited() {
     assert!(found[0].starts_with("jobs.toml:2:1: "), "{}", found[0]);
     let table = (0..1_000).map(|i| format!("b{i} = 1")).collect::<Vec<_>>().join("\n");
     assert_eq!(read_one(&format!("[actions.a]\n{table}")).unwrap_err().len(), 100);
+}
+
+#[test]
+fn an_application_gives_its_actions_defaults_and_a_limit() {
+    let text = "[actions]\n\
+        a = { application = 'shop', tags = ['t'] }\n\
+        b = { application = 'shop', retries = 1, children = true }\n\
+        c = { application = 'shop', shell = 'c', environment.C = '3' }\n\
+        [applications.shop]\ncommand = ['shop']\nretries = 3\nenvironment.A = '1'";
+    let file = read_one(text).unwrap();
+    let [plain, parent, own] = ["a", "b", "c"].map(|name| &file.actions[name]);
+    assert_eq!((plain.defaults.retries, parent.defaults.retries), (Some(3), Some(1)));
+    assert_eq!(own.environment.len(), 2);
+    assert!(plain.shares_processes_with(parent) && !plain.shares_processes_with(own));
+    assert_eq!(crate::application_in(&plain.definition()), Some("shop"));
+    let needs = |name: &str| file.rules.get(&RuleKey::Limits(name.into())).map(Rule::needs);
+    assert_eq!(needs("a"), Some(vec![RuleKey::Pool("application:shop".to_owned())]));
+    assert_eq!(needs("b"), None);
+    assert!(write(&file).contains("[applications.shop]\nmax_running = 20\n"));
+    assert_eq!(read_one(&write(&file)).unwrap(), file);
 }

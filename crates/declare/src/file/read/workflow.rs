@@ -66,8 +66,10 @@ impl Reader {
         let action = run_keys(name, &path, value, errors);
         let (mut steps, mut places) = (Vec::new(), Places::new());
         for_each(tables, &format!("{path}.steps"), errors, |step, mut value, errors| {
-            if let Some(defaults) = &defaults {
-                inherit(value.get_mut(), defaults);
+            if let Some(defaults) = &defaults
+                && has_own_command(value.get_ref())
+            {
+                copy_missing(value.get_mut(), defaults);
             }
             let keys = value.get_ref().as_table().into_iter().flatten();
             let keys = keys.map(|(key, _)| (key.get_ref().to_string(), key.span()));
@@ -112,7 +114,8 @@ impl Reader {
         let steps = steps.get_ref().as_table().into_iter().flat_map(|all| all.values());
         let copies: u64 = steps.map(|step| u64::from(has_own_command(step.get_ref()))).sum();
         self.inherited_bytes += copies * memory_to_keep(value.get_ref());
-        let mut keys = StepTable::KEYS.iter().chain(&["shell", "command", "max_running"]);
+        let mut keys =
+            StepTable::KEYS.iter().chain(&["shell", "command", "max_running", "application"]);
         let (place, misplaced) =
             (value.span(), keys.find(|key| value.get_ref().get(**key).is_some()));
         let problem = if let Some(key) = misplaced {
@@ -278,13 +281,17 @@ fn has_own_command(step: &DeValue<'_>) -> bool {
     COMMAND_KEYS.into_iter().any(|key| step.get(key).is_some())
 }
 
-/// Gives a step with its own command the defaults that it does not set. `environment` is merged by variable.
-fn inherit<'a>(step: &mut DeValue<'a>, defaults: &DeTable<'a>) {
-    let has_script = step.get("shell").is_some();
-    let (true, DeValue::Table(keys)) = (has_own_command(step), step) else { return };
-    for (key, default) in
-        defaults.iter().filter(|(key, _)| has_script || key.get_ref() != "interpreter")
-    {
+/// Gives a table the defaults that it does not set. `environment` is merged by variable.
+pub(super) fn copy_missing<'a>(table: &mut DeValue<'a>, defaults: &DeTable<'a>) {
+    let DeValue::Table(keys) = table else { return };
+    let skipped: &[&str] = if keys.contains_key("shell") {
+        &["command"]
+    } else if keys.contains_key("command") || !defaults.contains_key("shell") {
+        &["shell", "interpreter"]
+    } else {
+        &[]
+    };
+    for (key, default) in defaults.iter().filter(|(key, _)| !skipped.contains(&&**key.get_ref())) {
         let own = keys.entry(key.clone()).or_insert_with(|| default.clone());
         if let (DeValue::Table(own), DeValue::Table(variables)) = (own.get_mut(), default.get_ref())
             && key.get_ref() == "environment"

@@ -134,7 +134,10 @@ pub(super) fn keys_of(subject: &Subject) -> Vec<&str> {
         Subject::Team(name) => vec!["teams", name],
         Subject::Defaults(_) => vec!["defaults"],
         Subject::Notifier(name) => vec!["notifiers", name],
-        Subject::Limit(name) => vec!["limits", name],
+        Subject::Limit(name) => {
+            let (_, table, name) = super::references::table_of_limit(name);
+            vec![table, name]
+        }
         Subject::Check(name) => vec!["checks", name],
         Subject::Calendar(name) => vec!["calendars", name],
         Subject::Action(name) => vec!["actions", name],

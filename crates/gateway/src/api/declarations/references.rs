@@ -121,11 +121,12 @@ impl<'a> ReferenceCheck<'a> {
             Rule::Limits(action, limits) => {
                 self.needs_action(&["actions", action], action);
                 for name in &limits.uses {
+                    let (key, table, shown) = table_of_limit(name);
                     self.needs_rule(
-                        &["actions", action, "uses"],
+                        &["actions", action, key],
                         &RuleKey::Pool(name.clone()),
-                        "limits",
-                        name,
+                        table,
+                        shown,
                     );
                 }
                 if limits.prefetch.is_some() {
@@ -167,8 +168,9 @@ impl<'a> ReferenceCheck<'a> {
             let key = RuleKey::Pool(name.clone());
             let rule = self.wanted.rules.get(&key).or_else(|| Some(&self.current.rule(&key)?.rule));
             if matches!(rule, Some(Rule::Pool(_, limit)) if limit.rate.is_some()) {
+                let (_, table, name) = table_of_limit(name);
                 let message = format!(
-                    "cannot be combined with the `rate` of [limits.{name}], because the worker decides when a \
+                    "cannot be combined with the `rate` of [{table}.{name}], because the worker decides when a \
                      prefetched job starts: remove one of them"
                 );
                 self.report(&["actions", action, "prefetch"], &message);
@@ -363,6 +365,14 @@ fn accepts_notifications(
         }
     }
     validate_parameters(declared, given)
+}
+
+/// Returns the action's key that refers to a shared limit, and the two parts of the name of the limit's table.
+pub(super) fn table_of_limit(name: &str) -> (&'static str, &'static str, &str) {
+    match name.strip_prefix(stint_declare::APPLICATION_LIMIT_PREFIX) {
+        Some(application) => ("application", "applications", application),
+        None => ("uses", "limits", name),
+    }
 }
 
 /// Describes a reference that would not resolve.

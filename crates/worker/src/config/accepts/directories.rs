@@ -8,6 +8,7 @@ use std::path::{Component, Path, PathBuf};
 
 use stint_declare::Action;
 
+use crate::config::environment::matches;
 use crate::host::path::find;
 use crate::limits::PATH_DEFAULT;
 
@@ -71,9 +72,7 @@ fn check_variables(environment: &BTreeMap<String, String>) -> Result<(), String>
     let loads_code = |name: &str, value: &str| {
         // Only interactive shells read the file in `ENV`, and `ENV=production` is common.
         name == "ENV" && value.contains(['/', '$', '`', '{'])
-            || CODE_VARIABLES.split_whitespace().any(|pattern| {
-                pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start))
-            })
+            || CODE_VARIABLES.split_whitespace().any(|pattern| matches(pattern, name))
     };
     match environment.iter().find(|(name, value)| loads_code(name, value)) {
         None => Ok(()),

@@ -9,7 +9,7 @@ use crate::run::RunInputs;
 use crate::run::invocation::Invocation;
 use crate::run::preload::{Forker, Preloaded};
 use crate::run::start::Guardian;
-use crate::run::warm::Warm;
+use crate::run::warm::{Origin, Warm};
 
 /// The parts of a job that its fork needs once the job's first process has loaded.
 pub(crate) struct Loading {
@@ -44,8 +44,11 @@ impl Loading {
         let Self { run, invocation, pipes, write_ends: mut files } = self;
         let (forked_warm, input) = Warm::forked(&run, &invocation, &invocation, &pipes)?;
         files.push(input);
-        let forker =
-            Forker::new(&run, invocation, warm.clone_socket()?, guardian.process.guardian());
+        let forker = Forker::new(
+            Origin::of(&run, invocation),
+            warm.clone_socket()?,
+            guardian.process.guardian(),
+        );
         let (child, forker) =
             run.blocking(move |run| (forker.fork_first(run, &files), forker)).await;
         let preloaded =
@@ -64,6 +67,11 @@ pub(super) fn start(
     let forker = preloaded.forker.as_ref().filter(|forker| forker.origin.fits(run, invocation))?;
     let fork = || {
         let (pipes, [out, err]) = Pipes::new(run.action.merges_stderr)?;
+        let printed = std::mem::take(&mut *forker.load_output.lock());
+        for (pipe, bytes) in [&out, &err].into_iter().zip(printed).filter(|(_, it)| !it.is_empty())
+        {
+            rustix::io::write(pipe, &bytes)?;
+        }
         let (warm, input) = Warm::forked(run, &forker.origin.invocation, invocation, &pipes)?;
         let mut guardian = forker.fork(run, run.run_id(), &[out, err, input])?;
         guardian.preloaded = Some(Arc::clone(preloaded));
