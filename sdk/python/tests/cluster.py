@@ -37,6 +37,7 @@ members = [{members}]
 [worker]
 lease_ttl = "60s"
 declared_actions = true
+pass_environment = ["PASSED_*"]
 labels.name = "{id}"
 results_dir = "{work}"
 [actions]
@@ -67,6 +68,7 @@ class Cluster:
             (work / id / "stint.toml").write_text(config)
             assert self.run(id, "init").wait() == 0, (work / id / "log").read_text()
         os.environ.update(STINT_ADDRESS=self.addresses_from(IDS[0]), STINT_CA=str(work / "ca.pem"), STINT_TOKEN=token)
+        os.environ["PASSED_ON"] = "live"
 
     def run(self, id: str, command: str) -> subprocess.Popen[bytes]:
         config = self.work / id / "stint.toml"

@@ -62,7 +62,7 @@ def deploying_warns_about_queued_jobs_that_break(cluster: Cluster, client: Clien
     for arguments, expected in [
         ("item: int", "and 1 more: price(): the argument 'item' must be int"),
         ("item: str, shop: str", "and 2 more: price() now requires the argument 'shop'"),
-        ("", "and 2 more: price() no longer has the argument 'item', so the job will fail"),
+        ("", "and 2 more: price() no longer has the argument 'item'; it will fail"),
     ]:
         project(directory, arguments)
         removed, changed = deploy(directory, "--dry-run").stderr.splitlines()
@@ -89,6 +89,27 @@ def old_code_refuses_a_new_argument(cluster: Cluster, client: Client) -> None:
     equal(client.result(client.submit("purge", {"dry_run": "true"}).id), b"true")
 
 
+def newer_code_ignores_an_argument_that_it_has_removed(cluster: Cluster, client: Client) -> None:
+    directory = cluster.work / "removal"
+    project(directory, "", "@stint.job\ndef greet(legacy: bool = False) -> int: return 1")
+    deploy(directory)
+    equal(deploy(directory, "--dry-run").returncode, 0)
+    project(directory, "", "@stint.job\ndef greet() -> int: return 2")
+    equal(client.result(client.submit("greet", {"legacy": "true"}).id), b"2")
+
+
+def a_switched_symlink_retires_warm_processes(cluster: Cluster, client: Client) -> None:
+    link = cluster.work / "current"
+    for rate in ["1", "2"]:
+        project(directory := cluster.work / f"release-{rate}", "")
+        (directory / "store/rates.py").write_text(f"RATE = {rate}")
+        link.unlink(missing_ok=True)
+        link.symlink_to(directory)
+        if rate == "1":
+            deploy(directory, f"--directory={link}")
+        equal(client.result(client.submit("price").id).decode(), rate)
+
+
 def a_parameter_added_by_hand_is_not_an_argument(cluster: Cluster, client: Client) -> None:
     project(directory := cluster.work / "edited", "", "@stint.job\ndef double(n: int) -> int: return 2 * n")
     client.apply(declare("store.jobs", directory).stdout + '[actions.double.parameters.tenant]\ndefault = "acme"\n')
@@ -105,6 +126,8 @@ TESTS = [
     a_failure_without_a_traceback_points_to_the_output,
     deploying_warns_about_queued_jobs_that_break,
     old_code_refuses_a_new_argument,
+    newer_code_ignores_an_argument_that_it_has_removed,
+    a_switched_symlink_retires_warm_processes,
     a_parameter_added_by_hand_is_not_an_argument,
     pytest_fixtures_work,
 ]

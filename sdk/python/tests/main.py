@@ -8,6 +8,7 @@ import time
 from contextlib import closing
 from pathlib import Path
 
+import applications
 import arguments
 import basics
 import deployments
@@ -26,7 +27,8 @@ def main(program: str, name_filter: str = "") -> None:
     signal.signal(signal.SIGALRM, signal.default_int_handler)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as work, closing(Cluster(program, Path(work))) as cluster:
-        groups = [arguments, basics, functions, processes, isolation, deployments, workflows, results, faults, manual]
+        groups = [arguments, basics, functions, processes, isolation, deployments, applications, workflows, results]
+        groups += [faults, manual]
         for test in [test for group in groups for test in group.TESTS]:
             if re.search(name_filter, test.__name__):
                 signal.alarm(2 * TIMEOUT)

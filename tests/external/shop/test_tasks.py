@@ -2,12 +2,13 @@
 
 import asyncio
 import uuid
+from contextlib import chdir
 from datetime import timedelta
 from pathlib import Path
 from unittest import mock
 
 import pytest
-from cluster import TIMEOUT, Cluster
+from cluster import IDS, TIMEOUT, Cluster
 from django.core import checks
 from django.db import connection, transaction
 from django.tasks import TaskResult, default_task_backend
@@ -137,3 +138,16 @@ def test_empty_queues_allow_any_name() -> None:
         results = [divide.using(queue_name=name).enqueue(2) for name in ("search", "reports")]
         assert divide.get_result(results[0].id).task.queue_name == "search"
     assert [(job.action, job.status) for job in state.jobs] == [("tasks-default", "done"), ("tasks-reports", "done")]
+
+
+def test_each_task_of_an_application_has_its_own_action(client: Client, tmp_path: Path) -> None:
+    (tmp_path / "shop").symlink_to(Path("shop").resolve())
+    table = '[tool.stint]\nname = "shop"\nmodules = ["shop.probes", "stint.django.queues"]\nwhere = "name == %s"'
+    (tmp_path / "pyproject.toml").write_text(table % IDS[0])
+    with chdir(tmp_path):
+        undeployed = finish(client, divide.enqueue(2))
+        python("stint", "deploy", "--take-over")
+        deployed = finish(client, divide.enqueue(by=4))
+    found = [(client.job(each.id).action, each.return_value) for each in (undeployed, deployed)]
+    assert found == [("tasks-default", 0.5), ("tasks-default.shop.probes.divide", 0.25)]
+    assert "[limits.tasks-default]\nmax_running = 1" in client.export(set="shop")

@@ -10,8 +10,10 @@ from typing import Any
 
 import tomli_w
 
+from . import _limits as limits
 from . import _revision
-from ._function import Function
+from ._function import DERIVED, Function
+from ._project import DJANGO_QUEUES, Project
 from ._signature import DEPLOYED_ARGUMENTS
 from ._values import duration
 from ._workflow import Step, Workflow
@@ -67,6 +69,61 @@ def declarations(
         arguments = {DEPLOYED_ARGUMENTS: " ".join(each.function.signature.declared()) or None}
         process.keys["environment"] = {**common, **arguments, **own} if isinstance(own, Mapping) else own
         actions[name] = action(each.function, process)
+    add_workflows(actions, modules, processes)
+    return tomli_w.dumps({"set": set, "exclusive": True, "actions": actions})
+
+
+def application_functions(modules: Sequence[ModuleType]) -> dict[str, Declared]:
+    """Like `find_functions`, with an action for each Django task."""
+    found = find_functions(modules)
+    for queues in (module for module in modules if module.__name__ == DJANGO_QUEUES):
+        found |= {each.name: Declared(each, "") for backend in queues.backends for each in backend._task_functions()}
+    return found
+
+
+def application_declarations(
+    project: Project,
+    modules: Sequence[ModuleType],
+    *,
+    set: str,
+    python: str,
+    directory: str,
+    revision: str | None = None,
+    environment: Mapping[str, str] | None = None,
+) -> str:
+    if derived := project.defaults.keys() & DERIVED:
+        raise ValueError(f"[tool.stint]: `{min(derived)}` is derived from the functions; remove it")
+    run = [python, "-m", "stint", "run"]
+    application = {
+        "command": escaped([*run, f"--application={project.name}", ",".join(project.modules)]),
+        "working_dir": directory,
+        "code_revision": revision or _revision.fingerprint(modules),
+        "describe": True,
+        "reuse": limits.TASK_REUSE,
+        "preload": True,
+        **project.defaults,
+        "environment": {**project.defaults.get("environment", {}), **(environment or {})} or None,
+    }
+    processes: dict[Callable[..., Any], ProcessKeys] = {}
+    actions: dict[str, object] = {}
+    shared_limits = {}
+    for name, each in application_functions(modules).items():
+        function, keys = each.function, {"application": project.name, **each.function.keys}
+        processes[function.function] = ProcessKeys([*run, each.target], keys)
+        parameters = function.signature.declared() | {marker: {"required": False} for marker in function._markers}
+        # The cluster accepts undeclared parameters, because callers and workers may be newer than the declaration.
+        own = {"command": None, "only_declared": None, "parameters": parameters or None}
+        actions[name] = action(function, ProcessKeys([], {**own, "code_needs": function._traits or None, **keys}))
+        shared_limits[name] = function._shared_limit or None
+    add_workflows(actions, modules, processes)
+    tables = {"applications": {project.name: application}, "limits": shared_limits, "actions": actions}
+    converted = {key: value for key, table in tables.items() if (value := to_toml(table, key))}
+    return tomli_w.dumps({"set": set, "exclusive": True, **converted})
+
+
+def add_workflows(
+    actions: dict[str, object], modules: Sequence[ModuleType], processes: Mapping[Callable[..., Any], "ProcessKeys"]
+) -> None:
     workflows = (value for module in modules for value in vars(module).values() if type(value) is Workflow)
     for workflow in dict.fromkeys(workflows):
         if workflow.name in actions:
@@ -74,7 +131,6 @@ def declarations(
         steps = {name: step_table(step, processes) for name, step in workflow.steps.items()}
         keys = {**workflow.keys, "parameters": workflow.parameters or None, "steps": steps}
         actions[workflow.name] = to_toml(keys, f"actions.{workflow.name}")
-    return tomli_w.dumps({"set": set, "exclusive": True, "actions": actions})
 
 
 @dataclass(frozen=True)

@@ -184,9 +184,13 @@ class EagerClient(AsyncClient):
             if caller._generation >= limits.GENERATIONS_MAX:
                 raise invalid(f"a job can have at most {limits.GENERATIONS_MAX} generations of descendants")
             return True
-        if self._state._definitions[action].has_client:
+        is_own = "application" in keys and keys["application"] == self._state._definitions[action].keys.get(
+            "application"
+        )
+        has_token = "application" in keys and keys.get("submits_application", True)
+        if self._state._definitions[action].has_client or (is_own and has_token):
             return False
-        if submits:
+        if submits or has_token:
             raise refusal(errors.NotAuthorized, "NOT_AUTHORIZED", f"add {action!r} to `submits` of {caller.action}")
         warnings.warn(missing_submits(caller.action, action), errors.MissingSubmitsWarning, stacklevel=1)
         return False

@@ -14,6 +14,7 @@ from . import _limits as limits
 from ._client import AsyncClient, BlockingCore, Client, run
 from ._frameworks import trace_context
 from ._handle import AsyncHandle, Handle
+from ._project import DJANGO_QUEUES, Project, current_project
 from ._refusals import check_submission
 from ._signature import Parameters, Signature
 from ._submission import Submission, submission
@@ -43,6 +44,9 @@ class Function(Generic[P, R, C]):
         self.name, self.keys = name or function.__name__, keys
         self._client: Client | AsyncClient | None = None
         self._options: Submission = {}
+        # For Django: whether each parameter that names a task's argument is required, and the limit of a queue.
+        self._markers: Mapping[str, bool] = {}
+        self._shared_limit: Mapping[str, object] = {}
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> C:
         return self.function(*args, **kwargs)
@@ -58,6 +62,15 @@ class Function(Generic[P, R, C]):
         """The signature, read lazily because annotations may name classes that are defined after the function."""
         key_names = re.findall(r"\{param:(\w+)\}", str(self.keys.get("concurrency_key")))
         return Signature(self.function, key_names)
+
+    @property
+    def _parameter_names(self) -> dict[str, bool]:
+        return {**self.signature.names(), **self._markers}
+
+    @property
+    def _traits(self) -> list[str]:
+        # The function that runs Django's tasks accepts the calls of other versions of this package.
+        return [] if self.function.__module__.startswith("stint.") else self.signature.traits()
 
     def options(self, client: Client | AsyncClient | None = None, **options: Unpack[Submission]) -> Self:
         """Returns a copy that submits through this client and with these options."""
@@ -96,13 +109,13 @@ class Function(Generic[P, R, C]):
         """Atomically submits one job for each mapping of arguments, up to 10,000."""
         parameters = [self.signature.parameters(**call) for call in calls]
         client, decode = self._blocking_client(), self.signature.result.decode
-        ids = run(self._send(parameters, lambda calls: client.submit_all(self.name, calls, **self._options)))
+        ids = run(self._send(client, parameters, lambda calls: client.submit_all(self.name, calls, **self._options)))
         return [Handle(AsyncHandle(id, client, decode)) for id in ids]
 
     async def submit_all_async(self, calls: Iterable[Mapping[str, object]]) -> list[AsyncHandle[R]]:
         parameters = [self.signature.parameters(**call) for call in calls]
         client, decode = self._async_client(), self.signature.result.decode
-        ids = await self._send(parameters, lambda calls: client.submit_all(self.name, calls, **self._options))
+        ids = await self._send(client, parameters, lambda calls: client.submit_all(self.name, calls, **self._options))
         return [AsyncHandle(id, client, decode) for id in ids]
 
     def handle(self, id: str) -> Handle[R]:
@@ -112,21 +125,39 @@ class Function(Generic[P, R, C]):
     def handle_async(self, id: str) -> AsyncHandle[R]:
         return AsyncHandle(id, self._async_client(), self.signature.result.decode)
 
-    async def _send(self, calls: list[Parameters], send: Callable[[list[dict[str, str]]], Awaitable[T]]) -> T:
+    async def _send(
+        self, client: AsyncClient, calls: list[Parameters], send: Callable[[list[dict[str, str]]], Awaitable[T]]
+    ) -> T:
         """Submits calls. If an older client has used the idempotency key, only its text counts as a repetition."""
+        has_key = bool(self._options.get("idempotency_key"))
+        texts = [self.signature.repeatable(call) if has_key else call for call in calls]
         try:
-            return await send(list(calls))
+            return await self._once_deployed(client, lambda: send(texts))
         except errors.Conflict:
             legacy = [call.legacy for call in calls]
-            if not self._options.get("idempotency_key") or legacy == calls:
+            if not has_key or legacy == calls:
                 raise
         return await send(legacy)
 
+    async def _once_deployed(self, client: AsyncClient, send: Callable[[], Awaitable[T]]) -> T:
+        """Lets a job wait if its worker has the code of this function before the cluster has its declaration."""
+        for tries in range(int(limits.DEPLOYMENT_TIMEOUT / limits.DEPLOYMENT_POLL_INTERVAL)):
+            try:
+                return await send()
+            except errors.Refused as refusal:
+                if not (is_undeclared(refusal) and Project.running and Project.running.has(self.function)):
+                    raise
+                if not tries:
+                    print(f"stint: waiting for `deploy` to declare {self.name}: {refusal}", file=sys.stderr)
+            await client._transport.sleep(limits.DEPLOYMENT_POLL_INTERVAL)
+        return await send()
+
     async def _submit(self, client: AsyncClient, parameters: Parameters, options: Submission) -> str:
-        return (await self._send([parameters], lambda calls: client.submit(self.name, calls[0], **options))).id
+        return (await self._send(client, [parameters], lambda calls: client.submit(self.name, calls[0], **options))).id
 
     async def _submit_and_wait(self, client: AsyncClient, parameters: Parameters) -> R:
         job = await self._send(
+            client,
             [parameters],
             lambda calls: client.submit_and_wait(self.name, calls[0], follow_retries=True, **self._options),
         )
@@ -148,8 +179,17 @@ class Function(Generic[P, R, C]):
         return self._client or shared_client(asyncio.get_running_loop(), cache_key())
 
     def _eager_client(self, *, is_blocking: bool) -> AsyncClient:
-        definition = _eager.Definition(self.function, self.signature, self.keys, has_client=self._client is not None)
+        keys, project = self.keys, current_project()
+        is_task = project and DJANGO_QUEUES in project.modules and self.function.__module__.startswith("stint.")
+        if project and (is_task or project.has(self.function)):
+            keys = {**project.defaults, **keys, "application": project.name}
+        definition = _eager.Definition(self.function, self.signature, keys, has_client=self._client is not None)
         return _eager.active[-1]._client(self.name, definition, is_blocking=is_blocking)
+
+
+def is_undeclared(refusal: errors.Refused) -> bool:
+    """Returns whether a submission may have been refused because its action does not exist."""
+    return refusal.code in ("NOT_AUTHORIZED", "NO_SUCH_ACTION") and not refusal.is_repetition
 
 
 @functools.lru_cache(limits.SHARED_CLIENTS_MAX)

@@ -12,7 +12,7 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from types import FrameType
@@ -26,9 +26,9 @@ SCHEDULERS = ("asyncio.tasks", "asyncio.base_events", "asyncio.threads", "concur
 
 
 class Leftovers:
-    def __init__(self, module: str) -> None:
-        """`module` has the job's function. Its package is the application's, even if it is installed."""
-        self._package = module.partition(".")[0]
+    def __init__(self, modules: Iterable[str]) -> None:
+        """`modules` have the jobs' functions. Their packages are the application's, even if they are installed."""
+        self._packages = {module.partition(".")[0] for module in modules}
         self._libraries = (*(f"{directory}/" for directory in library_directories()), "<frozen ")
         self._is_recording = False
         # Weak, so that a long job does not accumulate its finished work.
@@ -82,7 +82,7 @@ class Leftovers:
             return False
         if isinstance(work, threading.Thread) and not work.daemon:
             return True
-        return package == self._package or not caller.f_code.co_filename.startswith(self._libraries)
+        return package in self._packages or not caller.f_code.co_filename.startswith(self._libraries)
 
 
 def prepare_exit(work: object, code: int) -> None:

@@ -59,7 +59,7 @@ LEFTOVER_POLL_INTERVAL = 0.002
 LEFTOVER_EXIT_TIMEOUT = 30.0
 # The size of gevent's thread pool, in which each busy connection occupies a thread. A client may have 1,024 streams.
 GEVENT_THREADS_MAX = 1100
-# The default number of Django tasks that one process runs. It spreads the cost of the import, and bounds leaks.
+# The default number of Django tasks, or jobs of an application, that one process runs. It bounds leaks.
 TASK_REUSE = 1000
 # The number of deferred Django tasks whose job ids a process remembers. It searches the cluster for the others.
 DEFERRED_IDS_MAX = 10_000
@@ -76,6 +76,15 @@ LOG_FLUSH_POLL_INTERVAL = 0.0005
 STACKS_MAX = 50
 # The size above which an argument's unset fields are not marked. A parameter and its name must fit in one variable.
 MARKED_ARGUMENT_BYTES_MAX = VARIABLE_BYTES_MAX - 256
+# The delay of a job that has reached a worker without the code for it. Its 1,000 attempts then last for hours.
+OTHER_CODE_SNOOZE = 10.0
+# How long a job waits for the deployment of a function that it submits, and how often it tries. It holds its slot.
+DEPLOYMENT_TIMEOUT = 900.0
+DEPLOYMENT_POLL_INTERVAL = 1.0
+# The number of files that a worker watches.
+WATCHED_FILES_MAX = 5000
+# How often `deploy --watch` looks for saved files.
+WATCH_INTERVAL = 0.3
 
 # The cluster's limits, which eager mode applies too.
 RESULT_BYTES_MAX = 64 << 10
@@ -84,6 +93,7 @@ BATCH_JOBS_MAX = 10_000
 BATCH_BYTES_MAX = 4 << 20
 UNIQUE_KEY_BYTES_MAX = 128
 IDEMPOTENCY_KEY_BYTES_MAX = 255
+NAME_BYTES_MAX = 128
 PRIORITY_MAX = 100
 RETRIES_MAX = 1000
 ATTEMPTS_MAX = 1000

@@ -37,8 +37,8 @@ class Request(NamedTuple):
     stdin: int
 
 
-def preload(load: Callable[[], object]) -> None:
-    """Calls `load` if the worker asks for that. Returns in each process that is to run a job."""
+def preload(load: Callable[[], bytes | None]) -> None:
+    """Calls `load` if the worker asks for that, and sends its result. Returns in each process that runs a job."""
     if not os.environ.pop("STINT_PRELOAD", ""):
         return
     reuse = os.environ.pop("STINT_REUSE", None)
@@ -47,7 +47,9 @@ def preload(load: Callable[[], object]) -> None:
         files: weakref.WeakSet[IO[Any]] = weakref.WeakSet()
         # Python does not close the files of frozen modules at exit. This hook runs after those of the application.
         atexit.register(flush_files, files)
-        load()
+        if description := load():
+            worker.setblocking(True)
+            worker.sendall(description)
         # Otherwise every fork would write the import's buffers again, and import this codec for its first connection.
         flush_files(files)
         codecs.lookup("idna")

@@ -16,6 +16,18 @@ VARIABLE = "PYTHON_CODE_REVISION"
 
 def fingerprint(modules: Iterable[ModuleType]) -> str:
     """Hashes the project's Python files and the installed packages' versions, but not where they are."""
+    parts = [
+        f"{file.relative_to(root.parent)} {hashlib.sha256(file.read_bytes()).hexdigest()}"
+        for root, file in project_files(modules)
+        if os.access(file, os.R_OK)
+    ]
+    parts += [path.name for entry in set(sys.path) for path in Path(entry).glob("*.dist-info")]
+    text = "\n".join(sorted(set(parts))).encode(errors="backslashreplace")
+    return hashlib.sha256(text).hexdigest()[: limits.REVISION_DIGITS]
+
+
+def project_files(modules: Iterable[ModuleType]) -> list[tuple[Path, Path]]:
+    """Returns the project's Python files, each after the top-level package or module that it belongs to."""
     library_paths = [Path(path).resolve() for path in library_directories()]
 
     def is_library(path: Path) -> bool:
@@ -27,16 +39,7 @@ def fingerprint(modules: Iterable[ModuleType]) -> str:
         roots |= {path for path in directory.iterdir() if path.suffix == ".py" or os.path.isfile(path / "__init__.py")}
     loaded = [name for name in list(sys.modules) if "." not in name and name != "__main__"]
     roots |= {root for name in loaded for root in top_level_paths(name) if not is_library(root)}
-
-    parts = [
-        f"{file.relative_to(root.parent)} {hashlib.sha256(file.read_bytes()).hexdigest()}"
-        for root in roots
-        for file in python_files(root)
-        if os.access(file, os.R_OK)
-    ]
-    parts += [path.name for entry in set(sys.path) for path in Path(entry).glob("*.dist-info")]
-    text = "\n".join(sorted(set(parts))).encode(errors="backslashreplace")
-    return hashlib.sha256(text).hexdigest()[: limits.REVISION_DIGITS]
+    return [(root, file) for root in sorted(roots) for file in python_files(root)]
 
 
 def library_directories() -> list[str]:

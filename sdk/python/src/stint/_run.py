@@ -1,8 +1,7 @@
-"""The process that runs a function on a worker: for one job, or with `reuse` for many in sequence."""
+"""The process that runs functions on a worker: for one job, or with `reuse` for many in sequence."""
 
 import asyncio
 import contextvars
-import functools
 import inspect
 import io
 import json
@@ -12,53 +11,22 @@ import signal
 import socket
 import sys
 import time
-from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from . import _frameworks, _hooks
 from . import _limits as limits
 from ._control import describe, directive, leaves, truncate
 from ._forks import Inheritance, flush_logs
-from ._function import Function
 from ._leftovers import Leftovers, prepare_exit
 from ._preload import preload
+from ._program import Application, Program
 from ._settings import Defaults
-from ._signature import DEPLOYED_ARGUMENTS, variable_name
 from ._stacks import print_stacks_on_sigterm
 from ._values import set_variables
 
 
-@dataclass(frozen=True)
-class Target:
-    """The function to run, as `MODULE:FUNCTION`. A step that gathers results also lists its arguments."""
-
-    name: str
-    plain: Sequence[str]
-    gathered: Sequence[str]
-
-    def environment(self) -> Mapping[str, str]:
-        if not self.gathered:
-            return os.environ
-        # Such a step also gets the parameters of its run, which must not replace the function's defaults.
-        given = {name: os.environ[name] for name in map(variable_name, [*self.plain, *self.gathered])}
-        for name in map(variable_name, self.gathered):
-            given[name] = Path(given[name]).read_text(encoding="utf-8")
-        return given
-
-    def unknown_arguments(self) -> list[str]:
-        """Returns the job's arguments that the loaded function does not take."""
-        # An action that was written or edited by hand may have more parameters, for other purposes.
-        deployed = os.environ.get(DEPLOYED_ARGUMENTS, "").split()
-        given = [name for name in deployed if variable_name(name) in os.environ]
-        if self.gathered:
-            given = [name for name in given if name in (*self.plain, *self.gathered)]
-        return find(self.name).signature.unknown(given)
-
-
-def serve(target: Target) -> int:
+def serve(target: Program) -> int:
     """Runs the jobs that the worker sends, and returns the exit code of the last."""
     # By default, SIGTERM would kill Python without running its `finally` blocks.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
@@ -67,13 +35,25 @@ def serve(target: Target) -> int:
     show_logging()
     inheritance, directory = Inheritance(), os.getcwd()
 
-    def load() -> None:
-        find(target.name)
+    add_to_path(is_first=isinstance(target, Application))
+    is_described = bool(os.environ.pop("STINT_DESCRIBE", ""))
+
+    def load() -> bytes:
+        target.load()
+        return f"{json.dumps(target.describe())}\n".encode() if is_described else b""
+
+    def load_for_forks() -> bytes:
+        description = load()
         inheritance.prepare()
+        return description
 
     try:
-        preload(load)
-        if inheritance.is_fork and target.unknown_arguments():
+        if is_described and "STINT_PRELOAD" not in os.environ:
+            with take_socket() as worker:
+                worker.write(load())
+            return 0
+        preload(load_for_forks)
+        if inheritance.is_fork and target.newer_arguments():
             # The preloaded process outlives a failed job, so its forks would never see the code that has arrived since.
             os.chdir(directory)
             os.execv(sys.executable, sys.orig_argv)
@@ -88,7 +68,14 @@ def serve(target: Target) -> int:
         flush_logs()
 
 
-def run_jobs(target: Target) -> int:
+def add_to_path(*, is_first: bool) -> None:
+    """Adds the programs of this interpreter's environment. Outside an application, they hide no others."""
+    own, path = os.path.dirname(sys.executable), os.get_exec_path()
+    if own not in path:
+        os.environ["PATH"] = os.pathsep.join([own, *path] if is_first else [*path, own])
+
+
+def run_jobs(target: Program) -> int:
     """Runs the job that the environment describes and, in a reused process, the following ones."""
     worker = take_socket() if os.environ.pop("STINT_REUSE", "") else None
     # All jobs share one event loop, so that module state such as a connection pool stays usable.
@@ -129,27 +116,29 @@ def show_logging() -> None:
 
 
 class Process:
-    """A function, and the state of the process right after its import. Every job starts from that state."""
+    """A program, and the state of the process right after its import. Every job starts from that state."""
 
-    def __init__(self, target: Target, runner: asyncio.Runner, *, is_reused: bool) -> None:
-        self._target, self._runner, self._function = target, runner, find(target.name)
+    def __init__(self, target: Program, runner: asyncio.Runner, *, is_reused: bool) -> None:
+        self._target, self._runner = target, runner
+        modules = {each.function.__module__ for each in target.load()}
         self._directory, self._context = os.getcwd(), contextvars.copy_context()
-        self.leftovers = Leftovers(self._function.function.__module__) if is_reused else None
+        self.leftovers = Leftovers(modules) if is_reused else None
         self.uses_event_loop = False
 
     def run_job(self) -> None:
-        signature, context = self._function.signature, self._context.copy()
+        function = self._target.function()
+        signature, context = function.signature, self._context.copy()
         result, environment = os.environ["STINT_RESULT"], self._target.environment()
         os.chdir(self._directory)
         run = _hooks.Run._from_variables(os.environ, signature.received(environment))
         with _frameworks.around_job(), _hooks.applied(run, context):
-            if unknown := self._target.unknown_arguments():
+            if unknown := self._target.newer_arguments():
                 raise TypeError(
                     f"{self._target.name} on this worker has no argument {unknown[0]!r}, so it was not called: "
                     "give the worker the code that was deployed"
                 )
             with self.leftovers.recording() if self.leftovers else nullcontext():
-                value = context.run(self._function.function, **signature.arguments(environment))
+                value = context.run(function.function, **signature.arguments(environment))
                 if inspect.iscoroutine(value):
                     self.uses_event_loop = True
                     value = self._runner.run(value, context=context)
@@ -162,20 +151,9 @@ class Process:
 def report_failure(error: BaseException) -> int:
     """Writes the reason to the output and the result file, and returns the exit code."""
     sys.stderr.write(text := describe(error))
-    Path(os.environ["STINT_RESULT"]).write_text(directive(error) + truncate(text), encoding="utf-8")
+    if result := os.environ.get("STINT_RESULT"):
+        Path(result).write_text(directive(error) + truncate(text), encoding="utf-8")
     return 1
-
-
-@functools.cache
-def find(target: str) -> Function[..., Any, Any]:
-    module, _, name = target.partition(":")
-    function = getattr(_frameworks.import_jobs(module), name, None)
-    if not isinstance(function, Function):
-        raise LookupError(f"{module} on this worker has no @stint.job {name!r}: deploy the code that was declared")
-    # Read the signature once, and not in each forked process.
-    _ = function.signature
-    _frameworks.after_import()
-    return function
 
 
 def take_socket() -> io.BufferedRWPair:

@@ -1,8 +1,10 @@
 """Converts arguments and results to and from JSON. Both sides validate them against the function's annotations."""
 
 import dataclasses
+import hashlib
 import inspect
 import json
+import re
 import warnings
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
@@ -20,8 +22,11 @@ from .errors import ChangedArgumentWarning
 
 # The variable in which a declaration lists the arguments of the function that was deployed.
 DEPLOYED_ARGUMENTS = "PYTHON_CODE_ARGUMENTS"
+# The variable with the time at which `deploy` first declared that list.
+DEPLOYED_AT = "PYTHON_CODE_ARGUMENTS_SINCE"
 # Ends the JSON of an `Iterable` argument that the caller has passed as an iterator. Older workers ignore it.
 ITERATOR_END = "]\t"
+ENDS_ITERATOR = re.compile(r"]\t([ \t]{32})?\Z")
 
 
 class Encoded(NamedTuple):
@@ -67,6 +72,20 @@ class Signature:
                     table[name]["default"] = self.parameter(name, parameter.default)
         return table
 
+    def names(self) -> dict[str, bool]:
+        """Returns whether each argument is required."""
+        return {name: each.default is each.empty for name, each in self._signature.parameters.items()}
+
+    def traits(self) -> list[str]:
+        """Returns the types, fields and enum values of the arguments. Code that lacks one could lose a value."""
+        return sorted({f"{name}.{trait}" for name, each in self._arguments.items() for trait in traits(each.schema)})
+
+    def repeatable(self, call: Parameters) -> dict[str, str]:
+        """Appends the digest by which the cluster recognizes an older client's repetition of a call."""
+        differing = (name for name in call if call[name] != call.legacy[name] and name not in self._key_names)
+        fitting = (name for name in differing if len(call[name].encode()) <= limits.MARKED_ARGUMENT_BYTES_MAX)
+        return call | {name: call[name] + blank_digest(call.legacy[name]) for name in fitting}
+
     def parameters(self, /, *args: object, **kwargs: object) -> Parameters:
         return Parameters({name: self._encode(name, value) for name, value in self._bind(args, kwargs).items()})
 
@@ -83,7 +102,7 @@ class Signature:
     def find_problem(self, parameters: Mapping[str, str]) -> tuple[str, str] | None:
         """Returns the name of an argument and the reason, if a job with these parameters does not fit."""
         for name in sorted(parameters.keys() - self._arguments.keys()):
-            return name, f"{self._name} no longer has the argument {name!r}, so the job will fail"
+            return name, f"{self._name} no longer has the argument {name!r}"
         for name, parameter in self._signature.parameters.items():
             try:
                 if name in parameters:
@@ -128,7 +147,7 @@ class Converter:
         self._label, self.description = label, inspect.formatannotation(hint)
         try:
             self._adapter = TypeAdapter[Any](hint)
-            schema = self._adapter.json_schema()
+            schema = self.schema = self._adapter.json_schema()
         except PydanticUserError as error:
             reason = error.message.partition(". ")[0]
             raise TypeError(f"{label} is {self.description}, which cannot be sent as JSON: {reason}") from None
@@ -235,7 +254,7 @@ class Converter:
                 value = read_iterators(value, in_models=False, into=Items)
         if self._has_models:
             _unset.restore(text, value)
-        return iter(value) if self._has_iterables and text.endswith(ITERATOR_END) else value
+        return iter(value) if self._has_iterables and ENDS_ITERATOR.search(text) else value
 
     def _parse(self, text: str) -> Any:
         """Decodes a parameter as JSON if that gives a valid value, and otherwise as an unquoted string."""
@@ -260,6 +279,27 @@ class Converter:
             raise TypeError(f"{self._label} must be {self.description}: {problems}") from None
         except ValueError as error:
             raise TypeError(f"{self._label} cannot be sent as JSON: {error}") from None
+
+
+def traits(schema: Any) -> Iterator[str]:
+    """Yields what a JSON schema accepts, in words that do not depend on the names of classes."""
+    if not isinstance(schema, dict):
+        return
+    if "type" in schema:
+        yield f"type={schema['type']}"
+    yield from (f"value={value}" for value in schema.get("enum", [schema["const"]] if "const" in schema else ()))
+    for name, field in schema.get("properties", {}).items():
+        yield name
+        yield from (f"{name}.{trait}" for trait in traits(field))
+    parts = [each for key in ("anyOf", "oneOf", "prefixItems") for each in schema.get(key, ())]
+    for part in [*parts, *schema.get("$defs", {}).values(), schema.get("items"), schema.get("additionalProperties")]:
+        yield from traits(part)
+
+
+def blank_digest(text: str) -> str:
+    """Writes 32 bits of a text's SHA-256 as spaces and tabs, which leave a JSON value unchanged."""
+    bits = f"{int.from_bytes(hashlib.sha256(text.encode()).digest()[:4]):032b}"
+    return bits.replace("0", " ").replace("1", "\t")
 
 
 def find_lost_fields(sent: object, received: object) -> str | None:

@@ -1,23 +1,27 @@
 """Helpers for testing code that submits jobs: eager mode, and a temporary cluster."""
 
 import os
+import shutil
 import signal
 import socket
 import subprocess
 import sys
+import sysconfig
 import tempfile
 import time
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from types import ModuleType
 
 from . import _limits as limits
 from ._client import Client
-from ._declare import declarations
+from ._declare import application_declarations, declarations
 from ._eager import Eager, EagerJob, eager
 from ._frameworks import django_variables, import_jobs, uses_django
+from ._project import find_project
 from ._settings import TEST_CLUSTER, TEST_WARNINGS, Defaults
 from ._values import set_variables
 from .errors import MissingSubmitsWarning
@@ -25,6 +29,7 @@ from .errors import MissingSubmitsWarning
 __all__ = ["Cluster", "Eager", "EagerJob", "cluster", "eager"]
 
 REPLICAS = 3
+PASS_ENVIRONMENT = "STINT_WORKER__PASS_ENVIRONMENT"
 
 
 class Cluster:
@@ -37,9 +42,14 @@ class Cluster:
         self._warnings = Path(self._config.name, "warnings")
 
     def deploy(self, *modules: ModuleType | str) -> None:
-        """Declares the functions and workflows of these modules. Jobs run with this interpreter and `sys.path`."""
-        if not modules:
-            raise ValueError("deploy needs at least one module")
+        """Declares these modules, or the project's application. Jobs run with this interpreter and `sys.path`."""
+        project = find_project(Path.cwd())
+        if project and {getattr(each, "__name__", each) for each in modules} <= {*project.modules}:
+            modules = tuple(project.modules)
+        elif modules:
+            project = None
+        else:
+            raise ValueError("deploy needs at least one module, or [tool.stint] in pyproject.toml")
         loaded = [import_jobs(each) if isinstance(each, str) else each for each in modules]
         environment = {"PYTHONPATH": os.pathsep.join(map(os.path.abspath, sys.path))}
         # Keep the jobs away from the developer's login, from a replica on this host, and from the real database.
@@ -49,8 +59,12 @@ class Cluster:
             from .django import database_variables
 
             environment |= database_variables()
-        text = declarations(
-            loaded, set=loaded[0].__name__, python=sys.executable, directory=os.getcwd(), environment=environment
+        text = (partial(application_declarations, project) if project else declarations)(
+            loaded,
+            set=project.name if project else loaded[0].__name__,
+            python=sys.executable,
+            directory=os.getcwd(),
+            environment=environment,
         )
         self.client.apply(text, take_over=True)
 
@@ -70,9 +84,16 @@ def cluster(program: str | os.PathLike[str] = "stint") -> Iterator[Cluster]:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="stint-")))
         (work / "actions.toml").touch()
         port = free_ports(2 * REPLICAS)
+        # The wheel stint-bin installs the program there, which need not be in PATH.
+        if program == "stint":
+            program = shutil.which("stint", path=sysconfig.get_path("scripts")) or program
         command = [program, "dev", f"--data-dir={work / 'data'}", f"--actions={work / 'actions.toml'}"]
         command += [f"--client-port={port}", f"--peer-port={port + REPLICAS}"]
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("STINT_")}
+        environment = {
+            name: value
+            for name, value in os.environ.items()
+            if not name.startswith("STINT_") or name == PASS_ENVIRONMENT
+        }
         address = ",".join(f"127.0.0.1:{port + offset}" for offset in range(REPLICAS))
         # The workers pass this to every job as STINT_ADDRESS, however its action was declared.
         environment["STINT_TEST_CLUSTER"] = address

@@ -1,6 +1,6 @@
 """A backend for Django's Tasks API, which needs Django 6.
 
-Each queue is one action, so that all of its tasks share warm processes and limits. A job's parameters name the task and
+Each queue is one action, and in an application each task has another. A job's parameters name the task and
 hold everything that a `TaskResult` needs, so there is no table in the database.
 """
 
@@ -8,7 +8,7 @@ import json
 import os
 import re
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
@@ -27,19 +27,20 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from .. import _eager, errors, v0
 from .. import _limits as limits
-from .. import errors, v0
 from .._client import run
-from .._control import NoRetry, describe, is_failure
+from .._control import NoRetry, Snooze, describe, is_failure
 from .._frameworks import trace_context
-from .._function import Function
+from .._function import Function, is_undeclared
 from .._hooks import current_run
+from .._project import DJANGO_QUEUES, Project, current_project
 from .._refusals import check_submission
 from .._result import job_failed
 from .._signature import Signature, variable_name
 from .._submission import Submission, submission
 from .._waits import is_over
-from . import _deferred
+from . import _actions, _deferred
 
 # Starts the line of a stored traceback that has the exception's import path.
 CLASS_NOTE = "exception class: "
@@ -64,12 +65,28 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
             raise ImproperlyConfigured(f"TASKS[{alias!r}]: list every queue in QUEUES, because each becomes an action")
         names = {queue: f"{prefix}-{queue}" for queue in sorted(queues)}
         self.functions: dict[str, Function[..., Any, Any]] = {}
+        self._keys = {queue: {**common, **by_queue.get(queue, {})} for queue in names}
         for queue, name in names.items():
-            keys = {"reuse": limits.TASK_REUSE, **common, **by_queue.get(queue, {})}
+            keys = {"reuse": limits.TASK_REUSE, **self._keys[queue]}
             keys["submits"] = list(dict.fromkeys([*names.values(), *keys.get("submits", ())]))
             self.functions[queue] = Function(run_task, name, keys)
             # Django creates a backend for each thread, and reading a signature takes milliseconds.
             self.functions[queue].signature = SIGNATURE
+
+    def validate_task(self, task: Task) -> None:
+        super().validate_task(task)
+        _actions.defined.setdefault(task.module_path, task)
+
+    def _queue_of(self, task: Task) -> Function[..., Any, Any]:
+        return self.functions.get(task.queue_name) or self.functions[DEFAULT_TASK_QUEUE_NAME]
+
+    def _task_functions(self) -> Iterator[Function[..., Any, Any]]:
+        """Yields the functions that an application declares for this backend."""
+        tasks = [task for task in _actions.defined.values() if task.backend == self.alias]
+        for name, queue in self.functions.items():
+            yield from _actions.functions_of(
+                queue, self._keys[name], [it for it in tasks if self._queue_of(it) is queue]
+            )
 
     def check(self, **kwargs: object) -> list[checks.CheckMessage]:
         if self.on_commit is not None:
@@ -86,18 +103,31 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         call = Call(self.alias, task.queue_name, int(task.priority), task.run_after, now, id)
         arguments = (task.module_path, normalize_json(args), normalize_json(kwargs), call)
         result = new_result(id, *arguments)
-        function = self.functions.get(task.queue_name) or self.functions[DEFAULT_TASK_QUEUE_NAME]
+        function = self._queue_of(task)
         parameters, client = SIGNATURE.parameters(*arguments), function._blocking_client()
         options = Submission(
             priority=job_priority(call.priority), scheduled_at=task.run_after and task.run_after.astimezone(UTC)
         )
+        project = None if _eager.active else current_project()
+        action = project and DJANGO_QUEUES in project.modules and _actions.action_name(function, task)
+        markers = _actions.markers(task, args, kwargs) if action else None
+
+        def submit_job() -> str:
+            try:
+                if action and markers is not None:
+                    return run(client.submit(action, parameters | markers, **options)).id
+            except errors.Refused as refusal:
+                if not is_undeclared(refusal):
+                    raise
+            return run(client.submit(function.name, parameters, **options)).id
+
         if not transactions:
-            result = replace(result, id=run(client.submit(function.name, parameters, **options)).id)
+            result = replace(result, id=submit_job())
             task_enqueued.send(type(self), task_result=result)
             return result
 
         def submit() -> None:
-            _deferred.remember(id, run(client.submit(function.name, parameters, **options)).id)
+            _deferred.remember(id, submit_job())
             task_enqueued.send(type(self), task_result=result)
 
         options |= Submission(unique_key=id, trace=trace_context())
@@ -117,7 +147,8 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         except (errors.NotFound, errors.InvalidParameters, errors.Conflict):
             raise TaskResultDoesNotExist(result_id) from None
         first, last = jobs[0], jobs[-1]
-        is_task = any(function.name == first.action for function in self.functions.values())
+        queue = first.action.removesuffix(f".{first.parameters.entries.get('task')}")
+        is_task = any(function.name == queue for function in self.functions.values())
         # The cluster also accepts a prefix of an id, which a visitor could guess.
         if first.id != job_id or not is_task or last.status == "deleted":
             raise TaskResultDoesNotExist(result_id)
@@ -155,6 +186,11 @@ def run_task(task: str, args: list[Any], kwargs: dict[str, Any], call: Call) -> 
     """Runs the Django tasks of one queue."""
     attempt, now = current_run(), timezone.now()
     assert attempt, "run_task is only called as a job"
+    if Project.running:
+        try:
+            find_task(task)
+        except (ImportError, InvalidTask) as error:
+            raise Snooze(limits.OTHER_CODE_SNOOZE, f"this worker's code lacks the task: {error}") from None
     result = replace(
         new_result(attempt.job_id, task, args, kwargs, call),
         status=TaskResultStatus.RUNNING,

@@ -1,0 +1,145 @@
+"""The code that a worker's process runs: one function, or a whole application."""
+
+import functools
+import os
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+from . import _frameworks, _project, _revision
+from . import _limits as limits
+from ._control import Snooze
+from ._declare import application_functions
+from ._function import Function
+from ._project import Project
+from ._signature import DEPLOYED_ARGUMENTS, DEPLOYED_AT, variable_name
+
+AnyFunction = Function[..., Any, Any]
+
+
+@dataclass(frozen=True)
+class Target:
+    """The function to run, as `MODULE:FUNCTION`. A step that gathers results also lists its arguments."""
+
+    name: str
+    plain: Sequence[str]
+    gathered: Sequence[str]
+
+    def load(self) -> list[AnyFunction]:
+        return [find(self.name)[0]]
+
+    def describe(self) -> dict[str, object]:
+        """Describes a step of an application, which this code can either run or not."""
+        self.load()[0].signature.check_names(dict.fromkeys([*self.plain, *self.gathered]))
+        return {"files": watched_files([sys.modules[self.name.partition(":")[0]]])}
+
+    def environment(self) -> Mapping[str, str]:
+        if not self.gathered:
+            return os.environ
+        # Such a step also gets the parameters of its run, which must not replace the function's defaults.
+        given = {name: os.environ[name] for name in map(variable_name, [*self.plain, *self.gathered])}
+        for name in map(variable_name, self.gathered):
+            given[name] = Path(given[name]).read_text(encoding="utf-8")
+        return given
+
+    def function(self) -> AnyFunction:
+        return find(self.name)[0]
+
+    def newer_arguments(self) -> list[str]:
+        """Returns the job's arguments that the loaded function does not take yet. Newer code has removed them."""
+        # An action that was written or edited by hand may have more parameters, for other purposes.
+        deployed = os.environ.get(DEPLOYED_ARGUMENTS, "").split()
+        given = [name for name in deployed if variable_name(name) in os.environ]
+        if self.gathered:
+            given = [name for name in given if name in (*self.plain, *self.gathered)]
+        function, modified_at = find(self.name)
+        unknown = function.signature.unknown(given)
+        known_at = unknown and (os.environ.get(DEPLOYED_AT) or os.environ.get("STINT_SCHEDULED_AT"))
+        return [] if known_at and modified_at > datetime.fromisoformat(str(known_at)).timestamp() else unknown
+
+
+class Application:
+    def __init__(self, name: str, modules: Sequence[str]) -> None:
+        self.name = name
+        self._declared = Project(name, modules, Path.cwd())
+        self._modules: list[ModuleType] = []
+        self._functions: dict[str, AnyFunction] = {}
+
+    def load(self) -> list[AnyFunction]:
+        if not self._functions:
+            # This worker's code may be older or newer than the declaration, and have other modules.
+            own = _project.find_project(self._declared.directory)
+            Project.running = own if own and own.name == self.name else self._declared
+            self._modules = import_existing(Project.running.modules)
+            for name, each in application_functions(self._modules).items():
+                self._functions[name] = each.function
+                self._functions.setdefault(str(each.function.keys.get("renamed_from") or name), each.function)
+                # Read the signature once, and not in each forked process.
+                _ = each.function.signature
+            _frameworks.after_import()
+        return list(self._functions.values())
+
+    def describe(self) -> dict[str, object]:
+        actions = {}
+        for action, function in self._functions.items():
+            names = function._parameter_names
+            required = [name for name in names if names[name]]
+            actions[action] = {"required": required, "optional": [name for name in names if not names[name]]}
+        has = {action: function._traits for action, function in self._functions.items()}
+        return {"actions": actions, "has": has, "files": watched_files(self._modules)}
+
+    def environment(self) -> Mapping[str, str]:
+        return os.environ
+
+    def function(self) -> AnyFunction:
+        """Returns the job's function. The worker has checked it, but the files may have changed since."""
+        if function := self._functions.get(os.environ["STINT_ACTION"]):
+            names = {variable_name(name): is_required for name, is_required in function._parameter_names.items()}
+            given = {name for name in os.environ if name.startswith("STINT_PARAM_")}
+            if {name for name in names if names[name]} <= given <= names.keys():
+                return function
+        raise Snooze(limits.OTHER_CODE_SNOOZE, f"this worker's code of {self.name} cannot run the job")
+
+    def newer_arguments(self) -> list[str]:
+        return []
+
+
+Program = Target | Application
+
+
+def import_existing(names: Sequence[str]) -> list[ModuleType]:
+    modules = []
+    for name in names:
+        try:
+            modules.append(_frameworks.import_jobs(name))
+        except ModuleNotFoundError as error:
+            if not f"{name}.".startswith(f"{error.name}.") or (name == names[-1] and not modules):
+                raise
+    return modules
+
+
+def watched_files(modules: Sequence[ModuleType]) -> list[str]:
+    """Returns the files whose change makes the worker load the code again. It may check only the first ones."""
+    own = [os.path.realpath(module.__file__) for module in modules if module.__file__]
+    files = dict.fromkeys([_project.FILE, *own, *(str(file) for _, file in _revision.project_files(modules))])
+    return [name for name in files if name.isprintable()][: limits.WATCHED_FILES_MAX]
+
+
+@functools.cache
+def find(target: str) -> tuple[AnyFunction, float]:
+    """Imports a function, and also returns the time at which its file was written."""
+    module, _, name = target.partition(":")
+    function = getattr(_frameworks.import_jobs(module), name, None)
+    if not isinstance(function, Function):
+        raise LookupError(f"{module} on this worker has no @stint.job {name!r}: deploy the code that was declared")
+    # Read the signature once, and not in each forked process.
+    _ = function.signature
+    _frameworks.after_import()
+    with suppress(OSError, KeyError, AttributeError):
+        return function, os.path.getmtime(sys.modules[function.function.__module__].__file__ or "")
+    return function, 0

@@ -1,0 +1,145 @@
+"""Tests of applications, which `[tool.stint]` declares."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from cluster import IDS, Cluster, equal, raises
+
+import stint
+from stint import Client, errors
+
+HEADER = """
+import os, sys, pydantic, stint
+if sys.argv[1:2] == ["run"]:
+    with open("../imports", "a") as file:
+        file.write("x")
+"""
+
+
+class Project:
+    """An application on one worker, with its releases behind the symlink `current`."""
+
+    def __init__(self, cluster: Cluster, name: str, keys: str = "") -> None:
+        self.directory = cluster.work / name
+        self._table = f'[tool.stint]\nname = "{name}"\nmodules = ["jobs"]\nwhere = "name == {IDS[0]}"\n{keys}'
+
+    def build(self, release: str, *functions: str, top: str = "") -> Path:
+        (path := self.directory / release).mkdir(parents=True)
+        (path / "pyproject.toml").write_text(self._table)
+        (path / "jobs.py").write_text("\n@stint.job\ndef ".join([HEADER + top, *functions]))
+        # The package is not installed for the workers' interpreter.
+        (path / "stint").symlink_to(os.path.dirname(stint.__file__))
+        return path
+
+    def install(self, release: Path) -> Path:
+        (self.directory / "next").symlink_to(release)
+        (self.directory / "next").rename(self.directory / "current")
+        return release
+
+    def deploy(self, release: Path) -> None:
+        command = [sys.executable, "-m", "stint", "deploy", f"--directory={self.directory}/current"]
+        subprocess.check_output(command, cwd=release)
+
+
+def until(condition: Callable[[], object]) -> None:
+    while not condition():
+        time.sleep(0.1)
+
+
+def waiting(client: Client, reason: str, action: str, **parameters: str) -> str:
+    id = client.submit(action, parameters).id
+    until(lambda: reason in str(job := client.job(id)) or stint.is_over(job))
+    equal(client.job(id).status, "waiting")
+    return id
+
+
+def call(client: Client, action: str, **parameters: str) -> object:
+    return json.loads(client.result(client.submit(action, parameters).id))
+
+
+def functions_share_one_process_and_submit_each_other(cluster: Cluster, client: Client) -> None:
+    project = Project(cluster, "bakery", "retries = 2")
+    release = project.build(
+        "1",
+        "knead() -> int: calls.append(1); return len(calls)",
+        "bake() -> int: return knead()",
+        "look() -> list: return [os.environ['PASSED_ON'], os.get_exec_path()[0], os.environ['STINT_RETRIES_LEFT']]",
+        "sell() -> str: return bake.submit().id",
+        top="calls = []\n@stint.job(retries=0)\ndef stray() -> None: stint.Client().submit('noop')",
+    )
+    project.deploy(project.install(release))
+    equal([call(client, name) for name in ("knead", "bake", "knead")], [1, 2, 3])
+    equal(call(client, "look"), ["live", os.path.dirname(sys.executable), "2"])
+    equal(client.wait(str(call(client, "sell"))).status, "done")
+    raises(errors.JobFailed, "may not submit", call, client, "stray")
+    equal((project.directory / "imports").read_text(), "x")
+    eager = "import jobs, stint.testing\nwith stint.testing.eager(): jobs.sell.submit().result()"
+    subprocess.run([sys.executable, "-W", "error:sell submits", "-c", eager], cwd=release, check=True)
+
+
+def jobs_wait_for_code_that_can_run_them(cluster: Cluster, client: Client) -> None:
+    project = Project(cluster, "archive")
+    model, shred = "class Order(pydantic.BaseModel): id: int", "shred(order: Order) -> bool: return order.keep"
+    old = project.build("1", "erase() -> bool: return False", shred, top=model)
+    functions = ["erase(dry_run: bool = False) -> bool: return dry_run", "scan() -> bool: return True", shred]
+    new = project.build("2", *functions, top=f"{model}; keep: bool = False")
+    project.install(old)
+    project.deploy(new)
+    ids = [
+        waiting(client, "waits for the deployed code, archive@", "erase", dry_run="true"),
+        waiting(client, "has no such action", "scan"),
+        waiting(client, "order.keep", "shred", order='{"id": 1, "keep": true}'),
+    ]
+    equal(call(client, "erase"), False)
+    project.install(project.build("3", top="raise KeyError('PAYMENTS')"))
+    until(lambda: "KeyError" in str(client.job(ids[0])))
+    project.install(new)
+    equal([(client.result(id), len(client.job(id).attempts)) for id in ids], [(b"true", 1)] * 3)
+
+
+def a_job_waits_to_submit_a_function_until_it_is_deployed(cluster: Cluster, client: Client) -> None:
+    # A worker gets a stored secret only with a job, which therefore loads the code.
+    subprocess.run([cluster.program, "secret", "set", "stamp"], input=b"a-long-value", check=True, capture_output=True)
+    project = Project(cluster, "post", 'environment.STAMP = "{secret:stamp}"')
+    functions = ["pack(size: int = 0) -> str: return ship.submit().id", "ship() -> None: ..."]
+    new = project.install(project.build("2", *functions, top="assert 'run' not in sys.argv or os.environ['STAMP']"))
+    project.deploy(project.build("1", "pack() -> None: ..."))
+    client.cancel(waiting(client, "has no parameter", "pack", color="red"))
+    id = client.submit("pack", {"size": "2"}).id
+    until(lambda: "waiting for `deploy`" in str(list(client.logs(id))))
+    project.deploy(new)
+    equal(client.wait(json.loads(client.result(id))).status, "done")
+
+
+def watch_deploys_a_saved_file(cluster: Cluster, client: Client) -> None:
+    path = Project(cluster, "draft", "preload = false").build("1", "sketch() -> int: return 1")
+    command = [sys.executable, "-m", "stint", "deploy", "--watch"]
+    with subprocess.Popen(command, cwd=path, stdout=subprocess.PIPE, text=True) as watch:
+        try:
+            assert watch.stdout
+            deployments = (line for line in watch.stdout if line.startswith("watching"))
+            next(deployments)
+            equal(call(client, "sketch"), 1)
+            (path / "saved").write_text((path / "jobs.py").read_text().replace("return 1", "return 2"))
+            (path / "saved").rename(path / "jobs.py")
+            next(deployments)
+            equal(call(client, "sketch"), 2)
+        finally:
+            watch.send_signal(signal.SIGTERM)
+    # Each later restart of the worker would load these applications.
+    for name in ("bakery", "archive", "post", "draft"):
+        client.apply(f'set = "{name}"', prune=True)
+
+
+TESTS = [
+    functions_share_one_process_and_submit_each_other,
+    jobs_wait_for_code_that_can_run_them,
+    a_job_waits_to_submit_a_function_until_it_is_deployed,
+    watch_deploys_a_saved_file,
+]
