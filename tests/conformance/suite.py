@@ -387,6 +387,24 @@ def run_guides(cluster: Cluster, programs: Path) -> None:
     assert "lost-go 0 0 29 2 *" in output, output
 
 
+def deploy_guides(cluster: Cluster, programs: Path) -> None:
+    """Deploys the application of each guide, and then declares a version that its code does not have."""
+    commands = {"typescript": [str(shutil.which("node")), "shop.js"], "go/bin": ["./shop"]}
+    with cluster.client() as client:
+        for directory, command in commands.items():
+            output = partial(subprocess.check_output, cwd=programs / directory, text=True, timeout=TIMEOUT)
+            assert "+ application shop" in output([*command, "deploy"])
+            follow_up = client.result(client.submit("order", {"payload": "7"} if len(command) > 1 else {"id": "7"}).id)
+            equal(client.result(json.loads(follow_up)), b'"receipt 7"')
+            client.apply(str(output([*command, "declare"])).replace("version 2", "version 3"))
+            id = client.submit("receipt", {"id": "7"}).id
+            while "version 3" not in str(job := client.job(id)):
+                equal(job.status, "waiting")
+                time.sleep(0.1)
+            client.cancel(id)
+            client.apply('set = "shop"', prune=True)
+
+
 def run_application(cluster: Cluster, path: Path) -> None:
     node, text = str(shutil.which("node")), Path(__file__).with_name("application.toml").read_text()
     with cluster.client() as client:
@@ -418,6 +436,7 @@ def main() -> None:
         cluster.start()
         prepare(cluster, commands)
         run_guides(cluster, Path(sys.argv[2]))
+        deploy_guides(cluster, Path(sys.argv[2]))
         run_application(cluster, Path(sys.argv[2], "typescript"))
         with cluster.client() as client, ThreadPoolExecutor(len(commands)) as pool:
             everyone = Barrier(len(commands))

@@ -55,7 +55,34 @@ type Hooks struct {
 
 // Parameter returns a parameter, or "" if the job has none of that name.
 func (r Run) Parameter(name string) string {
-	return r.variable("STINT_PARAM_" + strings.ToUpper(notInVariables.ReplaceAllString(name, "_")))
+	return r.variable(variableOf(name))
+}
+
+// HasParameters reports whether the job has all required parameters, and otherwise only optional ones.
+func (r Run) HasParameters(required, optional []string) bool {
+	if r.variables == nil {
+		r = currentRun()
+	}
+	given := map[string]bool{}
+	for name := range *r.variables {
+		if strings.HasPrefix(name, variableOf("")) {
+			given[name] = true
+		}
+	}
+	for _, name := range required {
+		if !given[variableOf(name)] {
+			return false
+		}
+		delete(given, variableOf(name))
+	}
+	for _, name := range optional {
+		delete(given, variableOf(name))
+	}
+	return len(given) == 0
+}
+
+func variableOf(parameter string) string {
+	return "STINT_PARAM_" + strings.ToUpper(notInVariables.ReplaceAllString(parameter, "_"))
 }
 
 // Progress reports a percentage and a message. Pass -1 if the percentage is unknown. The worker limits the rate.

@@ -3,14 +3,21 @@
 import type { CallOptions } from "./calls.js";
 import type { Client, JobParameters, SubmitOptions } from "./client.js";
 import { NoRetry } from "./control.js";
+import { VERSION_MAX } from "./limits.js";
 import { toJson, warnAboutUnknown } from "./options.js";
 import type { ServedRun } from "./run.js";
+import { onceDeployed } from "./undeclared.js";
+
+/** The keys of a table in a jobs file. */
+export type ActionKeys = Readonly<Record<string, unknown>>;
 
 export interface DefinitionOptions<Payload> {
   /** Validates the decoded JSON, before a submission and before the handler. It throws if that is invalid. */
   parse?: (payload: unknown) => Payload;
   /** Returns further parameters, such as one that the action's `concurrency_key` uses. */
   parameters?: (payload: Payload) => JobParameters;
+  /** Raise it when older code would misread a payload. An application's older workers then leave the jobs. Default: 1. */
+  version?: number;
 }
 
 /** A submitted job of a definition. */
@@ -21,7 +28,11 @@ export interface JobHandle<Output> {
 }
 
 /** A handler for the jobs of one action. */
-export type ActionHandler = ((run: ServedRun) => unknown) & { readonly action: string };
+export type ActionHandler = ((run: ServedRun) => unknown) & {
+  readonly action: string;
+  readonly version?: number;
+  readonly keys?: ActionKeys;
+};
 
 export interface JobDefinition<Payload, Output> {
   readonly action: string;
@@ -34,8 +45,8 @@ export interface JobDefinition<Payload, Output> {
     payloads: Iterable<Payload>,
     options?: Omit<SubmitOptions, "uniqueKey" | "uniqueUntil">,
   ): Promise<JobHandle<Output>[]>;
-  /** Returns the handler to pass to `serve`. */
-  handle(handler: (payload: Payload, run: ServedRun) => Output | Promise<Output>): ActionHandler;
+  /** Returns the handler to pass to `serve` or `serveApplication`, which deploys it with `keys`. */
+  handle(handler: (payload: Payload, run: ServedRun) => Output | Promise<Output>, keys?: ActionKeys): ActionHandler;
 }
 
 /** Defines the types of an action's jobs. The payload travels as JSON in the parameter `payload`. */
@@ -43,7 +54,11 @@ export function defineJob<Payload = void, Output = void>(
   action: string,
   options: DefinitionOptions<Payload> = {},
 ): JobDefinition<Payload, Output> {
-  warnAboutUnknown("definition", options, ["parse", "parameters"]);
+  warnAboutUnknown("definition", options, ["parse", "parameters", "version"]);
+  const { version } = options;
+  if (version !== undefined && !(Number.isInteger(version) && version >= 1 && version <= VERSION_MAX)) {
+    throw new RangeError(`the version of ${action} must be an integer from 1 to ${VERSION_MAX}, not ${version}`);
+  }
   const decode = (text: string | undefined): Payload => {
     const value = text ? JSON.parse(text) : undefined;
     return options.parse ? options.parse(value) : value;
@@ -67,13 +82,18 @@ export function defineJob<Payload = void, Output = void>(
   return {
     action,
     submit: async (client, payload, given) =>
-      handleOf(client, (await client.submit(action, encode(payload), given)).id),
+      handleOf(client, (await onceDeployed(action, () => client.submit(action, encode(payload), given))).id),
     submitAndWait: async (client, payload, given) => {
-      const job = await client.submitAndWait(action, encode(payload), { ...given, followRetries: true });
+      const job = await onceDeployed(action, () =>
+        client.submitAndWait(action, encode(payload), { ...given, followRetries: true }),
+      );
       return (await client.resultOf(job)).json<Output>();
     },
-    submitAll: async (client, payloads, given) =>
-      (await client.submitAll(action, Array.from(payloads, encode), given)).map((id) => handleOf(client, id)),
-    handle: (handler) => Object.assign((run: ServedRun) => handler(payloadOf(run), run), { action }),
+    submitAll: async (client, payloads, given) => {
+      const all = Array.from(payloads, encode);
+      return (await onceDeployed(action, () => client.submitAll(action, all, given))).map((id) => handleOf(client, id));
+    },
+    handle: (handler, keys) =>
+      Object.assign((run: ServedRun) => handler(payloadOf(run), run), { action, version, keys }),
   };
 }

@@ -3,17 +3,19 @@
 import { readSync, writeFileSync, writeSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
-import { directiveOf, isSnooze, NoRetry } from "./control.js";
+import { type Application, describe, namesOf } from "./application.js";
+import { directiveOf, isSnooze, NoRetry, Snooze } from "./control.js";
 import type { ActionHandler } from "./definition.js";
 import { Leftovers } from "./leftovers.js";
-import { REASON_LENGTH_MAX, WAKE_TURNS } from "./limits.js";
+import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_TURNS } from "./limits.js";
 import { warnAboutUnknown } from "./options.js";
 import { currentRun, type Run, type ServedRun } from "./run.js";
 import { flushTransports } from "./transports.js";
+import { ownActions } from "./undeclared.js";
 
 export { NoRetry, RetryAfter, Snooze } from "./control.js";
 export * from "./definition.js";
-export type { Run, ServedRun };
+export type { Application, Run, ServedRun };
 
 type Handler = (run: ServedRun) => unknown;
 
@@ -44,6 +46,10 @@ interface Outcome {
  * process exits so that no other job inherits it.
  */
 export async function serve(handler: Handler | readonly ActionHandler[], hooks: Hooks = {}): Promise<never> {
+  if (process.env.STINT_DESCRIBE) {
+    describe(typeof handler === "function" ? undefined : handler);
+    process.exit(0);
+  }
   if (!process.env.STINT_RESULT) {
     throw new Error("STINT_RESULT is not set: run this program as the command of a stint action");
   }
@@ -64,8 +70,7 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
     const left = isBroken ? undefined : await leftovers?.find();
     if (left) console.error(`stint: the job left ${left} behind, so its process exits; await all work in the handler`);
     await flushTransports();
-    // Output to a full pipe is queued. It would be lost at exit, or count as the next job's.
-    await Promise.all([process.stdout, process.stderr].map((out) => new Promise((done) => out.write("", done))));
+    await flushOutput();
     if (!leftovers || isBroken || left || stop.signal.aborted) process.exit(code);
     if (!nextJob(code)) process.exit(0);
     process.off("uncaughtException", onLateError);
@@ -75,9 +80,34 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
   }
 }
 
+/** Runs the command in the program's arguments, `deploy` or `declare`, or else the worker's jobs, as `serve` does. */
+export async function serveApplication(application: Application, hooks: Hooks = {}): Promise<never> {
+  warnAboutUnknown("application", application, ["name", "jobs", "defaults"]);
+  if (process.argv.length <= 2 && (process.env.STINT_RESULT || process.env.STINT_DESCRIBE)) {
+    for (const { action } of application.jobs) ownActions.add(action);
+    return serve(application.jobs, hooks);
+  }
+  // A job's process does not need the client.
+  const { runCommand } = await import("./deploy.js");
+  const code = await runCommand(application).catch((error: Error) => {
+    // The cluster's line numbers refer to the generated file, which the user has not seen.
+    console.error(`error: ${error.message.replace(/text:\d+:\d+: /g, "")}`);
+    return 1;
+  });
+  await flushOutput();
+  process.exit(code);
+}
+
+/** Waits for output that is queued behind a full pipe. It would be lost at exit, or count as the next job's. */
+function flushOutput(): Promise<unknown> {
+  return Promise.all([process.stdout, process.stderr].map((out) => new Promise((done) => out.write("", done))));
+}
+
 function byAction(handlers: readonly ActionHandler[]): Handler {
   return (run) => {
-    const handler = handlers.find(({ action }) => action === run.action);
+    const handler = handlers.find((each) => namesOf(each).includes(run.action));
+    // The worker has checked the job, but the files may have changed since.
+    if (!handler && ownActions.size > 0) throw new Snooze(OTHER_CODE_SNOOZE_MS);
     if (!handler) throw new Error(`this program has no handler for the action "${run.action}": pass one to serve`);
     return handler(run);
   };

@@ -41,3 +41,13 @@ export const WAKE_TURNS = 4;
 export const TRANSPORT_FLUSH_MS = 10_000;
 /** How long it then waits for the writes. Each job pays this if another thread of its process is always busy. */
 export const TRANSPORT_WRITE_MS = 250;
+/** The default number of an application's jobs that one process runs. It bounds leaks. */
+export const APPLICATION_REUSE = 1000;
+/** The number of files that a worker watches. */
+export const WATCHED_FILES_MAX = 5000;
+/** The highest `version` of a definition. A description lists all earlier ones. */
+export const VERSION_MAX = 1000;
+/** The delay of a job that has reached a worker without the code for it. */
+export const OTHER_CODE_SNOOZE_MS = 10_000;
+/** How long a job waits for the deployment of an action that it submits. It holds its slot. */
+export const DEPLOYMENT_WAIT_SECONDS = 900;

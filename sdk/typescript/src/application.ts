@@ -1,0 +1,54 @@
+/** Describes a program's code to its worker and to `deploy`. */
+
+import { readdirSync, realpathSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { ActionHandler, ActionKeys } from "./definition.js";
+import { WATCHED_FILES_MAX } from "./limits.js";
+
+/** Actions that share their processes, their defaults and one limit. */
+export interface Application {
+  name: string;
+  jobs: readonly ActionHandler[];
+  /** The keys of `[applications.NAME]`, such as `max_running` or `retries`. */
+  defaults?: ActionKeys;
+}
+
+/** Tells the worker which jobs this code can run. Without a list, it takes all. */
+export function describe(jobs: readonly ActionHandler[] | undefined): void {
+  const actions: Record<string, null> = {};
+  const has: Record<string, string[]> = {};
+  for (const job of jobs ?? []) {
+    for (const name of namesOf(job)) {
+      actions[name] = null;
+      has[name] = Array.from({ length: job.version ?? 1 }, (_, index) => `version ${index + 1}`);
+    }
+  }
+  // The script's own path may lead through a symlink that a release switches.
+  const files = [...process.argv.slice(1, 2), ...codeFiles()];
+  writeFileSync(0, `${JSON.stringify({ actions: jobs && actions, has, files })}\n`);
+}
+
+/** Returns the handler's action, and its former name. */
+export function namesOf({ action, keys }: ActionHandler): string[] {
+  return keys?.renamed_from ? [action, String(keys.renamed_from)] : [action];
+}
+
+/** Returns the scripts and lock files at and below the main script's directory, without installed packages. */
+export function codeFiles(): string[] {
+  const files: string[] = [];
+  const directories = [dirname(realpathSync(process.argv[1] ?? "."))];
+  for (const [visited, directory] of directories.entries()) {
+    if (visited + files.length >= WATCHED_FILES_MAX) break;
+    try {
+      for (const entry of readdirSync(directory, { withFileTypes: true })) {
+        const path = join(directory, entry.name);
+        if (entry.isDirectory() && !/^(\.|node_modules$)/.test(entry.name)) directories.push(path);
+        else if (entry.isFile() && /\.[cm]?[jt]sx?$|-lock\.(json|yaml)$|^yarn\.lock$/.test(entry.name))
+          files.push(path);
+      }
+    } catch {
+      // The program cannot load code from a directory that it cannot read.
+    }
+  }
+  return files;
+}

@@ -1,0 +1,78 @@
+/** The commands `deploy` and `declare` of an application's program. */
+
+import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
+import { relative } from "node:path";
+import { parseArgs } from "node:util";
+import { stringify } from "smol-toml";
+import { type Application, codeFiles } from "./application.js";
+import { Client } from "./client.js";
+import { Declarations } from "./gen/index.js";
+import { APPLICATION_REUSE } from "./limits.js";
+
+const USAGE =
+  "usage: deploy|declare [--watch] [--dry-run] [--prune] [--take-over] " +
+  "[--directory DIR] [--node PROGRAM] [--revision TEXT] [--set NAME]";
+const FLAG = { type: "boolean" } as const;
+const TEXT = { type: "string" } as const;
+const FLAGS = { watch: FLAG, "dry-run": FLAG, prune: FLAG, "take-over": FLAG };
+const TEXTS = { directory: TEXT, node: TEXT, revision: TEXT, set: TEXT };
+
+/** Runs the command in the program's arguments, and returns the exit code. */
+export async function runCommand(application: Application): Promise<number> {
+  const { values, positionals } = parseArgs({ options: { ...FLAGS, ...TEXTS }, allowPositionals: true });
+  const command = positionals.join(" ");
+  if (command !== "deploy" && command !== "declare") throw new Error(USAGE);
+  if (values.watch) return watch();
+  const text = declarations(application, values);
+  if (command === "declare") {
+    console.log(text);
+    return 0;
+  }
+  const request = { text, dryRun: values["dry-run"], prune: values.prune, takeOver: values["take-over"] };
+  const response = await new Client().call(Declarations.method.declare, request);
+  for (const difference of response.differences) console.log(difference.text.trimEnd());
+  if (response.leftOut) console.log(`and ${response.leftOut} more changes`);
+  for (const line of response.remaining) console.log(`! ${line}`);
+  for (const warning of response.warnings) console.error(`warning: ${warning}`);
+  const outcome = response.dryRun ? "dry run, nothing was changed" : "deployed";
+  console.log(`set ${response.set}: ${response.changed ? outcome : "nothing to change"}`);
+  return response.changed && response.dryRun ? 2 : 0;
+}
+
+async function watch(): Promise<number> {
+  const own = process.argv.slice(1).filter((word) => word !== "--watch");
+  const child = spawn(process.execPath, ["--watch", ...process.execArgv, ...own], { stdio: "inherit" });
+  process.once("SIGTERM", () => child.kill());
+  return (await once(child, "exit"))[0] ?? 0;
+}
+
+function declarations({ name, jobs, defaults }: Application, given: { [key in keyof typeof TEXTS]?: string }): string {
+  const script = relative(".", realpathSync(process.argv[1] ?? "."));
+  const options = process.execArgv.filter((word) => !/^--(watch|inspect)/.test(word));
+  // The shell's name for this directory keeps a symlink such as `current`.
+  const shown = process.env.PWD ?? "";
+  const application = {
+    command: [given.node ?? process.execPath, ...options, script].map((word) => word.replace(/[{}]/g, "$&$&")),
+    working_dir:
+      given.directory ?? (existsSync(shown) && realpathSync(shown) === process.cwd() ? shown : process.cwd()),
+    code_revision: given.revision ?? fingerprint(),
+    describe: true,
+    reuse: APPLICATION_REUSE,
+    ...defaults,
+  };
+  const actions: Record<string, object> = {};
+  for (const { action, version, keys } of jobs) {
+    if (Object.hasOwn(actions, action)) throw new Error(`two handlers have the action "${action}"`);
+    actions[action] = { application: name, code_needs: version ? [`version ${version}`] : [], ...keys };
+  }
+  return stringify({ set: given.set ?? name, exclusive: true, applications: { [name]: application }, actions });
+}
+
+function fingerprint(): string {
+  const hash = createHash("sha256");
+  for (const file of codeFiles().sort()) hash.update(relative(".", file)).update(readFileSync(file));
+  return hash.digest("hex").slice(0, 16);
+}
