@@ -44,7 +44,8 @@ class Project:
 
     def deploy(self, release: Path) -> None:
         command = [sys.executable, "-m", "stint", "deploy", f"--directory={self.directory}/current"]
-        subprocess.check_output(command, cwd=release)
+        done = subprocess.run(command, cwd=release, capture_output=True, text=True)
+        assert done.returncode == 0 and "is loading" not in done.stderr, done.stderr
 
 
 def until(condition: Callable[[], object]) -> None:

@@ -204,6 +204,11 @@ impl DeclaredOffer {
         self.refused.get(action).map(String::as_str).or(is_omitted.then_some(Self::OMITTED_REASON))
     }
 
+    /// Checks whether the worker refuses the action only while it loads its code. It then reports an empty signature.
+    pub fn is_loading(&self, action: &str) -> bool {
+        self.signatures.contains_key(action) && self.refusal(action).is_some()
+    }
+
     /// Checks whether the worker can run jobs of this action.
     pub fn accepts(&self, action: &DeclaredAction) -> bool {
         self.number >= action.number && self.refusal(&action.name).is_none()

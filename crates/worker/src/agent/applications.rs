@@ -47,10 +47,9 @@ impl Applications {
         let mut refused = BTreeMap::new();
         let mut signatures = BTreeMap::new();
         for (name, (action, code)) in &self.by_action {
-            match code.offer(name, action) {
-                Ok(signature) => signatures.extend(signature.map(|it| (name.clone(), it))),
-                Err(reason) => drop(refused.insert(name.clone(), reason)),
-            }
+            let (signature, reason) = code.offer(name, action);
+            signatures.extend(signature.map(|it| (name.clone(), it)));
+            refused.extend(reason.map(|it| (name.clone(), it)));
         }
         (refused, signatures)
     }

@@ -64,12 +64,17 @@ impl Code {
         }
     }
 
-    /// Returns the signature to offer for an action, `None` to take all its jobs, or the reason to refuse it.
-    pub(crate) fn offer(&self, name: &str, action: &Action) -> Result<Option<Signature>, String> {
-        match self.current() {
-            Some(loaded) => loaded.signature(name, action),
-            None if self.needs_lease => Ok(None),
-            None => Err(format!("it is loading its code for {}", action.application.deployed())),
+    /// Returns the signature to offer for an action, and the reason to refuse it. Loading code has both.
+    pub(crate) fn offer(&self, name: &str, action: &Action) -> (Option<Signature>, Option<String>) {
+        match self.current().map(|loaded| loaded.signature(name, action)) {
+            Some(Ok(signature)) => (signature, None),
+            Some(Err(reason)) => (None, Some(reason)),
+            None if self.needs_lease => (None, None),
+            None => {
+                let reason =
+                    format!("it is loading its code for {}", action.application.deployed());
+                (Some(Signature::default()), Some(reason))
+            }
         }
     }
 

@@ -70,7 +70,10 @@ impl Api {
 fn warnings(actions: &[Arc<DeclaredAction>], workers: &[Arc<Worker>]) -> Vec<String> {
     let mut refusals = actions.iter().filter_map(|action| {
         let runs = |worker: &Arc<Worker>| {
-            let accepts = worker.declared.as_ref().is_some_and(|offer| offer.accepts(action));
+            let accepts = worker
+                .declared
+                .as_ref()
+                .is_some_and(|offer| offer.accepts(action) || offer.is_loading(&action.name));
             worker.actions.contains_key(&action.name) || accepts && action.is_for(worker)
         };
         let refusal = workers.iter().find_map(|worker| action.refusal_by(worker))?;
