@@ -15,7 +15,11 @@ HOST = os.open("host", os.O_RDONLY)
 
 
 def main() -> None:
-    behaviors = {it.__name__: it for it in (work, flaky, doomed, querying, snoozing, long, held, tick, step, alarm)}
+    if "STINT_DESCRIBE" in os.environ:
+        os.write(0, description().encode())
+        return
+    known = (work, flaky, doomed, querying, snoozing, long, held, released, tick, step, alarm)
+    behaviors = {it.__name__: it for it in known}
     job = dict(os.environ)
     while True:
         code = behaviors[sys.argv[1]](job)
@@ -68,6 +72,17 @@ def held(job: Variables) -> int:
     while os.path.exists("hold"):
         time.sleep(0.1)
     return work(job)
+
+
+def released(job: Variables) -> int:
+    given = (name for name, value in job.items() if name.startswith("STINT_PARAM_") and value is not None)
+    fits = all(name.removeprefix("STINT_PARAM_").lower() in description() for name in given)
+    return work(job) if fits else fail(job, "this release lacks a parameter")
+
+
+def description() -> str:
+    with open("description") as file:
+        return file.read()
 
 
 def tick(job: Variables) -> int:

@@ -16,6 +16,7 @@ from harness import REPLICA_CONFIG, Replica, run, wait_until
 
 from changes import rename_and_roll_back
 from company import REPLICA_SETTINGS, Company
+from deployments import deploy
 from judges import judge_history
 from maintenance import maintain
 from outages import repair_outage
@@ -109,6 +110,7 @@ OPERATIONS: list[Operation] = [
     burst,
     restart_replicas,
     roll_out,
+    deploy,
     add_replica,
     maintain,
     read_old_output,
