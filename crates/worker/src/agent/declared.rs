@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::applications::Applications;
-use super::local::LocalVerdicts;
+use super::local::{LocalVerdicts, warning};
 use super::scopes::Scopes;
 use crate::config::accepts::Accepts;
 use crate::config::apply_default_user;
@@ -28,9 +28,6 @@ use crate::config::containers::Containers;
 use crate::executors::notify::SendPolicy;
 use crate::limits::{APPEND_RETRY_PAUSE, RECHECK_INTERVAL};
 use crate::requirements::{RequirementChecker, Verdict};
-
-/// The maximum number of action names in one warning.
-const NAMES_MAX: usize = 8;
 
 /// This worker's view of the declared actions.
 #[derive(Debug, Default)]
@@ -480,22 +477,6 @@ fn check_policy(
     }
     rules.containers.check_available(&action)?;
     Ok(action)
-}
-
-/// Returns a warning if local actions shadow declared ones.
-fn warning(shadowed: &[String], owner: &str) -> Option<String> {
-    let names: Vec<_> = shadowed.iter().take(NAMES_MAX).map(|name| format!("\"{name}\"")).collect();
-    let others = match shadowed.len().saturating_sub(NAMES_MAX) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    (!shadowed.is_empty()).then(|| {
-        format!(
-            "the cluster declares {}{others}, but this {owner}'s configuration has actions with the same \
-             names, which take precedence here; remove or rename the local ones",
-            names.join(", ")
-        )
-    })
 }
 
 #[cfg(test)]

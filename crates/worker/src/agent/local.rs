@@ -10,6 +10,9 @@ use crate::config::containers::Containers;
 use crate::config::secrets::Scope;
 use crate::requirements::RequirementChecker;
 
+/// The maximum number of action names in one warning.
+const NAMES_MAX: usize = 8;
+
 /// The result of checking the worker's local actions.
 #[derive(Debug, Default)]
 pub(super) struct LocalVerdicts {
@@ -44,4 +47,20 @@ impl LocalVerdicts {
         }
         found
     }
+}
+
+/// Returns a warning if local actions shadow declared ones.
+pub(super) fn warning(shadowed: &[String], owner: &str) -> Option<String> {
+    let names: Vec<_> = shadowed.iter().take(NAMES_MAX).map(|name| format!("\"{name}\"")).collect();
+    let others = match shadowed.len().saturating_sub(NAMES_MAX) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (!shadowed.is_empty()).then(|| {
+        format!(
+            "the cluster declares {}{others}, but this {owner}'s configuration has actions with the same \
+             names, which take precedence here; remove or rename the local ones",
+            names.join(", ")
+        )
+    })
 }
