@@ -122,8 +122,17 @@ impl Code {
     }
 
     fn set(&self, loaded: Option<Arc<Loaded>>) {
+        // A worker without the application would otherwise repeat its offer after each retry.
+        let error = loaded.as_ref().and_then(|it| it.description.as_ref().err());
+        let is_repeated = error.is_some_and(|error| self.has_failed_with(error));
         *self.loaded.lock() = loaded;
-        self.changed.notify_one();
+        if !is_repeated {
+            self.changed.notify_one();
+        }
+    }
+
+    fn has_failed_with(&self, error: &str) -> bool {
+        self.current().is_some_and(|it| it.description.as_ref().is_err_and(|known| known == error))
     }
 
     async fn load(&self, context: &Context) -> Arc<Loaded> {
@@ -159,8 +168,9 @@ impl Code {
                 }
                 files = now;
             }
+            Err(error) if self.has_failed_with(error) => {}
             Err(error) => {
-                tracing::warn!(application, error, "cannot load the code of an application")
+                tracing::warn!(application, error, "cannot load the code of an application");
             }
         }
         *self.files.lock() = Arc::new(files);
