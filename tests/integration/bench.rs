@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
@@ -143,6 +144,21 @@ fn batch_and_worker_workloads_clean_up() {
         let listed = cluster.get(0, "/api/v0/workers")?.body;
         if listed.contains("bench-") { Err(listed) } else { Ok(()) }
     });
+}
+
+#[test]
+fn benchmarks_kill_only_a_replica_of_their_cluster() {
+    let cluster = Cluster::start(&Options::one_replica());
+    let other = Cluster::start(&Options::one_replica());
+    let mut cat = Command::new("cat").stdin(Stdio::piped()).spawn().expect("spawn failed");
+    for pid in [cat.id(), other.pid(0)] {
+        for load in ["outage", "workers"] {
+            let run = cluster.stint(&["bench", load, "--kill", &pid.to_string()]).assert_code(1);
+            assert!(run.err.contains("is not a replica of this cluster"), "{run:?}");
+        }
+    }
+    assert!(cat.wait().expect("wait failed").success());
+    other.stint_ok(&["job", "list"]);
 }
 
 #[test]

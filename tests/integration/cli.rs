@@ -200,6 +200,9 @@ fn completions_and_man_pages_are_generated() {
 #[test]
 fn bench_outage_measures_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
+    let follower = cluster.pid((cluster.leader() + 1) % 3).to_string();
+    let refused = cluster.stint(&["bench", "outage", "--kill", &follower]).assert_code(1);
+    assert!(refused.err.contains("not the leader"), "{refused:?}");
     let leader = cluster.leader();
     let pid = cluster.pid(leader).to_string();
     let figures = cluster.stint_json(&["bench", "outage", "--kill", &pid]);

@@ -37,6 +37,7 @@ mod report;
 mod saved;
 mod submit;
 mod times;
+mod victim;
 mod workers;
 mod workflows;
 

@@ -5,8 +5,7 @@ mod fleet;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use anyhow::ensure;
 use stint_client::v0;
 use stint_console::args::bench::Workers;
 use stint_console::print;
@@ -17,6 +16,7 @@ use super::cost::Reading;
 use super::times::Latencies;
 use super::{ClusterUnderTest, NOOP_ACTION, delete_jobs, latency_rows, life};
 use crate::report::{Measurement, Row};
+use crate::victim::Victim;
 use fleet::Fleet;
 
 /// Maximum number of jobs in the latency phase, which also ends after `--seconds`.
@@ -29,6 +29,9 @@ const STEP_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) async fn run(target: &ClusterUnderTest, args: Workers) -> anyhow::Result<Vec<Row>> {
+    if let Some(pid) = args.kill {
+        Victim::identify(pid, &target.client()?.cluster_status().await?.members)?;
+    }
     let baseline = target.meter.read().await?;
     let (mut fleet, mut jobs) = (Fleet::new(args.lease_ttl)?, Vec::new());
     let rows = Box::pin(measure(target, args, &baseline, &mut fleet, &mut jobs)).await;
@@ -119,17 +122,14 @@ async fn failover(
     for _ in 0..args.count {
         fleet.next_start().await?;
     }
+    let victim = Victim::identify(kill, &target.client()?.cluster_status().await?.members)?;
     let before = fleet.replicas();
-    let pid = Pid::from_raw(kill).with_context(|| format!("invalid process ID {kill}"))?;
     let killed = Instant::now();
-    kill_process(pid, Signal::KILL).with_context(|| format!("cannot kill process {kill}"))?;
+    victim.kill()?;
     let mut dead = BTreeSet::new();
     while dead.is_empty() || fleet.replicas().iter().any(|address| dead.contains(address)) {
         let keeps_waiting = killed.elapsed() < STEP_TIMEOUT && !target.is_stopped();
-        ensure!(
-            keeps_waiting,
-            "process {kill} was not a replica, or its workers did not reconnect"
-        );
+        ensure!(keeps_waiting, "the workers of process {kill} did not reconnect");
         sleep(POLL_INTERVAL).await;
         if dead.is_empty() {
             dead = closed(before.iter().chain(&target.route.addresses).collect()).await;

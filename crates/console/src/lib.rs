@@ -12,5 +12,6 @@ pub mod print;
 pub mod progress;
 pub mod runtime;
 pub mod shutdown;
+pub mod sockets;
 pub mod usage;
 pub mod version;

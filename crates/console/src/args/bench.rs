@@ -135,10 +135,11 @@ pub enum Command {
     },
     /// Measure how long submissions are unavailable after the leader is killed.
     ///
-    /// Submits jobs one at a time, kills a local replica with SIGKILL, and waits until the next job is
+    /// Submits jobs one at a time, kills the local leader with SIGKILL, and waits until the next job is
     /// accepted. The client uses all replicas in --address.
     Outage {
-        /// The process to kill. `stint cluster status` shows the leader, and `stint dev` prints its PID.
+        /// The leader's process; any other is refused. `stint cluster status` shows the leader, and `stint dev` prints
+        /// its PID.
         #[arg(long, value_name = "PID", value_parser = clap::value_parser!(i32).range(2..))]
         kill: i32,
     },
