@@ -256,3 +256,16 @@ def test_mistakes_in_delays_or_hooks_are_refused() -> None:
         stint.RetryAfter("soon")
     with pytest.raises(TypeError, match="without `async` and `yield`"):
         stint.before_job(bracket)
+
+
+def test_jobs_survive_killed_leaders(deployed: Cluster) -> None:
+    killed: list[str] = []
+    # Continue until a restarted replica has been killed too.
+    while len(set(killed)) == len(killed):
+        job = deployed.client.submit("noop")
+        killed.append(deployed.kill_leader())
+        with pytest.raises(RuntimeError, match="restart"):
+            deployed.kill_leader()
+        assert deployed.client.job(job.id).action == "noop"
+        deployed.restart()
+        assert deployed.client.wait(job.id, timeout=60).status == "done"

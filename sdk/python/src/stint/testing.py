@@ -22,6 +22,7 @@ from ._declare import application_declarations, declarations
 from ._eager import Eager, EagerJob, eager
 from ._frameworks import django_variables, import_jobs, uses_django
 from ._project import find_project
+from ._replicas import Replicas
 from ._settings import TEST_CLUSTER, TEST_WARNINGS, Defaults
 from ._values import set_variables
 from .errors import MissingSubmitsWarning
@@ -40,6 +41,7 @@ class Cluster:
         self.client = Client(address, ca="", token="")
         self._config = tempfile.TemporaryDirectory(prefix="stint-")
         self._warnings = Path(self._config.name, "warnings")
+        self._replicas: Replicas | None = None
 
     def deploy(self, *modules: ModuleType | str) -> None:
         """Declares these modules, or the project's application. Jobs run with this interpreter and `sys.path`."""
@@ -67,6 +69,17 @@ class Cluster:
             environment=environment,
         )
         self.client.apply(text, take_over=True)
+
+    def kill_leader(self) -> str:
+        """Kills the leader and its running jobs with SIGKILL, and returns its id. The other replicas take over."""
+        if not self._replicas:
+            raise RuntimeError("only a cluster from stint.testing.cluster() can kill its leader")
+        return self._replicas.kill_leader(self.client)
+
+    def restart(self) -> None:
+        """Starts the killed replica, if there is one, and waits until its worker is back."""
+        if self._replicas:
+            self._replicas.restart(self.client)
 
     def _repeat_warnings(self) -> None:
         """Issues the jobs' warnings in this process, because a passing test does not show their output."""
@@ -102,6 +115,9 @@ def cluster(program: str | os.PathLike[str] = "stint") -> Iterator[Cluster]:
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
         except FileNotFoundError:
             raise FileNotFoundError(f"cannot start {program}: install stint, or pass the program's path") from None
+        # The path is absolute, because a test may change the directory or PATH before a restart.
+        replicas = Replicas(os.path.abspath(shutil.which(program) or program), work / "data", work / "log", environment)
+        stack.callback(replicas.close)
         stack.callback(process.wait)
         stack.callback(process.send_signal, signal.SIGINT)
         wait_until_ready(process, work / "log")
@@ -109,6 +125,7 @@ def cluster(program: str | os.PathLike[str] = "stint") -> Iterator[Cluster]:
         variables = {"STINT_ADDRESS": address, "STINT_TOKEN": None, "STINT_CA": None, "STINT_CONTEXT": None}
         stack.enter_context(defaults(variables))
         running = Cluster(address)
+        running._replicas = replicas
         stack.callback(running.client.close)
         stack.callback(running._config.cleanup)
         yield running
