@@ -17,6 +17,7 @@ mod faults {
     mod disaster;
     mod disconnect;
     mod disk;
+    mod drill;
     mod failover;
     mod failpoints;
     pub(crate) mod fencing;

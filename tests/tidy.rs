@@ -86,6 +86,7 @@ const CRATES: &[Crate] = &[
     },
     Crate { dir: "web", internal: &[], exclusive: &["askama"] },
     Crate { dir: "client", internal: &["proto", "text", "tls"], exclusive: &[] },
+    Crate { dir: "drill", internal: &["client", "text", "tls"], exclusive: &[] },
     Crate { dir: "top", internal: &["client", "text"], exclusive: &["ratatui", "crossterm"] },
     Crate {
         dir: "console",
@@ -139,6 +140,7 @@ const CRATES: &[Crate] = &[
             "core",
             "declare",
             "dispatch",
+            "drill",
             "gateway",
             "import",
             "schedule",

@@ -6,6 +6,7 @@ for_simulation.py. An entry without patches means the bug of the same name in th
 
 HISTORY = "state history::"
 MODEL = "commands the_state_matches_the_model"
+DRILL = "it drill::local_drill"
 ELECTIONS = "seeds replaced_early"
 
 BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
@@ -196,6 +197,23 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
          "JOB_DOMAIN, user.as_bytes(), &self.0]",
          "JOB_DOMAIN, user.as_bytes(), if SABOTAGED { &[] } else { &self.0[..] }]"),
     ]),
+    # The failover drill, which sees the cluster only from outside.
+    ("the jobs of a dead worker are lost", DRILL, [
+        ("core/src/change/attempt.rs",
+         "} else if on_loss == OnWorkerLoss::Abandon {",
+         "} else if SABOTAGED || on_loss == OnWorkerLoss::Abandon {"),
+        ("core/src/record/job.rs",
+         "run.traits.on_worker_loss == OnWorkerLoss::Abandon",
+         "SABOTAGED || run.traits.on_worker_loss == OnWorkerLoss::Abandon"),
+    ]),
+    ("a tick fires twice while a worker is down", DRILL, [
+        ("core/src/change/cron/fire.rs",
+         "        before = Some(tick.at);\n",
+         "        before = Some(tick.at);\n"
+         "        if SABOTAGED && state.workers.values().any(|it| !it.is_alive_in(it.epoch)) {\n"
+         "            start(state, events, cron, tick, None);\n        }\n"),
+    ]),
+    ("a worker keeps running after its lease expires", DRILL, []),
     # Guardians.
     ("a guardian may be paged out", "agent is_locked_in_memory", [
         ("guardian/src/memory.rs",

@@ -24,6 +24,7 @@ pub(crate) mod context;
 pub(crate) mod cron;
 pub(crate) mod debug;
 pub(crate) mod declarations;
+pub(crate) mod drill;
 pub(crate) mod health;
 mod ids;
 pub(crate) mod import;

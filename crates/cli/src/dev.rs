@@ -3,8 +3,10 @@
 //! Each is an ordinary `stint serve` with a generated configuration. Their standard input is a pipe held by
 //! this process, so they exit whenever it does.
 
+pub(crate) mod drill;
 mod guide;
 mod jobs_file;
+mod network;
 mod outcomes;
 mod plan;
 mod prepare;
@@ -126,13 +128,7 @@ async fn supervise(
     ready: &Notify,
 ) -> anyhow::Result<()> {
     if let Some(since) = *began {
-        let leader = tokio::select! {
-            leader = wait_until_ready(plan) => leader?,
-            dead = next_exit(replicas) => bail!(
-                "replica {} exited before the cluster was ready ({}); its log ends with:\n{}",
-                dead.id, dead.status, dead.log_tail
-            ),
-        };
+        let leader = wait_for_start(plan, replicas).await?;
         print::line(&guide::text(plan, replicas, &leader, since.elapsed())?)?;
         *began = None;
         ready.notify_one();
@@ -146,6 +142,17 @@ async fn supervise(
         sleep(POLL_INTERVAL).await;
     }
     bail!("all replicas have exited")
+}
+
+/// Like [`wait_until_ready`], but fails if a replica exits.
+async fn wait_for_start(plan: &Plan, replicas: &mut [Replica]) -> anyhow::Result<String> {
+    tokio::select! {
+        leader = wait_until_ready(plan) => leader,
+        dead = next_exit(replicas) => bail!(
+            "replica {} exited before the cluster was ready ({}); its log ends with:\n{}",
+            dead.id, dead.status, dead.log_tail
+        ),
+    }
 }
 
 /// Waits until there is a leader and all workers are live, and returns the leader.

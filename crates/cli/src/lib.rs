@@ -82,6 +82,7 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         }
         Command::Schema => command::declarations::schema::run(),
         Command::Import(args) => command::import::run(args),
+        Command::Dev(args) if args.drill => block_on(dev::drill::run(args, global.output))?,
         Command::Dev(args) => {
             command::context::warn_if_current();
             block_on(dev::run(args))?

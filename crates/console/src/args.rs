@@ -403,6 +403,12 @@ pub struct Dev {
     /// Worker lease duration, which determines how soon a killed worker's jobs run elsewhere.
     #[arg(long, value_name = "DURATION", value_parser = stint_declare::length, default_value = "5s")]
     pub lease_ttl: Duration,
+    /// Kill, pause and partition the leader during a failover drill, print the verdict and exit.
+    #[arg(long, conflicts_with_all = ["apply", "data_dir", "expose"])]
+    pub drill: bool,
+    /// With --drill, also write the report as one HTML file with a timeline.
+    #[arg(long, value_name = "FILE", requires = "drill")]
+    pub report: Option<PathBuf>,
 }
 
 /// `stint top`.

@@ -14,7 +14,7 @@ use stint_console::connect::POLL_INTERVAL;
 use stint_console::exit::Exit;
 use tokio::time::Instant;
 
-use super::{Caller, client, context, ids};
+use super::{Caller, client, context, drill, ids};
 use crate::print::{self, ClusterView};
 
 /// Timeout for the other replicas once one has responded.
@@ -31,6 +31,7 @@ pub(crate) async fn run(
             context::follow::update(global, &view.status).await;
             caller.printer.cluster(&view)?;
         }
+        Command::Drill(args) => return Box::pin(drill::run(global, caller, *args)).await,
         Command::Statistics { since } => {
             caller.printer.statistics(&caller.client.statistics(Some(since)).await?)?;
         }

@@ -64,6 +64,8 @@ pub(super) struct ReplicaLayout {
     pub(super) config: PathBuf,
     pub(super) data_dir: PathBuf,
     pub(super) log: PathBuf,
+    /// Whether its peers reach it through the relay of a drill.
+    is_relayed: bool,
 }
 
 impl Plan {
@@ -92,6 +94,7 @@ impl Plan {
                 config: dir.join(format!("{id}.toml")),
                 data_dir: dir.join(&id),
                 log: dir.join(format!("{id}.log")),
+                is_relayed: args.drill,
                 id,
                 client_port,
                 peer_port,
@@ -118,6 +121,11 @@ impl Plan {
 
     pub(super) fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// Prevents the removal of a temporary directory.
+    pub(super) fn keep(&mut self) {
+        drop(self.temporary.take().map(TempDir::keep));
     }
 
     pub(super) fn is_kept(&self) -> bool {
@@ -194,7 +202,7 @@ impl Plan {
                  peer_address = \"{}\"\n\n",
                 member.id,
                 member.client_address(),
-                member.peer_address()
+                member.advertised_peer_address()
             ));
         }
         let ttl = self.lease_ttl.as_millis();
@@ -231,6 +239,10 @@ impl ReplicaLayout {
 
     pub(super) fn client_address(&self) -> String {
         format!("127.0.0.1:{}", self.client_port)
+    }
+
+    pub(super) fn advertised_peer_address(&self) -> String {
+        if self.is_relayed { format!("127.0.0.2:{}", self.peer_port) } else { self.peer_address() }
     }
 
     pub(super) fn peer_address(&self) -> String {
@@ -276,6 +288,8 @@ pub(super) mod tests {
             client_port: 7401,
             peer_port: 7501,
             expose: false,
+            drill: false,
+            report: None,
             apply: None,
             actions: None,
             secrets_dir: None,
@@ -313,6 +327,8 @@ pub(super) mod tests {
                 client_port,
                 peer_port,
                 expose: false,
+                drill: false,
+                report: None,
                 apply: None,
                 actions: None,
                 secrets_dir: None,

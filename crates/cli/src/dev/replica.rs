@@ -97,10 +97,17 @@ impl Replica {
 
     /// Makes the replica reload its configuration.
     pub(super) fn reload(&self) -> std::io::Result<()> {
-        // An exited child has no PID, so a reused PID is never signalled.
-        let pid = self.child.as_ref().and_then(Child::id).and_then(|pid| i32::try_from(pid).ok());
-        let Some(pid) = pid.and_then(Pid::from_raw) else { return Ok(()) };
-        Ok(kill_process(pid, Signal::HUP)?)
+        self.signal(Signal::HUP)
+    }
+
+    /// Returns the process ID until the replica has exited, so that a reused ID is never signaled.
+    pub(super) fn live_pid(&self) -> Option<i32> {
+        i32::try_from(self.child.as_ref()?.id()?).ok()
+    }
+
+    pub(super) fn signal(&self, signal: Signal) -> std::io::Result<()> {
+        let Some(pid) = self.live_pid().and_then(Pid::from_raw) else { return Ok(()) };
+        Ok(kill_process(pid, signal)?)
     }
 
     /// Sends SIGKILL.

@@ -1,14 +1,16 @@
 //! Arguments of `stint cluster`.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use stint_client::Timestamp;
+use stint_client::{Address, Timestamp};
 use stint_core::WorkerId;
 
 use super::setup::{Create, Join};
-use super::{Layered, duration_text};
+use super::{Layered, duration_text, selector};
 use crate::local::parse_past_time;
 
 /// `stint cluster ...`.
@@ -21,6 +23,11 @@ pub enum Command {
     Create(Box<Create>),
     /// Show the replicas, the leader and replication lag.
     Status,
+    /// Test failover: run canary jobs while you cause a fault, and report a verdict. Requires an admin token.
+    ///
+    /// The drill causes no fault itself, and removes its canaries afterwards. Ctrl-C ends it early with a report.
+    /// It exits with 1 if a promise broke, no fault happened, or the cluster did not recover.
+    Drill(Box<Drill>),
     /// Show recent counts of submitted, finished and waiting jobs, in 30-second intervals.
     ///
     /// The responding replica keeps them in memory, so they reset when it restarts.
@@ -91,6 +98,49 @@ pub enum Command {
         /// Replica ID (12 hexadecimal digits).
         id: String,
     },
+}
+
+/// `stint cluster drill`.
+#[derive(Debug, Args)]
+pub struct Drill {
+    /// How long to run, up to 6h.
+    #[arg(long = "for", value_name = "DURATION", value_parser = up_to_minutes::<360>, default_value = "5m")]
+    pub length: Duration,
+    /// Also write the report as one HTML file with a timeline.
+    #[arg(long, value_name = "FILE")]
+    pub report: Option<PathBuf>,
+    /// Run canaries only on the workers whose labels match, such as 'pool == batch'.
+    #[arg(long = "where", value_name = "CONDITION", value_parser = selector)]
+    pub selector: Option<String>,
+    /// How long the long canaries run, up to 10m. To reveal overlaps, use about three times the workers' lease.
+    #[arg(long, value_name = "DURATION", value_parser = up_to_minutes::<10>, default_value = "30s")]
+    pub job_time: Duration,
+    /// How long to wait for the first canary, and for the cluster and the last canaries at the end.
+    #[arg(long, value_name = "DURATION", value_parser = up_to_minutes::<60>, default_value = "2m")]
+    pub settle: Duration,
+    /// Receive the canaries' reports here [default: a free port of this host's address towards the cluster].
+    #[arg(long, value_name = "IP:PORT")]
+    pub listen: Option<SocketAddr>,
+    /// The address at which workers reach --listen, if it is translated.
+    #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port, requires = "listen")]
+    pub advertise: Option<(String, u16)>,
+}
+
+fn up_to_minutes<const MAX: u64>(text: &str) -> Result<Duration, String> {
+    let length = stint_declare::length(text)?;
+    let is_valid = (Duration::from_secs(1)..=Duration::from_mins(MAX)).contains(&length);
+    if is_valid { Ok(length) } else { Err(format!("expected 1s to {MAX}m")) }
+}
+
+fn host_and_port(text: &str) -> Result<(String, u16), &'static str> {
+    const EXPECTED: &str = "expected HOST:PORT, such as 10.0.1.5:7600";
+    let address = Address::parse(text).ok_or(EXPECTED)?;
+    let host = address.host.trim_matches(['[', ']']);
+    let is_valid = address.is_tls.is_none()
+        && address.port != 0
+        && !host.starts_with('-')
+        && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c));
+    if is_valid { Ok((host.to_owned(), address.port)) } else { Err(EXPECTED) }
 }
 
 /// `stint cluster readdress`.

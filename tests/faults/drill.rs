@@ -1,0 +1,112 @@
+//! `stint cluster drill` and `stint dev --drill` on real clusters.
+
+use std::fs::{self, File};
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::support::cluster::path;
+use crate::support::program::{STINT, signal, stint};
+use crate::support::{Cluster, Options, wait_for};
+
+const WORKER: &str = "declared_actions = true";
+
+/// Starts a drill, and waits until it is ready for a fault.
+fn start(cluster: &Cluster, args: &[&str]) -> Child {
+    let log = cluster.dir().join("drill.log");
+    let mut drill = Command::new(STINT)
+        .args(["--address", &cluster.addresses(), "--output=json", "cluster", "drill"])
+        .args(cluster.ca().into_iter().flat_map(|ca| ["--ca", path(ca)]))
+        .args(cluster.admin.iter().flat_map(|token| ["--token", token]))
+        .args(args)
+        .stdout(Stdio::piped())
+        .stderr(File::create(&log).expect("I/O error"))
+        .spawn()
+        .expect("spawn failed");
+    wait_for("the drill to start", || {
+        let text = fs::read_to_string(&log).expect("I/O error");
+        assert_eq!(drill.try_wait().expect("wait failed"), None, "{text}");
+        if text.contains("the drill is running") { Ok(()) } else { Err(text) }
+    });
+    drill
+}
+
+/// Presses Ctrl-C, and returns the report.
+fn finish(drill: Child, code: i32) -> Value {
+    signal(drill.id(), Signal::INT);
+    let output = drill.wait_with_output().expect("wait failed");
+    assert_eq!(output.status.code(), Some(code), "{output:?}");
+    serde_json::from_slice(&output.stdout).expect("invalid JSON")
+}
+
+fn faults(report: &Value, kind: &str) -> usize {
+    let all = report["faults"].as_array().expect("no faults");
+    all.iter().filter(|fault| fault["kind"] == kind).count()
+}
+
+fn assert_no_canaries(cluster: &Cluster) {
+    let declared = cluster.stint_with_retry(&["export"]);
+    assert!(!declared.contains("stint-drill"), "{declared}");
+    wait_for("the canaries to be deleted", || {
+        let jobs = cluster.stint_with_retry(&["--output=json", "job", "list"]);
+        if jobs.contains("stint-drill") { Err(jobs) } else { Ok(()) }
+    });
+}
+
+#[test]
+fn restarted_leader_passes() {
+    let options = Options { worker: WORKER, tls: true, requires_token: true, ..Options::default() };
+    let mut cluster = Cluster::start(&options);
+    let page = cluster.dir().join("drill.html");
+    let drill = start(&cluster, &["--report", path(&page)]);
+    let leader = cluster.leader();
+    cluster.kill(leader);
+    cluster.spawn(leader);
+    cluster.wait_until_healthy();
+
+    let report = finish(drill, 0);
+    assert_eq!(report["verdict"], "passed", "{report}");
+    assert!(faults(&report, "leader_changed") > 0, "{report}");
+    assert!(report["witnessedRuns"].as_u64() > Some(0), "{report}");
+    let page = fs::read_to_string(page).expect("no page");
+    assert!(page.contains("PASSED") && page.contains("became the leader"), "{page}");
+    assert_no_canaries(&cluster);
+}
+
+#[test]
+fn drill_without_a_fault_fails() {
+    let cluster =
+        Cluster::start(&Options { worker: WORKER, lease_ttl: "1m", ..Options::one_replica() });
+    let run = cluster.stint(&["cluster", "drill", "--for=1s"]).assert_code(1);
+    assert!(run.out.contains("NO FAULT"), "{run:?}");
+    assert_no_canaries(&cluster);
+}
+
+#[test]
+fn cleanup_removes_only_the_canaries_of_drills() {
+    let cluster = Cluster::start(&Options { worker: WORKER, ..Options::one_replica() });
+    for name in ["own", "stint-drill-60000000-0000"] {
+        let keys = "shell = 'true'\nschedules = [{ schedule = '@yearly' }]";
+        cluster.apply(&format!("set = '{name}'\n[actions.{name}]\n{keys}"));
+        cluster.stint_ok(&["job", "submit", name]);
+    }
+    let run = cluster.stint(&["cluster", "drill", "--where=absent", "--settle=1s"]).assert_code(1);
+    assert!(run.err.contains("the drill cannot start"), "{run:?}");
+    assert_no_canaries(&cluster);
+    assert!(cluster.stint_ok(&["export"]).out.contains("actions.own"));
+    assert_eq!(cluster.stint_json(&["job", "list"])["jobs"][0]["action"], "own");
+}
+
+#[test]
+fn local_drill_passes_three_faults() {
+    // Stay below the ephemeral ports, and those of the other tests of `stint dev`.
+    let base = 19_000 + std::process::id() % 150 * 6;
+    let ports = [format!("--client-port={base}"), format!("--peer-port={}", base + 3)];
+    let run = stint(&["--output=json", "dev", "--drill", &ports[0], &ports[1]]).assert_code(0);
+    let report: Value = serde_json::from_str(&run.out).expect("invalid JSON");
+    assert!(faults(&report, "worker_lost") >= 3, "{run:?}");
+    assert!(faults(&report, "leader_changed") >= 3, "{run:?}");
+    assert!(report["checks"]["repeated"]["count"].as_u64() > Some(0), "{run:?}");
+    assert!(report["longestOutageMs"].as_u64() > Some(0), "{run:?}");
+}
