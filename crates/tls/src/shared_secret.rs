@@ -3,6 +3,8 @@
 //! Its file may have several lines, and two hosts accept each other if they share any. So a secret is rotated by
 //! adding a line everywhere, and then deleting the old one.
 
+mod channel;
+
 use std::path::Path;
 
 use ring::hmac;
