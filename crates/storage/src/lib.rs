@@ -56,4 +56,4 @@ pub use state::{
     Audited, CheckpointHeader, Counted, Counts, Ended, FacetsOf, Filter, HistoryView, Key, KeySet,
     Kind, Latest, Oldest, Record, Removed, StateStore, StatsRow, ZoneFilter,
 };
-pub use store::{Disk, StateRebuild, Store, Usage};
+pub use store::{Disk, PEERS_FILE, StateRebuild, Store, Usage};

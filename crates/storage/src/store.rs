@@ -2,6 +2,7 @@
 
 mod format;
 mod rebuild;
+mod reuse;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,7 @@ use crate::{
 };
 
 pub use rebuild::StateRebuild;
+pub use reuse::PEERS_FILE;
 
 /// A replica's data directory. It stays locked until the store and all clones of its components are dropped.
 pub struct Store {
@@ -80,12 +82,10 @@ impl Store {
         identity: Identity,
         fill: impl FnOnce(&Self) -> Result<Lineage, E>,
     ) -> Result<(), E> {
-        create_dir(dir)?;
-        // A dedicated file system has a `lost+found` directory.
-        if let Some(found) = names(dir)?.into_iter().find(|name| name != "lost+found") {
-            return Err(Error::NotEmpty { dir: dir.to_owned(), found }.into());
-        }
+        Self::check_empty(dir)?;
         let lock = DirLock::take(dir)?;
+        // Another process may have filled it before this one got the lock.
+        Self::check_empty(dir)?;
         create(dir)?;
         let store = Self::open_parts(dir, lock, true, &Disk::default())?;
         let lineage = fill(&store)?;
@@ -121,6 +121,11 @@ impl Store {
     /// Returns the lineage, or `None` if the cluster was never restored or repaired.
     pub fn lineage(&self) -> Result<Option<Lineage>, Error> {
         Identity::lineage(&self.dir)
+    }
+
+    /// Like [`Self::lineage`], for a directory that is not open.
+    pub fn lineage_of(dir: &Path) -> Result<Option<Lineage>, Error> {
+        Identity::lineage(dir)
     }
 
     /// Starts a new lineage. After the next open, replicas of the previous lineage are rejected.
@@ -243,8 +248,8 @@ pub struct Usage {
 
 const LOG: &str = "log";
 const REDB_LOG: &str = "log.redb";
-/// The names allowed in a directory that has no identity yet. A dedicated file system has `lost+found`.
-const IGNORED: [&str; 5] = ["LOCK", "log.redb.new", "state.redb.new", "output", "lost+found"];
+/// The names that an interrupted creation leaves.
+const IGNORED: [&str; 3] = ["log.redb.new", "state.redb.new", "output"];
 
 /// Rejects a directory with unrelated files, such as a home directory, a backup or another program's data. If
 /// it has files of ours, [`create`] checks them.
@@ -254,7 +259,10 @@ fn check_unused(dir: &Path) -> Result<(), Error> {
     if names.iter().any(|name| [REDB_LOG, STATE, "periods"].contains(&name.as_str())) {
         return Ok(());
     }
-    match names.into_iter().find(|name| !IGNORED.contains(&name.as_str())) {
+    match names
+        .into_iter()
+        .find(|name| !IGNORED.iter().chain(&reuse::KEPT).any(|known| known == name))
+    {
         Some(found) => Err(Error::NotEmpty { dir: dir.to_owned(), found }),
         None => Ok(()),
     }
