@@ -177,6 +177,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "consensus",
         &[
             "replica",
+            "formation",
             "peer_service",
             "recovery",
             "members",

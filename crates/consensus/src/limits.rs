@@ -1,6 +1,7 @@
 //! The limits, timeouts and intervals of this crate, each with its reason.
 
 mod elections;
+pub(crate) mod formation;
 pub(crate) mod history;
 pub(crate) mod output;
 mod stored;

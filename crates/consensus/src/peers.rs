@@ -47,7 +47,9 @@ pub(crate) enum Lane {
 pub(crate) struct Peers {
     tls: Option<stint_tls::Peers>,
     /// A simulated network, or `None` for TCP.
-    network: Option<Arc<dyn Network>>,
+    pub(crate) network: Option<Arc<dyn Network>>,
+    /// The destination of inbound connections from holders of the cluster's secret.
+    pub(crate) formation: inbound::FormationQueue,
     clients: Mutex<BTreeMap<(u64, String, Lane), Client>>,
     ping_timeout: Duration,
     pub(crate) routes: Arc<Routes>,
@@ -70,6 +72,7 @@ impl Peers {
         Self {
             tls,
             network,
+            formation: Arc::default(),
             clients: Mutex::default(),
             ping_timeout: PING_INTERVAL,
             routes: Arc::default(),

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use openraft::Raft;
 use parking_lot::Mutex;
 use stint_codec::Origin;
@@ -41,6 +41,7 @@ use crate::clock::Clock;
 use crate::config::{Addresses, Config, LogRetention, Member};
 use crate::error::Error;
 use crate::failure::Failure;
+use crate::formation::transport::PeerList;
 use crate::members::disks;
 use crate::members::group::Group;
 use crate::members::rollback;
@@ -254,6 +255,15 @@ impl Replica {
         })
     }
 
+    /// Admits and removes replicas according to `list`, for as long as the future is polled.
+    pub fn follow_peers(
+        &self,
+        list: PeerList,
+        initial_members: BTreeMap<WorkerId, Member>,
+    ) -> LocalBoxFuture<'_, std::convert::Infallible> {
+        crate::formation::reconcile::run(&self.0.group, list, initial_members)
+    }
+
     /// Transfers leadership to a replica on behalf of a client.
     pub fn transfer_leader<'a>(
         &'a self,
@@ -414,7 +424,12 @@ fn spawn(
     let (opened, incoming) = mpsc::channel(1);
     let incoming = tokio_stream::wrappers::ReceiverStream::new(incoming);
     let mut running = JoinSet::new();
-    running.spawn(inbound::accept(listener, tls, opened));
+    running.spawn(inbound::accept(
+        listener,
+        Arc::clone(&group.node().peers.formation),
+        tls,
+        opened,
+    ));
     let service = PeerServer::new(PeerService(Arc::downgrade(group)))
         .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);

@@ -52,6 +52,18 @@ pub struct ClusterStatus {
     pub disk: Option<Usage>,
 }
 
+impl ClusterStatus {
+    /// Returns how many more voters can fail before the majority is lost. One that is not known to respond has failed.
+    pub fn failures_tolerated(&self) -> usize {
+        let voters = || self.members.iter().filter(|member| member.is_voter);
+        let works = |member: &&MemberStatus| {
+            member.is_reachable == Some(true) && (member.id != self.id || self.no_vote.is_none())
+        };
+        let spare = voters().filter(works).count().saturating_sub(voters().count() / 2 + 1);
+        if self.leader.is_some() { spare } else { 0 }
+    }
+}
+
 /// One member as the reporting replica sees it.
 #[derive(Debug, Clone)]
 pub struct MemberStatus {

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use parking_lot::Mutex;
 use stint_tls::{Carrier, Listener, Refused, Socket, Stream};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -19,6 +21,15 @@ use tonic::transport::server::Connected;
 use crate::limits::{
     ACCEPT_RETRY_DELAY, HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REASONS_MAX, REFUSAL_LOG_INTERVAL,
 };
+
+/// The first byte of a connection that proves the cluster's secret in place of a certificate. Neither TLS nor HTTP starts so.
+pub(crate) const FORMATION_MARKER: u8 = 0xf0;
+
+/// A connection before its handshake.
+pub(crate) type RawStream = Either<TcpStream, Box<dyn Carrier>>;
+
+/// The queue for connections that start with [`FORMATION_MARKER`], once this replica follows a list of peers.
+pub(crate) type FormationQueue = Arc<Mutex<Option<mpsc::Sender<RawStream>>>>;
 
 /// An accepted peer connection.
 pub(crate) struct Inbound {
@@ -78,6 +89,7 @@ impl RefusalLog {
 /// Accepts connections and sends those that complete the handshake to `opened`, until that channel closes.
 pub(crate) async fn accept(
     listener: Listener,
+    formation: FormationQueue,
     tls: Option<stint_tls::Peers>,
     opened: mpsc::Sender<io::Result<Inbound>>,
 ) {
@@ -88,7 +100,8 @@ pub(crate) async fn accept(
             () = opened.closed() => return,
             accepted = listener.accept(), if handshakes.len() < HANDSHAKES_MAX => match accepted {
                 Ok((stream, peer)) => {
-                    handshakes.spawn(open(stream, peer, tls.clone(), opened.clone()));
+                    let formation = formation.lock().clone();
+                    handshakes.spawn(open(stream, peer, formation, tls.clone(), opened.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer connection");
@@ -104,12 +117,41 @@ pub(crate) async fn accept(
     }
 }
 
+/// Returns whether the first byte of a connection is [`FORMATION_MARKER`], without consuming it.
+async fn has_marker(stream: RawStream) -> (RawStream, bool) {
+    match stream {
+        Either::Left(stream) => {
+            let mut first = [0];
+            let is_marked = stream.peek(&mut first).await.is_ok() && first == [FORMATION_MARKER];
+            (Either::Left(stream), is_marked)
+        }
+        Either::Right(carrier) => {
+            let mut carrier = BufReader::new(carrier);
+            let is_marked = matches!(carrier.fill_buf().await, Ok([FORMATION_MARKER, ..]));
+            (Either::Right(Box::new(carrier)), is_marked)
+        }
+    }
+}
+
 async fn open(
-    stream: Either<TcpStream, Box<dyn Carrier>>,
+    mut stream: RawStream,
     peer: SocketAddr,
+    formation: Option<mpsc::Sender<RawStream>>,
     tls: Option<stint_tls::Peers>,
     opened: mpsc::Sender<io::Result<Inbound>>,
 ) -> Result<(), (SocketAddr, Refused)> {
+    if formation.is_some() || tls.as_ref().is_some_and(|tls| tls.managed().is_some()) {
+        let peeked = tokio::time::timeout(HANDSHAKE_TIMEOUT, has_marker(stream)).await;
+        let is_marked;
+        (stream, is_marked) = peeked.map_err(|_| (peer, Refused::TimedOut(HANDSHAKE_TIMEOUT)))?;
+        if is_marked {
+            // The caller reports a closed connection, and tries again.
+            if let Some(queue) = formation {
+                drop(queue.try_send(stream));
+            }
+            return Ok(());
+        }
+    }
     let inbound = match (stream, tls) {
         (Either::Left(stream), tls) => {
             stream.set_nodelay(true).map_err(|error| (peer, Refused::Handshake(error)))?;

@@ -91,6 +91,15 @@ impl BackupFile {
         Ok(info)
     }
 
+    /// Reads the backup's time in milliseconds and its log index from the header.
+    pub(crate) fn time_and_index(&self) -> Result<(u64, u64), Error> {
+        let Some((ABOUT, content)) = self.blocks()?.next_block()? else {
+            return Err(invalid("the backup has no header"));
+        };
+        let about = decode::<pb::BackupAbout>(&content)?;
+        Ok((about.at_ms, about.applied.as_ref().map_or(0, |id| log_id_of(id).index)))
+    }
+
     fn rewind(&self) -> Result<&Self, Error> {
         let rewound = (&self.file).rewind().map(|()| self);
         rewound.map_err(|error| {

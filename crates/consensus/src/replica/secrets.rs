@@ -58,12 +58,23 @@ impl Replica {
         origin: &Origin,
         discards_lost: bool,
     ) -> Proposed<RecoveryKey> {
-        let (recovery, mut attempts) = (RecoveryKey::generate()?, 1);
+        let recovery = RecoveryKey::generate()?;
+        Ok(self.use_recovery_key(origin, &recovery, discards_lost).await?.map(|()| recovery))
+    }
+
+    /// Like [`Self::rotate_secret_key`], with a given recovery key.
+    pub async fn use_recovery_key(
+        &self,
+        origin: &Origin,
+        recovery: &RecoveryKey,
+        discards_lost: bool,
+    ) -> Proposed<()> {
+        let mut attempts = 1;
         loop {
             let awaits_all = attempts > ROTATION_QUICK_ATTEMPTS;
-            let outcome = self.try_rotate(origin, &recovery, discards_lost, awaits_all).await;
+            let outcome = self.try_rotate(origin, recovery, discards_lost, awaits_all).await;
             if !is_outdated(&outcome) || attempts == SECRET_ATTEMPTS_MAX {
-                return Ok(outcome?.map(|()| recovery));
+                return outcome;
             }
             attempts += 1;
         }

@@ -125,9 +125,18 @@ impl RecoveryKey {
         Key::generate().map(Self)
     }
 
-    /// Parses the result of [`Self::reveal`], ignoring surrounding whitespace.
+    /// Parses the result of [`Self::reveal`], or derives a key from random text that an operator has made. Surrounding
+    /// whitespace is ignored.
     pub fn parse(text: &str) -> Option<Self> {
-        Key::from_hex(text.trim().strip_prefix(RECOVERY_PREFIX)?).map(Self)
+        let text = text.trim();
+        if let Some(digits) = text.strip_prefix(RECOVERY_PREFIX) {
+            return Key::from_hex(digits).map(Self);
+        }
+        let is_valid = text.len() >= KEY_BYTES
+            && text.bytes().all(|byte| byte.is_ascii_graphic())
+            && !text.contains(RECOVERY_PREFIX);
+        let hash = Sha256::new_with_prefix(RECOVERY_PREFIX).chain_update(text).finalize();
+        is_valid.then(|| Self(Key(Zeroizing::new(hash.into()))))
     }
 
     /// Returns the key as text.
@@ -149,7 +158,7 @@ impl RecoveryKey {
     }
 }
 
-fn random<const N: usize>() -> Result<[u8; N], Error> {
+pub(crate) fn random<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes)
         .map_err(|error| Error::Unavailable(format!("cannot generate random bytes: {error}")))?;

@@ -1,0 +1,235 @@
+//! A member's answers to the holders of the secret.
+//!
+//! An empty replica is admitted if it answers at an address that a majority of the voters list. A removal needs a majority
+//! that does not list the address, so lists that differ during a rollout cannot add and remove a replica in turns.
+
+use std::collections::BTreeMap;
+
+use sha2::{Digest as _, Sha256};
+use stint_codec::Origin;
+use stint_core::limits::JOIN_DURATION_MAX;
+use stint_core::{Command, MembersChange, TokenHash, WorkerId};
+use stint_proto::peer::v1 as pb;
+use stint_proto::peer::v1::join_response::Result as Joined;
+
+use super::messages::{Admission, Grant, Phase, Place, Request, Status, Survey, answers};
+use super::transport::{Transport, reply};
+use crate::config::{InitialMembers, Member};
+use crate::members::group::Group;
+use crate::members::secret_keys;
+use crate::peers::inbound::RawStream;
+use crate::recovery::join;
+use crate::secret_keys::cipher::Key;
+
+/// The members by ID, each with whether it votes.
+pub(super) type Nodes = BTreeMap<u64, (Member, bool)>;
+
+/// A running replica that has a list of peers.
+pub(super) struct ListedMember<'a> {
+    pub(super) group: &'a Group,
+    pub(super) transport: Transport,
+    pub(super) initial_members: InitialMembers,
+}
+
+impl ListedMember<'_> {
+    pub(super) async fn answer(&self, raw: RawStream) {
+        match self.transport.accept(raw).await {
+            Some((stream, Request::Status { caller })) => reply(stream, &self.status(caller)).await,
+            Some((stream, Request::Join { applicant, newest_level, version })) => {
+                let outcome = Box::pin(self.admit(applicant, newest_level, version)).await;
+                reply(stream, &outcome.unwrap_or_else(Admission::Refused)).await;
+            }
+            None => {}
+        }
+    }
+
+    fn status(&self, caller: u64) -> Status {
+        let node = self.group.node();
+        Status {
+            replica: node.id.get(),
+            process: self.group.rollback.run,
+            peers: self.transport.list.addresses(),
+            phase: Phase::Member {
+                lineage: self.lineage(),
+                has_leader: node.leader().is_some(),
+                has_removed_caller: WorkerId::new(caller).is_some_and(|id| node.is_removed(id)),
+            },
+        }
+    }
+
+    pub(super) fn lineage(&self) -> [u8; 16] {
+        *self.group.node().cluster.first_chunk().expect("a cluster ID has 16 bytes")
+    }
+
+    /// Surveys the members and the listed addresses.
+    pub(super) async fn survey(&self, nodes: &Nodes) -> Survey {
+        let id = self.group.node().id.get();
+        let mut addresses = self.transport.list.addresses();
+        addresses.extend(nodes.values().map(|(member, _)| member.peer_address.clone()));
+        let own = nodes.get(&id).and_then(|(member, _)| addresses.take(&member.peer_address));
+        let mut survey = self.transport.survey(id, addresses).await;
+        survey.extend(own.map(|address| (address, Ok(self.status(id)))));
+        survey
+    }
+
+    async fn admit(
+        &self,
+        applicant: Place,
+        newest_level: u32,
+        version: String,
+    ) -> Result<Admission, String> {
+        let node = self.group.node();
+        let id = WorkerId::new(applicant.replica).ok_or("the replica id is invalid")?;
+        if node.applied.read().state.is_removed(id) || self.group.disks.of(id.get()).is_some() {
+            return Ok(Admission::NeedsNewId);
+        }
+        let level = node.applied.read().state.level();
+        if newest_level < level.get() {
+            return Err(format!(
+                "version {version} does not support feature level {level}; upgrade it"
+            ));
+        }
+        // An initial member needs no quorum, because there may be none without it.
+        let is_voter = node.nodes().get(&id.get()).is_some_and(|(_, is_voter)| *is_voter);
+        if is_voter || (self.is_bootstrapping() && self.initial_members.contains_key(&id)) {
+            return Ok(self.grant());
+        }
+        self.group.requests.barrier().await.map_err(|_| {
+            "it has no leader. Start a majority of the members. If their disks are lost, run `stint repair` \
+             on a survivor, or empty all replicas to use cluster.restore_from"
+        })?;
+        if !node.nodes().contains_key(&id.get()) {
+            self.add(applicant, newest_level, version).await?;
+            self.group.requests.barrier().await.map_err(|error| error.to_string())?;
+        }
+        // The applicant never asks again after a grant, so an entry that a new leader could discard is not enough.
+        let is_added = node.applied.read().membership.membership().get_node(&id.get()).is_some();
+        if is_added { Ok(self.grant()) } else { Err("the change is not committed yet".to_owned()) }
+    }
+
+    /// Adds the applicant as a learner, after removing its predecessor.
+    async fn add(
+        &self,
+        applicant: Place,
+        newest_level: u32,
+        version: String,
+    ) -> Result<(), String> {
+        let node = self.group.node();
+        let nodes = node.nodes();
+        if let Some(previous) = check(&applicant, &nodes, &self.survey(&nodes).await)? {
+            tracing::warn!(%previous, address = applicant.peer_address, "replacing a replica that has lost its data");
+            self.remove(previous).await?;
+        }
+        let request = pb::JoinRequest {
+            cluster: self.group.configured_cluster.to_vec(),
+            secret: self.invite().await?,
+            replica: applicant.replica,
+            // The disk ID only binds an invitation to its holder, and this one never leaves the process.
+            disk: vec![0; 16],
+            peer_address: applicant.peer_address,
+            client_address: applicant.client_address,
+            newest_level,
+            version,
+        };
+        match join::accept(self.group, request).await {
+            Joined::Joined(_) => Ok(()),
+            Joined::Refused(reason) | Joined::Unavailable(reason) => Err(reason),
+        }
+    }
+
+    fn is_bootstrapping(&self) -> bool {
+        !self.initial_members.is_empty()
+            && self.group.node().metrics().last_log_index.unwrap_or(0) == 0
+    }
+
+    fn grant(&self) -> Admission {
+        let node = self.group.node();
+        let nodes = node.nodes();
+        let bootstraps = self.is_bootstrapping();
+        let members = if bootstraps {
+            self.initial_members
+                .iter()
+                .map(|(id, member)| Place::new(id.get(), member.clone()))
+                .collect()
+        } else {
+            nodes.into_iter().map(|(id, (member, _))| Place::new(id, member)).collect()
+        };
+        Admission::Granted(Box::new(Grant {
+            cluster: self.group.configured_cluster,
+            lineage: self.lineage(),
+            members,
+            bootstraps,
+            keyring: node.peers.managed().map(|managed| managed.keyring()),
+        }))
+    }
+
+    /// Commits an invitation, and returns its secret.
+    async fn invite(&self) -> Result<String, String> {
+        let node = self.group.node();
+        let secret = Key::generate().map_err(|error| error.to_string())?.to_hex().to_string();
+        let now = node.clock.now().ok_or("the cluster's time is not known yet")?;
+        let expires_at = now.max(node.applied.read().state.now()).plus(JOIN_DURATION_MAX);
+        let hash = TokenHash(Sha256::digest(&secret).into());
+        self.propose(Command::Members(Box::new(MembersChange::Invite { hash, expires_at })))
+            .await?;
+        Ok(secret)
+    }
+
+    pub(super) async fn remove(&self, replica: WorkerId) -> Result<(), String> {
+        secret_keys::hand_over(&self.group.requests, replica.get()).await;
+        Box::pin(self.group.remove(&self.origin(), replica))
+            .await
+            .map_err(|error| error.to_string())
+    }
+
+    pub(super) async fn propose(&self, command: Command) -> Result<(), String> {
+        let answer = self.group.requests.propose(command, Some(&self.origin())).await;
+        answer.map_err(|error| error.to_string())?.map(drop).map_err(|refusal| refusal.to_string())
+    }
+
+    fn origin(&self) -> Origin {
+        let remote = format!("replica {}", self.group.node().id);
+        Origin { remote, request_id: "cluster.peers".to_owned(), ..Origin::default() }
+    }
+}
+
+/// Checks that an applicant may join, and returns the member that it replaces. The survey must be newer than `nodes`, so
+/// that a late request cannot remove the applicant's own successor.
+fn check(applicant: &Place, nodes: &Nodes, survey: &Survey) -> Result<Option<WorkerId>, String> {
+    let address = &applicant.peer_address;
+    if !is_majority(nodes, survey, |status| status.peers.contains(address)) {
+        return Err(format!("a majority of the voters must have {address} in cluster.peers"));
+    }
+    match survey.get(address) {
+        Some(Ok(status)) if status.replica == applicant.replica => {}
+        Some(Ok(_)) => return Err(format!("another replica answers at {address}")),
+        Some(Err(error)) => return Err(format!("it cannot reach {address}: {error}")),
+        None => return Err(format!("it does not have {address} in cluster.peers")),
+    }
+    let mut previous = None;
+    for (id, (member, _)) in nodes.iter().filter(|(id, _)| **id != applicant.replica) {
+        if member.peer_address == *address {
+            previous = Some(*id);
+        } else if member.client_address == applicant.client_address {
+            return Err(format!(
+                "replica {id:012x} has the client address {}",
+                member.client_address
+            ));
+        }
+    }
+    if let Some((moved, _)) = answers(survey).find(|(_, status)| Some(status.replica) == previous) {
+        return Err(format!("the member that has {address} still runs, at {moved}"));
+    }
+    Ok(previous.and_then(WorkerId::new))
+}
+
+/// Returns whether a majority of the voters has answered with a status that `agrees`.
+pub(super) fn is_majority(
+    nodes: &Nodes,
+    survey: &Survey,
+    agrees: impl Fn(&Status) -> bool,
+) -> bool {
+    let voters = || nodes.iter().filter(|(_, (_, is_voter))| *is_voter).map(|(id, _)| *id);
+    let has_agreed = |id: &u64| answers(survey).any(|(_, it)| it.replica == *id && agrees(it));
+    2 * voters().filter(has_agreed).count() > voters().count()
+}

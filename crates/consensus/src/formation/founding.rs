@@ -1,0 +1,132 @@
+//! Decides whether empty replicas found a cluster, and which of them creates it.
+//!
+//! One survey in which all peers are empty is not enough. An earlier founder may have lost its disk while its grant was
+//! still on the way to a peer. So each replica publishes its last survey as its *view*, and the founder acts only if all
+//! views are equal. Each replica has then been empty, with no request in flight, after the last disk was lost, and no
+//! holder of an earlier grant remains. The founder publishes its view before it reads the others, and never changes it
+//! afterwards, so two replicas cannot act on different views.
+//!
+//! All peers become initial members, so no job is accepted before a majority has it.
+
+use std::collections::BTreeSet;
+
+use super::messages::{Backups, Founder, Phase, Survey, answers};
+
+/// Checks that every peer answers, is empty and has the same list. The error describes those that do not.
+pub(super) fn check_all_empty(survey: &Survey) -> Result<(), String> {
+    let mut ids = BTreeSet::new();
+    let mut problems = Vec::new();
+    for (address, status) in survey {
+        let problem = match status {
+            Err(error) => error.to_string(),
+            Ok(status) if !matches!(status.phase, Phase::Empty { .. }) => "it has data".to_owned(),
+            Ok(status) if !status.peers.iter().eq(survey.keys()) => {
+                format!("its cluster.peers differs: {:?}", status.peers)
+            }
+            Ok(status) if !ids.insert(status.replica) => {
+                "another entry leads to the same replica, or to a copy of its disk".to_owned()
+            }
+            Ok(_) => continue,
+        };
+        problems.push(format!("{address}: {problem}"));
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "no member of a cluster answers, and a new cluster needs all peers to answer and be empty. {}",
+        problems.join("; ")
+    ))
+}
+
+/// Returns the descriptions of all peers, or none if one is missing.
+pub(super) fn view_of(survey: &Survey) -> Vec<Founder> {
+    let all = survey.iter().map(|(address, status)| match &status.as_ref().ok()?.phase {
+        Phase::Empty { own, .. } => own.clone().filter(|own| own.place.peer_address == *address),
+        Phase::Starting | Phase::Member { .. } => None,
+    });
+    all.collect::<Option<_>>().unwrap_or_default()
+}
+
+/// Returns the replica that creates the cluster, or the reason to wait. `view` is that of `survey`.
+pub(super) fn choose<'a>(survey: &Survey, view: &'a [Founder]) -> Result<&'a Founder, String> {
+    let agrees =
+        |phase: &Phase| matches!(phase, Phase::Empty { view: theirs, .. } if theirs == view);
+    let is_agreed = answers(survey).all(|(_, status)| agrees(&status.phase));
+    let position = |one: &Founder| match one.backups {
+        Backups::Newest { at_ms, index, .. } => Some((at_ms, index)),
+        Backups::None | Backups::Absent(_) | Backups::Unreadable(_) => None,
+    };
+    let (true, Some(chosen)) = (is_agreed, view.iter().max_by_key(|one| position(one))) else {
+        return Err("all peers are empty, but not all have reached each other yet".to_owned());
+    };
+    let restores = position(chosen).is_some();
+    for Founder { place, backups, .. } in view {
+        let problem = match backups {
+            Backups::Unreadable(problem) => format!("{problem}; fix it or move it away"),
+            Backups::Absent(problem) if !restores => format!(
+                "{problem}; put a backup there, or make it an empty directory to start without data"
+            ),
+            Backups::None | Backups::Absent(_) | Backups::Newest { .. } => continue,
+        };
+        return Err(format!("cluster.restore_from of {}: {problem}", place.peer_address));
+    }
+    if !restores && !view.iter().any(|one| one.grants_access) {
+        return Err("a new cluster needs cluster.admin_token_file; set it, and restart".to_owned());
+    }
+    Ok(chosen)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::messages::{Place, Status};
+    use super::*;
+
+    fn founders(backups: [Backups; 2]) -> Vec<Founder> {
+        let founder = |(replica, backups): (u64, Backups)| {
+            let place =
+                Place { replica, peer_address: replica.to_string(), client_address: String::new() };
+            Founder { place, backups, grants_access: true }
+        };
+        (1..).zip(backups).map(founder).collect()
+    }
+
+    /// Returns the founder among `all`, which have published `view`.
+    fn chosen(all: &[Founder], view: &[Founder]) -> Option<u64> {
+        let answer = |one: &Founder| {
+            let phase = Phase::Empty { own: Some(one.clone()), view: view.to_vec() };
+            let status = Status {
+                replica: one.place.replica,
+                process: [0; 16],
+                peers: BTreeSet::new(),
+                phase,
+            };
+            (one.place.peer_address.clone(), Ok(status))
+        };
+        let survey: Survey = all.iter().map(answer).collect();
+        choose(&survey, &view_of(&survey)).ok().map(|one| one.place.replica)
+    }
+
+    #[test]
+    fn a_view_from_before_a_wipe_founds_nothing() {
+        let before = founders([Backups::None, Backups::None]);
+        let mut after = before.clone();
+        after[1].place.replica = 3;
+        assert_eq!(chosen(&after, &before), None);
+        assert_eq!(chosen(&after, &after), Some(3));
+    }
+
+    #[test]
+    fn only_the_newest_backup_is_restored() {
+        let at = |at_ms| Backups::Newest { at_ms, index: 1, file: String::new() };
+        for (backups, expected) in [
+            ([at(2), at(1)], Some(1)),
+            ([at(1), Backups::Absent(String::new())], Some(1)),
+            ([at(1), Backups::Unreadable(String::new())], None),
+            ([Backups::None, Backups::Absent(String::new())], None),
+        ] {
+            let all = founders(backups);
+            assert_eq!(chosen(&all, &all), expected, "{all:?}");
+        }
+    }
+}

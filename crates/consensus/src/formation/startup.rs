@@ -1,0 +1,296 @@
+//! Brings a data directory to the point where a replica can start on it.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::path::PathBuf;
+
+use futures_util::StreamExt as _;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::FuturesUnordered;
+use stint_codec::VERSION;
+use stint_core::Level;
+use stint_tls::{BoundListener, Keyring, Listener};
+use tokio::time::{Instant, sleep};
+
+use super::directory::FormationRecord;
+use super::messages::{
+    Admission, Backups, Founder, Grant, Phase, Place, Request, Status, Survey, answers,
+    reports_removal,
+};
+use super::transport::{PeerList, Transport, reply};
+use super::{backups, founding};
+use crate::blocking::blocking;
+use crate::error::Error;
+use crate::limits::ACCEPT_RETRY_DELAY;
+use crate::limits::formation::{CALLERS_MAX, COMPARE_INTERVAL, REMINDER_INTERVAL, SURVEY_PAUSE};
+use crate::recovery::restore::invalid;
+use crate::secret_keys::cipher::{RecoveryKey, random};
+
+/// The parameters of [`form`].
+pub struct FormationConfig<'a> {
+    /// The data directory.
+    pub dir: PathBuf,
+    /// The peers, including this replica.
+    pub list: PeerList,
+    /// This replica's peer address, if it is configured. Otherwise the replica dials the list to find itself.
+    pub advertised: Option<String>,
+    /// The peer address that existing data has for this replica, in case the list does not lead to it.
+    pub recorded: Option<String>,
+    /// A function that returns the client address for this replica's peer address.
+    pub client_address: &'a dyn Fn(&str) -> String,
+    /// Whether this replica gives a new cluster its first token, or needs none.
+    pub grants_access: bool,
+    /// A backup, or a directory of backups, from which to create a new cluster.
+    pub restore_from: Option<PathBuf>,
+    /// A function that reads the key for that backup.
+    pub recovery_key: &'a dyn Fn() -> Result<Option<RecoveryKey>, String>,
+    /// A function that reports why the replica waits.
+    pub on_wait: &'a dyn Fn(&str),
+}
+
+/// Waits until the data directory is that of a member. One that already is needs no answer from its peers.
+pub fn form(
+    config: FormationConfig<'_>,
+    listener: BoundListener,
+) -> LocalBoxFuture<'_, Result<FormationRecord, Error>> {
+    Box::pin(async move {
+        let dir = config.dir.clone();
+        let record =
+            blocking(move || FormationRecord::open(&dir)).await.map_err(Error::failed)??;
+        let startup = Startup {
+            transport: Transport { list: config.list.clone(), network: listener.network() },
+            config,
+            process: random()?,
+            record: RefCell::new(record),
+            published: RefCell::default(),
+        };
+        let listener = listener.listen().map_err(Error::failed)?;
+        tokio::select! {
+            outcome = startup.run() => outcome?,
+            never = startup.answer(&listener) => match never {},
+        }
+        Ok(startup.record.take())
+    })
+}
+
+struct Startup<'a> {
+    config: FormationConfig<'a>,
+    transport: Transport,
+    process: [u8; 16],
+    record: RefCell<FormationRecord>,
+    /// This replica's description and view, while all peers are empty.
+    published: RefCell<(Option<Founder>, Vec<Founder>)>,
+}
+
+/// The reason why an attempt has not made this replica a member.
+#[derive(derive_more::From)]
+enum Setback {
+    Wait(String),
+    Fatal(Error),
+}
+
+impl Startup<'_> {
+    async fn run(&self) -> Result<(), Error> {
+        let mut reported = String::new();
+        let mut reported_at = Instant::now();
+        loop {
+            let survey = self.survey().await;
+            let is_member = self.record.borrow().is_member();
+            let outcome =
+                if is_member { self.resume(&survey).await } else { self.enter(&survey).await };
+            let reason = match outcome {
+                Ok(()) => return Ok(()),
+                Err(Setback::Fatal(error)) => return Err(error),
+                Err(Setback::Wait(reason)) => reason,
+            };
+            // A reason may contain a duration, which changes with every attempt.
+            let words = reason.replace(|c: char| c.is_ascii_digit(), "");
+            if words != reported || reported_at.elapsed() > REMINDER_INTERVAL {
+                (self.config.on_wait)(&reason);
+                reported = words;
+                reported_at = Instant::now();
+            }
+            sleep(SURVEY_PAUSE).await;
+        }
+    }
+
+    async fn survey(&self) -> Survey {
+        let own = self.status();
+        let mut addresses = own.peers.clone();
+        // Behind NAT, a replica may be unable to dial itself.
+        let advertised = self.config.advertised.as_ref().and_then(|it| addresses.take(it));
+        let mut survey = self.transport.survey(own.replica, addresses).await;
+        survey.extend(advertised.map(|address| (address, Ok(own))));
+        survey
+    }
+
+    /// Returns this replica's entry in the list.
+    fn locate(&self, survey: &Survey) -> Result<String, String> {
+        if let Some(address) = &self.config.advertised {
+            let unlisted = || format!("replica.advertise_peer, {address}, is not in cluster.peers");
+            return survey.contains_key(address).then(|| address.clone()).ok_or_else(unlisted);
+        }
+        let own = answers(survey).find(|(_, status)| status.process == self.process);
+        own.map(|(address, _)| address.clone()).ok_or_else(|| {
+            let silent = survey.iter().filter_map(|(address, status)| {
+                Some(format!("; {address}: {}", status.as_ref().err()?))
+            });
+            format!("no entry of cluster.peers leads to this replica{}", silent.collect::<String>())
+        })
+    }
+
+    /// Continues with existing data, unless the cluster has removed its replica.
+    async fn resume(&self, survey: &Survey) -> Result<(), Setback> {
+        let record = self.record.borrow().clone();
+        let known = [&self.config.advertised, &record.address, &self.config.recorded];
+        let known = known.into_iter().find_map(Clone::clone);
+        let own = blocking(move || record.lineage()).await.map_err(Error::failed)??;
+        if own.is_some_and(|lineage| reports_removal(survey, lineage)) {
+            self.change(FormationRecord::set_aside).await?;
+            return Err("this replica was removed, and starts again as an empty one"
+                .to_owned()
+                .into());
+        }
+        let address = self.locate(survey).or_else(|reason| known.ok_or(reason))?;
+        Ok(self.change(|record| record.with_address(address)).await?)
+    }
+
+    /// Makes an empty replica a member of an existing or a new cluster.
+    async fn enter(&self, survey: &Survey) -> Result<(), Setback> {
+        let all_empty = founding::check_all_empty(survey);
+        if all_empty.is_err() {
+            self.published.take();
+        }
+        let address = self.locate(survey)?;
+        let place = Place {
+            replica: self.record.borrow().replica,
+            peer_address: address.clone(),
+            client_address: (self.config.client_address)(&address),
+        };
+        self.change(|record| record.with_address(address)).await?;
+        if answers(survey).any(|(_, status)| matches!(status.phase, Phase::Member { .. })) {
+            return self.join(survey, place).await;
+        }
+        all_empty?;
+        self.found(survey, place).await
+    }
+
+    async fn join(&self, survey: &Survey, applicant: Place) -> Result<(), Setback> {
+        let mut members = Vec::new();
+        let mut working = BTreeSet::new();
+        for (address, status) in answers(survey) {
+            if let Phase::Member { lineage, has_leader, .. } = status.phase {
+                members.push((!has_leader, address));
+                working.extend(has_leader.then_some(lineage));
+            }
+        }
+        if working.len() > 1 {
+            let reason =
+                "the peers belong to different clusters; empty the replicas of the wrong one";
+            return Err(reason.to_owned().into());
+        }
+        members.sort();
+        let request = Request::Join {
+            applicant,
+            newest_level: Level::NEWEST.get(),
+            version: VERSION.to_owned(),
+        };
+        let mut refusal = None;
+        for (_, address) in members {
+            let reason = match self.transport.call(address, &request).await {
+                Ok(Admission::Granted(grant)) => {
+                    tracing::info!(through = address, "joining the cluster");
+                    return Ok(self.change(|record| record.install(*grant)).await?);
+                }
+                Ok(Admission::NeedsNewId) => {
+                    self.change(FormationRecord::with_new_id).await?;
+                    return Err("the cluster has used this replica's id; trying a new one"
+                        .to_owned()
+                        .into());
+                }
+                Ok(Admission::Refused(reason)) => reason,
+                Err(error) => error.to_string(),
+            };
+            refusal.get_or_insert(format!(
+                "a cluster exists, but {address} cannot admit this replica: {reason}"
+            ));
+        }
+        sleep(COMPARE_INTERVAL).await;
+        Err(refusal.unwrap_or_default().into())
+    }
+
+    async fn found(&self, survey: &Survey, place: Place) -> Result<(), Setback> {
+        let path = self.config.restore_from.clone();
+        let scan = blocking(move || path.map_or(Backups::None, |path| backups::scan(&path)));
+        let backups = scan.await.map_err(Error::failed)?;
+        let own = Founder { place, backups, grants_access: self.config.grants_access };
+        let view = founding::view_of(survey);
+        self.published.replace((Some(own.clone()), view.clone()));
+        let founder = founding::choose(survey, &view)?;
+        if *founder != own {
+            return Err(format!("{} is creating the cluster", founder.place.peer_address).into());
+        }
+        let members: Vec<_> = view.into_iter().map(|one| one.place).collect();
+        if let Backups::Newest { file, .. } = own.backups {
+            tracing::warn!(file, "all peers are empty; restoring the newest backup");
+            let key = (self.config.recovery_key)().map_err(invalid)?;
+            let path = PathBuf::from(&file);
+            let restored = self.change(move |record| record.restore(&path, key.as_ref(), &members));
+            return restored.await.map_err(|error| {
+                invalid(format!(
+                    "cannot restore {file}: {error}. To use an older backup, move this one away"
+                ))
+                .into()
+            });
+        }
+        tracing::warn!(
+            "all peers are empty, and none has a backup to restore; creating a new cluster"
+        );
+        let keyring = self.transport.network.is_none().then(Keyring::generate);
+        let keyring = keyring.transpose().map_err(Error::failed)?;
+        let cluster = random()?;
+        let grant = Grant { cluster, lineage: cluster, members, bootstraps: true, keyring };
+        Ok(self.change(|record| record.install(grant)).await?)
+    }
+
+    /// Changes the data directory on a thread that may block.
+    async fn change(
+        &self,
+        change: impl FnOnce(FormationRecord) -> Result<FormationRecord, Error> + Send + 'static,
+    ) -> Result<(), Error> {
+        let record = self.record.borrow().clone();
+        self.record.replace(blocking(move || change(record)).await.map_err(Error::failed)??);
+        Ok(())
+    }
+
+    fn status(&self) -> Status {
+        let record = self.record.borrow();
+        let (own, view) = self.published.borrow().clone();
+        Status {
+            replica: record.replica,
+            process: self.process,
+            peers: self.config.list.addresses(),
+            phase: if record.is_member() { Phase::Starting } else { Phase::Empty { own, view } },
+        }
+    }
+
+    /// Answers status requests, and closes all other connections.
+    async fn answer(&self, listener: &Listener) -> Infallible {
+        let answer = async |raw| {
+            if let Some((stream, Request::Status { .. })) = self.transport.accept(raw).await {
+                reply(stream, &self.status()).await;
+            }
+        };
+        let mut callers = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                accepted = listener.accept(), if callers.len() < CALLERS_MAX => match accepted {
+                    Ok((raw, _)) => callers.push(answer(raw)),
+                    Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
+                },
+                Some(()) = callers.next() => {}
+            }
+        }
+    }
+}
