@@ -14,6 +14,7 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
     let ClusterView { status, warnings: cluster_warnings } = view;
     v0::GetClusterStatusResponse {
         current_issues,
+        failures_tolerated: u32::try_from(status.failures_tolerated()).ok(),
         replica_health: health::by_replica(&status),
         replica: status.id.to_string(),
         leader: or_empty(status.leader),

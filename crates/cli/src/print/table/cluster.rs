@@ -53,11 +53,12 @@ pub(in crate::print) fn cluster(view: &ClusterView) -> String {
         ]);
     }
     let leader = if status.leader.is_empty() { "none" } else { &status.leader };
+    let tolerance = tolerance(status);
     problems.extend(status.cluster_warnings.iter().map(|warning| plain(warning)));
     let problems: Vec<_> = problems.iter().map(|line| format!("\n{line}")).collect();
     format!(
         "leader {}, term {}, feature level {}; from replica {} (version {}): last index {}, committed {}, \
-         applied {}\n\n\
+         applied {}{tolerance}\n\n\
          {}{}{}",
         plain(leader),
         status.term,
@@ -71,6 +72,16 @@ pub(in crate::print) fn cluster(view: &ClusterView) -> String {
         if problems.is_empty() { "" } else { "\n" },
         problems.concat(),
     )
+}
+
+/// Formats the line with the number of replicas that may fail. Older replicas do not report it.
+fn tolerance(status: &v0::GetClusterStatusResponse) -> String {
+    match status.failures_tolerated {
+        Some(0) if !status.leader.is_empty() => "\nno more replicas may fail".to_owned(),
+        Some(0) | None => String::new(),
+        Some(1) => "\n1 more replica may fail".to_owned(),
+        Some(count) => format!("\n{count} more replicas may fail"),
+    }
 }
 
 /// Formats the job totals and one line for each recent sample.
