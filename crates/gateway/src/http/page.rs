@@ -187,7 +187,7 @@ async fn sign_in(
         Ok(form) => (form.text("token").trim().to_owned(), form.text("next").to_owned()),
         Err(error) => return login(api, StatusCode::BAD_REQUEST, &error.to_string(), "/"),
     };
-    let Some(secret) = Secret::parse(&token) else {
+    let Some(secret) = Secret::from_text(&token) else {
         let problem = "Invalid token format. A token is stint_ followed by 43 characters.";
         return login(api, StatusCode::UNAUTHORIZED, problem, &next);
     };

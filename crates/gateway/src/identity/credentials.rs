@@ -33,7 +33,7 @@ impl PresentedToken {
 
     /// Parses a run token or a user token.
     fn parse(text: &str) -> Option<Self> {
-        let user_token = || Secret::parse(text).map(|secret| Self::of(&secret));
+        let user_token = || Secret::from_text(text).map(|secret| Self::of(&secret));
         run_token_hash(text).map(Self::Run).or_else(user_token)
     }
 }
@@ -50,6 +50,13 @@ impl Credentials {
     /// anything else, including a repeated header.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Option<Self> {
         let (user, token) = Self::texts(headers)?;
+        // A browser may send a proxy's long password along with its session cookie.
+        if user.is_some()
+            && headers.contains_key(header::COOKIE)
+            && !token.starts_with(Secret::PREFIX)
+        {
+            return None;
+        }
         Some(Self { user, token: PresentedToken::parse(&token)? })
     }
 

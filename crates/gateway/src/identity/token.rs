@@ -28,6 +28,16 @@ impl Secret {
         bytes.try_into().ok().map(Self)
     }
 
+    /// Like [`Self::parse`], but derives a token from any other random text, as in `cluster.admin_token_file`.
+    pub fn from_text(text: &str) -> Option<Self> {
+        let is_valid = text.len() >= TEXT_BYTES_MIN
+            && text.bytes().all(|byte| byte.is_ascii_graphic())
+            && !text.starts_with(RUN_TOKEN_PREFIX);
+        let derive =
+            || Self(Sha256::new_with_prefix(Self::PREFIX).chain_update(text).finalize().into());
+        Self::parse(text).or_else(|| is_valid.then(derive))
+    }
+
     /// Returns the text, which is a credential. It is not a `Display` impl, so that it cannot be logged by
     /// accident.
     pub fn reveal(&self) -> String {
@@ -54,6 +64,9 @@ pub(crate) fn run_token_hash(text: &str) -> Option<TokenHash> {
         && digits.iter().all(|digit| digit.is_ascii_digit() || (b'a'..=b'f').contains(digit));
     is_valid.then(|| TokenHash(Sha256::digest(text).into()))
 }
+
+/// The shortest token that an operator can make: 128 random bits in hexadecimal.
+const TEXT_BYTES_MIN: usize = 32;
 
 /// 256 random bits in hexadecimal.
 const RUN_TOKEN_DIGITS: usize = 64;
