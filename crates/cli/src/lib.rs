@@ -62,6 +62,7 @@ pub fn main(origin: &str) -> ExitCode {
 }
 
 fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
+    use args::cluster::Command::{Create, Join};
     let has_called = Cell::new(false);
     let caller = || command::Caller::new(&global).inspect(|_| has_called.set(true));
     let exit = match command {
@@ -99,15 +100,13 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
         Command::Job(args) => block_on(command::job::run(&caller()?, args))?,
         Command::Queue(args) => block_on(command::queue::run(&caller()?, args))?,
         Command::Maintenance(args) => block_on(command::maintenance::run(&caller()?, args))?,
-        Command::Worker(args) => run_worker_command(args, caller),
+        Command::Worker(args) => run_worker_command(args, global.output, caller),
         Command::Cron(args) => block_on(command::cron::run(&caller()?, args))?,
         Command::ActionConfig(args) => block_on(command::action_config::run(&caller()?, args))?,
         Command::Secret(args) => block_on(command::secret::run(&caller()?, args))?,
         Command::Settings(args) => block_on(command::settings::run(&caller()?, args))?,
-        Command::Cluster(args::cluster::Command::Create(args)) => {
-            stint_server::create_cluster(&args)
-        }
-        Command::Cluster(args::cluster::Command::Join(args)) => stint_server::join_cluster(&args),
+        Command::Cluster(Create(args)) => stint_server::create_cluster(&args, global.output),
+        Command::Cluster(Join(args)) => stint_server::join_cluster(&args, global.output),
         Command::Cluster(args::cluster::Command::Readdress(args)) => stint_server::readdress(&args),
         Command::Cluster(args) => block_on(command::cluster::run(&global, &caller()?, args))?,
         Command::Debug(args) => block_on(command::debug::run(&caller()?, args))?,
@@ -135,11 +134,12 @@ fn run(Cli { global, command }: Cli) -> anyhow::Result<Exit> {
 
 fn run_worker_command(
     command: args::worker::Command,
+    output: args::Output,
     caller: impl FnOnce() -> anyhow::Result<command::Caller>,
 ) -> anyhow::Result<Exit> {
     use args::worker::Command::{Call, Join, RemoveContainers, Run};
     match command {
-        Join(args) => stint_server::join_worker(&args),
+        Join(args) => stint_server::join_worker(&args, output),
         Run(args) => stint_server::run_worker(&args),
         RemoveContainers { data_dir } => stint_server::remove_containers(&data_dir),
         Call(args) => block_on(command::worker::run(&caller()?, args))?,

@@ -105,7 +105,10 @@ impl Cli {
                 "worker run" => option == "ca",
                 "login" => !matches!(option, "address" | "context" | "output"),
                 "context" => option == "output",
-                _ => false,
+                _ => {
+                    option == "output"
+                        && matches!(matches.subcommand_name(), Some("create" | "join"))
+                }
             };
             if !is_supported && matches.value_source(option) == Some(ValueSource::CommandLine) {
                 let message = format!(

@@ -17,6 +17,7 @@ mod levels;
 mod new_addresses;
 mod oidc;
 mod outbound;
+mod peers;
 mod preflight;
 pub(crate) mod recovery_key;
 mod remote_worker;
@@ -35,6 +36,7 @@ use std::path::{Path, PathBuf};
 
 use stint_consensus::{Member, Timing};
 use stint_console::args::Layered;
+use stint_console::usage::Usage;
 use stint_core::{TokenHash, WorkerId};
 use stint_storage::Identity;
 use stint_worker::Action;
@@ -44,6 +46,7 @@ pub(crate) use generated::GeneratedConfig;
 pub use layers::variables;
 pub(crate) use layers::{Layers, misspelled_variables};
 pub(crate) use new_addresses::{overridden_addresses, with_new_addresses};
+pub(crate) use peers::PeersConfig;
 pub(crate) use preflight::{PreflightReport, preflight};
 pub(crate) use remote_worker::{PINNED_CA_FILE, RemoteWorker};
 pub(crate) use restart_only::restart_only_values;
@@ -76,6 +79,8 @@ pub struct Config {
     pub(crate) tls: Tls,
     /// The cluster's initial members. Empty if this replica joins an existing cluster.
     pub initial_members: BTreeMap<WorkerId, Member>,
+    /// Set with `cluster.peers`. The IDs and addresses are then placeholders until the replica has data.
+    pub(crate) peers: Option<PeersConfig>,
     /// This replica's advertised addresses.
     pub(crate) member: Member,
     /// Raft timeouts.
@@ -110,10 +115,21 @@ impl Config {
         Self::load(&Layers::file(path))
     }
 
+    /// Refuses a command that `cluster.peers` replaces, and says what to do `instead`.
+    pub(crate) fn check_no_peers(&self, instead: &str) -> Result<(), Usage> {
+        let message = format!("this command does not apply with cluster.peers; {instead}");
+        if self.peers.is_some() { Err(Usage(message)) } else { Ok(()) }
+    }
+
     /// Returns the identity that the data directory must have.
     pub(crate) fn identity(&self) -> Identity {
         Identity { replica: self.id.get(), cluster: self.cluster }
     }
+}
+
+/// Reads only `cluster.peers` and its keys.
+pub(crate) fn load_peers(layers: &Layers) -> Result<Option<PeersConfig>, Error> {
+    peers::of_source(layers.read()?.source())
 }
 
 /// Renders the effective configuration as one file, with defaults and the source of each value. Secrets are
@@ -135,6 +151,7 @@ pub(crate) fn render_for_bundle(layers: &Layers) -> Result<String, Error> {
 fn render_redacted(layers: &Layers, redaction: Redaction) -> Result<String, Error> {
     let mut text = layers.read()?;
     text.add_defaults()?;
+    text.remove_placeholders();
     show::text(text.source(), redaction)
 }
 

@@ -37,11 +37,25 @@ pub fn run(command: Command) -> anyhow::Result<Exit> {
 fn check(layered: &Layered) -> anyhow::Result<Exit> {
     let layers = config::layers(layered)?;
     let config = Config::load(&layers)?;
-    Certificates::load(&config)?;
+    let is_forming = config.peers.is_some() && init::stored_identity(&config.data_dir)?.is_none();
+    if let Some(peers) = &config.peers {
+        peers.read_admin_token()?;
+        if let Some(Err(error)) = peers.recovery_key_file.as_deref().map(config::recovery_key::read)
+        {
+            print::note(&format!("warning: cluster.recovery_key_file: {error:#}"));
+        }
+    }
+    if !is_forming {
+        Certificates::load(&config)?;
+    }
     logging::filter(&config.log)?;
     check_actions(&layers)?;
     ClientSecrets::load(&config)?;
     let file = layered.config.display();
+    if is_forming {
+        print::text(&format!("{file}: a new replica can start with this configuration\n"))?;
+        return Ok(Exit::Done);
+    }
     for address in config::overridden_addresses(&layers, &config.member)? {
         print::note(&format!(
             "{file}: {address} in [[cluster.members]] has no effect, because advertise_client and \
@@ -63,6 +77,7 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
             describe_replica(owner),
             describe_replica(config.identity())
         ),
+        Some(_) if config.peers.is_some() => {}
         Some(_) => addresses::check(&config, &layered.config)?,
     }
     print::text(&format!("{file}: replica {} can start with this configuration\n", config.id))?;

@@ -159,3 +159,6 @@ pub(crate) const CERTIFICATE_LIFETIME_MAX: Duration = Duration::from_hours(366 *
 
 /// The pause before a worker asks for the cluster's CA certificates again when no replica has answered.
 pub(crate) const AUTHORITY_RETRY_DELAY: Duration = Duration::from_secs(30);
+
+/// How often a replica reads `cluster.peers` and the files of its secrets again.
+pub(crate) const PEERS_POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -32,6 +32,7 @@ pub fn run(args: &Readdress) -> anyhow::Result<Exit> {
         return remote_worker::readdress::run(&RemoteWorker::load(&layers)?, &args.hosts);
     }
     let config = Config::load(&layers)?;
+    config.check_no_peers("put the new addresses in that list, and restart the replicas")?;
     let dir = &config.data_dir;
     let recorded = ownership::as_owner(dir, || read_members(&config))?;
     if args.hosts.is_empty() {

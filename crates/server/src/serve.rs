@@ -2,6 +2,7 @@
 //! and stop in reverse.
 
 mod cluster_alerts;
+mod peers;
 mod traces;
 
 use std::net::{SocketAddr, TcpListener};
@@ -22,6 +23,7 @@ use stint_trace::Traces;
 use stint_worker::Worker;
 use tokio::time::timeout;
 
+use self::peers::Peering;
 use crate::config;
 use crate::config::{Config, LogFormat};
 use crate::daemon::addresses::{self, SavedAddresses};
@@ -54,6 +56,9 @@ pub fn run(args: &Serve) -> anyhow::Result<Exit> {
         Certificates::load(&config)?;
         first_token::hash(&config)?;
         ClientSecrets::load(&config)?;
+        if let Some(peers) = &config.peers {
+            peers.own_address().context("cluster.peers needs a restart to take effect")?;
+        }
         return upgrade::accept(&ImmutableSettings::of_replica(&config));
     }
     let process_info = Arc::default();
@@ -71,8 +76,20 @@ pub fn run(args: &Serve) -> anyhow::Result<Exit> {
 
 fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> anyhow::Result<Exit> {
     let inherited = InheritedState::inherit()?;
-    check_initialized(&config, args)?;
     let layers = config::layers(&args.layered)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.context("cannot start the async runtime")?;
+    let mut stop_requests = None;
+    if let (Some(peering), None) = (Peering::new(&config, &layers)?, &inherited) {
+        stop_requests = runtime.block_on(become_member(&peering, &config, args))?;
+        if stop_requests.is_none() {
+            runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+            return Ok(Exit::Done);
+        }
+        config = Config::load(&layers)?;
+    }
+    check_initialized(&config, args)?;
+    let peering = Peering::new(&config, &layers)?;
     let restart_only = config::restart_only_values(&layers)?;
     for note in config::misspelled_variables() {
         tracing::warn!("{note}");
@@ -85,20 +102,17 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
     let peers = bind("peer_address", config.peer_address)?;
     let opened = Store::open(&config.data_dir, config.identity());
     let store = opened.map_err(|error| storage_error(config.id, error))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")?;
     let outcome = runtime.block_on(async {
-        let mut stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
+        let mut stop_requests = stop_requests.map_or_else(|| StopRequests::listen(args.stop_on_stdin_eof), Ok)?;
         let sighups = certificates::listen_for_sighup()?;
         let reload_sighups = certificates::listen_for_sighup()?;
-        let (pinned, is_upgrade) = (ImmutableSettings::of_replica(&config), inherited.is_some());
+        let pinned = ImmutableSettings::of_replica(&config);
+        let is_watched = inherited.is_some() || peering.is_some();
         stint_worker::unblock_signals()?;
         let (components, requester) = tokio::select! {
-            components = start(config, certificates.clone(), clients, peers, store, inherited) => components?,
-            // After an upgrade, systemd's watchdog is already running and needs keepalives during startup.
-            never = supervisor::keep_alive(), if is_upgrade => match never {},
+            components = start(config, peering, certificates.clone(), clients, peers, store, inherited) => components?,
+            // After an upgrade or a wait for peers, systemd's watchdog is already running and needs keepalives.
+            never = supervisor::keep_alive(), if is_watched => match never {},
             why = stop_requests.next() => {
                 tracing::info!(why, "stopped during startup");
                 return Ok(NextStep::Exit(Exit::Done));
@@ -125,6 +139,30 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
     outcome?.finish()
 }
 
+/// Waits until a replica with `cluster.peers` has a member's data. Returns the listener for stop requests, so that none is
+/// lost, or `None` if one has arrived.
+async fn become_member(
+    peering: &Peering,
+    config: &Config,
+    args: &Serve,
+) -> anyhow::Result<Option<StopRequests>> {
+    ownership::check_owner(&config.data_dir)?;
+    init::stored_identity(&config.data_dir)?;
+    ClientSecrets::load(config)?;
+    drop(bind("client_address", config.client_address)?);
+    let listener = bind("peer_address", config.peer_address)?;
+    let mut stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
+    let _ignored = certificates::listen_for_sighup()?;
+    tokio::select! {
+        formed = peering.form(config, listener) => formed.map(|()| Some(stop_requests)),
+        never = supervisor::keep_alive() => match never {},
+        why = stop_requests.next() => {
+            tracing::info!(why, "stopped during startup");
+            Ok(None)
+        }
+    }
+}
+
 /// The components of a running replica.
 struct Components {
     replica: Replica,
@@ -136,6 +174,7 @@ struct Components {
     /// The hash of a pending token from `stint token reset-admin`.
     reset_token: Option<TokenHash>,
     data_dir: PathBuf,
+    peering: Option<Peering>,
 }
 
 impl Components {
@@ -147,7 +186,14 @@ impl Components {
                 None => std::future::pending().await,
             }
         };
+        let peering = async {
+            match &self.peering {
+                Some(peering) => Box::pin(peering.follow(&self.replica, &self.data_dir)).await,
+                None => std::future::pending().await,
+            }
+        };
         tokio::select! {
+            never = peering => match never {},
             error = self.replica.failed() => error.into(),
             error = worker => error.into(),
             never = addresses::save_changes(self.replica.clone(), self.data_dir.clone()) => match never {},
@@ -165,6 +211,7 @@ impl Components {
 
 async fn start(
     config: Config,
+    peering: Option<Peering>,
     certificates: Certificates,
     clients: TcpListener,
     peers: TcpListener,
@@ -225,7 +272,16 @@ async fn start(
     let worker = config.worker.map(|worker| (dispatcher.link(), worker));
     let (worker, requester) = InheritedState::start_worker(inherited, worker)?;
     Ok((
-        Components { replica, gateway, worker, traces, first_token, reset_token, data_dir },
+        Components {
+            replica,
+            gateway,
+            worker,
+            traces,
+            first_token,
+            reset_token,
+            data_dir,
+            peering,
+        },
         requester,
     ))
 }

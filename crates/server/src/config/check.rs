@@ -15,7 +15,7 @@ use toml::Spanned;
 use super::file::{self, File};
 use super::source::ConfigText;
 use super::text::{Address, AllowedOrigin};
-use super::{Config, Error, Log, actions, levels, oidc, outbound, tls, traces};
+use super::{Config, Error, Log, actions, levels, oidc, outbound, peers, tls, traces};
 use crate::limits;
 
 /// The default log filter. Openraft repeats what stint logs itself, many times a second while a peer is down.
@@ -24,8 +24,8 @@ pub(super) const DEFAULT_LOG_FILTER: &str = "info,openraft=error";
 /// Parses and validates a replica's configuration.
 pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
     let File {
-        replica,
-        cluster,
+        mut replica,
+        mut cluster,
         tls,
         limits,
         raft,
@@ -37,10 +37,9 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
         webhook,
         actions,
     } = source.parse()?;
+    let peers = peers::peers(source, &mut replica, &mut cluster, tls.get_ref())?;
     let id = replica.id.get_ref().0;
-    let mut initial_members = members(source, &cluster.members)?;
-    let member = member(source, &replica, &initial_members)?;
-    initial_members.entry(id).and_modify(|listed| listed.clone_from(&member));
+    let (member, initial_members) = membership(source, &replica, &cluster, peers.as_ref())?;
     let tls = tls::tls(source, &replica, &member, tls)?;
     let is_open = is_open(source, &replica, &cluster)?;
     let allowed_origins = allowed_origins(source, replica.allowed_origins.as_ref())?;
@@ -75,6 +74,7 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
         peer_address: replica.peer_address.get_ref().0,
         tls,
         initial_members,
+        peers,
         member,
         timing: timing(source, &raft)?,
         worker,
@@ -90,6 +90,22 @@ pub(super) fn config(source: ConfigText<'_>) -> Result<Config, Error> {
 pub(super) fn relative_to(file: &Path, path: &Path) -> PathBuf {
     let path = file.parent().map_or_else(|| path.to_owned(), |dir| dir.join(path));
     std::path::absolute(&path).unwrap_or(path)
+}
+
+/// Returns the replica's advertised addresses, and the initial members.
+fn membership(
+    source: ConfigText<'_>,
+    replica: &file::Replica,
+    cluster: &file::Cluster,
+    peers: Option<&peers::PeersConfig>,
+) -> Result<(Member, BTreeMap<WorkerId, Member>), Error> {
+    let mut initial_members = members(source, &cluster.members)?;
+    if let Some(peers) = peers {
+        return Ok((peers.member(), peers.record.initial_members()));
+    }
+    let member = member(source, replica, &initial_members)?;
+    initial_members.entry(replica.id.get_ref().0).and_modify(|listed| listed.clone_from(&member));
+    Ok((member, initial_members))
 }
 
 fn members(

@@ -129,6 +129,11 @@ fn no_members() -> Spanned<Vec<Member>> {
 pub(super) struct Cluster {
     pub(super) id: ClusterId,
     pub(super) admin_token_hash: Option<AdminTokenHash>,
+    pub(super) peers: Option<Spanned<Vec<Spanned<String>>>>,
+    pub(super) secret_file: Option<Spanned<PathBuf>>,
+    pub(super) admin_token_file: Option<Spanned<PathBuf>>,
+    pub(super) restore_from: Option<Spanned<PathBuf>>,
+    pub(super) recovery_key_file: Option<Spanned<PathBuf>>,
     #[serde(default = "no_members")]
     pub(super) members: Spanned<Vec<Member>>,
     pub(super) worker_secret_file: Option<PathBuf>,

@@ -167,6 +167,9 @@ impl Layers {
         for Override { origin, path, value } in &self.overrides {
             text.add(origin.clone(), path.clone(), value);
         }
+        for (key, value) in super::peers::defaults(text.source()).into_iter().flatten() {
+            text.add(Origin::Default, key.split('.').map(str::to_owned).collect(), &value);
+        }
         Ok(text)
     }
 }
@@ -186,6 +189,13 @@ impl LoadedLayers {
             self.add(Origin::Default, path, &value.to_string());
         }
         Ok(())
+    }
+
+    /// Removes the default IDs, which only stand in for those in the data directory.
+    pub(super) fn remove_placeholders(&mut self) {
+        self.parts.retain(|part| {
+            part.origin != Origin::Default || part.path.last().is_none_or(|key| key != "id")
+        });
     }
 
     fn add(&mut self, origin: Origin, path: Vec<String>, value: &str) {

@@ -19,7 +19,8 @@ pub fn read(file: &Path) -> anyhow::Result<RecoveryKey> {
     let text = stint_text::pasted_key(&String::from_utf8_lossy(&stint_text::secret(&bytes)));
     RecoveryKey::parse(&text).with_context(|| {
         format!(
-            "{}: not a recovery key; the file must contain the line that `stint secret rotate-key` printed",
+            "{}: not a recovery key; the file must contain the line that `stint secret rotate-key` printed, \
+             or at least 32 random characters",
             file.display()
         )
     })

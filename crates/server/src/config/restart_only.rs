@@ -25,6 +25,16 @@ pub(crate) fn restart_only_values(
     let table: Table = text.source().parse()?;
     let keys = KEYS.iter().map(|key| key.path).filter(|path| !is_reloadable(path));
     let mut values: BTreeMap<_, _> = keys.map(|path| (path, value_at(&table, path))).collect();
+    // A replica follows these keys by itself, if it was started with a list.
+    values.retain(|path, _| {
+        !matches!(
+            *path,
+            "cluster.secret_file" | "cluster.admin_token_file" | "cluster.recovery_key_file"
+        )
+    });
+    if let Some(list) = values.get_mut("cluster.peers").filter(|list| !list.is_empty()) {
+        "a list".clone_into(list);
+    }
     // The worker reloads its proxy, but single sign-on and traces do not.
     if ["oidc.issuer", "traces.endpoint"].iter().all(|path| value_at(&table, path).is_empty()) {
         values.retain(|path, _| !path.starts_with("outbound."));

@@ -7,7 +7,7 @@ use std::time::{Instant, SystemTime};
 use anyhow::Context as _;
 use stint_consensus::{Replica, WarningKind};
 use stint_failpoint::failpoint;
-use stint_tls::{Managed, Notice, PeerName, Peers, Server, Urgency};
+use stint_tls::{KEYRING_FILE, Managed, Notice, PeerName, Peers, Server, Urgency};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::config::Config;
@@ -26,6 +26,15 @@ impl Certificates {
     pub(crate) fn load(config: &Config) -> Result<Self, stint_tls::Error> {
         let me = PeerName { replica: config.id.get(), cluster: config.cluster };
         if let Some(mut managed) = config.tls.managed.clone() {
+            if config.peers.is_some()
+                && matches!(config.data_dir.join(KEYRING_FILE).try_exists(), Ok(false))
+            {
+                let reason = format!(
+                    "{KEYRING_FILE} is missing. Copy it from another replica. A cluster without managed \
+                     certificates can adopt cluster.peers only through a backup and cluster.restore_from"
+                );
+                return Err(stint_tls::Error::Unusable { file: config.data_dir.clone(), reason });
+            }
             // A worker that knows only the previous address must still connect to learn the new one.
             for host in SavedAddresses::read(&config.data_dir).client_hosts() {
                 if !managed.names.iter().any(|name| name == host) {

@@ -15,9 +15,13 @@ pub(crate) struct ClientSecrets {
 impl ClientSecrets {
     /// Reads the files, and checks that no secret gives the rights of another.
     pub(crate) fn load(config: &Config) -> Result<Self, Usage> {
-        let files = SecretFiles { worker: config.worker_secret_file.clone(), admin: None };
+        let peers = config.peers.as_ref();
+        let admin = peers.and_then(|peers| peers.admin_token_file.clone());
+        let files = SecretFiles { worker: config.worker_secret_file.clone(), admin };
         let mut loaded: Vec<(&str, SharedSecret)> = Vec::new();
         for (key, file) in [
+            ("secret_file", peers.map(|peers| &peers.secret_file)),
+            ("admin_token_file", files.admin.as_ref()),
             ("worker_secret_file", files.worker.as_ref()),
             ("metrics_token_file", config.metrics_token_file.as_ref()),
         ] {

@@ -14,6 +14,11 @@ pub(crate) fn ready() {
     notify(&[NotifyState::Ready]);
 }
 
+/// Reports why a replica is not a member yet. That completes the start, because the other hosts may be started only after it.
+pub(crate) fn waiting(reason: &str) {
+    notify(&[NotifyState::Ready, NotifyState::Status(&format!("waiting: {reason}"))]);
+}
+
 /// Restarts the watchdog's timer.
 pub(crate) fn send_keepalive() {
     notify(&[NotifyState::Watchdog]);

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
+use stint_console::args::Output;
 use stint_console::args::setup::{JoinWorker, WORKER_CONFIG};
 use stint_console::exit::Exit;
 use stint_console::print;
@@ -20,7 +21,7 @@ use crate::limits::SETUP_TIMEOUT;
 use crate::setup::{self, host, ownership};
 
 /// Runs `stint worker join`.
-pub fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
+pub fn run(args: &JoinWorker, output: Output) -> anyhow::Result<Exit> {
     let generated = generate(args)?;
     let config = match &generated {
         Some(generated) => generated.remote_worker()?,
@@ -45,6 +46,12 @@ pub fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
     let (worker, cluster) = (saved.identity.worker, print::hex(saved.identity.cluster));
     let start = start_command(&args.config, &config.worker.data_dir);
     print::note(&format!("worker {worker} joined cluster {cluster}; start it with: {start}"));
+    if output == Output::Json {
+        let worker = worker.to_string();
+        print::json(
+            &serde_json::json!({"clusterID": cluster, "workerID": worker, "startCommand": start}),
+        )?;
+    }
     Ok(Exit::Done)
 }
 

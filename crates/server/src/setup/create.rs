@@ -11,7 +11,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
+use serde_json::{Value, json};
 use stint_consensus::Replica;
+use stint_console::args::Output;
 use stint_console::args::setup::Create;
 use stint_console::connect::POLL_INTERVAL;
 use stint_console::contexts::{self, NewContext};
@@ -42,10 +44,10 @@ struct JoinCredentials {
 }
 
 /// Runs `stint cluster create`.
-pub fn run(args: &Create) -> anyhow::Result<Exit> {
+pub fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
     let host = &args.host;
-    if host::is_set_up(host)? {
-        return Ok(Exit::Done);
+    if let Some(config) = host::existing_setup(host)? {
+        return host::report(host, &config, false, output);
     }
     let cluster = *generate_secret()?.hash().0.first_chunk().expect("a hash has 32 bytes");
     let mut progress = SetupProgress::resume_or_start(host, cluster)?;
@@ -70,7 +72,11 @@ pub fn run(args: &Create) -> anyhow::Result<Exit> {
         let store = prepare(&config, &keyring, source.as_ref())?;
         block_on(bootstrap(args, &config, store, peers, token))?
     })?;
-    report(args, &config, &credentials, token, source.as_ref())?;
+    let steps = save_credentials(args, &config, &credentials, token, source.as_ref())?;
+    match output {
+        Output::Table => print::text(&steps)?,
+        Output::Json => print::json(&summary(args, &config, &credentials, &steps))?,
+    }
     host::finish(host, &generated)?;
     Ok(Exit::Done)
 }
@@ -209,14 +215,37 @@ async fn commit(
     Ok(JoinCredentials { authorities, replicas, workers, known_workers })
 }
 
-/// Saves the token, and prints the next steps.
-fn report(
+/// Returns the result for `--output json`. Like the text, it has no invitations that were written to files.
+fn summary(args: &Create, config: &Config, credentials: &JoinCredentials, steps: &str) -> Value {
+    let mut fields = vec![
+        ("adminTokenFile", json!(token_file(args).to_string_lossy())),
+        ("nextSteps", json!(steps)),
+    ];
+    if args.invitations_dir.is_none() {
+        fields.push((
+            "replicaInvitations",
+            credentials.replicas.iter().map(Invitation::reveal).collect(),
+        ));
+        fields.push((
+            "workerInvitation",
+            json!(credentials.workers.as_ref().map(Invitation::reveal)),
+        ));
+    }
+    let mut summary = host::summary(&args.host, config, true);
+    if let Some(all) = summary.as_object_mut() {
+        all.extend(fields.into_iter().map(|(name, value)| (name.to_owned(), value)));
+    }
+    summary
+}
+
+/// Saves the token and the invitations, and returns the next steps.
+fn save_credentials(
     args: &Create,
     config: &Config,
     credentials: &JoinCredentials,
     token: Secret,
     source: Option<&BackupSource>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<String> {
     let token_file = token_file(args);
     host::create_parent(&token_file)?;
     replace_file(&token_file, (token.reveal() + "\n").as_bytes(), 0o600)?;
@@ -270,7 +299,7 @@ fn report(
              hosts:\n  (umask 077; stint{options} secret rotate-key > recovery.key)\n"
         )?,
     }
-    Ok(print::text(&text)?)
+    Ok(text)
 }
 
 /// Saves the cluster as a context, and returns the command line options that select it. Returns `None` for an

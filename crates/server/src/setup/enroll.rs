@@ -9,7 +9,6 @@ use std::net::TcpListener;
 use anyhow::{Context as _, bail};
 use stint_consensus::JoinConfig;
 use stint_console::args::setup::Host;
-use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::runtime::block_on;
 use stint_console::usage::Usage;
@@ -29,7 +28,7 @@ pub(super) fn run(
     host: &Host,
     invitation: &Invitation,
     authority: Fingerprint,
-) -> anyhow::Result<Exit> {
+) -> anyhow::Result<Config> {
     let mut progress = SetupProgress::resume_or_start(host, invitation.cluster)?;
     if progress.cluster != print::hex(invitation.cluster) {
         bail!(Usage(format!(
@@ -88,7 +87,7 @@ pub(super) fn run(
         host::start_command(&host.config, &config.data_dir)
     ));
     print::note(&super::login::advice(&host.config, &config));
-    Ok(Exit::Done)
+    Ok(config)
 }
 
 /// Adds the cluster's current peer authorities to those that came with this host's certificate. Returns `None` if the

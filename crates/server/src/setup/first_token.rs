@@ -60,6 +60,11 @@ pub(crate) fn write_hash(path: &Path, hash: TokenHash) -> anyhow::Result<()> {
 
 /// Returns the first token's hash, if this replica has it.
 pub(crate) fn hash(config: &Config) -> anyhow::Result<Option<TokenHash>> {
+    if let Some(peers) = &config.peers
+        && let Some(hash) = peers.read_admin_token()?
+    {
+        return Ok(Some(hash));
+    }
     if config.admin_token_hash.is_some() {
         return Ok(config.admin_token_hash);
     }

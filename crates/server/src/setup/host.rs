@@ -13,10 +13,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
+use stint_console::args::Output;
 use stint_console::args::setup::Host;
+use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::usage::Usage;
-use stint_tls::Applicant;
+use stint_tls::{Applicant, CA_FILE, Fingerprint};
 
 use super::{init, ownership};
 use crate::config::{Config, GeneratedConfig};
@@ -69,16 +71,17 @@ impl SetupProgress {
     }
 }
 
-/// Returns true if this host is already set up and `--if-needed` was given, and false if setup can
+/// Returns the configuration if this host is already set up and `--if-needed` was given, and `None` if setup can
 /// proceed. Fails if a configuration exists in any other case, or if none can be written.
-pub(super) fn is_set_up(host: &Host) -> anyhow::Result<bool> {
+pub(super) fn existing_setup(host: &Host) -> anyhow::Result<Option<Config>> {
     let file = host.config.display();
     if !host.config.exists() {
-        return check_writable("--config", &host.config).map(|()| false);
+        return check_writable("--config", &host.config).map(|()| None);
     }
     let config = Config::load(&crate::config::Layers::new(&host.config, &[])?)?;
     let (id, cluster, dir) = (config.id, print::hex(config.cluster), config.data_dir.display());
     if init::stored_identity(&config.data_dir)?.is_none() {
+        config.check_no_peers("run `stint serve`")?;
         bail!(Usage(format!(
             "{file} already configures replica {id} of cluster {cluster}, but {dir} has no data; \
              nothing was changed. Mount its disk, or remove the file to set up a NEW replica"
@@ -91,8 +94,37 @@ pub(super) fn is_set_up(host: &Host) -> anyhow::Result<bool> {
             start_command(&host.config, &config.data_dir)
         )));
     }
-    print::note(&format!("replica {id} is already set up"));
-    Ok(true)
+    Ok(Some(config))
+}
+
+/// Returns the fields that `create` and `join` print with `--output json`.
+pub(super) fn summary(host: &Host, config: &Config, is_changed: bool) -> serde_json::Value {
+    let authorities = stint_text::read(&config.data_dir.join(CA_FILE)).unwrap_or_default();
+    serde_json::json!({
+        "changed": is_changed,
+        "clusterID": print::hex(config.cluster),
+        "replicaID": config.id.to_string(),
+        "clientAddress": config.member.client_address,
+        "peerAddress": config.member.peer_address,
+        "fingerprint": Fingerprint::of_first(&authorities).map(|it| it.to_string()),
+        "startCommand": start_command(&host.config, &config.data_dir),
+    })
+}
+
+/// Prints the outcome of a setup that has made no invitations.
+pub(super) fn report(
+    host: &Host,
+    config: &Config,
+    is_changed: bool,
+    output: Output,
+) -> anyhow::Result<Exit> {
+    if !is_changed {
+        print::note(&format!("replica {} is already set up", config.id));
+    }
+    if output == Output::Json {
+        print::json(&summary(host, config, is_changed))?;
+    }
+    Ok(Exit::Done)
 }
 
 /// Generates the configuration of a replica that others reach at `advertised`. The caller applies `--set`.
@@ -153,6 +185,7 @@ pub(super) fn check(
     progress: &SetupProgress,
 ) -> anyhow::Result<[TcpListener; 2]> {
     let (dir, progress_file) = (config.data_dir.display(), progress_file(host));
+    config.check_no_peers("write the configuration, and run `stint serve`")?;
     if config.tls.managed.is_none() {
         bail!(Usage("tls.managed cannot be turned off with --set".to_owned()));
     }

@@ -17,6 +17,7 @@ use crate::setup::{first_token, ownership};
 /// Runs `stint init`.
 pub fn run(args: &Init) -> anyhow::Result<Exit> {
     let config = Config::load(&config::layers(&args.layered)?)?;
+    config.check_no_peers("run `stint serve` on every peer")?;
     if config.tls.managed.is_some() {
         bail!(
             "with tls.managed, `stint cluster create` and `stint cluster join` set up the replica and \

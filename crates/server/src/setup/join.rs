@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use stint_consensus::{JoinConfig, join};
+use stint_console::args::Output;
 use stint_console::args::setup::{InvitationSource, Join};
 use stint_console::exit::Exit;
 use stint_console::print::{self, hex};
@@ -19,16 +20,23 @@ use crate::describe::describe_replica;
 use crate::setup::{host, init, ownership};
 
 /// Runs `stint cluster join`.
-pub fn run(args: &Join) -> anyhow::Result<Exit> {
+pub fn run(args: &Join, output: Output) -> anyhow::Result<Exit> {
     let host = &args.host;
-    // A script that runs at every start may no longer have the invitation.
-    if host.if_needed && host::is_set_up(host)? {
-        return Ok(Exit::Done);
+    if host.if_needed
+        && let Some(config) = host::existing_setup(host)?
+    {
+        check_same_cluster(&config, &args.invitation)?;
+        return host::report(host, &config, false, output);
     }
     let invitation = read_invitation(&args.invitation)?;
     if let Some(authority) = invitation.authority {
-        host::is_set_up(host)?;
-        return super::enroll::run(host, &invitation, authority);
+        host::existing_setup(host)?;
+        return host::report(
+            host,
+            &super::enroll::run(host, &invitation, authority)?,
+            true,
+            output,
+        );
     }
     if host::has_generation_options(host) || !host.config.exists() {
         bail!(Usage(format!(
@@ -71,7 +79,23 @@ pub fn run(args: &Join) -> anyhow::Result<Exit> {
         hex(config.cluster),
         host.config.display()
     ));
-    Ok(Exit::Done)
+    host::report(host, &config, true, output)
+}
+
+/// Refuses an invitation to another cluster than the one that this host belongs to.
+fn check_same_cluster(config: &Config, source: &InvitationSource) -> Result<(), Usage> {
+    match read_invitation(source) {
+        Ok(invitation) if invitation.cluster != config.cluster => Err(Usage(format!(
+            "this host is replica {} of cluster {}, but the invitation is for cluster {}; nothing was \
+             changed. If a rebuilt host has created that cluster, both now run your schedules: stop that \
+             host, remove its configuration and data, and join it to this cluster",
+            config.id,
+            hex(config.cluster),
+            hex(invitation.cluster)
+        ))),
+        // A script that runs at every start may no longer have the invitation.
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Reads and parses the invitation. The argument and the file take precedence over the variable.

@@ -15,6 +15,9 @@ pub fn local_login_advice() -> Option<String> {
     let file = std::env::var_os("STINT_CONFIG")
         .map_or_else(|| "/etc/stint/stint.toml".into(), PathBuf::from);
     let config = Config::load(&Layers::new(&file, &[]).ok()?).ok()?;
+    if config.peers.as_ref().is_some_and(|peers| peers.own_address().is_none()) {
+        return None;
+    }
     config.tls.client_ca.is_some().then(|| advice(&file, &config))
 }
 

@@ -110,7 +110,7 @@ pub(crate) async fn commit(
 
 /// Returns whether the token was committed before this start. It may have been revoked since, so this
 /// searches the audit log.
-async fn was_committed(replica: &Replica, id: TokenId) -> Result<bool, Error> {
+pub(crate) async fn was_committed(replica: &Replica, id: TokenId) -> Result<bool, Error> {
     let id = id.to_string();
     // The reset is recorded without a user.
     let mut filter = AuditFilter { user: Some(String::new()), ..AuditFilter::default() };

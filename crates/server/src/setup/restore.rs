@@ -14,6 +14,7 @@ use crate::setup::{host, ownership};
 /// Runs `stint restore`.
 pub fn run(args: &Restore) -> anyhow::Result<Exit> {
     let config = Config::load(&config::layers(&args.layered)?)?;
+    config.check_no_peers("set cluster.restore_from, and start all peers without data")?;
     let dir = config.data_dir.as_path();
     let key = args.recovery_key_file.as_deref().map(recovery_key::read).transpose()?;
     let backup = BackupFile::open(&args.file)?.with_progress(stint_console::progress::show);
