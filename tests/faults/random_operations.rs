@@ -3,7 +3,7 @@
 //! A seed determines a sequence (`plan`), which an operator performs with the command line (`operator`, `steps`).
 //! Afterwards the cluster must be healthy and have every accepted job (`checks`). Apart from the sequence, the
 //! operator does only what the cluster's messages suggest (`advice`). `soak` and `loaded_upgrade` use the same
-//! operator on a busy cluster.
+//! operator on a busy cluster. Every fifth seed has a cluster with `cluster.peers` instead (`peers`).
 //!
 //! To add an operation, give it a variant and a move in `plan`, and perform it in `steps`. That changes the
 //! sequence of every seed, so choose new [`FIXED_SEEDS`] if `the_fixed_seeds_use_every_operation` fails.
@@ -13,6 +13,7 @@ mod advice;
 mod checks;
 mod loaded_upgrade;
 mod operator;
+mod peers;
 mod plan;
 mod soak;
 mod steps;
@@ -32,14 +33,17 @@ use plan::Plan;
 /// Short sequences that together have every operation, and the combinations that have broken a cluster before.
 const FIXED_SEEDS: &[u64] = &[1_430, 1_552, 7_647, 8_530];
 
+/// The fixed seed with `cluster.peers`. All seeds with the same remainder of five use that key.
+const PEERS_SEED: u64 = 3;
+
 /// The number of sequences that run at once. They mostly wait for elections and leases.
-const AT_ONCE: usize = 4;
+const AT_ONCE: usize = 5;
 
 #[test]
 #[ignore = "needs libfaketime and openssl"]
 fn chosen_seeds_end_with_a_healthy_cluster() {
     let seeds = std::env::var("STINT_OPERATIONS_SEEDS").map_or_else(
-        |_| FIXED_SEEDS.to_vec(),
+        |_| [&[PEERS_SEED], FIXED_SEEDS].concat(),
         |list| list.split(',').map(|seed| seed.parse().expect("a seed is a number")).collect(),
     );
     run_all(seeds.into_iter());
@@ -84,6 +88,9 @@ fn run_all(seeds: impl Iterator<Item = u64> + Send) {
 }
 
 fn run(seed: u64) {
+    if seed % 5 == PEERS_SEED {
+        return peers::run(seed);
+    }
     let (plan, began) = (Plan::new(seed), Instant::now());
     let mut operator = Operator::new(seed, &plan.released);
     operator.create_cluster(plan.has_retention());

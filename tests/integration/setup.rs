@@ -8,6 +8,7 @@ mod endurance;
 mod hosts;
 mod local_login;
 mod members;
+pub(crate) mod peers;
 mod restore;
 mod scheduled_backup;
 pub(crate) mod site;

@@ -22,9 +22,13 @@ impl Operator {
     pub(super) fn create_cluster(&mut self, has_retention: bool) {
         self.prepare_host(DESK);
         self.create(FOUNDER, &[]);
+        self.declare_work(has_retention);
+        self.rotate_secret_key();
+    }
+
+    pub(super) fn declare_work(&mut self, has_retention: bool) {
         let secret = self.write("secret", "made-up");
         self.run(&["secret", "set", "db", "--file", &secret]);
-        self.rotate_secret_key();
         self.apply(ACTIONS);
         self.run(&["cron", "set", "noop", "@hourly", "--name=hourly", "--yes"]);
         self.run(&["cron", "set", "noop", "* * * * * *", "--yes"]);
@@ -143,7 +147,7 @@ impl Operator {
         self.members.insert(host, member);
     }
 
-    fn wait_for_exit(&mut self, host: usize, what: &str) {
+    pub(super) fn wait_for_exit(&mut self, host: usize, what: &str) {
         self.until(what, |operator| {
             operator.has_exited(host).then_some(()).ok_or(format!("host {host} is running"))
         });
