@@ -236,6 +236,15 @@ fn of_cron(cron: &Cron) -> usize {
         + size_of_val(history.periods.holes.all.as_slice())
 }
 
+fn of_declared_offer(offer: &DeclaredOffer) -> usize {
+    let DeclaredOffer { number: _, refused, missing_secrets, also_refused, signatures } = offer;
+    let signatures = signatures.iter().map(|(name, it)| name.len() + size_of_val(it) + it.bytes());
+    of_strings(refused.keys().chain(refused.values()))
+        + of_strings(missing_secrets.keys().chain(missing_secrets.values()))
+        + signatures.sum::<usize>()
+        + also_refused.len() * size_of::<u64>()
+}
+
 fn of_worker(worker: &Worker) -> usize {
     let Worker {
         id: _,
@@ -260,18 +269,7 @@ fn of_worker(worker: &Worker) -> usize {
         profile,
         remote,
     } = worker;
-    let refused = declared.as_ref().map_or(
-        0,
-        |DeclaredOffer { number: _, refused, missing_secrets, also_refused, signatures }| {
-            of_strings(refused.keys().chain(refused.values()))
-                + of_strings(missing_secrets.keys().chain(missing_secrets.values()))
-                + signatures
-                    .iter()
-                    .map(|(name, it)| name.len() + size_of_val(it) + it.bytes())
-                    .sum::<usize>()
-                + also_refused.len() * size_of::<u64>()
-        },
-    );
+    let refused = declared.as_ref().map_or(0, of_declared_offer);
     let profile = profile.as_deref().map_or(0, |profile| {
         let Profile {
             labels,

@@ -103,9 +103,8 @@ impl State {
                 continue;
             }
             let is_unfit = shape.opens_workspace() && self.step_unfit_for(id, worker).is_some();
-            let is_skipped = is_unfit
-                || self.lacks_code(worker, action, id)
-                || is_outdated && self.newer_feature_of(id, worker).is_some();
+            let is_too_new = is_outdated && self.newer_feature_of(id, worker).is_some();
+            let is_skipped = is_unfit || is_too_new || self.lacks_code(worker, action, id);
             skipped +=
                 if is_unfit { limits::SKIPPED_WORKSPACE_WEIGHT } else { usize::from(is_skipped) };
             if is_skipped && skipped > limits::SKIPPED_PER_CLAIM_MAX {
