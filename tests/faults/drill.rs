@@ -99,6 +99,7 @@ fn cleanup_removes_only_the_canaries_of_drills() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn local_drill_passes_three_faults() {
     // Stay below the ephemeral ports, and those of the other tests of `stint dev`.
     let base = 19_000 + std::process::id() % 150 * 6;

@@ -6,7 +6,7 @@ for_simulation.py. An entry without patches means the bug of the same name in th
 
 HISTORY = "state history::"
 MODEL = "commands the_state_matches_the_model"
-DRILL = "it drill::local_drill"
+DRILL = "it --ignored drill::local_drill"
 ELECTIONS = "seeds replaced_early"
 
 BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [

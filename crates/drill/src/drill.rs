@@ -194,7 +194,7 @@ impl Drill {
                 "the first canary has not finished".to_owned()
             } else {
                 format!(
-                    "the first canary is waiting: {}; it needs a worker with declared_actions = true",
+                    "the first canary is waiting: {}. Canaries run only on workers with declared_actions = true",
                     job.wait_reason
                 )
             };
@@ -226,25 +226,31 @@ impl Drill {
 
     /// Polls one address for faults and stale reads, until it is dropped.
     async fn observe(&self, address: &str) {
+        let mut responded = self.now();
         // After a failure, a new connection lets a balancer choose another replica.
         while let Ok(client) = self.probes.target.client_of(address) {
-            while self.poll(address, &client).await.is_ok() {
+            while self.poll(address, &client, &mut responded).await.is_ok() {
                 sleep(POLL_INTERVAL).await;
             }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn poll(&self, address: &str, client: &Client) -> Result<(), stint_client::Error> {
-        let began = self.now();
+    async fn poll(
+        &self,
+        address: &str,
+        client: &Client,
+        responded: &mut i64,
+    ) -> Result<(), stint_client::Error> {
         let status = client.cluster_status().await;
         match &status {
             Ok(status) => self.observer.lock().status(self.now(), address, status),
             Err(stint_client::Error::Refused { .. }) => {}
-            Err(_) => self.observer.lock().silence(began, address),
+            Err(_) => self.observer.lock().silence(*responded, address),
         }
         self.announce_faults();
         status?;
+        *responded = self.now();
         self.probes.read(async |id| find_job(client, id).await).await?;
         let requested = self.now();
         if requested - self.observer.lock().workers_at >= WORKERS_INTERVAL_MS {

@@ -58,6 +58,17 @@ impl Judge<'_> {
         if runs.is_empty() {
             found.add_unknown(Kind::Overlapping, "no canary reported to the drill".to_owned());
         }
+        if self.records.jobs.is_empty() {
+            for kind in [
+                Kind::Duplicated,
+                Kind::DoubleTicks,
+                Kind::MissingTicks,
+                Kind::Repeated,
+                Kind::Failed,
+            ] {
+                found.checks.entry(kind).or_default().unknown += 1;
+            }
+        }
         self.check_ticks(&mut found, &by_tick);
         for (id, at) in stale_reads {
             let detail = format!("a read of job {id} at {} was out of date", seconds(*at));
@@ -198,7 +209,7 @@ impl Judge<'_> {
             match count {
                 1 => {}
                 0 if tick >= self.records.next_tick => {
-                    found.add_unknown(Kind::MissingTicks, detail)
+                    found.add_unknown(Kind::MissingTicks, detail);
                 }
                 0 if skips_left > 0 => skips_left -= 1,
                 0 if self.records.is_compacted => found.add_unknown(Kind::MissingTicks, detail),

@@ -55,6 +55,8 @@ impl Probes {
 
     async fn repeat(&self, probe: Probe) {
         let mut http = Http::new(&self.target, &self.tls);
+        // The first call may have to pass addresses that were down before the drill.
+        let mut has_connected = false;
         while self.is_running() {
             let job = self.next_job("short", Duration::ZERO);
             let at_ms = self.clock.now();
@@ -67,9 +69,10 @@ impl Probes {
             }
             call.until_ms = self.clock.now();
             self.evidence.lock().calls.remove(&probe);
-            if call.length_ms() >= OUTAGE_MIN_MS || !call.error.is_empty() {
+            if call.length_ms() >= OUTAGE_MIN_MS || (has_connected && !call.error.is_empty()) {
                 self.evidence.lock().outages.push(call);
             }
+            has_connected = true;
             let is_write = matches!(probe, Probe::GrpcWrite | Probe::HttpWrite);
             sleep(if is_write { WRITE_INTERVAL } else { READ_INTERVAL }).await;
         }

@@ -35,7 +35,7 @@ pub(crate) async fn run(
         print::note(&format!(
             "the drill is running for {length}: cause a fault now; Ctrl-C ends it early"
         ));
-        std::future::pending().await
+        std::future::pending::<()>().await;
     };
     let report = drill.run(faults, async || _ = signals.next().await).await;
     let cleaned = tokio::select! {

@@ -99,6 +99,7 @@ fn unknown_outcomes_do_not_pass() {
     check(Kind::Lost, [0, 1], Inconclusive, |it| it.records = Records::default());
     check(Kind::Lost, [0, 1], Inconclusive, |it| it.job().status = "running".into());
     check(Kind::Lost, [0, 1], Inconclusive, |it| it.lose("j").is_compacted = true);
+    check(Kind::DoubleTicks, [0, 1], Inconclusive, |it| it.records = Records::default());
     check(Kind::MissingTicks, [0, 1], Inconclusive, |it| it.lose("t").next_tick = 0);
 }
 
