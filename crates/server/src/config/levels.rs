@@ -12,6 +12,7 @@ const TARGETS: &[&str] = &[
     "stint_core",
     "stint_declare",
     "stint_dispatch",
+    "stint_drill",
     "stint_failpoint",
     "stint_gateway",
     "stint_guardian",
