@@ -36,7 +36,8 @@ pub(crate) fn run(seed: u64) {
     let dir = data_dir().expect("a temporary directory can be created");
     let mut rng = Rng::new(seed);
     let [size, new_size] = *rng.one_of(&[[3, 5], [3, 5], [5, 3]]);
-    let mut site = Site { sim: new_sim(seed), rng, hosts: Vec::new(), size, ledger: Rc::default() };
+    let mut world =
+        Site { sim: new_sim(seed), rng, hosts: Vec::new(), size, ledger: Rc::default() };
     let trace = Trace::default();
     for (stream, name) in (1..).zip(NAMES) {
         let host = Host {
@@ -44,27 +45,27 @@ pub(crate) fn run(seed: u64) {
             disk: SimDisk::new(&dir.path().join(name), Rng::stream(seed, stream)),
             list: PeerList::new(addresses(size), secret()),
             trace: trace.clone(),
-            ledger: Rc::clone(&site.ledger),
+            ledger: Rc::clone(&world.ledger),
         };
-        site.hosts.push(host.clone());
+        world.hosts.push(host.clone());
         let software = host.clone();
-        site.sim.host(name, move || software.clone().run());
-        site.kill(&host);
+        world.sim.host(name, move || software.clone().run());
+        world.kill(&host);
     }
-    site.interrupt_founding();
+    world.interrupt_founding();
     for _ in 0..FAULTS {
-        site.inject(true);
+        world.inject(true);
     }
-    site.settle();
-    site.size = NAMES.len();
-    let mut outdated = site.hosts.clone();
+    world.settle();
+    world.size = NAMES.len();
+    let mut outdated = world.hosts.clone();
     while !outdated.is_empty() {
-        let host = outdated.swap_remove(site.rng.index(outdated.len()));
+        let host = outdated.swap_remove(world.rng.index(outdated.len()));
         host.list.replace(addresses(new_size), secret());
-        site.inject(false);
+        world.inject(false);
     }
-    site.size = new_size;
-    site.settle();
+    world.size = new_size;
+    world.settle();
 }
 
 /// The observations of all hosts.
