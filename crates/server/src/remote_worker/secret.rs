@@ -38,7 +38,7 @@ pub(super) async fn pin_authority(
         match stint_dispatch::discover_by_secret(&config.addresses, secret).await {
             Ok(found) => return Ok(replace_file(&file, found.authorities.as_bytes(), 0o644)?),
             Err(Error::Unavailable(why)) => {
-                tracing::warn!(why, "still trying to reach the cluster")
+                tracing::warn!(why, "still trying to reach the cluster");
             }
             Err(error) => bail!(Usage(format!("this worker cannot join: {error}"))),
         }
