@@ -105,6 +105,7 @@ impl Cli {
                 "worker run" => option == "ca",
                 "login" => !matches!(option, "address" | "context" | "output"),
                 "context" => option == "output",
+                "dev" => option == "output" && matches.get_flag("drill"),
                 _ => {
                     option == "output"
                         && matches!(matches.subcommand_name(), Some("create" | "join"))

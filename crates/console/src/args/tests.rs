@@ -25,6 +25,11 @@ fn global_options_are_accepted_anywhere() {
 }
 
 #[test]
+fn local_drill_has_json_output() {
+    cli(&["--output", "json", "dev", "--drill"]).unwrap();
+}
+
+#[test]
 fn default_addresses_are_local() {
     // The defaults do not apply if the developer has set the variable.
     if std::env::var_os("STINT_ADDRESS").is_none() {
@@ -54,6 +59,10 @@ fn invalid_command_line_exits_with_2() {
         &["bench", "submit", "--seconds", "0"],
         &["dev", "--client-port", "70000"],
         &["dev", "--lease-ttl", "soon"],
+        &["dev", "--output", "json"],
+        &["dev", "--drill", "--data-dir", "data"],
+        &["cluster", "drill", "--for", "7h"],
+        &["cluster", "drill", "--listen", "127.0.0.1:1", "--advertise", "a b:1"],
         &["--timeout", "5s", "dev"],
         &["serve", "--config", "file", "--address", "a:1"],
         &["init", "--output", "json", "--config", "file"],
