@@ -16,7 +16,7 @@ use crate::support::text;
 enum PeersOperation {
     /// The loss of a disk, possibly while another replica is cut off.
     Wipe,
-    /// A change from three replicas to five, or back. Removed replicas keep their disks.
+    /// A change to five replicas, to three, and to five again, for which the removed ones keep their disks.
     Resize,
     RotateSecret,
     /// A backup, and then the loss of all disks.
@@ -37,13 +37,19 @@ pub(super) fn run(seed: u64) {
     });
     operator.wait_for_peers();
     operator.declare_work(true);
-    for operation in shuffled(&mut rng, vec![Wipe, Resize, Resize, Resize, RotateSecret, WipeAll]) {
+    for operation in shuffled(&mut rng, vec![Wipe, Resize, RotateSecret, WipeAll]) {
         operator.submit_job();
         let hosts = shuffled(&mut rng, operator.running());
         operator.note(&format!("{operation:?} in the order {hosts:?}"));
         match operation {
             Wipe => operator.wipe_peer(hosts[0], rng.one_in(2).then_some(hosts[1])),
-            Resize => operator.resize(&hosts, rng.one_in(2)),
+            Resize => {
+                for _ in 0..3 {
+                    let order = shuffled(&mut rng, operator.running());
+                    operator.resize(&order, rng.one_in(2));
+                    operator.wait_for_peers();
+                }
+            }
             RotateSecret => operator.rotate_cluster_secret(),
             WipeAll => operator.wipe_all_peers(&hosts),
         }
@@ -67,9 +73,14 @@ impl Operator {
             let id = self.until(&format!("host {host} to see all peers vote"), |operator| {
                 let status = operator.status(host)?;
                 let size = operator.members.len();
-                let is_complete = status["members"].as_array().map(Vec::len) == Some(size)
-                    && status["failuresTolerated"] == size / 2;
-                is_complete.then(|| text(&status["replicaID"]).to_owned()).ok_or(status.to_string())
+                let members = status["members"].as_array().expect("no members");
+                if members.len() != size || status["failuresTolerated"] != size / 2 {
+                    return Err(status.to_string());
+                }
+                operator.call_on(&[host], &["queue", "list"])?;
+                let address = operator.address(host);
+                let own = members.iter().find(|one| text(&one["clientAddress"]) == address);
+                own.map(|one| text(&one["id"]).to_owned()).ok_or(status.to_string())
             });
             self.members.insert(host, Member { id, ..Member::default() });
         }
