@@ -3,7 +3,7 @@
 
 pub(crate) mod backfills;
 mod configuration;
-mod declared;
+pub(crate) mod declared;
 pub(crate) mod disconnect;
 pub(crate) mod failures;
 pub(crate) mod holes;
