@@ -15,8 +15,9 @@ start_nodes() {
   base=$(tests/external/debian-image)
   docker import "$base" debian > /dev/null
   for number in $(seq "$1"); do
-    # The node uses this machine's programs.
+    # The node uses this machine's programs. The first needs more CPU time, for the control plane and the clients.
     docker create --name "node$number" --hostname "node$number" --cgroupns private --network none \
+      --cpu-shares "$((number == 1 ? 3072 : 1024))" \
       --cap-add={SYS_ADMIN,NET_ADMIN,SYS_PTRACE} --security-opt={apparmor,seccomp,systempaths}=unconfined \
       --volume /usr:/usr:ro --volume /etc/alternatives:/etc/alternatives:ro --volume "$tools:/tools:ro" \
       --volume "$shared:/node" --volume /var/lib --tmpfs /run --workdir /node \
