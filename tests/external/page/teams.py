@@ -94,7 +94,7 @@ def an_admin_approves_and_resumes_a_run(cluster: Cluster, browser: Browser) -> N
 def an_admin_sees_one_team(cluster: Cluster, browser: Browser, jobs: dict[str, str]) -> None:
     assert browser.text("#role") == "admin in amber"
     pages = {
-        "/": "main:has(.needs li) .day-list .error-line code",
+        "/": "main:has(.day-list .pill) .needs .error-line code",
         "/jobs": ".counts li",
         "/crons": ".strip",
         "/actions": ".outcomes",
