@@ -45,7 +45,7 @@ def collect_results(cluster: Cluster, waiter: Client, gate_name: str) -> None:
 def results_are_collected_in_order_or_as_completed(cluster: Cluster, client: Client) -> None:
     client.apply(jobs_file("kennel"))
     client.apply(jobs_file("shop"))
-    collect_results(cluster, client, "current")
+    collect_results(cluster, client, "streamed")
     equal(stint.gather([]), [])
 
     async def run() -> None:
