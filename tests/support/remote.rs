@@ -230,12 +230,10 @@ impl Cluster {
         self.replicas.iter().position(|replica| replica.child.is_some()).expect("no replica")
     }
 
-    /// Runs `stint worker invite ARGS...` and returns the arguments of the command that it prints, after `finish_limit`.
+    /// Runs `stint worker invite ARGS...` and returns the arguments of the command that it prints.
     pub(crate) fn invite_workers(&self, args: &[&str]) -> Vec<String> {
         let command = self.stint_with_retry(&[&["worker", "invite"], args].concat());
-        let rest = command
-            .strip_prefix("stint worker run --set worker.finish_limit=5m ")
-            .expect("no command");
+        let rest = command.strip_prefix("stint worker run ").expect("no command");
         rest.split_whitespace().map(|word| word.trim_matches('\'').to_owned()).collect()
     }
 }

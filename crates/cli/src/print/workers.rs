@@ -54,10 +54,10 @@ impl Printer {
             "{workers} can join with this command until {until}; it is shown only once:"
         ));
         let invitation = shell_word(&invited.invitation);
-        let command = format!(
-            "stint worker run --set worker.finish_limit={FINISH_LIMIT_SUGGESTED} --invitation {invitation}"
-        );
-        if Invitation::parse(&invited.invitation).is_ok_and(|parsed| parsed.authority.is_some()) {
+        let command = format!("stint worker run --invitation {invitation}");
+        let is_managed =
+            Invitation::parse(&invited.invitation).is_ok_and(|parsed| parsed.authority.is_some());
+        if is_managed {
             line(&format!("stint worker join {invitation}"))?;
         } else if let Some(ca) = ca {
             line(&format!("{command} --ca {}", shell_word(&ca.to_string_lossy())))?;
@@ -66,6 +66,12 @@ impl Printer {
             line(&command)?;
         } else {
             line(&format!("{command} --insecure-plain-text"))?;
+        }
+        // Scripts pass the command to older workers, which reject this key.
+        if !is_managed {
+            note(&format!(
+                "to let jobs finish when the worker stops, add --set worker.finish_limit={FINISH_LIMIT_SUGGESTED}"
+            ));
         }
         if is_local {
             note("the replicas have loopback addresses, so this works only on their own host");
