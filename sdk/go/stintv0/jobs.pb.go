@@ -1210,7 +1210,8 @@ type Attempt struct {
 	// The user and system CPU time of the run's processes. This and the next three fields are absent while the job is
 	// running, and if the run had no process or was lost with its worker.
 	CpuSeconds *float64 `protobuf:"fixed64,40,opt,name=cpu_seconds,json=cpuSeconds,proto3,oneof" json:"cpu_seconds,omitempty"`
-	// The peak memory use of the run's cgroup or, without one, of its largest process.
+	// The peak memory use of the run's cgroup. Without one, it is the highest sample of its processes' resident memory,
+	// or the peak of its largest process if that is more.
 	PeakMemoryBytes *uint64 `protobuf:"varint,41,opt,name=peak_memory_bytes,json=peakMemoryBytes,proto3,oneof" json:"peak_memory_bytes,omitempty"`
 	// The bytes that the run read from storage. Reads from the page cache do not count.
 	ReadBytes *uint64 `protobuf:"varint,42,opt,name=read_bytes,json=readBytes,proto3,oneof" json:"read_bytes,omitempty"`
@@ -1750,8 +1751,8 @@ type SubmitJobRequest struct {
 	Prefer string `protobuf:"bytes,51,opt,name=prefer,proto3" json:"prefer,omitempty"`
 	// The full ids of jobs to wait for. A job that is retried counts when its last retry has finished.
 	After []string `protobuf:"bytes,70,rep,name=after,proto3" json:"after,omitempty"`
-	// With `after`, when the job runs: if all of them succeeded (the default), if one failed, or always. Otherwise it
-	// ends with status cancel.
+	// With `after`, when the job runs: if all of them succeeded (the default), if one failed, if none failed, or always.
+	// Otherwise it ends with status cancel.
 	When string `protobuf:"bytes,71,opt,name=when,proto3" json:"when,omitempty"`
 	// Runs only this step of the workflow. Parameters of the same name replace the values that it takes from results.
 	Only string `protobuf:"bytes,72,opt,name=only,proto3" json:"only,omitempty"`

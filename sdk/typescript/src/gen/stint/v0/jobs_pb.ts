@@ -869,7 +869,8 @@ export type Attempt = Message<"stint.v0.Attempt"> & {
   cpuSeconds?: number | undefined;
 
   /**
-   * The peak memory use of the run's cgroup or, without one, of its largest process.
+   * The peak memory use of the run's cgroup. Without one, it is the highest sample of its processes' resident memory,
+   * or the peak of its largest process if that is more.
    *
    * @generated from field: optional uint64 peak_memory_bytes = 41;
    */
@@ -1266,8 +1267,8 @@ export type SubmitJobRequest = Message<"stint.v0.SubmitJobRequest"> & {
   after: string[];
 
   /**
-   * With `after`, when the job runs: if all of them succeeded (the default), if one failed, or always. Otherwise it
-   * ends with status cancel.
+   * With `after`, when the job runs: if all of them succeeded (the default), if one failed, if none failed, or always.
+   * Otherwise it ends with status cancel.
    *
    * @generated from field: string when = 71;
    */
