@@ -4,7 +4,9 @@ Each queue is one action, and in an application each task has another. A job's p
 hold everything that a `TaskResult` needs, so there is no table in the database.
 """
 
+import functools
 import json
+import logging
 import os
 import re
 import sys
@@ -44,6 +46,7 @@ from . import _actions, _deferred
 
 # Starts the line of a stored traceback that has the exception's import path.
 CLASS_NOTE = "exception class: "
+ON_COMMIT_HINT = 'Set "on_commit": True in OPTIONS to wait for the commit, or False to enqueue at once.'
 
 
 class Backend(BaseTaskBackend):  # type: ignore[misc]
@@ -92,12 +95,16 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         if self.on_commit is not None:
             return []
         message = f"TASKS[{self.alias!r}]: a task that is enqueued in a transaction can run before the commit."
-        hint = 'Set "on_commit": True in OPTIONS to wait for the commit, or False to enqueue at once.'
-        # A higher level would fail `check --fail-level WARNING` in projects that defer their tasks themselves.
-        return [checks.Info(message, hint=hint, id="stint.I001")]
+        if any(database.get("ATOMIC_REQUESTS") for database in settings.DATABASES.values()):
+            message += " With ATOMIC_REQUESTS, every view is in a transaction."
+            return [checks.Warning(message, hint=ON_COMMIT_HINT, id="stint.W001")]
+        # A higher level would fail `check --fail-level WARNING` in projects that never enqueue in a transaction.
+        return [checks.Info(message, hint=ON_COMMIT_HINT, id="stint.I001")]
 
     def enqueue(self, task: Task, args: Sequence[object], kwargs: Mapping[str, object]) -> TaskResult:
         self.validate_task(task)
+        if self.on_commit is None and _deferred.open_transactions():
+            warn_of_early_task(self.alias, task.module_path)
         transactions, now = _deferred.open_transactions() if self.on_commit else [], timezone.now()
         id = _deferred.new_id(task.run_after or now) if transactions else ""
         call = Call(self.alias, task.queue_name, int(task.priority), task.run_after, now, id)
@@ -219,6 +226,13 @@ def run_task(task: str, args: list[Any], kwargs: dict[str, Any], call: Call) -> 
 
 
 SIGNATURE = Signature(run_task)
+
+
+@functools.cache
+def warn_of_early_task(alias: str, task: str) -> None:
+    """Logs once for each task. A Python warning would fail the request under `-W error`."""
+    message = "TASKS[%r]: %s was enqueued in a transaction, so it can run before the commit, or after a rollback. %s"
+    logging.getLogger("stint").warning(message, alias, task, ON_COMMIT_HINT)
 
 
 def new_result(id: str, task: str, args: list[Any], kwargs: dict[str, Any], call: Call) -> TaskResult:
