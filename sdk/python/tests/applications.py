@@ -84,6 +84,28 @@ def functions_share_one_process_and_submit_each_other(cluster: Cluster, client: 
     subprocess.run([sys.executable, "-W", "error:sell submits", "-c", eager], cwd=release, check=True)
 
 
+def an_application_refuses_changed_arguments(cluster: Cluster, client: Client) -> None:
+    functions = ["log(data: dict) -> None: ...", "load(path: Path | str) -> str: return type(path).__name__"]
+    top = "from pathlib import Path\n@stint.job(exact_arguments=False)\ndef note(data: dict) -> None: ..."
+    project = Project(cluster, "ledger")
+    project.deploy(release := project.install(project.build("1", *functions, top=top)))
+
+    def submit(code: str) -> str:
+        # The caller is not in the project's directory.
+        command = [sys.executable, "-W", "error::UserWarning", "-c", f"from jobs import *; print({code})"]
+        environment = os.environ | {"PYTHONPATH": str(release)}
+        done = subprocess.run(command, cwd=cluster.work, env=environment, capture_output=True, text=True)
+        return done.stdout + done.stderr
+
+    output = submit("load.submit_and_wait('a'), note.submit_and_wait({1: 1})); print(log.submit({1: 1})")
+    assert output.startswith("str None\n") and "TypeError: log(): the argument 'data'" in output, output
+    with (release / "pyproject.toml").open("a") as file:
+        file.write("exact_arguments = false")
+    project.deploy(release)
+    equal(submit("log.submit_and_wait({1: 1})"), "None\n")
+    client.apply('set = "ledger"', prune=True)
+
+
 def jobs_wait_for_code_that_can_run_them(cluster: Cluster, client: Client) -> None:
     project = Project(cluster, "archive")
     model, shred = "class Order(pydantic.BaseModel): id: int", "shred(order: Order) -> bool: return order.keep"
@@ -140,6 +162,7 @@ def watch_deploys_a_saved_file(cluster: Cluster, client: Client) -> None:
 
 TESTS = [
     functions_share_one_process_and_submit_each_other,
+    an_application_refuses_changed_arguments,
     jobs_wait_for_code_that_can_run_them,
     a_job_waits_to_submit_a_function_until_it_is_deployed,
     watch_deploys_a_saved_file,

@@ -1,20 +1,25 @@
-"""Tests that an annotated argument arrives as a direct call would pass it, or that the submission reports it."""
+"""Tests that an annotated argument arrives as a direct call would pass it, or that the submission is refused."""
 
+import json
 import math
 import os
 import random
+import re
 import warnings
-from collections.abc import Iterable, Sequence
+from collections import OrderedDict
+from collections.abc import Generator, Iterable, Sequence
 from dataclasses import dataclass, make_dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
+from pathlib import Path
 from types import GenericAlias
 from typing import Annotated, Any, Literal
 from uuid import UUID, uuid4
+from zoneinfo import ZoneInfo
 
 from cluster import Cluster, equal, raises
-from pydantic import AfterValidator, BaseModel, Field, RootModel, create_model, model_serializer
+from pydantic import AfterValidator, BaseModel, Field, PrivateAttr, RootModel, create_model, model_serializer
 from typing_extensions import TypedDict
 
 from stint import Client, errors, job
@@ -42,6 +47,18 @@ class Lossy(BaseModel):
     hidden: int = Field(default=0, exclude=True)
     other: int = Field(default=0, validation_alias="Other")
     cents: Annotated[int, AfterValidator(lambda euros: euros * 100)] = 0
+
+
+class Stamped(BaseModel):
+    id: Annotated[UUID, AfterValidator(lambda _: uuid4())]
+
+
+class Open(BaseModel, extra="allow", frozen=True):
+    count: int = 0
+
+
+class Cached(BaseModel):
+    _id: UUID = PrivateAttr(default_factory=uuid4)
 
 
 class Created(BaseModel):
@@ -95,16 +112,30 @@ SUPPORTED: list[tuple[Any, list[Any]]] = [
     (Renamed, [Renamed(), Renamed(dry_run=True), Renamed(dry_run=False)]),
     (Patch | Custom, [Patch(name='"\t:@1\\'), Custom()]),
     (Created | Deleted, [Created(), Deleted()]),
+    (dict[str, Any], [{"a": [1, None, {"b": 0.5}]}]),
 ]
-AMBIGUOUS: list[tuple[Any, list[Any]]] = [
-    (float | None, [math.nan, math.inf]),
+# The members have the same JSON. Each must arrive if the union is the whole annotation.
+UNIONS: list[tuple[Any, list[Any]]] = [
     (str | date, [DAY, "2027-01-04"]),
+    (Path | str | None, [Path("a"), "a//b", "null", None]),
     (str | Color, [Color.RED, "red"]),
     (list[int] | tuple[int, ...], [[1], (1,)]),
-    (dict[int | str, int], [{1: 1}, {"1": 1}]),
+    (Patch | Renamed | Subclass, [Patch(), Renamed(), Subclass(name="b")]),
+]
+AMBIGUOUS: list[tuple[Any, list[Any]]] = [
+    *UNIONS,
+    (float | None, [math.nan, math.inf]),
+    (float, [2**53 + 1, Decimal("0.1")]),
+    (datetime, [datetime(2027, 1, 4, tzinfo=ZoneInfo("Europe/Berlin"))]),
+    (dict[int | str, int], [{1: 1}, {"1": 1}, {1: 1, "1": 2}]),
+    (dict[str, Any], [{"a": each} for each in (DAY, (1,), {1}, {1: 1}, math.nan, Patch())]),
+    (Annotated[str, AfterValidator(str.lower)], ["A", "a"]),
+    (re.Pattern, [re.compile("a", re.IGNORECASE)]),
     (Row, [{"id": 1, "more": 2}]),
     (Patch, [Subclass()]),
-    (Patch | Renamed, [Patch(), Renamed()]),
+    (Open, [Open.model_validate({"day": DAY})]),
+    (frozenset[Open], [frozenset([Open()])]),
+    (Cached, [Cached()]),
     (Lossy, [Lossy.model_validate({name: 1}) for name in ("hidden", "Other", "cents")]),
 ]
 
@@ -129,17 +160,17 @@ def nest(generator: random.Random, hint: Any, value: Any) -> tuple[Any, Any]:
 def observe(value: Any) -> object:
     """Returns everything that a function can tell about a value, in a comparable form."""
     if isinstance(value, BaseModel):
-        return type(value), value.model_fields_set, observe(vars(value))
+        return type(value), value.model_fields_set, observe([dict(value), value.__pydantic_private__])
     if hasattr(value, "__dataclass_fields__"):
         return type(value), observe(vars(value))
-    if isinstance(value, dict | list | tuple):
+    if isinstance(value, dict | list | tuple | frozenset):
         kind = list if isinstance(value, list) else type(value)
         return kind, [observe(each) for each in (value.items() if isinstance(value, dict) else value)]
-    return type(value), str(value)
+    return type(value), str(value), getattr(getattr(value, "tzinfo", None), "key", None)
 
 
-def send(hint: Any, value: object, on_change: Literal["error", "always"] = "error") -> Any:
-    converter = Converter("the argument", hint)
+def send(hint: Any, value: object, on_change: Literal["error", "always"] = "error", *, is_exact: bool = False) -> Any:
+    converter = Converter("the argument", hint, is_exact=is_exact)
     with warnings.catch_warnings(record=True, action=on_change, category=errors.ChangedArgumentWarning) as caught:
         text = converter.to_parameter(value).text
     equal(len(caught), int(on_change == "always"))
@@ -157,9 +188,25 @@ def random_arguments_arrive_or_are_refused(cluster: Cluster, client: Client) -> 
             hint, value = nest(generator, hint, value)
         case = f"SEED={seed}: {value!r} as {hint}"
         try:
-            equal(observe(send(hint, value)), observe(value), case)
-        except TypeError:
-            assert table is AMBIGUOUS, case
+            equal(observe(send(hint, value, is_exact=True)), observe(value), case)
+        except TypeError as refusal:
+            assert table is AMBIGUOUS and not isinstance(refusal, Warning), case
+
+
+def the_member_of_a_union_arrives(cluster: Cluster, client: Client) -> None:
+    for hint, values in UNIONS:
+        equal(observe([send(hint, value) for value in values]), observe(values))
+    # An older worker reads only the JSON.
+    equal(json.loads(Converter("", str | date).to_parameter(DAY).text), "2027-01-04")
+
+
+def exact_arguments_accept_equal_values(cluster: Cluster, client: Client) -> None:
+    cases: list[tuple[Any, object]] = [(float, 1), (str, Color.RED), (dict[str, date], OrderedDict(a=DAY))]
+    for hint, value in cases:
+        equal(send(hint, value, is_exact=True), value)
+    for hint, value in [(Sequence[int], (0,)), (Iterable[int], range(1)), (Generator[int, None, None], iter([0]))]:
+        equal(list(send(hint, value, is_exact=True)), [0])
+    equal(send(Any, DAY, is_exact=True), "2027-01-04")
 
 
 def documented_conversions_apply(cluster: Cluster, client: Client) -> None:
@@ -189,8 +236,7 @@ def converted_arguments_are_sent_with_a_warning(cluster: Cluster, client: Client
     cases: list[tuple[Any, object, object]] = [
         (Patch, Subclass(name="b"), Patch(name="b")),
         (float | None, math.nan, None),
-        (str | date, DAY, "2027-01-04"),
-        (Patch | Subclass, Subclass(), Patch()),
+        (list[str | date], [DAY], ["2027-01-04"]),
         (Row, {"id": 1, "more": 2}, {"id": 1}),
         (Lossy, Lossy(hidden=1), Lossy()),
         (Node, tree, Node(children=[Node()])),
@@ -199,11 +245,19 @@ def converted_arguments_are_sent_with_a_warning(cluster: Cluster, client: Client
     ]
     for hint, value, expected in cases:
         equal(observe(send(hint, value, "always")), observe(expected))
+    # This validator is meant to give another value each time.
+    assert isinstance(send(Stamped, Stamped(id=uuid4()), "always"), Stamped)
 
 
-def a_lost_aliased_field_is_refused(cluster: Cluster, client: Client) -> None:
-    with raises(TypeError, "value.other would arrive as its default"):
-        send(Lossy, Lossy.model_validate({"hidden": 1, "Other": 1}), "always")
+def a_loss_is_always_refused(cluster: Cluster, client: Client) -> None:
+    cases: list[tuple[Any, object, str]] = [
+        (Lossy, Lossy.model_validate({"hidden": 1, "Other": 1}), "value.other would arrive as its default"),
+        (Lossy, Lossy(cents=1), "value.cents arrives changed: make its validator"),
+        (dict[str, Any], {"a": {1: 1, "1": 2}}, "would lose entries"),
+        (re.Pattern, re.compile("a", re.IGNORECASE), "would lose its flags"),
+    ]
+    for hint, value, message in cases:
+        raises(TypeError, message, send, hint, value, "always")
 
 
 def an_iterable_supports_next_and_two_passes(cluster: Cluster, client: Client) -> None:
@@ -252,7 +306,9 @@ TESTS = [
     random_arguments_arrive_or_are_refused,
     documented_conversions_apply,
     converted_arguments_are_sent_with_a_warning,
-    a_lost_aliased_field_is_refused,
+    a_loss_is_always_refused,
+    the_member_of_a_union_arrives,
+    exact_arguments_accept_equal_values,
     an_iterable_supports_next_and_two_passes,
     an_iterator_stays_an_iterator,
     an_unset_field_keeps_the_callers_default,

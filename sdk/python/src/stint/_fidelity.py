@@ -3,9 +3,10 @@
 import copy
 import dataclasses
 import functools
+import re
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import datetime
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence, Set
+from datetime import datetime, time
 from enum import Enum, IntEnum
 from typing import Annotated, Any, ForwardRef, Literal, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
@@ -14,16 +15,18 @@ from pydantic_core import PydanticUndefined
 
 SCALARS = {str, int, float, bool, type(None)}
 COLLECTIONS = (list, tuple, set, frozenset, deque)
-# An annotation with only these types needs no comparison, which is slow for a long list.
+# An annotation with only these types needs no comparison of equal values, which is slow for a long list.
 JSON_TYPES = {*SCALARS, list, dict, Any}
 
 
 class Severity(IntEnum):
+    # A documented conversion, such as a date to a string for `Any`. Only `exact_arguments` reports it.
+    DOCUMENTED = 0
     # The value is the same, but `exclude_unset` treats it differently.
     FIELDS_SET = 1
     # A conversion that a program may rely on, such as a subclass to its base class.
     CONVERTED = 2
-    # A model does not read a field under the name that it writes, so the default replaces the caller's value.
+    # A loss that no program can intend. It is always refused.
     LOST = 3
 
 
@@ -31,26 +34,51 @@ class Change(NamedTuple):
     severity: Severity
     # A description without values, which may be private and would make every warning a distinct one.
     text: str
+    advice: str = "annotate the exact type, and use one that reads its own JSON"
+
+
+def documented(changes: Iterable[Change], up_to: Severity = Severity.CONVERTED) -> list[Change]:
+    """Lowers the severity of the changes that the caller can expect."""
+    return [each._replace(severity=Severity.DOCUMENTED) if each.severity <= up_to else each for each in changes]
+
+
+def worst(changes: Iterable[Change]) -> Severity:
+    return max((each.severity for each in changes), default=Severity.DOCUMENTED)
 
 
 def find_changes(sent: Any, received: Any, types: set[object], path: str = "value") -> Iterator[Change]:
     """Yields all differences. `types` come from `named_types`."""
-    if type(sent) in SCALARS and type(sent) is type(received) and sent == received:
+    if sent is received or (type(sent) in SCALARS and type(sent) is type(received) and sent == received):
         return
     # The parts without a type are documented to arrive as plain JSON.
     is_untyped = Any in types and type(received) in (*SCALARS, list, dict, set, frozenset)
-    is_changed = not is_untyped and loses_type(sent, received, types)
+    is_changed = loses_type(sent, received, types, is_untyped=is_untyped)
     if is_model(sent) and is_model(received):
         is_changed = model_class(sent) is not model_class(received)
         yield from find_model_changes(sent, received, path)
     elif (children := pair_children(sent, received)) is not None:
-        for old, new in children:
-            yield from find_changes(old, new, types, f"{path}[...]")
-    elif not is_untyped and not is_equal(sent, received):
+        changes = (change for old, new in children for change in find_changes(old, new, types, f"{path}[...]"))
+        # The elements of a set have no fixed place in the JSON, so their unset fields cannot be marked.
+        yield from documented(changes, Severity.FIELDS_SET) if isinstance(received, Set) else changes
+    elif types & {Iterable, Generator} and isinstance(received, list) and not isinstance(sent, COLLECTIONS):
+        return
+    elif not is_equal(sent, received):
         is_changed = True
+        yield from find_losses(sent, received, path)
+    elif isinstance(sent, datetime | time) and getattr(sent.tzinfo, "key", "UTC") != "UTC":
+        advice = "convert it to UTC, and pass the zone as another argument"
+        yield Change(Severity.DOCUMENTED, f"{path} arrives without its time zone", advice)
     if is_changed:
         how = "changed" if type(sent) is type(received) else f"as {type(received).__name__}, not {type(sent).__name__}"
-        yield Change(Severity.CONVERTED, f"{path} arrives {how}")
+        yield Change(Severity.DOCUMENTED if is_untyped else Severity.CONVERTED, f"{path} arrives {how}")
+
+
+def find_losses(sent: Any, received: Any, path: str) -> Iterator[Change]:
+    if isinstance(sent, re.Pattern) and isinstance(received, re.Pattern) and sent.flags != received.flags:
+        yield Change(Severity.LOST, f"{path} would lose its flags", "write them in the pattern, as in (?i)")
+    has_keys = isinstance(sent, Mapping | Set) and isinstance(received, Mapping | Set)
+    if has_keys and max(len(received), len(set(map(str, sent)))) < len(sent):
+        yield Change(Severity.LOST, f"{path} would lose entries that are equal in JSON", "use one type for all")
 
 
 def find_model_changes(sent: Any, received: Any, path: str) -> Iterator[Change]:
@@ -64,18 +92,23 @@ def find_model_changes(sent: Any, received: Any, path: str) -> Iterator[Change]:
                 continue
             yield Change(Severity.FIELDS_SET, f"{path}.{name} arrives as {'set' if is_set else 'unset'}")
             if changes and not is_set and field.validation_alias != field.serialization_alias:
-                yield Change(Severity.LOST, f"{path}.{name} would arrive as its default")
-    for name in unsent_attributes(sent.__class__):
-        old, new = getattr(sent, name, None), getattr(received, name, None)
-        if not is_equal(old, new):
-            yield Change(Severity.CONVERTED, f"{path}.{name} is not sent")
+                advice = "set validate_by_name=True on its model"
+                yield Change(Severity.LOST, f"{path}.{name} would arrive as its default", advice)
+    if extra := getattr(sent, "__pydantic_extra__", None):
+        yield from documented(find_changes(extra, getattr(received, "__pydantic_extra__", None), {Any}, path))
+    for name, severity in unsent_attributes(sent.__class__).items():
+        if not is_equal(getattr(sent, name, None), getattr(received, name, None)):
+            yield Change(severity, f"{path}.{name} is not sent", "make it an ordinary field, or leave it unset")
 
 
-def loses_type(sent: object, received: object, types: set[object]) -> bool:
-    """Detects a member of a union that arrives as another member with the same JSON."""
-    if type(sent) is type(received) or type(sent) not in types:
+def loses_type(sent: object, received: object, types: set[object], *, is_untyped: bool) -> bool:
+    """Detects a value that arrives as another type with the same JSON, such as another member of its union."""
+    if type(sent) is type(received):
         return False
-    return isinstance(sent, Enum) or (isinstance(sent, COLLECTIONS) and not types & {Sequence, Iterable})
+    is_other_collection = isinstance(sent, COLLECTIONS) and not types & {Sequence, Iterable}
+    if is_untyped:
+        return is_other_collection and not isinstance(sent, type(received))
+    return type(sent) in types and (is_other_collection or isinstance(sent, Enum))
 
 
 def is_equal(sent: Any, received: Any) -> bool:
@@ -98,6 +131,9 @@ def pair_children(sent: object, received: object) -> list[tuple[Any, Any]] | Non
         return [(value, received[key]) for key, value in sent.items()]
     if isinstance(sent, COLLECTIONS) and isinstance(received, list | tuple | deque) and len(sent) == len(received):
         return list(zip(sent, received, strict=True))
+    if isinstance(sent, Set) and isinstance(received, Set) and sent == received:
+        by_value = {each: each for each in received}
+        return [(each, by_value[each]) for each in sent]
     return None
 
 
@@ -183,12 +219,14 @@ def field_types(kind: Any) -> dict[str, set[object]]:
 
 
 @functools.cache
-def unsent_attributes(kind: Any) -> list[str]:
+def unsent_attributes(kind: Any) -> dict[str, Severity]:
     """Returns the excluded fields and private attributes. They can hold anything, such as a cycle or an open file."""
-    excluded = [name for name, field in getattr(kind, "__pydantic_fields__", {}).items() if field.exclude]
-    # A private attribute without a constant default is state of one process, such as a lock.
-    private = getattr(kind, "__private_attributes__", {})
-    return excluded + [name for name, each in private.items() if each.default is not PydanticUndefined]
+    fields = getattr(kind, "__pydantic_fields__", {})
+    found = {name: Severity.CONVERTED for name, field in fields.items() if field.exclude}
+    for name, private in getattr(kind, "__private_attributes__", {}).items():
+        # Without a constant default, it is usually state of one process, such as a lock.
+        found[name] = Severity.DOCUMENTED if private.default is PydanticUndefined else Severity.CONVERTED
+    return found
 
 
 def resolved_hints(kind: type) -> dict[str, Any]:

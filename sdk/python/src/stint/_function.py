@@ -14,7 +14,7 @@ from . import _limits as limits
 from ._client import AsyncClient, BlockingCore, Client, run
 from ._frameworks import trace_context
 from ._handle import AsyncHandle, Handle
-from ._project import DJANGO_QUEUES, Project, current_project
+from ._project import DJANGO_QUEUES, Project, current_project, project_of
 from ._refusals import check_submission
 from ._signature import Parameters, Signature
 from ._submission import Submission, submission
@@ -32,7 +32,9 @@ DERIVED = {"command", "shell", "interpreter", "parameters", "only_declared"}
 class Function(Generic[P, R, C]):
     """A function that is also an action. Calling it runs it locally, and submitting it runs it on a worker."""
 
-    def __init__(self, function: Callable[P, C], name: str, keys: Mapping[str, object]) -> None:
+    def __init__(
+        self, function: Callable[P, C], name: str, keys: Mapping[str, object], is_exact: bool | None = None
+    ) -> None:
         if not inspect.isfunction(function) or not function.__qualname__.isidentifier():
             raise TypeError(f"{function!r} cannot be a job: only functions at the top of a module are supported")
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
@@ -42,6 +44,7 @@ class Function(Generic[P, R, C]):
         functools.update_wrapper(self, function)
         self.function: Callable[P, C] = function
         self.name, self.keys = name or function.__name__, keys
+        self._is_exact = is_exact
         self._client: Client | AsyncClient | None = None
         self._options: Submission = {}
         # For Django: whether each parameter that names a task's argument is required, and the limit of a queue.
@@ -61,7 +64,10 @@ class Function(Generic[P, R, C]):
     def signature(self) -> Signature:
         """The signature, read lazily because annotations may name classes that are defined after the function."""
         key_names = re.findall(r"\{param:(\w+)\}", str(self.keys.get("concurrency_key")))
-        return Signature(self.function, key_names)
+        is_exact = self._is_exact
+        if is_exact is None and (project := project_of(self.function)):
+            is_exact = project.exact_arguments
+        return Signature(self.function, key_names, is_exact=bool(is_exact))
 
     @property
     def _parameter_names(self) -> dict[str, bool]:
@@ -214,8 +220,11 @@ def job(function: Callable[P, Coroutine[Any, Any, R]], /) -> Function[P, R, Coro
 @overload
 def job(function: Callable[P, R], /) -> Function[P, R, R]: ...
 @overload
-def job(*, name: str = "", **keys: object) -> Decorator: ...
-def job(function: Any = None, /, *, name: str = "", **keys: object) -> Any:
-    """Turns a function into an action. `keys` are the keys of `[actions.NAME]`, which `stint apply` validates."""
-    decorate = functools.partial(Function, name=name, keys=keys)
+def job(*, name: str = "", exact_arguments: bool | None = None, **keys: object) -> Decorator: ...
+def job(function: Any = None, /, *, name: str = "", exact_arguments: bool | None = None, **keys: object) -> Any:
+    """Turns a function into an action. `keys` are the keys of `[actions.NAME]`, which `stint apply` validates.
+
+    `exact_arguments` refuses a submission whose arguments would arrive changed. It is the default in an application.
+    """
+    decorate = functools.partial(Function, name=name, keys=keys, is_exact=exact_arguments)
     return decorate if function is None else decorate(function)

@@ -83,6 +83,8 @@ DEPLOYMENT_TIMEOUT = 900.0
 DEPLOYMENT_POLL_INTERVAL = 1.0
 # The number of files that a worker watches.
 WATCHED_FILES_MAX = 5000
+# The number of directories whose application a process remembers: its own, and those of its modules with jobs.
+PROJECT_DIRECTORIES_MAX = 256
 # How often `deploy --watch` looks for saved files.
 WATCH_INTERVAL = 0.3
 

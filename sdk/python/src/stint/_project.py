@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar
 
+from . import _limits as limits
 from ._frameworks import DJANGO_SETTINGS
 
 FILE = "pyproject.toml"
@@ -23,6 +24,7 @@ class Project:
     directory: Path
     # The other keys of `[applications.NAME]`.
     defaults: Mapping[str, Any] = field(default_factory=dict)
+    exact_arguments: bool = True
 
     # The application whose jobs this process runs.
     running: ClassVar["Project | None"] = None
@@ -49,7 +51,9 @@ def find_project(start: Path) -> Project | None:
         case None:
             return None
         case {"name": str(name), "modules": [_, *_] as modules, **defaults} if {*map(type, modules)} == {str}:
-            return Project(name, modules, file.parent, {str(key): value for key, value in defaults.items()})
+            if not isinstance(is_exact := defaults.pop("exact_arguments", True), bool):
+                raise ValueError(f"{file}: exact_arguments must be true or false, not {is_exact!r}")
+            return Project(name, modules, file.parent, {str(key): value for key, value in defaults.items()}, is_exact)
     raise ValueError(f'{file}: [tool.stint] needs a name and modules, as in name = "shop" and modules = ["shop.jobs"]')
 
 
@@ -60,7 +64,17 @@ def current_project() -> Project | None:
     return None
 
 
-@functools.lru_cache(1)
+def project_of(function: Callable[..., object]) -> Project | None:
+    """Returns the application that has a function. Its caller may run in any directory."""
+    if (project := current_project()) and project.has(function):
+        return project
+    if file := getattr(sys.modules.get(function.__module__), "__file__", None):
+        with suppress(OSError, ValueError):
+            project = find_near(os.path.dirname(file))
+    return project if project and project.has(function) else None
+
+
+@functools.lru_cache(limits.PROJECT_DIRECTORIES_MAX)
 def find_near(directory: str) -> Project | None:
     settings = getattr(sys.modules.get(os.environ.get(DJANGO_SETTINGS, "")), "__file__", None)
     return find_project(Path(directory)) or (find_project(Path(settings).parent) if settings else None)

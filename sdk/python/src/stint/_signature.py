@@ -9,15 +9,28 @@ import warnings
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from functools import partial
-from typing import Any, Literal, NamedTuple, get_type_hints
+from functools import cached_property, partial
+from types import UnionType
+from typing import Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 from pydantic import BaseModel, PydanticUserError, TypeAdapter, ValidationError
 
 from . import _limits as limits
 from . import _unset
 from ._control import NoRetry
-from ._fidelity import JSON_TYPES, Change, Items, Severity, find_changes, find_dropped_key, named_types, read_iterators
+from ._fidelity import (
+    JSON_TYPES,
+    Change,
+    Items,
+    Severity,
+    documented,
+    find_changes,
+    find_dropped_key,
+    is_equal,
+    named_types,
+    read_iterators,
+    worst,
+)
 from .errors import ChangedArgumentWarning
 
 # The variable in which a declaration lists the arguments of the function that was deployed.
@@ -44,8 +57,13 @@ class Parameters(dict[str, str]):
 
 
 class Signature:
-    def __init__(self, function: Callable[..., Any], key_names: Collection[str] = ()) -> None:
-        """`key_names` are the arguments in the concurrency key, for which equal values must have equal text."""
+    def __init__(
+        self, function: Callable[..., Any], key_names: Collection[str] = (), *, is_exact: bool = False
+    ) -> None:
+        """`key_names` are the arguments in the concurrency key, for which equal values must have equal text.
+
+        With `is_exact`, every change of an annotated argument is refused, and not only a loss.
+        """
         self._key_names = key_names
         self._signature, self._name = inspect.signature(function), f"{function.__name__}()"
         hints = get_type_hints(function, include_extras=True)
@@ -58,7 +76,7 @@ class Signature:
                 raise TypeError(f"{label} is {parameter.kind.description}, but a job's arguments are passed by name")
             if not name.isascii() or variable_name(name) in map(variable_name, self._arguments):
                 raise TypeError(f"{label} needs an ASCII name that is unique when case is ignored")
-            self._arguments[name] = Converter(label, hints.get(name, Any))
+            self._arguments[name] = Converter(label, hints.get(name, Any), is_exact=is_exact)
 
     def declared(self) -> dict[str, dict[str, object]]:
         """Returns the action's `parameters` table. Default values stay in the function, unless the key needs them."""
@@ -143,8 +161,9 @@ class Signature:
 class Converter:
     """The converter for one argument or for the result."""
 
-    def __init__(self, label: str, hint: Any) -> None:
+    def __init__(self, label: str, hint: Any, *, is_exact: bool = False) -> None:
         self._label, self.description = label, inspect.formatannotation(hint)
+        self._hint, self._is_exact = hint, is_exact and hint not in (Any, object)
         try:
             self._adapter = TypeAdapter[Any](hint)
             schema = self.schema = self._adapter.json_schema()
@@ -161,34 +180,89 @@ class Converter:
         self._has_iterables = "'generator'" in str(self._adapter.core_schema) and Generator not in self._types
 
     def encode(self, value: object) -> bytes:
+        return self._round_trip(value)[0]
+
+    def _round_trip(self, value: object) -> tuple[bytes, object]:
         with self._validation_errors():
             value = self._adapter.validate_python(value, strict=True)
             data = self._adapter.dump_json(value, warnings="error", round_trip=True, by_alias=True)
-        self._receive(value, data)
-        return data
+        return data, self._receive(value, data)
+
+    def _encode_plain(self, given: object) -> Encoded:
+        data, received = self._round_trip(given)
+        if not is_equal(given, received):
+            self._report(documented(find_changes(given, received, self._types)))
+        return Encoded(text := data.decode(), text)
 
     def _encode_argument(self, given: object, *, is_key: bool) -> Encoded:
         """Returns the JSON that arrives with the least change, and reports any change that remains."""
         with self._validation_errors():
             validated = self._adapter.validate_python(given, strict=True)
             value = read_iterators(validated)
-            # The serializer of an `Iterable` warns about a list.
-            mode: Literal["none", "error"] = "none" if self._has_iterables or value is not validated else "error"
-            dump = partial(self._adapter.dump_json, value, round_trip=True, warnings=mode)
-            by_alias = dump(by_alias=True)
-            # A model does not read its own `serialization_alias`.
-            encodings = [by_alias, dump(by_alias=False)] if self._has_models else [by_alias]
+        encodings = self._dump(value, had_iterators=value is not validated)
         changes, text = self._choose(value, encodings, is_key=is_key)
-        subject = f"{self._label} is {self.description}"
-        if changes and changes[0].severity is Severity.LOST:
-            raise TypeError(f"{subject}, so {changes[0].text}: set validate_by_name=True on its model")
-        if change := changes[0].text if changes else find_dropped_key(given, validated):
-            advice = "annotate the exact type, and use one that reads its own JSON"
-            warnings.warn(f"{subject}, so {change}: {advice}", ChangedArgumentWarning, stacklevel=1)
+        if worst(changes) is Severity.CONVERTED and not is_key and not self._is_text:
+            changes, text = self._choose_member(value) or (changes, text)
+        if worst(changes) is Severity.CONVERTED and self._changes_on_every_trip(text):
+            changes = [Change(Severity.LOST, changes[0].text, "make its validator leave a validated value unchanged")]
+        if dropped := find_dropped_key(given, validated):
+            changes.append(Change(Severity.CONVERTED, dropped, "declare it, or remove it"))
+        if self._is_exact and given is not value:
+            converted = documented(find_changes(given, value, self._types))
+            changes += [each._replace(advice="convert it first") for each in converted]
+        self._report(changes)
         is_iterator = isinstance(given, Iterator) and not isinstance(given, Items)
         if self._has_iterables and is_iterator and text.endswith("]") and not is_key:
             text = text.removesuffix("]") + ITERATOR_END
-        return Encoded(text, by_alias.decode())
+        return Encoded(text, encodings[0].decode())
+
+    def _report(self, changes: list[Change]) -> None:
+        if not changes:
+            return
+        change = max(changes, key=lambda each: each.severity)
+        message = f"{self._label} is {self.description}, so {change.text}: {change.advice}"
+        if change.severity is Severity.LOST:
+            raise TypeError(message)
+        if self._is_exact:
+            raise TypeError(f"{message}; to send it anyway, use @stint.job(exact_arguments=False)")
+        if change.severity > Severity.DOCUMENTED:
+            warnings.warn(message, ChangedArgumentWarning, stacklevel=1)
+
+    def _dump(self, value: object, *, had_iterators: bool = False) -> list[bytes]:
+        # The serializer of an `Iterable` warns about a list.
+        mode: Literal["none", "error"] = "none" if self._has_iterables or had_iterators else "error"
+        dump = partial(self._adapter.dump_json, value, round_trip=True, warnings=mode)
+        with self._validation_errors():
+            # A model does not read its own `serialization_alias`.
+            return [dump(by_alias=True), dump(by_alias=False)] if self._has_models else [dump(by_alias=True)]
+
+    @cached_property
+    def _members(self) -> dict[str, "Converter"]:
+        """The members of a union, by the whitespace after the JSON that selects each. Older workers ignore it."""
+        hint = getattr(self._hint, "__value__", self._hint)
+        members = get_args(hint) if get_origin(hint) in (Union, UnionType) else ()
+        return {blank_digest(getattr(each, "__name__", "")): Converter(self._label, each) for each in members}
+
+    def _choose_member(self, value: object) -> tuple[list[Change], str] | None:
+        """Names the value's own member of a union, because its JSON also fits another."""
+        for mark, member in self._members.items():
+            # An `int` accepts an `IntEnum`, and would convert it.
+            if type(value) in self._types - member._types:
+                continue
+            with suppress(TypeError):
+                changes, text = member._choose(value, member._dump(value), is_key=False)
+                if not worst(changes) and len(text.encode()) <= limits.MARKED_ARGUMENT_BYTES_MAX:
+                    return changes, text + mark
+        return None
+
+    def _changes_on_every_trip(self, text: str) -> bool:
+        """Detects a validator that converts its own output again. One that reads a clock or a generator differs."""
+        with suppress(TypeError, ValueError):
+            received = read_iterators(self.decode(text))
+            changes, _ = self._choose(received, self._dump(received), is_key=False)
+            noise = find_changes(received, read_iterators(self.decode(text)), self._types)
+            return worst(changes) >= Severity.CONVERTED > worst(noise)
+        return False
 
     def _choose(self, value: object, encodings: list[bytes], *, is_key: bool) -> tuple[list[Change], str]:
         outcomes, refusals = [], []
@@ -219,7 +293,7 @@ class Converter:
                     text = marked
                     _unset.restore(text, received)
             changes = sorted(find_changes(value, read_iterators(received), self._types), reverse=True)
-        return [each for each in changes if not is_key or each.severity > Severity.FIELDS_SET], text
+        return documented(changes, Severity.FIELDS_SET) if is_key else changes, text
 
     def _receive(self, value: object, data: bytes) -> object:
         """Rejects what the receiver would reject, while the caller can still fix it."""
@@ -234,11 +308,8 @@ class Converter:
 
     def to_parameter(self, value: object, *, is_key: bool = False) -> Encoded:
         """Encodes a parameter. Strings are not quoted, matching how users write them in commands and schedules."""
-        if self._types <= JSON_TYPES:
-            text = self.encode(value).decode()
-            encoded = Encoded(text, text)
-        else:
-            encoded = self._encode_argument(value, is_key=is_key)
+        is_plain = self._types <= JSON_TYPES
+        encoded = self._encode_plain(value) if is_plain else self._encode_argument(value, is_key=is_key)
         # Other types, such as `str | None`, quote their strings. A key must match what other clients send instead.
         if self._is_text or (is_key and encoded.text.startswith('"')):
             text = str(json.loads(encoded.text))
@@ -247,7 +318,14 @@ class Converter:
         return encoded
 
     def from_parameter(self, text: str) -> Any:
-        value = self._parse(text)
+        if text.endswith((" ", "\t")):
+            blanks = text[len(text.rstrip(" \t")) :]
+            for mark, member in self._members.items():
+                if blanks.startswith(mark):
+                    return member._restore(text, member.decode(text))
+        return self._restore(text, self._parse(text))
+
+    def _restore(self, text: str, value: Any) -> Any:
         if self._has_iterables:
             with self._validation_errors():
                 # The field of a pydantic model is an iterator in a direct call too.
