@@ -361,6 +361,10 @@ pub const REMEMBERED_ACTIONS_MAX: usize = 2 * DECLARED_ACTIONS_MAX;
 /// The most jobs that an outdated worker's claim skips because they need a newer one. It covers four full backfills.
 pub const SKIPPED_PER_CLAIM_MAX: usize = 256;
 
+/// The most combinations of parameter names in a subqueue for which a claim skips all jobs that the worker's code cannot
+/// run. It covers six optional parameters. With more, [`SKIPPED_PER_CLAIM_MAX`] applies.
+pub const PARAMETER_GROUPS_MAX: usize = 64;
+
 /// The most warnings stored for a worker. Further ones are dropped, so that they never cause a refusal.
 pub const WARNINGS_MAX: usize = 16;
 

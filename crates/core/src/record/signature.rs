@@ -22,18 +22,25 @@ pub enum Misfit<'a> {
     Missing(&'a str),
 }
 
+impl Job {
+    /// Returns the names of the parameters that its process gets, including its inputs.
+    pub(crate) fn parameter_names(&self) -> impl Iterator<Item = &str> {
+        let given = self.spec.parameters.iter().flatten().map(|(name, _)| name);
+        given.chain(self.inputs().map(|(name, _)| name))
+    }
+}
+
 impl Signature {
     /// The entry of a run's `submits` that stands for the actions of its application. No jobs file can contain it.
     pub const OWN_APPLICATION: &str = "*";
 
     /// Returns the reason why the code cannot run the job, if any.
     pub fn misfit<'a>(&'a self, job: &'a Job) -> Option<Misfit<'a>> {
-        let given = job.spec.parameters.as_ref();
-        let inputs = || job.inputs().map(|(name, _)| name);
-        let mut names = given.into_iter().flatten().map(|(name, _)| name).chain(inputs());
+        let mut names = job.parameter_names();
         let unknown = names.find(|it| !self.required.contains(*it) && !self.optional.contains(*it));
         let is_given = |name: &str| {
-            given.is_some_and(|all| all.contains_key(name)) || inputs().any(|it| it == name)
+            job.spec.parameters.as_ref().is_some_and(|all| all.contains_key(name))
+                || job.inputs().any(|(input, _)| input == name)
         };
         let missing = || self.required.iter().map(String::as_str).find(|name| !is_given(name));
         unknown.map(Misfit::Unknown).or_else(|| missing().map(Misfit::Missing))

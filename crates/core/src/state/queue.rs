@@ -13,11 +13,13 @@ use crate::state::{Runner, Shape, State};
 
 mod exempt;
 mod keyed;
+mod open;
 mod pick;
 mod runs;
 mod turns;
 
 use keyed::Keyed;
+use open::{OpenJobs, QueuedJob};
 use runs::RunCandidates;
 
 /// The claim order from [`Job::place`]: the due time adjusted for priority, then the creation order.
@@ -26,9 +28,7 @@ pub(crate) type Order = (Timestamp, u64);
 /// The queued jobs of one shape.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct WaitingLine {
-    /// The jobs that can be claimed, each with the hash of its concurrency key so that a claim need not read
-    /// parameters.
-    open: BTreeMap<Order, (JobId, u64)>,
+    open: OpenJobs,
     /// The number of further jobs that are blocked by their concurrency keys.
     parked: usize,
 }
@@ -76,7 +76,11 @@ impl Queue {
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
             keyed.insert(lines, job);
         } else {
-            lines.entry(Shape::of(job)).or_default().open.insert(job.place(), (job.id, 0));
+            lines
+                .entry(Shape::of(job))
+                .or_default()
+                .open
+                .insert(job.place(), QueuedJob::of(job, 0));
         }
     }
 
@@ -84,10 +88,10 @@ impl Queue {
     pub(crate) fn remove(&mut self, job: &Job) -> bool {
         let Some(lines) = self.shapes.get_mut(&job.spec.action) else { return false };
         let shape = Shape::of(job);
-        let open = lines.get_mut(&shape).and_then(|line| line.open.remove(&job.place()));
+        let open = lines.get_mut(&shape).and_then(|line| line.open.remove(job.place()));
         let mut was_in = open.is_some();
         match (self.keyed.get_mut(&job.spec.action), open) {
-            (Some(keyed), Some((_, key))) if job.holds_slot() => keyed.start(lines, job, key),
+            (Some(keyed), Some(open)) if job.holds_slot() => keyed.start(lines, job, open.key),
             (Some(keyed), _) => {
                 was_in = keyed.remove(lines, job);
                 // A claim can release an earlier job of the key, which parks one that it has already selected.
@@ -180,8 +184,8 @@ impl Queue {
     }
 
     pub(crate) fn contains(&self, job: &Job) -> bool {
-        let line = self.shapes.get(&job.spec.action).and_then(|lines| lines.get(&Shape::of(job)));
-        line.is_some_and(|line| line.open.contains_key(&job.place()) || self.is_parked(job))
+        let open = self.open_jobs(&job.spec.action, &Shape::of(job));
+        open.is_some_and(|open| open.contains(job.place()) || self.is_parked(job))
     }
 
     /// Returns the actions that have queued jobs.
@@ -207,8 +211,31 @@ impl Queue {
 
     /// Returns the claimable jobs of one subqueue, in claim order.
     pub(crate) fn jobs_of(&self, action: &str, shape: &Shape) -> impl Iterator<Item = JobId> {
-        let line = self.shapes.get(action).and_then(|lines| lines.get(shape));
-        line.into_iter().flat_map(|line| line.open.values().map(|(id, _)| *id))
+        self.open_jobs(action, shape).into_iter().flat_map(OpenJobs::iter).map(|(_, id)| id)
+    }
+
+    /// Returns the first job of a subqueue that passes `fits`, which must depend only on its parameters' names.
+    pub(crate) fn first_fitting(
+        &self,
+        action: &str,
+        shape: &Shape,
+        fits: impl Fn(JobId) -> bool,
+    ) -> Option<JobId> {
+        let (_, job) = self.open_jobs(action, shape)?.fitting(&fits).next()?;
+        fits(job.id).then_some(job.id)
+    }
+
+    /// Groups a subqueue by its parameters' names, and returns the first job and the size of each group.
+    pub(crate) fn groups_of(
+        &self,
+        action: &str,
+        shape: &Shape,
+    ) -> impl Iterator<Item = (JobId, usize)> {
+        self.open_jobs(action, shape).into_iter().flat_map(OpenJobs::groups)
+    }
+
+    fn open_jobs(&self, action: &str, shape: &Shape) -> Option<&OpenJobs> {
+        Some(&self.shapes.get(action)?.get(shape)?.open)
     }
 
     /// Returns the number of queued jobs of the action.

@@ -88,15 +88,16 @@ impl State {
         is_possible.then_some(share.min(usize::try_from(prefetch.get() - 1).ok()?))
     }
 
-    /// Returns the first job in the subqueue that `first` came from, if it can be prefetched. Giving it back must
+    /// Returns the worker's next job in the subqueue that `first` came from, if it can be prefetched. Giving it back must
     /// restore it exactly, and a job that may have killed its worker must not take others with it again.
     pub(crate) fn next_to_prefetch(&self, first: &Job) -> Option<JobId> {
-        let id = self.queue.jobs_of(&first.spec.action, &Shape::of(first)).next()?;
-        let job = self.jobs.get(&id)?;
+        let action = &first.spec.action;
         let worker = self.workers.get(&first.extra().worker?)?;
+        let has_code = |id| !self.lacks_code(worker, action, id);
+        let id = self.queue.first_fitting(action, &Shape::of(first), has_code)?;
+        let job = self.jobs.get(&id)?;
         let is_suitable = job.extra().attempt_count == 0
             && job.extra().reclaims == 0
-            && !self.lacks_code(worker, &job.spec.action, id)
             && job.policy.unique_until == UniqueUntil::Finished
             && !job.has_expired(self.now.plus(SeriesPlace::HOLD_MAX));
         is_suitable.then_some(id)

@@ -44,14 +44,15 @@ impl State {
         Some(WaitReason::Refused { action: action.name.clone(), worker: worker.id, host, reason })
     }
 
-    /// Returns the reason and the number of the jobs at the head of a subqueue that wait for other code.
+    /// Returns the reason and the number of the jobs in a subqueue that wait for other code.
     pub(super) fn without_code_in(
         &self,
         action: &str,
         shape: &Shape,
     ) -> Option<(WaitReason, usize)> {
-        let jobs = self.queue.jobs_of(action, shape).take(limits::SKIPPED_PER_CLAIM_MAX);
-        let mut reasons = jobs.map_while(|id| self.why_no_code(self.jobs.get(&id)?));
-        Some((reasons.next()?, 1 + reasons.count()))
+        let groups = self.queue.groups_of(action, shape);
+        groups
+            .filter_map(|(id, count)| Some((self.why_no_code(self.jobs.get(&id)?)?, count)))
+            .reduce(|(reason, total), (_, count)| (reason, total + count))
     }
 }

@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Order, WaitingLine, WaitingLines};
-use crate::record::{Job, JobId, PerKey};
+use super::{Order, QueuedJob, WaitingLine, WaitingLines};
+use crate::record::{Job, PerKey};
 use crate::state::Shape;
 
 /// A key hash from [`PerKey::number`] and a shape. With the shape, a job that fits no worker does not block
@@ -30,7 +30,7 @@ pub(super) struct Keyed {
 struct Lane {
     /// The jobs that are running or in the subqueue, in claim order.
     admitted: VecDeque<Order>,
-    parked: BTreeMap<Order, JobId>,
+    parked: BTreeMap<Order, QueuedJob>,
 }
 
 impl Keyed {
@@ -64,14 +64,15 @@ impl Keyed {
 
     pub(super) fn insert(&mut self, lines: &mut WaitingLines, job: &Job) {
         let (kind, place) = (self.kind_of(job), job.place());
+        let queued = QueuedJob::of(job, kind.0);
         let line = lines.entry(kind.1.clone()).or_default();
         let of_key = self.lanes.entry(kind.clone()).or_default();
         if of_key.parked.first_key_value().is_some_and(|(first, _)| *first < place) {
-            of_key.parked.insert(place, job.id);
+            of_key.parked.insert(place, queued);
             line.parked += 1;
         } else {
             of_key.admit(place);
-            line.open.insert(place, (job.id, kind.0));
+            line.open.insert(place, queued);
             self.balance_lane(lines, &kind);
         }
     }
@@ -129,7 +130,7 @@ impl Keyed {
         for (kind, lane) in from.take_while(|(kind, _)| kind.0 == key) {
             let may_change = !lane.parked.is_empty() || lane.admitted.len() > room;
             if may_change && let Some(line) = lines.get_mut(&kind.1) {
-                lane.admit_up_to(room + self.running.get(kind).unwrap_or(&0), key, line);
+                lane.admit_up_to(room + self.running.get(kind).unwrap_or(&0), line);
             }
         }
     }
@@ -140,7 +141,7 @@ impl Keyed {
         if let Some(lane) = self.lanes.get_mut(kind)
             && let Some(line) = lines.get_mut(&kind.1)
         {
-            lane.admit_up_to(count, kind.0, line);
+            lane.admit_up_to(count, line);
         }
     }
 }
@@ -150,19 +151,19 @@ impl Lane {
         self.admitted.insert(self.admitted.partition_point(|other| *other < place), place);
     }
 
-    fn admit_up_to(&mut self, count: usize, key: u64, line: &mut WaitingLine) {
+    fn admit_up_to(&mut self, count: usize, line: &mut WaitingLine) {
         while self.admitted.len() > count
-            && let Some(at) = self.admitted.iter().rposition(|place| line.open.contains_key(place))
+            && let Some(at) = self.admitted.iter().rposition(|place| line.open.contains(*place))
             && let Some(place) = self.admitted.remove(at)
         {
-            self.parked.extend(line.open.remove(&place).map(|(id, _)| (place, id)));
+            self.parked.extend(line.open.remove(place).map(|job| (place, job)));
             line.parked += 1;
         }
         while self.admitted.len() < count
-            && let Some((place, id)) = self.parked.pop_first()
+            && let Some((place, job)) = self.parked.pop_first()
         {
             self.admit(place);
-            line.open.insert(place, (id, key));
+            line.open.insert(place, job);
             line.parked -= 1;
         }
     }

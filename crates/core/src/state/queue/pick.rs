@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::exempt::ExemptSlots;
 use super::turns::Turns;
-use super::{WaitingLine, WaitingLines};
+use super::{QueuedJob, WaitingLine, WaitingLines};
 use crate::record::{
     ActionName, Exemption, Feature, JobId, SENDER_PREFIX, Worker, WorkerId, limits,
 };
@@ -73,13 +73,13 @@ impl State {
             let keyed = self.queue.keyed.get(action).filter(|_| lines.len() > 1);
             let limits = (action, self.limiters.of(action), keyed);
             for (shape, line) in lines_for(lines, worker) {
-                let mut rest = line.open.iter();
+                let mut rest = line.open.fitting(move |id| !self.lacks_code(worker, action, id));
                 if capacity.fits(&in_use, &shape.need)
                     && self.holder_of_shape(action, shape.held_by).is_none()
                     && !(lacks_labels && shape.selector().is_some())
                     && let Some((order, job)) = rest.next()
                 {
-                    heads.insert(self, action, *order, (*job, shape, limits, rest));
+                    heads.insert(self, action, order, (job, shape, limits, rest));
                 }
             }
         }
@@ -87,7 +87,7 @@ impl State {
         let (is_outdated, mut skipped) = (self.is_outdated(worker), 0);
         let mut shares = ClaimShares::default();
         while picked.len() < max
-            && let Some(((id, key), shape, limits, mut rest)) = heads.pop()
+            && let Some((QueuedJob { id, key, .. }, shape, limits, mut rest)) = heads.pop()
         {
             let ((action, limiters, keyed), need) = (limits, &shape.need);
             let selected = Selected { all: picked.len(), of_team: heads.taken(self, action) };
@@ -128,7 +128,7 @@ impl State {
                 picked.push(id);
             }
             if let Some((order, job)) = rest.next() {
-                heads.insert(self, action, *order, (*job, shape, limits, rest));
+                heads.insert(self, action, order, (job, shape, limits, rest));
             }
         }
         picked

@@ -82,10 +82,7 @@ impl State {
         }
         let shape = Shape { runner: Runner::Cluster, ..Shape::default() };
         let queued = self.queue.shapes.get(action)?.get(&shape)?.open.iter();
-        let (order, (id, _)) = queued
-            .take(limits::HELD_RUNS_SCANNED_MAX)
-            .find(|(_, (id, _))| !self.job_lacks_storage(*id))?;
-        Some((*order, *id))
+        queued.take(limits::HELD_RUNS_SCANNED_MAX).find(|(_, id)| !self.job_lacks_storage(*id))
     }
 
     fn closed_limiter(&self, action: &str) -> Option<usize> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionLimits, ActionOffer, CapacityMap, Command, Declaration, DeclaredChange, DeclaredOffer,
-    Epoch, JobId, JobSpec, Level, NewJob, Offer, Profile, Rule, Signature,
+    Epoch, JobId, JobSpec, Level, NewJob, Offer, Profile, Rule, Signature, limits,
 };
 
 use super::cluster::{Cluster, job, new_job, worker};
@@ -73,6 +73,27 @@ fn a_series_ends_before_a_job_that_does_not_fit() {
     let limits = ActionLimits { prefetch: Some(nonzero(9)), ..ActionLimits::default() };
     cluster.rule([put(Rule::Limits("purge".into(), limits))]);
     assert_eq!(claim(&mut cluster, 1), [job(1), job(2)]);
+}
+
+#[test]
+fn a_backlog_for_other_code_holds_up_no_job() {
+    let backlog = 2 * limits::SKIPPED_PER_CLAIM_MAX;
+    let mut jobs: Vec<&[&str]> = vec![&["customer", "legacy"]; backlog];
+    jobs.extend::<[&[&str]; 3]>([&["customer"], &[], &["customer"]]);
+    let mut cluster = cluster_with(&jobs);
+    let prefetch = ActionLimits { prefetch: Some(nonzero(9)), ..ActionLimits::default() };
+    cluster.rule([put(Rule::Limits("purge".into(), prefetch))]);
+    assert_eq!(cluster.state.stuck(9)[0].count, backlog + 1);
+    assert_eq!(claim(&mut cluster, 1), [job(513), job(515)]);
+}
+
+#[test]
+fn a_claim_skips_jobs_with_very_many_names() {
+    let names: Vec<_> = (0..limits::PARAMETER_GROUPS_MAX).map(|it| format!("p{it}")).collect();
+    let lists: Vec<_> = names.iter().map(|name| ["customer", name.as_str()]).collect();
+    let mut jobs: Vec<_> = lists.iter().map(<[_; 2]>::as_slice).collect();
+    jobs.push(&["customer"]);
+    assert_eq!(claim(&mut cluster_with(&jobs), 9), [job(65)]);
 }
 
 #[test]

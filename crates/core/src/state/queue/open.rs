@@ -1,0 +1,89 @@
+//! The claimable jobs of one subqueue.
+//!
+//! Whether a worker's code can run a job depends only on the names of the job's parameters. The jobs are therefore also
+//! grouped by those names, and a claim passes over a whole group in one step.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Order;
+use crate::record::{Job, JobId, limits};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct OpenJobs {
+    all: BTreeMap<Order, QueuedJob>,
+    by_names: BTreeMap<u64, BTreeSet<Order>>,
+}
+
+/// A job with the hashes that save a claim from reading its parameters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct QueuedJob {
+    pub(super) id: JobId,
+    /// The hash of its concurrency key, or 0.
+    pub(super) key: u64,
+    /// The hash of its parameters' names.
+    names: u64,
+}
+
+impl QueuedJob {
+    pub(super) fn of(job: &Job, key: u64) -> Self {
+        // This is FNV-1a, because all replicas must form the same groups. No UTF-8 text contains the separator.
+        let bytes = job.parameter_names().flat_map(|name| name.bytes().chain([u8::MAX]));
+        let add = |sum: u64, byte: u8| (sum ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        Self { id: job.id, key, names: bytes.fold(0xcbf2_9ce4_8422_2325, add) }
+    }
+}
+
+impl OpenJobs {
+    pub(super) fn insert(&mut self, place: Order, job: QueuedJob) {
+        self.all.insert(place, job);
+        self.by_names.entry(job.names).or_default().insert(place);
+    }
+
+    pub(super) fn remove(&mut self, place: Order) -> Option<QueuedJob> {
+        let job = self.all.remove(&place)?;
+        let group = self.by_names.get_mut(&job.names).expect("each job is in its group");
+        group.remove(&place);
+        if group.is_empty() {
+            self.by_names.remove(&job.names);
+        }
+        Some(job)
+    }
+
+    pub(super) fn contains(&self, place: Order) -> bool {
+        self.all.contains_key(&place)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Returns the jobs in claim order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Order, JobId)> {
+        self.all.iter().map(|(place, job)| (*place, job.id))
+    }
+
+    /// Returns the first job and the size of each group, for a bounded number of groups.
+    pub(super) fn groups(&self) -> impl Iterator<Item = (JobId, usize)> {
+        let groups = self.by_names.values().take(limits::PARAMETER_GROUPS_MAX);
+        groups.filter_map(|group| Some((self.all.get(group.first()?)?.id, group.len())))
+    }
+
+    /// Returns the jobs in claim order, without the groups whose jobs do not pass `fits`. If there are too many groups,
+    /// it returns all jobs.
+    pub(super) fn fitting(
+        &self,
+        fits: impl Fn(JobId) -> bool,
+    ) -> impl Iterator<Item = (Order, QueuedJob)> {
+        let mut rest = self.all.range(..);
+        std::iter::from_fn(move || {
+            let (mut place, mut job) = rest.next()?;
+            if self.by_names.len() <= limits::PARAMETER_GROUPS_MAX && !fits(job.id) {
+                let heads = self.by_names.values().filter_map(|group| group.range(place..).next());
+                let heads = heads.filter(|head| self.all.get(*head).is_some_and(|it| fits(it.id)));
+                rest = self.all.range(heads.min()?..);
+                (place, job) = rest.next()?;
+            }
+            Some((*place, *job))
+        })
+    }
+}
