@@ -1,27 +1,25 @@
 //! Tests that a peer's certificate only authorizes its own messages, and only if it is a member.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use futures_util::future::join_all;
 use hyper_util::rt::TokioIo;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use stint_consensus::{Config, JoinConfig, LogRetention, Member, Origin, Replica, join};
+use stint_consensus::{Origin, Replica};
 use stint_core::Command;
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::peer_client::PeerClient;
-use stint_storage::{Identity, Store};
+use stint_test_replicas::{CLUSTER, Node, id, propose, start_cluster};
 use stint_tls::{Files, PeerFiles, PeerName, Peers};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::fake_worker::propose;
 use crate::foreign_peers::raft_messages;
-use crate::harness::{CLUSTER, id, listen, timing, until};
-use crate::promotion::invite;
+use crate::harness::{TIMEOUT, timing, until};
+use crate::promotion::join_and_start;
 
 /// The replica under test. Its peers are 1 and 3.
 const US: u64 = 2;
@@ -71,36 +69,10 @@ async fn client(address: &str, peers: Peers) -> PeerClient<Channel> {
 async fn impersonators_and_non_members_are_rejected() {
     let dir = TempDir::new().expect("a temporary directory");
     let authority = authority(dir.path());
-    let listeners = [(1, listen()), (US, listen())];
-    let addresses = BTreeMap::from(listeners.each_ref().map(|(number, listener)| {
-        (*number, listener.local_addr().expect("an address").to_string())
-    }));
-    let address = addresses[&US].clone();
-    let member = |number: u64| Member {
-        // The third member is never started.
-        peer_address: addresses.get(&number).cloned().unwrap_or("127.0.0.1:3".to_owned()),
-        client_address: format!("127.0.0.1:1{number}"),
-    };
-    let initial_members: BTreeMap<_, _> =
-        [1, US, 3].map(|number| (id(number), member(number))).into();
-    let data = TempDir::new().expect("a temporary directory");
-    let mut replicas = Vec::new();
-    for (number, listener) in listeners {
-        let identity = Identity { replica: number, cluster: CLUSTER };
-        let store = Store::open(&data.path().join(number.to_string()), identity);
-        let config = Config {
-            id: id(number),
-            cluster: CLUSTER,
-            initial_members: initial_members.clone(),
-            peer_listener: listener.into(),
-            wall_clock: stint_consensus::WallClock::default(),
-            memory: stint_consensus::Memory::default(),
-            peer_tls: Some(peers(&authority, dir.path(), number)),
-            timing: timing(),
-            retention: LogRetention::default(),
-        };
-        replicas.push(Replica::start(config, store.expect("a store")).await.expect("a replica"));
-    }
+    // The third member is never started.
+    let [mut peer, mut us, _] = Node::group([1, US, 3].map(|n| node(&authority, dir.path(), n)));
+    let address = us.member.peer_address.clone();
+    let replicas = [peer.start().await.replica, us.start().await.replica];
     let replica = &replicas[1];
     until("a leader", async || replica.status().leader.is_some()).await;
 
@@ -134,20 +106,21 @@ async fn impersonators_and_non_members_are_rejected() {
 async fn a_new_replica_follows_a_leader_that_joined_later() {
     let dir = TempDir::new().expect("a temporary directory");
     let authority = authority(dir.path());
-    let first = start(&authority, dir.path(), 1, None).await;
-    until("a leader", async || first.is_leader()).await;
+    let mut founder = Node::group([node(&authority, dir.path(), 1)]);
+    let mut joiners = [2, 3].map(|number| node(&authority, dir.path(), number));
+    let [first] = start_cluster(&mut founder, TIMEOUT).await.map(|node| node.replica);
     // These entries fill several append messages, which precede the entry that adds the later leader.
     for _ in 0..16 {
         join_all((0..256).map(|_| propose(&first, Command::Tick))).await;
     }
-    let second = start(&authority, dir.path(), 2, Some(&first)).await;
+    let second = join_and_start(&mut joiners[0], &first).await;
     let voters = |via: &Replica| via.status().members.iter().filter(|one| one.is_voter).count();
     until("two voters", async || voters(&second) == 2).await;
     until("the removal", async || second.remove(&Origin::default(), id(1)).await.is_ok()).await;
     drop(first.shutdown().await);
 
     // The start of the log lists only the removed replica.
-    let third = start(&authority, dir.path(), 3, Some(&second)).await;
+    let third = join_and_start(&mut joiners[1], &second).await;
 
     until("the new replica to vote", async || voters(&second) == 2).await;
     until("the new replica to catch up", async || third.barrier().await.is_ok()).await;
@@ -156,40 +129,9 @@ async fn a_new_replica_follows_a_leader_that_joined_later() {
     }
 }
 
-/// Starts a replica that joins through `via`, or else creates a cluster.
-async fn start(authority: &Authority, dir: &Path, number: u64, via: Option<&Replica>) -> Replica {
-    let (listener, peer_tls) = (listen(), Some(peers(authority, dir, number)));
-    let peer_address = listener.local_addr().expect("an address").to_string();
-    let member = Member { client_address: peer_address.clone(), peer_address };
-    let identity = Identity { replica: number, cluster: CLUSTER };
-    let store = Store::open(&dir.join(number.to_string()), identity).expect("a store");
-    let mut initial_members = BTreeMap::new();
-    if let Some(via) = via {
-        let known = via.status().members.into_iter();
-        let joining = JoinConfig {
-            id: id(number),
-            cluster: CLUSTER,
-            member,
-            secret: invite(via, number).await,
-            peers: known.map(|one| (one.id, one.member.peer_address)).collect(),
-            peer_tls: peer_tls.clone(),
-        };
-        join(joining, &store).await.expect("a valid invitation");
-    } else {
-        initial_members.insert(id(number), member);
-    }
-    let config = Config {
-        id: id(number),
-        cluster: CLUSTER,
-        initial_members,
-        peer_listener: listener.into(),
-        wall_clock: stint_consensus::WallClock::default(),
-        memory: stint_consensus::Memory::default(),
-        peer_tls,
-        timing: timing(),
-        retention: LogRetention::default(),
-    };
-    Replica::start(config, store).await.expect("a replica")
+/// Prepares a replica with its own certificate.
+fn node(authority: &Authority, dir: &Path, number: u64) -> Node {
+    Node { peer_tls: Some(peers(authority, dir, number)), timing: timing(), ..Node::new(number) }
 }
 
 /// Writes a key with mode 0600, since replicas reject keys that others can read.

@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use stint_consensus::LogRetention;
 use stint_core::{Command, limits};
 use stint_storage::{Disk, FileHook};
+use stint_test_replicas::{FakeWorker, LONG, propose, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, propose, read, submit};
 use crate::harness::{Cluster, timing, until};
 use crate::history::assert_counts_match;
 use crate::restart::populate;
@@ -90,7 +90,7 @@ async fn a_power_cut_during_a_shutdown_loses_nothing() {
     let (number, hook) = (cluster.follower().await, SyncedImages::default());
     let images = Arc::clone(&hook.images);
     cluster.stop(number).await;
-    cluster.set_disk(number, Disk { hook: Some(Arc::new(hook)), ..Disk::default() });
+    cluster.nodes[number].disk = Disk { hook: Some(Arc::new(hook)), ..Disk::default() };
     cluster.start_one(number).await;
     let jobs = populate(&cluster, 3).await;
     cluster.replica(number).barrier().await.expect("a leader");

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use stint_consensus::{LogRetention, Replica};
 use stint_core::{
-    Command, CronId, CronPolicy, JobSpec, Level, Missed, NewCron, Retention, Span, State, Timestamp,
+    Command, CronId, CronPolicy, JobSpec, Missed, NewCron, Retention, Span, State, Timestamp,
 };
+use stint_test_replicas::{FakeWorker, LONG, propose, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, propose, read, submit};
-use crate::harness::{Cluster, SHORT, timing, until};
+use crate::harness::{Cluster, SHORT, assert_all_lines, timing, until};
 
 const HOUR: Duration = Duration::from_hours(1);
 const YEAR: Duration = Duration::from_hours(365 * 24);
@@ -69,12 +69,10 @@ async fn a_tick_due_in_log_time_fires_after_clocks_go_back() {
     until("the warning to clear", async || replica.status().standstill.is_none()).await;
 }
 
-/// Starts a cluster with a worker, and waits for the feature level that can reset log time.
+/// Starts a cluster with a worker.
 async fn start(retention: LogRetention) -> (Cluster, FakeWorker) {
     let cluster = Cluster::start(timing(), retention).await;
     let worker = FakeWorker::register(cluster.replica(0), LONG).await;
-    until("the level", async || cluster.replica(0).with_state(State::level) >= Level::SEVENTH)
-        .await;
     (cluster, worker)
 }
 
@@ -104,11 +102,11 @@ async fn reset_time(replica: &Replica) {
 #[tokio::test(flavor = "multi_thread")]
 async fn history_outlasts_a_jump_and_a_reset() {
     let (mut cluster, worker) = start(SHORT).await;
-    let before = worker.run(cluster.replica(0), 3).await;
+    let before = worker.run_new(cluster.replica(0), 3).await;
     jump(&cluster, YEAR).await;
     let by = Retention { to_keep: None, max_age: Some(HALF_AN_HOUR) };
     assert_eq!(cluster.replica(0).outdated(by, 10).await.expect("storage works").ids, []);
-    let during = worker.run(cluster.replica(0), 3).await;
+    let during = worker.run_new(cluster.replica(0), 3).await;
     correct_clocks(&cluster).await;
     let last = cluster.last_index(2);
     cluster.stop(2).await;
@@ -123,7 +121,7 @@ async fn history_outlasts_a_jump_and_a_reset() {
     while cluster.node(leader).log.purged().is_none_or(|(purged, _)| purged <= last + 50) {
         propose(replica, Command::Tick).await;
     }
-    let after = worker.run(replica, 3).await;
+    let after = worker.run_new(replica, 3).await;
     cluster.start_one(2).await;
     cluster.replica(2).barrier().await.expect("a leader");
     cluster.stop_all().await;
@@ -151,7 +149,7 @@ async fn a_reset_finds_the_early_ticks_in_history() {
     let cron = || replica.with_state(|state| state.cron("say").cloned()).expect("the cron exists");
     until("all ticks", async || cron().history.counts.fired == 60).await;
     let job = cron().job_id(first);
-    worker.finish(replica, (job, worker.claim(replica, job).await)).await;
+    worker.finish(replica, (job, worker.claim_all(replica, job).await), 0).await;
     let last = cron().last_tick;
     correct_clocks(&cluster).await;
     reset_time(replica).await;

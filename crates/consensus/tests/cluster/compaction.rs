@@ -10,10 +10,10 @@ use stint_core::{
     Change, Command, Compaction, Job, JobId, LeaseId, Retention, SettingsChange, State, limits,
 };
 use stint_storage::StateStore;
+use stint_test_replicas::{FakeWorker, LONG, propose, read, submit};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, propose, read, submit};
-use crate::harness::{Cluster, SHORT, timing, until};
+use crate::harness::{Cluster, SHORT, assert_all_lines, timing, until};
 use crate::history::assert_counts_match;
 
 /// A worker that runs a compaction job.
@@ -32,7 +32,7 @@ impl Compactor {
         };
         propose(replica, Command::PutSettings(change)).await;
         let job = submit(replica).await;
-        Self { puppet: fake, run: (job, fake.claim(replica, job).await) }
+        Self { puppet: fake, run: (job, fake.claim_all(replica, job).await) }
     }
 
     /// Removes up to `limit` jobs, and returns how many.
@@ -59,7 +59,7 @@ impl Compactor {
 async fn run(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<Arc<Job>> {
     let mut jobs = Vec::new();
     for _ in 0..count {
-        jobs.push(fake.run(replica, 3).await);
+        jobs.push(fake.run_new(replica, 3).await);
     }
     jobs
 }
@@ -131,8 +131,8 @@ async fn a_snapshot_propagates_compaction_to_a_follower() {
     // Write until the compaction entries are purged from the log.
     while cluster.node(here).log.purged().is_none_or(|(purged, _)| purged <= last + 50) {
         let job = submit(replica).await;
-        let lease = fake.claim(replica, job).await;
-        fake.print(replica, (job, lease), 0, 9).await;
+        let lease = fake.claim_all(replica, job).await;
+        fake.print_numbers(replica, (job, lease), 0..9).await;
     }
     cluster.start_one(absent).await;
     let replica = cluster.replica(absent);

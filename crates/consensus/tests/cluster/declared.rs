@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use stint_consensus::Timing;
-use stint_core::{ActionOffer, Command, Declare, DeclaredChange, Level, Refusal, Reply};
+use stint_core::{ActionOffer, Command, Declare, DeclaredChange, Refusal, Reply};
+use stint_test_replicas::propose;
 
-use crate::fake_worker::propose;
 use crate::harness::{Cluster, SHORT, timing, until};
 
 /// Returns a declaration of about 12 MB.
@@ -26,7 +26,6 @@ async fn a_large_proposal_has_a_longer_timeout() {
     let cluster = Cluster::with_relays(Timing { election_max, request, ..timing() }, SHORT).await;
     let follower = cluster.follower().await;
     let (replica, command) = (cluster.replica(follower), large(0));
-    until("the level", async || replica.with_state(stint_core::State::level) >= Level::THIRD).await;
     cluster.cut_off(follower);
 
     let began = Instant::now();
@@ -41,11 +40,6 @@ async fn the_largest_declaration_replicates_and_survives_restart() {
     let has = |cluster: &Cluster, number: usize| {
         cluster.replica(number).with_state(|state| state.declared_actions().len())
     };
-    for number in 0..3 {
-        let level =
-            async || cluster.replica(number).with_state(stint_core::State::level) >= Level::THIRD;
-        until("the level", level).await;
-    }
     let (absent, follower) = ((cluster.leader().await + 2) % 3, cluster.follower().await);
     cluster.stop(absent).await;
     let command = large(cluster.replica(follower).with_state(stint_core::State::revision));

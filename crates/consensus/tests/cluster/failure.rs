@@ -6,8 +6,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use stint_consensus::{Error, LogRetention, Origin, Timing};
 use stint_core::State;
+use stint_test_replicas::{FakeWorker, LONG, new_job};
 
-use crate::fake_worker::{FakeWorker, LONG, new_job};
 use crate::harness::{Cluster, timing, until, with_timeout};
 
 /// Starts a cluster in which no request times out, and returns it with its leader and a follower.
@@ -33,7 +33,7 @@ async fn break_output(
     let output = cluster.dir(follower).join("output");
     std::fs::remove_dir_all(&output).expect("I/O error");
     std::fs::write(&output, "").expect("I/O error");
-    worker.run(cluster.replica(leader), 1).await;
+    worker.run_new(cluster.replica(leader), 1).await;
     let failure = with_timeout("the failure", cluster.replica(follower).failed()).await.to_string();
     assert!(failure.contains("has failed: output"), "{failure}");
     failure

@@ -1,19 +1,18 @@
 //! Tests of foreign and malformed requests on the peer port.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
-use stint_consensus::{Config, LogRetention, Replica};
-use stint_core::{Level, State, WorkerId};
+use stint_consensus::{LogRetention, Timing};
+use stint_core::{State, WorkerId};
 use stint_proto::log::v1 as log;
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::peer_client::PeerClient;
 use stint_proto::peer::v1::propose_result::Result as Outcome;
-use stint_storage::{Identity, Store};
+use stint_test_replicas::{CLUSTER, FakeWorker, LONG, Node, id, new_job, read, submit};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::fake_worker::{FakeWorker, LONG, read, submit};
-use crate::harness::{CLUSTER, Cluster, id, listen, member, timing, until};
+use crate::harness::{Cluster, timing, until};
 
 const ANOTHER: [u8; 16] = [9; 16];
 
@@ -122,26 +121,12 @@ async fn messages_for_another_replica_or_cluster_are_rejected() {
 async fn a_replica_of_another_cluster_cannot_participate() {
     let cluster = Cluster::start(timing(), LogRetention::default()).await;
     FakeWorker::register(cluster.replica(0), LONG).await;
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let us = id(9);
-    let store = Store::open(dir.path(), Identity { replica: us.get(), cluster: ANOTHER });
-    let listener = listen();
-    let mut initial_members: BTreeMap<_, _> = cluster.initial_members();
-    initial_members.remove(&Cluster::id(2));
-    initial_members.insert(us, member(&listener));
-    let config = Config {
-        id: us,
-        cluster: ANOTHER,
-        initial_members,
-        peer_listener: listener.into(),
-        wall_clock: stint_consensus::WallClock::default(),
-        memory: stint_consensus::Memory::default(),
-        peer_tls: None,
-        timing: stint_consensus::Timing { request: std::time::Duration::from_secs(3), ..timing() },
-        retention: LogRetention::default(),
-    };
-    let outsider = Replica::start(config, store.expect("a store")).await.expect("a replica");
-    let (_, command) = crate::fake_worker::new_job(cluster.replica(0));
+    let timing = Timing { request: Duration::from_secs(3), ..timing() };
+    let mut node = Node { cluster: ANOTHER, timing, ..Node::new(9) };
+    let members = [&cluster.nodes[0], &cluster.nodes[1], &node];
+    node.initial_members = members.map(|one| (one.id, one.member.clone())).into();
+    let outsider = node.start().await.replica;
+    let (_, command) = new_job(cluster.replica(0));
     let answer = outsider.propose(command).await;
     assert!(answer.is_err(), "a foreign replica found a leader: {answer:?}");
     assert_eq!(outsider.status().leader, None);
@@ -182,8 +167,6 @@ async fn invalid_forwarded_proposals_never_enter_the_log() {
     let leader = cluster.leader().await;
     let mut client = client(&cluster, leader).await.max_encoding_message_size(32 << 20);
     let replica = cluster.replica(leader);
-    // Raising the feature level is a command too, so wait for it first.
-    until("the level", async || replica.with_state(State::level) == Level::NEWEST).await;
     let before = replica.with_state(State::sequence);
     for (what, proposal) in bad_proposals() {
         let proposals = vec![proposal.into()];

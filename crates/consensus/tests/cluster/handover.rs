@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use stint_consensus::{LogRetention, Timing};
+use stint_test_replicas::{FakeWorker, LONG, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, read, submit};
 use crate::harness::{Cluster, timing, with_timeout};
 
 /// Returns election timeouts far longer than the test may take.
@@ -17,7 +17,9 @@ fn long_election_timing() -> Timing {
 /// leader and the followers.
 async fn disable_elections(cluster: &mut Cluster) -> (usize, Vec<usize>) {
     FakeWorker::register(cluster.replica(0), LONG).await;
-    cluster.timing = long_election_timing();
+    for node in &mut cluster.nodes {
+        node.timing = long_election_timing();
+    }
     let first = cluster.leader().await;
     let others: Vec<_> = (0..3).filter(|number| *number != first).collect();
     for number in &others {

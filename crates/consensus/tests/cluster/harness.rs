@@ -1,24 +1,23 @@
-//! Starts, stops, partitions and inspects replicas in temporary directories.
+//! Starts, stops, partitions and inspects a cluster of three replicas.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, TcpListener};
+use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
-use stint_consensus::{Config, LogRetention, Member, Replica, Timing, WallClock};
+use stint_consensus::{LogRetention, Member, Replica, Timing, WallClock};
 use stint_core::{Job, WorkerId};
 use stint_proto::log::v1 as pb;
-use stint_storage::{Disk, Identity, Log, Output, StateStore, Store};
-use tempfile::TempDir;
+use stint_storage::Store;
+use stint_test_replicas::{Node, RunningNode, id, line, poll_within, start_cluster, within};
 
 use crate::relay::Relay;
 
 /// The timeout for every wait, long enough for the slowest machine. Passing tests use a fraction of it.
 pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
-
-pub(crate) const CLUSTER: [u8; 16] = [5; 16];
 
 /// Retention settings with frequent checkpoints and a short log.
 pub(crate) const SHORT: LogRetention = LogRetention {
@@ -28,10 +27,6 @@ pub(crate) const SHORT: LogRetention = LogRetention {
     entries: 10,
     bytes: 1 << 30,
 };
-
-pub(crate) fn id(number: u64) -> WorkerId {
-    WorkerId::new(number).expect("a small number")
-}
 
 /// Returns the default test timing, which tolerates a slow machine.
 pub(crate) fn timing() -> Timing {
@@ -45,48 +40,19 @@ pub(crate) fn timing() -> Timing {
     }
 }
 
-/// The parts of a replica that survive a restart.
-struct Slot {
-    dir: TempDir,
-    disk: Disk,
-    address: String,
-    initial_members: BTreeMap<WorkerId, Member>,
-    /// Reserves the port until the first start.
-    listener: Option<TcpListener>,
-}
-
-/// A running replica and its storage.
-pub(crate) struct Node {
-    pub(crate) replica: Replica,
-    pub(crate) output: Output,
-    pub(crate) log: Log,
-    pub(crate) state: StateStore,
-}
-
-impl Node {
-    /// Returns the last log index, which is the purged index if the log is empty.
-    fn last(&self) -> Option<u64> {
-        self.log.last_index().or_else(|| Some(self.log.purged()?.0))
-    }
-}
-
 /// Three replicas, numbered 0 to 2, each running or stopped.
 pub(crate) struct Cluster {
-    pub(crate) timing: Timing,
-    pub(crate) retention: LogRetention,
-    slots: Vec<Slot>,
-    nodes: Vec<Option<Node>>,
+    pub(crate) nodes: [Node; 3],
+    running: [Option<RunningNode>; 3],
     relays: BTreeMap<(usize, usize), Relay>,
     /// How far all replicas' wall clocks are ahead of the host's.
     ahead_ms: Arc<AtomicU64>,
 }
 
 impl Cluster {
-    /// Starts three replicas and waits for a leader.
+    /// Starts three replicas and waits for a leader and the newest feature level.
     pub(crate) async fn start(timing: Timing, retention: LogRetention) -> Self {
-        let mut cluster = Self::prepare(timing, retention);
-        cluster.start_all().await;
-        cluster
+        Self::prepare(timing, retention).bootstrap().await
     }
 
     /// Like [`Self::start`], with a relay in each direction between every pair of replicas.
@@ -94,31 +60,35 @@ impl Cluster {
         let mut cluster = Self::prepare(timing, retention);
         for from in 0..3 {
             for to in (0..3).filter(|to| *to != from) {
-                let target = cluster.slots[to].address.parse().expect("an address");
+                let target = cluster.peer_address(to).parse().expect("an address");
                 let relay = Relay::to(target).await;
-                let initial_members = &mut cluster.slots[from].initial_members;
+                let initial_members = &mut cluster.nodes[from].initial_members;
                 let member = initial_members.get_mut(&Self::id(to)).expect("an initial member");
                 member.peer_address.clone_from(&relay.address);
                 cluster.relays.insert((from, to), relay);
             }
             cluster.write_membership(from, &[&[0, 1, 2]]);
         }
-        cluster.start_all().await;
-        cluster
+        cluster.bootstrap().await
     }
 
     /// Starts three replicas whose logs end with a joint configuration of these voter sets.
     pub(crate) async fn with_voters(sets: &[&[usize]]) -> Self {
-        let mut cluster = Self::prepare(timing(), LogRetention::default());
+        let cluster = Self::prepare(timing(), LogRetention::default());
         (0..3).for_each(|number| cluster.write_membership(number, sets));
-        cluster.start_all().await;
-        cluster
+        cluster.bootstrap().await
+    }
+
+    async fn bootstrap(mut self) -> Self {
+        self.running = start_cluster(&mut self.nodes, TIMEOUT).await.map(Some);
+        self.leader().await;
+        self
     }
 
     /// Writes a replica's first log entry. The log ID is the same on all replicas, so the entry is never
     /// overwritten and each replica keeps its own peer addresses.
     fn write_membership(&self, number: usize, sets: &[&[usize]]) {
-        let nodes = self.slots[number].initial_members.iter().map(|(id, member)| {
+        let nodes = self.nodes[number].initial_members.iter().map(|(id, member)| {
             let Member { peer_address, client_address } = member.clone();
             (id.get(), pb::Node { peer_address, client_address })
         });
@@ -141,34 +111,28 @@ impl Cluster {
 
     /// Prepares three replicas without starting them.
     pub(crate) fn prepare(timing: Timing, retention: LogRetention) -> Self {
-        let listeners: Vec<_> = (0..3).map(|_| listen()).collect();
-        let initial_members: BTreeMap<_, _> = listeners
-            .iter()
-            .enumerate()
-            .map(|(number, listener)| (Self::id(number), member(listener)))
-            .collect();
-        let slot = |listener: TcpListener| Slot {
-            dir: tempfile::tempdir().expect("a temporary directory"),
-            disk: Disk::default(),
-            address: address(&listener),
-            initial_members: initial_members.clone(),
-            listener: Some(listener),
-        };
-        let slots = listeners.into_iter().map(slot).collect();
-        let nodes = (0..3).map(|_| None).collect();
-        Self { timing, retention, slots, nodes, relays: BTreeMap::new(), ahead_ms: Arc::default() }
+        let ahead_ms = Arc::<AtomicU64>::default();
+        let offset = Arc::clone(&ahead_ms);
+        let clock = WallClock::simulated(move || {
+            SystemTime::now() + Duration::from_millis(offset.load(Ordering::Relaxed))
+        });
+        let node = |n| Node { timing, retention, wall_clock: clock.clone(), ..Node::new(n) };
+        let nodes = Node::group([1, 2, 3].map(node));
+        Self { nodes, running: Default::default(), relays: BTreeMap::new(), ahead_ms }
     }
 
     pub(crate) fn id(number: usize) -> WorkerId {
         id(u64::try_from(number).expect("a small number") + 1)
     }
 
-    pub(crate) fn node(&self, number: usize) -> &Node {
-        self.nodes[number].as_ref().expect("the replica runs")
+    pub(crate) fn node(&self, number: usize) -> &RunningNode {
+        self.running[number].as_ref().expect("the replica runs")
     }
 
+    /// Returns the last log index, which is the purged index if the log is empty.
     pub(crate) fn last_index(&self, number: usize) -> u64 {
-        self.node(number).last().expect("entries")
+        let log = &self.node(number).log;
+        log.last_index().or_else(|| Some(log.purged()?.0)).expect("entries")
     }
 
     pub(crate) fn replica(&self, number: usize) -> &Replica {
@@ -177,70 +141,37 @@ impl Cluster {
 
     /// Returns the running replicas.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = &Replica> {
-        self.nodes.iter().flatten().map(|node| &node.replica)
+        self.running.iter().flatten().map(|node| &node.replica)
     }
 
-    pub(crate) fn dir(&self, number: usize) -> &std::path::Path {
-        self.slots[number].dir.path()
+    pub(crate) fn dir(&self, number: usize) -> PathBuf {
+        self.nodes[number].data_dir()
     }
 
     pub(crate) fn peer_address(&self, number: usize) -> &str {
-        &self.slots[number].address
-    }
-
-    pub(crate) fn initial_members(&self) -> BTreeMap<WorkerId, Member> {
-        self.slots[0].initial_members.clone()
+        &self.nodes[number].member.peer_address
     }
 
     /// Opens the data directory of a stopped replica.
     pub(crate) fn open(&self, number: usize) -> Result<Store, stint_storage::Error> {
-        let identity = Identity { replica: Self::id(number).get(), cluster: CLUSTER };
-        Store::open_on(self.dir(number), identity, &self.slots[number].disk)
-    }
-
-    /// Sets the disk hooks that a replica uses from its next start.
-    pub(crate) fn set_disk(&mut self, number: usize, disk: Disk) {
-        self.slots[number].disk = disk;
+        self.nodes[number].open()
     }
 
     pub(crate) async fn start_one(&mut self, number: usize) {
-        let store = self.open(number).expect("a store");
-        let (output, log, state) = (store.output.clone(), store.log.clone(), store.state.clone());
-        let slot = &mut self.slots[number];
-        let listener = slot.listener.take().unwrap_or_else(|| listen_again(&slot.address));
-        let config = Config {
-            id: Self::id(number),
-            cluster: CLUSTER,
-            initial_members: slot.initial_members.clone(),
-            peer_listener: listener.into(),
-            wall_clock: {
-                let ahead_ms = Arc::clone(&self.ahead_ms);
-                WallClock::simulated(move || {
-                    SystemTime::now() + Duration::from_millis(ahead_ms.load(Ordering::Relaxed))
-                })
-            },
-            memory: stint_consensus::Memory::default(),
-            peer_tls: None,
-            timing: self.timing,
-            retention: self.retention,
-        };
-        let replica = Replica::start(config, store).await.expect("a replica");
-        self.nodes[number] = Some(Node { replica, output, log, state });
+        self.running[number] = Some(self.nodes[number].start().await);
     }
 
+    /// Restarts all replicas, and waits for a leader.
     pub(crate) async fn start_all(&mut self) {
         for number in 0..3 {
             self.start_one(number).await;
         }
         self.leader().await;
-        // A new replica may learn the leader before it has any entry.
-        until("entries", async || self.nodes.iter().flatten().all(|node| node.last().is_some()))
-            .await;
     }
 
     /// Stops a replica, and releases its data directory.
     pub(crate) async fn stop(&mut self, number: usize) {
-        let node = self.nodes[number].take().expect("the replica runs");
+        let node = self.running[number].take().expect("the replica runs");
         with_timeout("a replica to stop", node.replica.shutdown()).await.expect("a clean shutdown");
     }
 
@@ -259,16 +190,16 @@ impl Cluster {
 
     /// Waits until the running replicas among `numbers` agree on one of them as the leader.
     pub(crate) async fn leader_among(&self, numbers: &[usize]) -> usize {
-        let what = || {
-            let runs = self.replicas().map(|replica| format!("\n{:?}", replica.status()));
-            format!("a leader: {}", runs.collect::<String>())
-        };
-        eventually(what, async || {
-            let nodes = numbers.iter().filter_map(|number| self.nodes[*number].as_ref());
+        let what = fmt::from_fn(|out| {
+            out.write_str("a leader:")?;
+            self.replicas().try_for_each(|replica| write!(out, "\n{:?}", replica.status()))
+        });
+        poll_within(TIMEOUT, what, async || {
+            let nodes = numbers.iter().filter_map(|number| self.running[*number].as_ref());
             let leaders: Vec<_> = nodes.map(|node| node.replica.status().leader).collect();
             let leader = (*leaders.first()?)?;
             let runs =
-                |number: &usize| Self::id(*number) == leader && self.nodes[*number].is_some();
+                |number: &usize| Self::id(*number) == leader && self.running[*number].is_some();
             let number = numbers.iter().copied().find(runs)?;
             leaders.iter().all(|one| *one == Some(leader)).then_some(number)
         })
@@ -332,48 +263,20 @@ impl Cluster {
     }
 }
 
-/// Polls until the closure returns a value.
-pub(crate) async fn eventually<T>(
-    what: impl Fn() -> String,
-    mut check: impl AsyncFnMut() -> Option<T>,
-) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(found) = check().await {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "timed out waiting for {}", what());
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+/// Asserts that a replica serves all numbered lines of a job.
+pub(crate) async fn assert_all_lines(replica: &Replica, job: &Job) {
+    let found = replica.lines(job, 0, 10_000).await.expect("lines");
+    let expected: Vec<_> =
+        (0..job.extra().line_count).map(|number| (number, line(number))).collect();
+    assert_eq!(found, expected, "the lines of {} on {replica:?}", job.id);
 }
 
 /// Waits for a condition.
 pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    eventually(|| what.to_owned(), async || condition().await.then_some(())).await;
+    poll_within(TIMEOUT, what, async || condition().await.then_some(())).await;
 }
 
 /// Awaits a future with a timeout.
 pub(crate) async fn with_timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let outcome = tokio::time::timeout(TIMEOUT, future).await;
-    outcome.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
-}
-
-/// Binds a unique loopback address, so that no other test can take the port while a replica is stopped.
-pub(crate) fn listen() -> TcpListener {
-    static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
-    let host = Ipv4Addr::from_bits(NEXT.fetch_add(1, Ordering::Relaxed));
-    TcpListener::bind((host, 0)).expect("a port")
-}
-
-/// Binds a stopped replica's address again. Its lingering connections do not prevent that.
-fn listen_again(address: &str) -> TcpListener {
-    TcpListener::bind(address).unwrap_or_else(|error| panic!("{address}: {error}"))
-}
-
-fn address(listener: &TcpListener) -> String {
-    listener.local_addr().expect("an address").to_string()
-}
-
-pub(crate) fn member(listener: &TcpListener) -> Member {
-    Member { peer_address: address(listener), client_address: "127.0.0.1:1".to_owned() }
+    within(TIMEOUT, what, future).await
 }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::StreamExt as _;
 use stint_consensus::{AuditFilter, List, LogRetention, Origin, PageStart, Replica};
-use stint_core::{Command, Exit, ExitCause, Finished, JobId, Order, Status};
+use stint_core::{Command, JobId, Order, Status};
+use stint_test_replicas::{FakeWorker, LONG, exited, new_job, propose, read};
 
-use crate::fake_worker::{FakeWorker, LONG, new_job, propose, read};
 use crate::harness::{Cluster, timing};
 
 /// More jobs than one history batch, so that some are flushed and some are buffered.
@@ -33,19 +33,7 @@ async fn done(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<JobId> {
     loop {
         propose(replica, Command::Claim { worker, epoch, max: 100 }).await;
         let runs: Vec<_> = replica.with_state(|state| {
-            let leases = ids.iter().filter_map(|id| Some((*id, state.job(*id)?.lease()?)));
-            let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-            leases
-                .map(|(job, lease)| Finished {
-                    job,
-                    lease,
-                    exit: exit.clone(),
-                    result: None,
-                    usage: None,
-                    output: None,
-                    error_line: None,
-                })
-                .collect()
+            ids.iter().filter_map(|id| Some(exited(*id, state.job(*id)?.lease()?, 0))).collect()
         });
         if runs.is_empty() {
             return ids;

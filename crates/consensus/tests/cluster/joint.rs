@@ -1,7 +1,8 @@
 //! Tests losing the leader in the middle of a membership change, after the joint configuration and before the
 //! final one.
 
-use crate::fake_worker::{FakeWorker, LONG};
+use stint_test_replicas::{FakeWorker, LONG};
+
 use crate::harness::{Cluster, until};
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use stint_consensus::{LogRetention, Replica, Timing};
 use stint_core::{Span, Status, WorkerId, WorkerStatus};
+use stint_test_replicas::{FakeWorker, read, submit};
 
-use crate::fake_worker::{FakeWorker, read, submit};
 use crate::harness::{Cluster, timing, until};
 
 const TTL: Span = Span::from_ms(3_000);
@@ -28,11 +28,11 @@ async fn a_lease_expires_only_after_ttl_and_margin() {
     let replica = cluster.replica(cluster.follower().await);
     let fake = FakeWorker::register(replica, TTL).await;
     let id = submit(replica).await;
-    fake.claim(replica, id).await;
+    fake.claim_all(replica, id).await;
     // Renew for longer than one lease.
     let started = Instant::now();
     let mut renewed = started;
-    while started.elapsed() < lease(&cluster.timing) + Duration::from_secs(1) {
+    while started.elapsed() < lease(&timing()) + Duration::from_secs(1) {
         renewed = Instant::now();
         fake.heartbeat(replica).await;
         // The test is about elapsed time, so renew at a worker's pace, well within the TTL.
@@ -40,7 +40,7 @@ async fn a_lease_expires_only_after_ttl_and_margin() {
     }
     let died = wait_until_dead(replica, fake.id).await;
     let lived = died - renewed;
-    assert!(lived >= lease(&cluster.timing), "expired {lived:?} after the last renewal");
+    assert!(lived >= lease(&timing()), "expired {lived:?} after the last renewal");
     assert_eq!(read(replica, id).await.status, Status::WorkerDead);
 }
 
@@ -57,5 +57,5 @@ async fn a_new_leader_grants_every_worker_a_full_lease() {
     cluster.stop(first).await;
     let died = wait_until_dead(cluster.replica(worker), fake.id).await;
     let granted = died - last_seen_leading;
-    assert!(granted >= lease(&cluster.timing), "the new leader granted only {granted:?}");
+    assert!(granted >= lease(&timing()), "the new leader granted only {granted:?}");
 }

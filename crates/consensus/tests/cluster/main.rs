@@ -7,7 +7,6 @@ mod clocks;
 mod compaction;
 mod declared;
 mod failure;
-mod fake_worker;
 mod foreign_peers;
 mod handover;
 mod harness;

@@ -2,19 +2,11 @@
 
 use std::sync::{Arc, mpsc};
 
-use stint_core::{Command, Job, Level, LineBatch, OutputChunk, State, Stream};
+use stint_core::{Command, Job, LineBatch, OutputChunk, Stream};
 use stint_storage::{ANY_PERIOD, Removed};
+use stint_test_replicas::{FakeWorker, LONG, line, propose, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, line, propose, read, submit};
-use crate::harness::{Cluster, SHORT, timing, until};
-
-/// Starts a cluster, and waits for the newest feature level.
-async fn start() -> Cluster {
-    let cluster = Cluster::start(timing(), SHORT).await;
-    let has_level = |number| cluster.replica(number).with_state(State::level) >= Level::NEWEST;
-    until("the level", async || (0..3).all(has_level)).await;
-    cluster
-}
+use crate::harness::{Cluster, SHORT, assert_all_lines, timing, until};
 
 /// Runs enough jobs to exceed the retained log, and leaves one running.
 async fn run_jobs_on(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
@@ -23,11 +15,11 @@ async fn run_jobs_on(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
     let mut jobs = Vec::new();
     // The longer output is compressed.
     for lines in [5, 50].into_iter().cycle().take(25) {
-        jobs.push(fake.run(replica, lines).await);
+        jobs.push(fake.run_new(replica, lines).await);
     }
     let running = submit(replica).await;
-    let lease = fake.claim(replica, running).await;
-    fake.print(replica, (running, lease), 0, 7).await;
+    let lease = fake.claim_all(replica, running).await;
+    fake.print_numbers(replica, (running, lease), 0..7).await;
     jobs.push(read(replica, running).await);
     jobs
 }
@@ -52,7 +44,7 @@ async fn lag(cluster: &mut Cluster) -> (usize, usize, Vec<Arc<Job>>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn output_is_refilled_after_a_snapshot() {
-    let mut cluster = start().await;
+    let mut cluster = Cluster::start(timing(), SHORT).await;
     let (absent, here, jobs) = lag(&mut cluster).await;
     cluster.start_one(absent).await;
     for job in &jobs {
@@ -77,7 +69,7 @@ async fn output_is_refilled_after_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_refill_resumes_after_a_restart() {
-    let mut cluster = start().await;
+    let mut cluster = Cluster::start(timing(), SHORT).await;
     let (absent, here, jobs) = lag(&mut cluster).await;
     let job = Arc::clone(&jobs[0]);
     let (day, id) = (job.output_day(), job.id.to_bytes());
@@ -107,7 +99,7 @@ async fn an_unfinished_refill_resumes_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_output_is_reported_until_it_is_refilled() {
-    let mut cluster = start().await;
+    let mut cluster = Cluster::start(timing(), SHORT).await;
     let jobs = run_jobs_on(&cluster, 0).await;
     for number in 0..3 {
         until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
@@ -140,11 +132,11 @@ async fn job_with_gaps(cluster: &Cluster, kept: [&[u64]; 3]) -> Arc<Job> {
     let replica = cluster.replica(0);
     let fake = FakeWorker::register(replica, LONG).await;
     let id = submit(replica).await;
-    let job = (id, fake.claim(replica, id).await);
+    let job = (id, fake.claim_all(replica, id).await);
     for first in (0..100).step_by(10) {
-        fake.print(replica, job, first, first + 10).await;
+        fake.print_numbers(replica, job, first..first + 10).await;
     }
-    fake.finish(replica, job).await;
+    fake.finish(replica, job, 0).await;
     let record = read(replica, id).await;
     let (day, id) = (record.output_day(), id.to_bytes());
     for (number, kept) in kept.into_iter().enumerate() {
@@ -177,7 +169,7 @@ async fn numbers(cluster: &Cluster, number: usize, job: &Job) -> Vec<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_combine_peers_and_skip_lost_lines() {
-    let mut cluster = start().await;
+    let mut cluster = Cluster::start(timing(), SHORT).await;
     // Lines 30-49 and 90-99 are lost everywhere. Only replica 1 has 10-19, and only replica 2 has 60-79. The
     // first line after the gap is on a peer, although replica 0 has later ones.
     let kept: [&[u64]; 3] = [&[0, 20, 80], &[10, 50, 80], &[50, 60, 70]];
@@ -224,19 +216,19 @@ async fn lines_on_a_partitioned_peer_are_skipped_until_it_heals() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrupt_chunk_affects_only_its_own_lines() {
-    let cluster = start().await;
+    let cluster = Cluster::start(timing(), SHORT).await;
     let replica = cluster.replica(0);
     let fake = FakeWorker::register(replica, LONG).await;
     let job = submit(replica).await;
-    let (worker, epoch, lease) = (fake.id, fake.epoch, fake.claim(replica, job).await);
+    let (worker, epoch, lease) = (fake.id, fake.epoch, fake.claim_all(replica, job).await);
     let lines = LineBatch::Compressed(OutputChunk {
         line_count: 2,
         text_bytes: u32::MAX,
         data: vec![7; 99],
     });
     propose(replica, Command::AppendLines { worker, epoch, job, lease, first: 0, lines }).await;
-    fake.print(replica, (job, lease), 2, 50).await;
-    fake.finish(replica, (job, lease)).await;
+    fake.print_numbers(replica, (job, lease), 2..50).await;
+    fake.finish(replica, (job, lease), 0).await;
     for replica in (0..3).map(|number| cluster.replica(number)) {
         let found = replica.lines(&*read(replica, job).await, 0, 100).await.expect("lines");
         assert!(found[..2].iter().all(|(_, line)| line.stream == Stream::Note), "{found:?}");
@@ -246,11 +238,11 @@ async fn a_corrupt_chunk_affects_only_its_own_lines() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_queue_delays_only_output() {
-    let cluster = start().await;
+    let cluster = Cluster::start(timing(), SHORT).await;
     let leader = cluster.leader().await;
     let replica = cluster.replica(leader);
     let fake = FakeWorker::register(replica, LONG).await;
-    let old = fake.run(replica, 5).await;
+    let old = fake.run_new(replica, 5).await;
     // No output is written while a sweep waits for its filter.
     let (stall, resume) = mpsc::sync_channel(0);
     let output = cluster.node(leader).output.clone();
@@ -267,7 +259,7 @@ async fn a_full_queue_delays_only_output() {
     }
 
     let job = submit(replica).await;
-    let (worker, epoch, lease) = (fake.id, fake.epoch, fake.claim(replica, job).await);
+    let (worker, epoch, lease) = (fake.id, fake.epoch, fake.claim_all(replica, job).await);
     for via in [leader, (leader + 1) % 3] {
         let lines = vec![line(0)].into();
         let append = Command::AppendLines { worker, epoch, job, lease, first: 0, lines };
@@ -280,5 +272,5 @@ async fn a_full_queue_delays_only_output() {
     drop(stall);
     sweep.join().expect("no panic").expect("storage works");
     output.write_queued().expect("storage works");
-    fake.print(replica, (job, lease), 0, 1).await;
+    fake.print_numbers(replica, (job, lease), 0..1).await;
 }

@@ -1,18 +1,17 @@
 //! Tests that a learner becomes a voter only once it keeps up.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Condvar, Mutex};
 use sha2::{Digest as _, Sha256};
-use stint_consensus::{Config, JoinConfig, LogRetention, Member, Memory, Replica, WallClock, join};
+use stint_consensus::{JoinConfig, LogRetention, Replica, join};
 use stint_core::{Command, MembersChange, Span, TokenHash};
-use stint_storage::{Disk, FileHook, Identity, Store};
+use stint_storage::{Disk, FileHook};
+use stint_test_replicas::{FakeWorker, LONG, Node, id, propose, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, propose, submit};
-use crate::harness::{CLUSTER, Cluster, TIMEOUT, id, listen, timing, until};
+use crate::harness::{Cluster, TIMEOUT, timing, until};
 use crate::relay::Relay;
 
 const LEARNER: u64 = 4;
@@ -60,10 +59,12 @@ async fn a_stalled_learner_is_not_promoted() {
     FakeWorker::register(leader, LONG).await;
     let disk = Arc::new(GatedDisk::default());
     disk.permit(u64::MAX);
-    let dir = tempfile::tempdir().unwrap();
     let hooks = Disk { hook: Some(Arc::<GatedDisk>::clone(&disk)), ..Disk::default() };
-    let store = Store::open_on(dir.path(), Identity { replica: LEARNER, cluster: CLUSTER }, &hooks);
-    let (learner, relay) = start_cut_off(&cluster, store.unwrap()).await;
+    let mut node = Node { disk: hooks, timing: timing(), ..Node::new(LEARNER) };
+    let relay = Relay::to(node.member.peer_address.parse().unwrap()).await;
+    relay.cut();
+    node.member.peer_address.clone_from(&relay.address);
+    let learner = join_and_start(&mut node, cluster.replica(0)).await;
     let seen = || {
         let status = cluster.replicas().map(Replica::status).find(|it| it.leader == Some(it.id))?;
         let member = status.members.iter().find(|member| member.id == id(LEARNER))?;
@@ -95,38 +96,21 @@ async fn a_stalled_learner_is_not_promoted() {
     learner.shutdown().await.unwrap();
 }
 
-/// Joins a learner, and starts it behind a relay that is cut.
-async fn start_cut_off(cluster: &Cluster, store: Store) -> (Replica, Relay) {
-    let listener = listen();
-    let relay = Relay::to(listener.local_addr().unwrap()).await;
-    relay.cut();
-    let via = cluster.replica(0);
-    let secret = invite(via, LEARNER).await;
-    let member =
-        Member { peer_address: relay.address.clone(), client_address: relay.address.clone() };
-    let peers = vec![(via.id(), cluster.peer_address(0).to_owned())];
-    let joining =
-        JoinConfig { id: id(LEARNER), cluster: CLUSTER, member, secret, peers, peer_tls: None };
-    join(joining, &store).await.unwrap();
-    let config = Config {
-        id: id(LEARNER),
-        cluster: CLUSTER,
-        initial_members: BTreeMap::new(),
-        peer_listener: listener.into(),
-        wall_clock: WallClock::default(),
-        memory: Memory::default(),
-        peer_tls: None,
-        timing: timing(),
-        retention: LogRetention::default(),
-    };
-    (Replica::start(config, store).await.unwrap(), relay)
-}
-
-/// Creates an invitation for a replica, and returns its secret.
-pub(crate) async fn invite(via: &Replica, replica: u64) -> String {
-    let secret = format!("secret of {replica}");
+/// Invites a replica through `via`, joins it and starts it.
+pub(crate) async fn join_and_start(node: &mut Node, via: &Replica) -> Replica {
+    let secret = format!("secret of {}", node.id);
     let hash = TokenHash(Sha256::digest(&secret).into());
     let invite = MembersChange::Invite { hash, expires_at: via.now().plus(Span::from_ms(600_000)) };
     propose(via, Command::Members(Box::new(invite))).await;
-    secret
+    let joining = JoinConfig {
+        id: node.id,
+        cluster: node.cluster,
+        member: node.member.clone(),
+        secret,
+        peers: via.members().into_iter().map(|(id, member)| (id, member.peer_address)).collect(),
+        peer_tls: node.peer_tls.clone(),
+    };
+    let store = node.open().expect("a store");
+    join(joining, &store).await.expect("a valid invitation");
+    node.start_on(store).await.replica
 }

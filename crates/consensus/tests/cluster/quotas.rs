@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use stint_consensus::Replica;
 use stint_core::{
-    Command, Declare, DeclaredChange, Exit, ExitCause, Finished, Level, Line, NewJob, NewLines,
-    Quota, Rule, State, Stream, Team,
+    Command, Declare, DeclaredChange, Finished, Line, NewJob, NewLines, Quota, Rule, State, Stream,
+    Team,
 };
 use stint_storage::{Disk, FreeSpace, NEW_WORK_FREE_BYTES};
+use stint_test_replicas::{FakeWorker, LONG, exited, new_job, propose, read};
 
-use crate::fake_worker::{FakeWorker, LONG, new_job, propose, read};
-use crate::harness::{Cluster, SHORT, timing, until};
+use crate::harness::{Cluster, SHORT, timing};
 
 #[derive(Debug)]
 struct AdjustableSpace(AtomicU64);
@@ -45,26 +45,23 @@ async fn a_refused_retry_keeps_the_last_lines_on_a_full_disk() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let space = Arc::new(AdjustableSpace(AtomicU64::new(4 * NEW_WORK_FREE_BYTES)));
     cluster.stop_all().await;
-    for number in 0..3 {
+    for node in &mut cluster.nodes {
         let free_space: Arc<dyn FreeSpace> = Arc::<AdjustableSpace>::clone(&space);
-        cluster.set_disk(number, Disk { free_space: Some(free_space), ..Disk::default() });
+        node.disk = Disk { free_space: Some(free_space), ..Disk::default() };
     }
     cluster.start_all().await;
     let replica = cluster.replica(cluster.leader().await);
-    until("the level", async || replica.with_state(State::level) >= Level::SEVENTH).await;
     let fake = FakeWorker::register(replica, LONG).await;
     let (job, Command::Submit(new)) = new_job(replica) else { panic!("not a submission") };
     propose(replica, Command::Submit(NewJob { retries: Some(1), ..new })).await;
-    let lease = fake.claim(replica, job).await;
+    let lease = fake.claim_all(replica, job).await;
     declare_full_team(replica).await;
     space.0.store(NEW_WORK_FREE_BYTES - 1, Ordering::Relaxed);
 
     // With one more line, this exceeds the 4 KiB that a full disk accepts in a separate proposal.
     let last = Line { stream: Stream::Note, text: "x".repeat(4_080) };
     let output = Some(Box::new(NewLines { first: 0, lines: vec![last.clone()].into() }));
-    let exit = Exit { cause: ExitCause::Own, code: 1, signal: None };
-    let runs =
-        vec![Finished { job, lease, exit, result: None, usage: None, output, error_line: None }];
+    let runs = vec![Finished { output, ..exited(job, lease, 1) }];
     propose(replica, Command::Finish { worker: fake.id, epoch: fake.epoch, runs }).await;
 
     let found = replica.lines(&*read(replica, job).await, 0, 10).await.expect("lines");

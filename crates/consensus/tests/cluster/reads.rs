@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use stint_consensus::{Error, LogRetention, Replica, Timing};
 use stint_core::{Command, Job, JobId, Status};
+use stint_test_replicas::{FakeWorker, LONG, new_job, propose, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, propose, read, submit};
 use crate::harness::{Cluster, timing, until};
 
 /// The extra time allowed on a slow machine.
@@ -19,11 +19,11 @@ async fn a_write_is_immediately_visible_on_every_replica() {
         let replica = cluster.replica(round % 3);
         let id = submit(replica).await;
         assert_everywhere(&cluster, id, |job| job.status == Status::Waiting).await;
-        let lease = fake.claim(replica, id).await;
+        let lease = fake.claim_all(replica, id).await;
         assert_everywhere(&cluster, id, |job| job.lease() == Some(lease)).await;
-        fake.print(replica, (id, lease), 0, 3).await;
+        fake.print_numbers(replica, (id, lease), 0..3).await;
         assert_everywhere(&cluster, id, |job| job.extra().line_count == 3).await;
-        fake.finish(replica, (id, lease)).await;
+        fake.finish(replica, (id, lease), 0).await;
         assert_everywhere(&cluster, id, |job| job.status == Status::Done).await;
         propose(replica, Command::Delete { job: id }).await;
         assert_everywhere(&cluster, id, |job| job.status == Status::Deleted).await;
@@ -69,7 +69,7 @@ async fn cut_off(cluster: Cluster, isolated: usize) {
     let leader = cluster.leader_among(&others).await;
     propose(cluster.replica(leader), Command::Cancel { job: id }).await;
     let canceled = Instant::now();
-    let request = cluster.timing.request;
+    let request = cluster.nodes[0].timing.request;
     let late = cluster.replica(isolated).job(id).await;
     assert!(
         matches!(late, Err(Error::NoLeader(_) | Error::Unavailable(_))),
@@ -84,7 +84,7 @@ async fn cut_off(cluster: Cluster, isolated: usize) {
         }
     }
     let started = Instant::now();
-    let (_, command) = crate::fake_worker::new_job(cluster.replica(isolated));
+    let (_, command) = new_job(cluster.replica(isolated));
     let refused = cluster.replica(isolated).propose(command).await;
     assert!(refused.is_err(), "the partitioned replica accepted: {refused:?}");
     assert!(started.elapsed() < request + SLACK, "a proposal took {:?}", started.elapsed());
@@ -96,7 +96,7 @@ async fn cut_off(cluster: Cluster, isolated: usize) {
     .await;
     assert_eq!(cluster.replica(isolated).status().leader, None);
     let started = Instant::now();
-    let (_, command) = crate::fake_worker::new_job(cluster.replica(isolated));
+    let (_, command) = new_job(cluster.replica(isolated));
     let answers = [
         cluster.replica(isolated).propose(command).await.map(drop),
         cluster.replica(isolated).job(id).await.map(drop),
@@ -112,7 +112,7 @@ async fn cut_off(cluster: Cluster, isolated: usize) {
     })
     .await;
     until("the replica to accept proposals", async || {
-        let (_, command) = crate::fake_worker::new_job(cluster.replica(isolated));
+        let (_, command) = new_job(cluster.replica(isolated));
         cluster.replica(isolated).propose(command).await.is_ok()
     })
     .await;

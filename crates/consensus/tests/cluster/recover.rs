@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use stint_consensus::{Error, RecoverConfig, Recovered, recover};
 use stint_core::Status;
 use stint_storage::Identity;
+use stint_test_replicas::{CLUSTER, read, submit};
 
-use crate::fake_worker::{assert_all_lines, read, submit};
-use crate::harness::{CLUSTER, Cluster, SHORT, timing, until, with_timeout};
+use crate::harness::{Cluster, SHORT, assert_all_lines, timing, until, with_timeout};
 use crate::restart::populate;
 
 /// Overwrites a file except for its first pages, which point to the rest.
@@ -19,9 +19,9 @@ fn corrupt(path: &Path) {
 }
 
 async fn recovered(cluster: &Cluster, number: usize) -> Result<Recovered, Error> {
-    let initial_members = cluster.initial_members().into_iter();
+    let initial_members = cluster.nodes[0].initial_members.clone().into_iter();
     let config = RecoverConfig {
-        dir: cluster.dir(number).to_owned(),
+        dir: cluster.dir(number),
         identity: Identity { replica: Cluster::id(number).get(), cluster: CLUSTER },
         peers: initial_members.map(|(id, member)| (id, member.peer_address)).collect(),
         peer_tls: None,
@@ -93,7 +93,7 @@ async fn a_failed_recovery_changes_nothing() {
     populate(&cluster, 3).await;
     let number = cluster.follower().await;
     cluster.stop(number).await;
-    let dir = cluster.dir(number).to_owned();
+    let dir = cluster.dir(number);
     corrupt(&dir.join("state.redb"));
     let damaged = fs::read(dir.join("state.redb")).expect("the file");
     let others: Vec<_> = (0..3).filter(|other| *other != number).collect();

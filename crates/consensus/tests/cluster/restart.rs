@@ -2,9 +2,9 @@
 
 use stint_consensus::LogRetention;
 use stint_core::{Command, Job, Status};
+use stint_test_replicas::{FakeWorker, LONG, propose, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, propose, read, submit};
-use crate::harness::{Cluster, SHORT, timing, until};
+use crate::harness::{Cluster, SHORT, assert_all_lines, timing, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cluster_restarts_from_its_logs() {
@@ -33,17 +33,17 @@ pub(crate) async fn populate(cluster: &Cluster, count: usize) -> Vec<Job> {
     let mut ids = Vec::new();
     for round in 0..count {
         let replica = cluster.replica(round % 3);
-        ids.push(fake.run(replica, 5).await.id);
+        ids.push(fake.run_new(replica, 5).await.id);
     }
     let replica = cluster.replica(1);
     let running = submit(replica).await;
-    let lease = fake.claim(replica, running).await;
-    fake.print(replica, (running, lease), 0, 4).await;
+    let lease = fake.claim_all(replica, running).await;
+    fake.print_numbers(replica, (running, lease), 0..4).await;
     let canceled = submit(replica).await;
     propose(replica, Command::Cancel { job: canceled }).await;
     let deleted = submit(replica).await;
     propose(replica, Command::Delete { job: deleted }).await;
-    let gone = fake.run(replica, 2).await.id;
+    let gone = fake.run_new(replica, 2).await.id;
     let waiting = submit(replica).await;
     propose(replica, Command::Delete { job: gone }).await;
     ids.extend([running, canceled, deleted, gone, waiting]);

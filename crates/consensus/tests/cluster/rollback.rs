@@ -8,8 +8,8 @@ use stint_consensus::Timing;
 use stint_core::Command;
 use stint_proto::log::v1 as pb;
 use stint_storage::Durable;
+use stint_test_replicas::{FakeWorker, LONG, new_job, propose, read};
 
-use crate::fake_worker::{FakeWorker, LONG, new_job, propose, read};
 use crate::harness::{Cluster, SHORT, timing, until};
 
 /// Large jobs and a low snapshot rate make the catch-up slow.
@@ -80,7 +80,7 @@ async fn start_without_the_last() -> (Cluster, usize) {
 async fn assert_rollback_is_safe(mut cluster: Cluster, victim: usize, absent: usize) {
     let leader = 3 - victim - absent;
     let old_copy = tempfile::tempdir().expect("a directory");
-    copy(cluster.dir(victim), old_copy.path());
+    copy(&cluster.dir(victim), old_copy.path());
     cluster.start_one(victim).await;
     until("the replica to be back", async || cluster.replica(victim).barrier().await.is_ok()).await;
     cluster.stop(absent).await;
@@ -102,7 +102,7 @@ async fn assert_rollback_is_safe(mut cluster: Cluster, victim: usize, absent: us
 
     cluster.stop(victim).await;
     fs::remove_dir_all(cluster.dir(victim)).expect("a directory can be removed");
-    copy(old_copy.path(), cluster.dir(victim));
+    copy(old_copy.path(), &cluster.dir(victim));
     cluster.start_one(victim).await;
     until("the replica to detect the rollback", async || {
         let reason = cluster.replica(victim).status().no_vote;

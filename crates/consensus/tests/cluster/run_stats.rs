@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{Command, Level, Period, State, Stats, Subject};
+use stint_core::{Command, Period, State, Stats, Subject};
+use stint_test_replicas::{FakeWorker, LONG, propose};
 
-use crate::fake_worker::{FakeWorker, LONG, propose};
 use crate::harness::{Cluster, SHORT, timing, until};
 
 async fn stats(replica: &Replica) -> Stats {
@@ -18,7 +18,6 @@ async fn a_snapshot_or_a_restart_counts_each_job_once() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let absent = cluster.follower().await;
     let here = (absent + 1) % 3;
-    propose(cluster.replica(here), Command::RaiseLevel { to: Level::SIXTH }).await;
     let last = cluster.last_index(absent);
     cluster.stop(absent).await;
     // More hours than the current row holds, so that the archive is used too.
@@ -35,7 +34,7 @@ async fn a_snapshot_or_a_restart_counts_each_job_once() {
         .await;
         let fake = FakeWorker::register(replica, LONG).await;
         for _ in 0..4 {
-            fake.run(replica, 1).await;
+            fake.run_new(replica, 1).await;
         }
     }
     for number in (0..3).filter(|number| *number != absent) {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use stint_consensus::{Error, LogRetention, Origin, Timing};
 use stint_core::{Command, Refusal, Reply};
+use stint_test_replicas::{FakeWorker, LONG, new_job, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, new_job, read, submit};
 use crate::harness::{Cluster, timing, until};
 
 /// Starts a cluster whose leader has a lease of four seconds.
@@ -21,7 +21,7 @@ async fn reads_tolerate_latency_above_the_heartbeat_interval() {
     FakeWorker::register(cluster.replica(0), LONG).await;
     let id = submit(cluster.replica(0)).await;
 
-    cluster.slow_down(cluster.leader().await, cluster.timing.heartbeat * 3 / 2);
+    cluster.slow_down(cluster.leader().await, cluster.nodes[0].timing.heartbeat * 3 / 2);
 
     for replica in cluster.replicas() {
         assert_eq!(read(replica, id).await.id, id);
@@ -42,7 +42,7 @@ async fn a_forwarded_claim_survives_a_short_stall() {
         tokio::time::sleep(Duration::from_millis(1_500)).await;
         cluster.heal(follower);
     };
-    let (lease, ()) = tokio::join!(fake.claim(replica, id), heal);
+    let (lease, ()) = tokio::join!(fake.claim_all(replica, id), heal);
 
     assert_eq!(read(replica, id).await.lease(), Some(lease));
 }

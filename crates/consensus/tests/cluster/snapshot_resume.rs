@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use stint_consensus::{Replica, Timing};
 use stint_core::{Command, JobId};
+use stint_test_replicas::{FakeWorker, LONG, new_job, propose, read};
 
-use crate::fake_worker::{FakeWorker, LONG, new_job, propose, read};
 use crate::harness::{Cluster, SHORT, timing, until};
 
 /// The size of each finished job's parameters.
@@ -29,8 +29,8 @@ async fn large_job(replica: &Replica, fake: FakeWorker) -> JobId {
     let half = || "x".repeat(JOB_BYTES / 2);
     new.spec.parameters = Some([("one".to_owned(), half()), ("other".to_owned(), half())].into());
     propose(replica, Command::Submit(new)).await;
-    let lease = fake.claim(replica, id).await;
-    fake.finish(replica, (id, lease)).await;
+    let lease = fake.claim_all(replica, id).await;
+    fake.finish(replica, (id, lease), 0).await;
     id
 }
 

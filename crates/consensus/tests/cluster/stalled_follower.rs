@@ -7,8 +7,8 @@ use std::sync::{Arc, Condvar, Mutex};
 
 use stint_consensus::Replica;
 use stint_storage::{Disk, FileHook, FreeSpace};
+use stint_test_replicas::{FakeWorker, LONG, read, submit};
 
-use crate::fake_worker::{FakeWorker, LONG, read, submit};
 use crate::harness::{Cluster, SHORT, timing, until};
 
 /// A disk that a test can make full or hung.
@@ -56,10 +56,8 @@ async fn a_stalled_follower_does_not_block_log_purging() {
     let (hook, free_space): (Arc<dyn FileHook>, Arc<dyn FreeSpace>) =
         (Arc::<FaultyDisk>::clone(&faulty), Arc::<FaultyDisk>::clone(&faulty));
     cluster.stop(stuck).await;
-    cluster.set_disk(
-        stuck,
-        Disk { hook: Some(hook), free_space: Some(free_space), ..Disk::default() },
-    );
+    cluster.nodes[stuck].disk =
+        Disk { hook: Some(hook), free_space: Some(free_space), ..Disk::default() };
     cluster.start_one(stuck).await;
     let leader = cluster.leader().await;
     assert_ne!(leader, stuck, "the restarted replica is a follower");

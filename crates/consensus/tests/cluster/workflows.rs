@@ -4,17 +4,15 @@ use std::sync::Arc;
 
 use stint_consensus::Replica;
 use stint_core::{
-    ActionOffer, Command, Declare, DeclaredChange, Exit, ExitCause, Finished, ForEach, JobId,
-    JobResult, JobSpec, Level, NewJob, Repairs, Retention, Start, State, Status, Step, StepKind,
-    Template, Workflow, limits,
+    ActionOffer, Command, Declare, DeclaredChange, Finished, ForEach, JobId, JobResult, JobSpec,
+    NewJob, Repairs, Retention, Start, State, Status, Step, StepKind, Template, Workflow, limits,
 };
+use stint_test_replicas::{FakeWorker, LONG, exited, propose, read};
 
-use crate::fake_worker::{FakeWorker, LONG, propose, read};
-use crate::harness::{Cluster, SHORT, timing, until};
+use crate::harness::{Cluster, SHORT, timing};
 
 /// Declares a workflow whose step `each` runs once for each of `count` items, followed by the step `last`.
 async fn declare(replica: &Replica, count: usize) {
-    until("the level", async || replica.with_state(State::level) >= Level::SIXTH).await;
     let items = Template::parse(&format!("{:?}", vec![0; count])).expect("a template");
     let for_each = Some(ForEach { items, max_running: None, max_failures: None });
     let each = Step { for_each, ..Step::new("each", StepKind::Action, "say") };
@@ -54,16 +52,7 @@ async fn work(replica: &Replica, fake: FakeWorker, code: i32, result: fn(usize) 
         let Some(lease) = job.lease() else { continue };
         let result = job.step().and_then(|step| step.item).map(result);
         let result = result.map(|text| Arc::new(JobResult::Inline(text.into())));
-        let exit = Exit { cause: ExitCause::Own, code, signal: None };
-        let runs = vec![Finished {
-            job: job.id,
-            lease,
-            exit,
-            result,
-            usage: None,
-            output: None,
-            error_line: None,
-        }];
+        let runs = vec![Finished { result, ..exited(job.id, lease, code) }];
         propose(replica, Command::Finish { worker, epoch, runs }).await;
     }
 }

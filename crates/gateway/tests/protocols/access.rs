@@ -9,12 +9,13 @@ use stint_gateway::{Config, Gateway, Operation, Secret};
 use stint_proto::v0;
 use stint_proto::v0::jobs_client::JobsClient;
 use stint_proto::v0::tokens_client::TokensClient;
+use stint_test_replicas::propose;
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 use tonic_types::StatusExt as _;
 
 use crate::grpc::channel;
-use crate::harness::{TestCluster, propose};
+use crate::harness::TestCluster;
 
 /// Starts a cluster that requires tokens, and returns an `authorization` header for each role.
 async fn with_roles() -> (TestCluster, [(Role, String); 3]) {
@@ -53,7 +54,7 @@ pub(crate) async fn create_token(
         expires_at,
         description: String::new(),
     };
-    propose(cluster, Command::CreateToken(Box::new(new))).await;
+    propose(&cluster.replica, Command::CreateToken(Box::new(new))).await;
     secret
 }
 
@@ -238,7 +239,7 @@ async fn tokens_work_for_their_user_until_they_expire() {
     assert!(cluster.replica.now() >= expiry);
 
     let revoke = Command::RevokeToken { id: TokenId::of(ann.hash()) };
-    propose(&cluster, revoke).await;
+    propose(&cluster.replica, revoke).await;
 
     assert_eq!(status(&bearer(&ann)).await, 401);
     assert_eq!(status(&basic("ann", &ann)).await, 401);
@@ -306,7 +307,7 @@ async fn insecure_open_is_ignored_once_tokens_exist() {
     assert_eq!(cluster.post("/api/v0/tokens", body).await.refusal(), (409, "CONFLICT".to_owned()));
 
     let hash = Secret::generate().expect("a secret").hash();
-    propose(&cluster, Command::Close { hash }).await;
+    propose(&cluster.replica, Command::Close { hash }).await;
 
     assert_eq!(cluster.get("/api/v0/jobs").await.status, 401, "despite starting with is_open");
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

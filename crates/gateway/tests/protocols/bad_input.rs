@@ -254,7 +254,6 @@ async fn content_type_is_checked_only_for_bodies() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trailing_slash_is_optional() {
     let cluster = TestCluster::start().await;
-    crate::crons::wait_for_feature_level(&cluster).await;
     for operation in Operation::ALL {
         let (method, path) = operation.http();
         for slash in ["", "/"] {

@@ -2,9 +2,10 @@
 
 use stint_core::{Command, Role, TokenId};
 use stint_gateway::Secret;
+use stint_test_replicas::propose;
 
 use crate::access::{basic, bearer, create_token};
-use crate::harness::{HttpResponse, TestCluster, propose};
+use crate::harness::{HttpResponse, TestCluster};
 
 const BROWSER: &str = "Accept: text/html,application/xhtml+xml,*/*;q=0.8\r\n";
 const SAME_ORIGIN: &str = "Sec-Fetch-Site: same-origin\r\n";
@@ -86,7 +87,7 @@ async fn session_ends_when_its_token_is_revoked() {
     let read = ask(&cluster, "GET", "/api/v0/jobs", &format!("{SAME_ORIGIN}{session}"), "").await;
     assert_eq!(read.status, 200);
 
-    propose(&cluster, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
+    propose(&cluster.replica, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
 
     let read = ask(&cluster, "GET", "/api/v0/jobs", &format!("{SAME_ORIGIN}{session}"), "").await;
     assert_eq!(read.status, 401);

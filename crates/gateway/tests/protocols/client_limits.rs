@@ -9,6 +9,7 @@ use stint_gateway::{Config, Secret};
 use stint_proto::v0;
 use stint_proto::v0::events_client::EventsClient;
 use stint_proto::v0::jobs_client::JobsClient;
+use stint_test_replicas::propose;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tonic::codec::Streaming;
@@ -18,9 +19,7 @@ use tonic_types::StatusExt as _;
 
 use crate::access::{bearer, create_token, with_two};
 use crate::grpc::channel;
-use crate::harness::{
-    FakeWorker, HttpResponse, TestCluster, propose, read_some, until, with_timeout,
-};
+use crate::harness::{HttpResponse, TestCluster, read_some, until, with_timeout};
 
 const JOBS: &str = "/api/v0/jobs";
 
@@ -177,11 +176,11 @@ async fn concurrency_limit_spans_both_protocols() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoking_a_token_ends_only_its_streams() {
     let (cluster, ann, bob) = with_limits(1_000, 100).await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let submitted = cluster.request_as("POST", JOBS, &bearer(&ann), r#"{"action":"say"}"#).await;
     let job: stint_core::JobId = submitted.json()["id"].as_str().unwrap().parse().unwrap();
-    let lease = worker.claim(job).await;
-    worker.print(job, lease, 0, &["one"]).await;
+    let lease = worker.claim(&cluster.replica, job).await;
+    worker.print(&cluster.replica, (job, lease), 0, &["one"]).await;
     let path = format!("{JOBS}/{job}/logs?stream=true");
     let (log, log_seen) = listen(&cluster, &path, &ann).await;
     let (watch, watch_seen) = listen(&cluster, "/api/v0/watch", &ann).await;
@@ -197,7 +196,7 @@ async fn revoking_a_token_ends_only_its_streams() {
     let followed = JobsClient::new(channel.clone()).get_job_logs(request(&ann, message)).await;
     let mut log_by_grpc = followed.expect("an output").into_inner();
 
-    propose(&cluster, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
+    propose(&cluster.replica, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
 
     let log = rest(log, log_seen).await;
     assert!(log.contains("one") && !log.ends_with("\r\n0\r\n\r\n"), "not aborted: {log}");
@@ -217,8 +216,8 @@ async fn revoking_a_token_ends_only_its_streams() {
     assert_eq!(status.code(), Code::Unauthenticated, "{status:?}");
     assert_eq!(list(&cluster, &ann).await.status, 401);
 
-    worker.print(job, lease, 1, &["two"]).await;
-    worker.finish(job, lease, 0).await;
+    worker.print(&cluster.replica, (job, lease), 1, &["two"]).await;
+    worker.finish(&cluster.replica, (job, lease), 0).await;
     let whole = rest(bobs_watch, bob_seen).await;
     assert!(whole.contains("two") && whole.ends_with("\r\n0\r\n\r\n"), "{whole}");
     cluster.stop().await;

@@ -4,8 +4,10 @@ use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, Datelike as _, Timelike as _, Utc, Weekday};
 use serde_json::{Value, json};
+use stint_core::Command;
 use stint_proto::v0;
 use stint_proto::v0::crons_client::CronsClient;
+use stint_test_replicas::{propose, registration};
 use tonic::Code;
 use tonic_types::StatusExt as _;
 
@@ -60,7 +62,6 @@ async fn cron_lifecycle() {
     assert_eq!(cluster.get("/api/v0/crons").await.body, format!(r#"{{"crons":[{literal}]}}"#));
 
     // An update keeps the cron's id.
-    wait_for_feature_level(&cluster).await;
     let response = cluster
         .post(
             "/api/v0/crons",
@@ -102,24 +103,9 @@ async fn cron_lifecycle() {
     cluster.stop().await;
 }
 
-/// Waits until the cluster has raised its feature level.
-pub(crate) async fn wait_for_feature_level(cluster: &TestCluster) {
-    let is_raised = async {
-        let level = async || {
-            let status = cluster.get("/api/v0/meta/cluster_status").await.json();
-            status.get("featureLevel").and_then(Value::as_u64)
-        };
-        while level().await == Some(1) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), is_raised).await.expect("a higher level");
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replacing_a_cron_keeps_it_paused() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let put = async |schedule: &str, overlap: &str| {
         let cron = json!({"action": "noop", "schedule": schedule, "overlap": overlap}).to_string();
         let response = cluster.post("/api/v0/crons", &cron).await;
@@ -306,21 +292,8 @@ async fn large_cron_lists_are_paged_or_streamed() {
     let cluster = TestCluster::start().await;
     let mut crons = CronsClient::new(channel(&cluster).await);
     let actions: Vec<_> = (0..20).map(|i| format!("wide-{i:02}")).collect();
-    let worker = cluster.replica.id();
-    let registration = stint_core::Registration {
-        previous: stint_core::Previous::default(),
-        worker,
-        incarnation: stint_core::Incarnation(1),
-        capacity: stint_core::CapacityMap::default(),
-        actions: actions
-            .iter()
-            .map(|action| (action.into(), stint_core::ActionOffer::default()))
-            .collect(),
-        ttl: stint_core::Span::from_ms(60_000),
-        profile: None,
-    };
-    let registered = cluster.replica.propose(stint_core::Command::Register(registration)).await;
-    registered.expect("an outcome").expect("a registration");
+    propose(&cluster.replica, Command::Register(registration(cluster.replica.id(), &actions)))
+        .await;
     for action in &actions {
         // A single parameter for a process cannot be much larger.
         let [one, other] = ["x", "y"].map(|letter| letter.repeat(125 << 10));

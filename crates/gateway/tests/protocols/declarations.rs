@@ -7,7 +7,6 @@ use stint_proto::v0::actions_client::ActionsClient;
 use stint_proto::v0::crons_client::CronsClient;
 use stint_proto::v0::declarations_client::DeclarationsClient;
 
-use crate::crons::wait_for_feature_level;
 use crate::grpc::channel;
 use crate::harness::TestCluster;
 
@@ -60,7 +59,6 @@ async fn text(cluster: &TestCluster, query: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn apply_is_atomic_and_idempotent() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let shop = [BACKUP, WEEKLY].concat();
     let all = [
         "add action backup",
@@ -105,7 +103,6 @@ async fn apply_is_atomic_and_idempotent() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prune_affects_only_its_own_set() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     declare(&cluster, &[BACKUP, WEEKLY].concat(), &json!({})).await;
     let noop = "[[actions.noop.schedules]]\nschedule = '@daily'";
     declare(&cluster, noop, &json!({"set": "other"})).await;
@@ -136,7 +133,6 @@ async fn prune_affects_only_its_own_set() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_action_can_be_exported_and_applied_alone() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let other =
         "[actions.other]\nshell = 'other'\n[[actions.other.schedules]]\nschedule = '@daily'";
     declare(&cluster, &[BACKUP, WEEKLY, other].concat(), &json!({})).await;
@@ -175,7 +171,6 @@ async fn one_action_can_be_exported_and_applied_alone() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn action_and_cron_lists_can_be_filtered() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     declare(&cluster, &[BACKUP, WEEKLY].concat(), &json!({})).await;
     let noop = "[[actions.noop.schedules]]\nschedule = '@daily'";
     declare(&cluster, noop, &json!({"set": "other"})).await;
@@ -221,7 +216,6 @@ async fn action_and_cron_lists_can_be_filtered() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_file_reports_all_problems_and_changes_nothing() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let invalid =
         "[actions.a]\ncomand = ['a']\nshell = 'a'\n[[actions.a.schedules]]\nschedule = 'soon'\n";
     let unknown = "[actions.a]\nshell = 'a'\n[[actions.b.schedules]]\nschedule = '@daily'\n\
@@ -266,7 +260,6 @@ async fn invalid_file_reports_all_problems_and_changes_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn declarations_have_a_higher_size_limit() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let text = format!("{BACKUP}{}", "# a remark\n".repeat(500_000));
     declare(&cluster, &text, &json!({"dryRun": true})).await;
     let mut client = DeclarationsClient::new(channel(&cluster).await);
@@ -286,7 +279,6 @@ async fn declarations_have_a_higher_size_limit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn next_run_skips_excluded_calendar_days() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let dates: Vec<_> = (0..5).map(|day| Utc::now().date_naive() + TimeDelta::days(day)).collect();
     let calendar = format!("set = 'house'\n[calendars.closed]\ndates = {dates:?}\n");
     let added = declare(&cluster, &calendar, &json!({})).await;
@@ -340,7 +332,6 @@ async fn next_run_skips_excluded_calendar_days() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn docs_list_the_kinds_of_differences() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let rules = "[checks.nightly]\nexpect_every = \"1d\"\n[limits.database]\nmax_running = 1\n";
     let plan = declare(&cluster, &format!("{BACKUP}{rules}"), &json!({"dryRun": true})).await;
     let document = cluster.get("/api/v0/docs.json").await.json();

@@ -18,7 +18,7 @@ use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use crate::harness::{FakeWorker, TestCluster, until, with_timeout};
+use crate::harness::{TestCluster, until, with_timeout};
 
 const HEALTH: &[u8] = b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
@@ -110,14 +110,16 @@ async fn client_that_stops_reading_is_disconnected() {
     let encrypted = Encrypted::start(config).await;
     let is_ready = async || encrypted.ask(&get("/readyz")).await.contains("200 OK");
     until("the replica to be ready", is_ready).await;
-    let worker = FakeWorker::register(&encrypted.house, &[]).await;
+    let worker = encrypted.house.register_worker(&[]).await;
     let received = encrypted.ask(SUBMISSION).await;
     let id = received.split_once("\"id\":\"").and_then(|(_, rest)| rest.split_once('"'));
     let job: JobId = id.expect(&received).0.parse().expect("an id");
-    let lease = worker.claim(job).await;
+    let lease = worker.claim(&encrypted.house.replica, job).await;
     let line = "x".repeat(10_000);
     for batch in 0..24 {
-        worker.print(job, lease, batch * 50, &[line.as_str(); 50]).await;
+        worker
+            .print(&encrypted.house.replica, (job, lease), batch * 50, &[line.as_str(); 50])
+            .await;
     }
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.set_recv_buffer_size(8_192).expect("a small buffer");

@@ -22,7 +22,7 @@ use tower::Service as _;
 use crate::access::{bearer, create_token, with_two};
 use crate::client_limits::listen;
 use crate::grpc::channel;
-use crate::harness::{FakeWorker, HttpResponse, TestCluster, until, with_timeout};
+use crate::harness::{HttpResponse, TestCluster, until, with_timeout};
 
 const JOBS: &str = "/api/v0/jobs";
 
@@ -94,7 +94,7 @@ async fn responses_between(cluster: &TestCluster, flood: &str, asked: &str, stat
 async fn submission_flood_does_not_starve_others() {
     let config = Config { calls_at_once: 4, ..Config::default() };
     let (cluster, ann, bob) = with_two(config).await;
-    let _worker = FakeWorker::register(&cluster, &[]).await;
+    let _worker = cluster.register_worker(&[]).await;
     let body = r#"{"action":"say"}"#;
     let request = |who| format!("{}{body}", head("POST", JOBS, who, body.len()));
     let between = responses_between(&cluster, &request(&ann), &request(&bob), 202).await;
@@ -106,7 +106,7 @@ async fn submission_flood_does_not_starve_others() {
 async fn list_flood_does_not_starve_others() {
     let config = Config { pages_at_once: 2, ..Config::default() };
     let (cluster, ann, bob) = with_two(config).await;
-    let _worker = FakeWorker::register(&cluster, &[]).await;
+    let _worker = cluster.register_worker(&[]).await;
     for _ in 0..20 {
         cluster.request_as("POST", JOBS, &bearer(&ann), r#"{"action":"say"}"#).await;
     }
@@ -159,7 +159,7 @@ async fn one_client_cannot_take_all_stream_slots() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_client_cannot_take_all_large_body_slots() {
     let (cluster, ann, bob) = with_two(Config::default()).await;
-    let _worker = FakeWorker::register(&cluster, &[]).await;
+    let _worker = cluster.register_worker(&[]).await;
     let text = "x".repeat(100_000);
     let body = format!(r#"{{"action":"say","parameters":{{"text":"{text}"}}}}"#);
     let whole = |who| format!("{}{body}", head("POST", JOBS, who, body.len()));
@@ -217,7 +217,7 @@ async fn submit_compressed(channel: &mut Channel, who: &Secret, message: Bytes) 
 async fn slow_to_decode_messages_do_not_starve_others() {
     let config = Config { pages_at_once: 2, ..Config::default() };
     let (cluster, ann, bob) = with_two(config).await;
-    let _worker = FakeWorker::register(&cluster, &[]).await;
+    let _worker = cluster.register_worker(&[]).await;
     let (responses, is_finished) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
     let message = compress(8_000);
     assert!(message.len() < 64 * 1024, "{} bytes count as a large body", message.len());

@@ -13,7 +13,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tonic_types::StatusExt as _;
 
-use crate::harness::{FakeWorker, TestCluster, with_timeout};
+use crate::harness::{TestCluster, with_timeout};
 
 pub(crate) async fn channel(cluster: &TestCluster) -> Channel {
     let endpoint =
@@ -30,7 +30,7 @@ pub(crate) fn reason(status: &Status) -> (Code, String) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_match_on_both_protocols() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[("scan", 1)]).await;
+    let worker = cluster.register_worker(&[("scan", 1)]).await;
     let mut jobs = JobsClient::new(channel(&cluster).await);
     let submitted = jobs
         .submit_job(v0::SubmitJobRequest {
@@ -51,7 +51,7 @@ async fn jobs_match_on_both_protocols() {
     assert_eq!(submitted.status, "waiting");
     assert_eq!(submitted.wait_reason, "it is about to be claimed");
     let id = submitted.id.parse().expect("an id");
-    worker.run(id, &["one", "two"], 3).await;
+    worker.run(&cluster.replica, id, &["one", "two"], 3).await;
     let job = jobs
         .get_job(v0::GetJobRequest { id: submitted.id, ..Default::default() })
         .await
@@ -168,18 +168,18 @@ async fn serves_exactly_the_listed_methods() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn output_is_followed_until_the_job_ends() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(r#"{"action":"say"}"#).await;
-    let lease = worker.claim(job).await;
-    worker.print(job, lease, 0, &["one"]).await;
+    let lease = worker.claim(&cluster.replica, job).await;
+    worker.print(&cluster.replica, (job, lease), 0, &["one"]).await;
     let mut jobs = JobsClient::new(channel(&cluster).await);
     let request = v0::GetJobLogsRequest { id: job.to_string(), stream: true, ..Default::default() };
     let mut pages = jobs.get_job_logs(request).await.expect("output").into_inner();
     let mut lines = Vec::new();
     let first = with_timeout("a page", pages.message()).await.expect("a page").expect("a page");
     lines.extend(first.lines);
-    worker.print(job, lease, 1, &["two", "three"]).await;
-    worker.finish(job, lease, 0).await;
+    worker.print(&cluster.replica, (job, lease), 1, &["two", "three"]).await;
+    worker.finish(&cluster.replica, (job, lease), 0).await;
     while let Some(page) = with_timeout("a page", pages.message()).await.expect("a page") {
         lines.extend(page.lines);
     }
@@ -191,7 +191,7 @@ async fn output_is_followed_until_the_job_ends() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadline_ends_a_stream() {
     let cluster = TestCluster::start().await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let job = cluster.submit(r#"{"action":"say"}"#).await;
     let mut jobs = JobsClient::new(channel(&cluster).await);
     let follow = v0::GetJobLogsRequest { id: job.to_string(), stream: true, ..Default::default() };
@@ -306,7 +306,7 @@ async fn both_reflection_versions_list_all_services() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn truncated_page_continues_at_its_cursor() {
     let cluster = TestCluster::start().await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let half = "x".repeat(125 << 10);
     let body = json!({"action": "say", "parameters": {"a": half, "b": half}}).to_string();
     let mut expected = Vec::new();

@@ -1,18 +1,16 @@
 //! A single-replica cluster with its gateway, and a minimal HTTP client.
 
-use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
 use serde_json::Value;
-use stint_consensus::{Member, Replica, Timing};
-use stint_core::{
-    CapacityMap, Command, Epoch, Exit, ExitCause, Finished, Incarnation, JobId, LeaseId, Line,
-    Registration, Reply, Span, Stream, WorkerId,
-};
+use stint_consensus::Replica;
+use stint_core::{Command, JobId, Registration, Span};
 use stint_gateway::{Config, Gateway, Secret};
-use stint_storage::{Disk, Identity, Output, Store};
-use tempfile::TempDir;
+use stint_storage::{Disk, Output};
+use stint_test_replicas::{
+    FakeWorker, Node, RunningNode, poll_within, propose, registration, start_cluster, within,
+};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -25,7 +23,7 @@ pub(crate) struct TestCluster {
     pub(crate) address: SocketAddr,
     gateway: Option<Gateway>,
     output: Output,
-    _dir: TempDir,
+    _node: Node,
 }
 
 impl TestCluster {
@@ -48,7 +46,7 @@ impl TestCluster {
     pub(crate) async fn closed_with(config: Config) -> (Self, Secret) {
         let cluster = Self::ready(config).await;
         let secret = Secret::generate().expect("a secret");
-        propose(&cluster, Command::Close { hash: secret.hash() }).await;
+        propose(&cluster.replica, Command::Close { hash: secret.hash() }).await;
         (cluster, secret)
     }
 
@@ -58,7 +56,7 @@ impl TestCluster {
         cluster
     }
 
-    /// Starts a cluster, optionally with TLS, without waiting until it is ready.
+    /// Starts a cluster, optionally with TLS, without waiting until its gateway is ready.
     pub(crate) async fn open(config: Config, tls: Option<stint_tls::Server>) -> Self {
         Self::open_on(config, tls, &Disk::default()).await
     }
@@ -69,35 +67,22 @@ impl TestCluster {
         tls: Option<stint_tls::Server>,
         disk: &Disk,
     ) -> Self {
-        let dir = TempDir::new().expect("a temporary directory");
-        let id = WorkerId::new(0).expect("a small number");
-        let cluster = [7; 16];
-        let identity = Identity { replica: id.get(), cluster };
-        let store = Store::open_on(dir.path(), identity, disk).expect("a store");
-        let output = store.output.clone();
-        let listen = || std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
-        let (peers, clients) = (listen(), listen());
-        let member = Member {
-            peer_address: peers.local_addr().expect("an address").to_string(),
-            client_address: clients.local_addr().expect("an address").to_string(),
-        };
-        let replica = Replica::start(
-            stint_consensus::Config {
-                id,
-                cluster,
-                initial_members: BTreeMap::from([(id, member)]),
-                peer_listener: peers.into(),
-                wall_clock: stint_consensus::WallClock::default(),
-                memory: stint_consensus::Memory::default(),
-                peer_tls: None,
-                timing: Timing::default(),
-                retention: stint_consensus::LogRetention::default(),
-            },
-            store,
-        );
-        let replica = replica.await.expect("a replica");
+        let clients = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+        let mut node = Node { disk: disk.clone(), ..Node::new(0) };
+        node.member.client_address = clients.local_addr().expect("an address").to_string();
+        let mut nodes = Node::group([node]);
+        let [RunningNode { replica, output, .. }] = start_cluster(&mut nodes, TIMEOUT).await;
         let gateway = Gateway::start(clients, replica.clone(), config, tls).expect("a gateway");
-        Self { replica, address: gateway.local_addr(), gateway: Some(gateway), output, _dir: dir }
+        let [node] = nodes;
+        Self { replica, address: gateway.local_addr(), gateway: Some(gateway), output, _node: node }
+    }
+
+    /// Registers a worker with this capacity, which offers `say`.
+    pub(crate) async fn register_worker(&self, capacity: &[(&str, u64)]) -> FakeWorker {
+        let capacity = capacity.iter().map(|&(name, amount)| (name.to_owned(), amount)).collect();
+        let ttl = Span::from_ms(60_000);
+        let new = Registration { capacity, ttl, ..registration(self.replica.id(), ["say"]) };
+        FakeWorker::register_as(&self.replica, new).await
     }
 
     /// Simulates disk damage by deleting a job's output, except for the batches that start at the `kept`
@@ -195,112 +180,14 @@ impl TestCluster {
     }
 }
 
-/// A fake worker that the test drives directly.
-pub(crate) struct FakeWorker<'a> {
-    house: &'a TestCluster,
-    pub(crate) id: WorkerId,
-    epoch: Epoch,
-}
-
-impl<'a> FakeWorker<'a> {
-    /// Registers a worker with this capacity, which offers `say`.
-    pub(crate) async fn register(cluster: &'a TestCluster, capacity: &[(&str, u64)]) -> Self {
-        let id = cluster.replica.id();
-        let registration = Registration {
-            previous: stint_core::Previous::default(),
-            worker: id,
-            incarnation: Incarnation(1),
-            capacity: capacity.iter().map(|(name, n)| ((*name).to_owned(), *n)).collect(),
-            actions: [("say".into(), stint_core::ActionOffer::default())].into(),
-            ttl: Span::from_ms(60_000),
-            profile: None,
-        };
-        let Reply::Registered { epoch } = propose(cluster, Command::Register(registration)).await
-        else {
-            panic!("the worker is not registered");
-        };
-        propose(cluster, Command::Confirm { worker: id, epoch }).await;
-        Self { house: cluster, id, epoch }
-    }
-
-    /// Claims a job and returns its lease.
-    pub(crate) async fn claim(&self, job: JobId) -> LeaseId {
-        let (worker, epoch) = (self.id, self.epoch);
-        propose(self.house, Command::Claim { worker, epoch, max: 1 }).await;
-        let lease = self.house.replica.with_state(|state| state.job(job).and_then(|j| j.lease()));
-        lease.expect("the job runs")
-    }
-
-    /// Appends output lines.
-    pub(crate) async fn print(&self, job: JobId, lease: LeaseId, first: u64, texts: &[&str]) {
-        let lines: Vec<_> = texts
-            .iter()
-            .map(|text| Line { stream: Stream::Out, text: (*text).to_owned() })
-            .collect();
-        let (worker, epoch) = (self.id, self.epoch);
-        propose(
-            self.house,
-            Command::AppendLines { worker, epoch, job, lease, first, lines: lines.into() },
-        )
-        .await;
-    }
-
-    /// Finishes a job with this exit code.
-    pub(crate) async fn finish(&self, job: JobId, lease: LeaseId, code: i32) {
-        let exit = Exit { cause: ExitCause::Own, code, signal: None };
-        let (worker, epoch) = (self.id, self.epoch);
-        let runs = vec![Finished {
-            job,
-            lease,
-            exit,
-            result: None,
-            usage: None,
-            output: None,
-            error_line: None,
-        }];
-        propose(self.house, Command::Finish { worker, epoch, runs }).await;
-    }
-
-    /// Claims a job, appends its output and finishes it.
-    pub(crate) async fn run(&self, job: JobId, texts: &[&str], code: i32) {
-        let lease = self.claim(job).await;
-        self.print(job, lease, 0, texts).await;
-        self.finish(job, lease, code).await;
-    }
-
-    /// Shuts the worker down, which interrupts its runs.
-    pub(crate) async fn leave(&self) {
-        propose(self.house, Command::Leave { worker: self.id, epoch: self.epoch }).await;
-    }
-
-    /// Returns the worker's capacity in the cluster state.
-    pub(crate) fn capacity(&self) -> CapacityMap {
-        self.house.replica.with_state(|state| {
-            state.worker(self.id).map(|worker| worker.capacity().clone()).unwrap_or_default()
-        })
-    }
-}
-
-pub(crate) async fn propose(cluster: &TestCluster, command: Command) -> Reply {
-    let shown = format!("{command:?}");
-    let outcome = cluster.replica.propose(command).await.expect("an outcome");
-    outcome.unwrap_or_else(|refusal| panic!("{shown}: {refusal}"))
-}
-
 /// Waits for a condition.
 pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let waiting = async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    assert!(tokio::time::timeout(TIMEOUT, waiting).await.is_ok(), "timed out waiting for {what}");
+    poll_within(TIMEOUT, what, async || condition().await.then_some(())).await;
 }
 
 /// Awaits a future, and panics on timeout.
 pub(crate) async fn with_timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let outcome = tokio::time::timeout(TIMEOUT, future).await;
-    outcome.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
+    within(TIMEOUT, what, future).await
 }
 
 /// A parsed HTTP response.

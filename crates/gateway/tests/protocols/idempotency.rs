@@ -1,14 +1,14 @@
 //! Idempotency keys: a repeated submission creates only one job.
 
 use serde_json::{Value, json};
-use stint_core::{JobId, Level, Role, State};
+use stint_core::{JobId, Role, State};
 use stint_proto::v0;
 use stint_proto::v0::jobs_client::JobsClient;
 use tonic::Code;
 
 use crate::access::{bearer, create_token};
 use crate::grpc::{channel, reason};
-use crate::harness::{FakeWorker, HttpResponse, TestCluster, until, with_timeout};
+use crate::harness::{HttpResponse, TestCluster, with_timeout};
 
 const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 
@@ -88,12 +88,10 @@ async fn reused_key_returns_the_job_or_a_conflict() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_is_remembered_until_its_job_is_deleted() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let say = r#"{"action":"say","parameters":{"A":"b"}}"#;
     let first = id(&submit(&cluster, "k", say).await);
-    worker.run(first, &["one"], 0).await;
-    // Raising the feature level is a command too, so wait for it before counting commands.
-    until("the level", async || cluster.replica.with_state(State::level) == Level::NEWEST).await;
+    worker.run(&cluster.replica, first, &["one"], 0).await;
     let commands = cluster.replica.with_state(State::sequence);
     let again = submit(&cluster, "k", say).await;
     assert_eq!((id(&again), again.json()["status"].clone()), (first, json!("done")));
@@ -105,7 +103,7 @@ async fn key_is_remembered_until_its_job_is_deleted() {
     assert_conflict(&submit(&cluster, "k", say).await, "deleted");
 
     let running = id(&submit(&cluster, "l", say).await);
-    worker.claim(running).await;
+    worker.claim(&cluster.replica, running).await;
     assert_eq!(id(&submit(&cluster, "l", say).await), running);
     assert_eq!(cluster.delete(&format!("/api/v0/jobs/{running}")).await.status, 204);
     assert_conflict(&submit(&cluster, "l", say).await, "deleted");

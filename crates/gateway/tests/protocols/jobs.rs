@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::{FakeWorker, HttpResponse, TestCluster};
+use crate::harness::{HttpResponse, TestCluster};
 use tokio::io::AsyncWriteExt as _;
 
 const JSON: &str = "application/json; charset=utf-8";
@@ -10,7 +10,7 @@ const JSON: &str = "application/json; charset=utf-8";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn job_lifecycle() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[("scan", 1)]).await;
+    let worker = cluster.register_worker(&[("scan", 1)]).await;
     let response = cluster
         .post(
             "/api/v0/jobs/",
@@ -43,15 +43,15 @@ async fn job_lifecycle() {
     assert_eq!(cluster.get("/api/v0/jobs").await.body, format!(r#"{{"jobs":[{waiting}]}}"#));
 
     let id_parsed = id.parse().expect("an id");
-    let lease = worker.claim(id_parsed).await;
+    let lease = worker.claim(&cluster.replica, id_parsed).await;
     let running = cluster.get(&path).await.json();
     assert_eq!(running["status"], "running");
     assert_eq!(running["workerID"], worker.id.to_string());
     assert_eq!(running["attempts"][0].get("endedAt"), None);
     assert_eq!(running.get("waitReason"), None);
     assert_eq!(cluster.get("/api/v0/jobs?running=false").await.json(), json!({"jobs": []}));
-    worker.print(id_parsed, lease, 0, &["one"]).await;
-    worker.finish(id_parsed, lease, 0).await;
+    worker.print(&cluster.replica, (id_parsed, lease), 0, &["one"]).await;
+    worker.finish(&cluster.replica, (id_parsed, lease), 0).await;
     let done = cluster.get(&path).await.json();
     assert_eq!(done["status"], "done");
     assert_eq!(done["attempts"][0]["exitCode"], 0);
@@ -102,7 +102,7 @@ async fn omitted_and_null_fields_use_defaults() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancel_is_immediate_only_for_waiting_jobs() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let later = r#"{"action":"say","scheduledAt":"2099-01-01T01:00:00.5+01:00"}"#;
     let waiting = cluster.submit(later).await;
     let path = format!("/api/v0/jobs/{waiting}");
@@ -117,7 +117,7 @@ async fn cancel_is_immediate_only_for_waiting_jobs() {
     assert!(again.body.contains("its status is cancel"), "{again:?}");
 
     let running = cluster.submit(r#"{"action":"say"}"#).await;
-    worker.claim(running).await;
+    worker.claim(&cluster.replica, running).await;
     let path = format!("/api/v0/jobs/{running}");
     for _ in 0..2 {
         assert_eq!(cluster.post(&format!("{path}/cancel"), "").await.status, 204);
@@ -154,7 +154,7 @@ async fn page_size_defaults_to_10_and_is_capped_at_1000() {
 async fn workers_are_listed_and_capacity_can_be_set() {
     let cluster = TestCluster::start().await;
     assert_eq!(cluster.get("/api/v0/workers").await.body, r#"{"workers":[]}"#);
-    let worker = FakeWorker::register(&cluster, &[("scan", 1), ("scanCheck", 1)]).await;
+    let worker = cluster.register_worker(&[("scan", 1), ("scanCheck", 1)]).await;
     let response = cluster.get("/api/v0/workers/").await;
     let heartbeat = response.json()["workers"][0]["heartbeatExpiration"].clone();
     assert_eq!(
@@ -169,8 +169,10 @@ async fn workers_are_listed_and_capacity_can_be_set() {
     let path = "/api/v0/workers/000000000000/capacity";
     let response = cluster.post(path, r#"{"capacityMap":{"scan":2}}"#).await;
     assert_eq!((response.status, response.body.as_str()), (202, ""));
-    assert_eq!(worker.capacity().amount("scan"), 2);
-    assert_eq!(worker.capacity().amount("scanCheck"), 0);
+    let stored =
+        cluster.replica.with_state(|state| state.worker(worker.id).cloned()).expect("a worker");
+    assert_eq!(stored.capacity().amount("scan"), 2);
+    assert_eq!(stored.capacity().amount("scanCheck"), 0);
     assert_eq!(cluster.post(path, r#"{"capacityMap":{}}"#).await.status, 202);
     let json = cluster.get("/api/v0/workers").await.json();
     assert_eq!(json["workers"][0]["capacityMap"], json!({}));
@@ -252,7 +254,7 @@ async fn request_id_is_echoed_or_generated() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_of_large_jobs_are_streamed_completely() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let half = "x".repeat(100_000);
     let large = format!(r#"{{"action":"say","parameters":{{"P":"{half}","Q":"{half}"}}}}"#);
     let mut newest_first = Vec::new();
@@ -260,7 +262,7 @@ async fn pages_of_large_jobs_are_streamed_completely() {
         let job = cluster.submit(&large).await;
         // Finish half of the jobs, so that they move to history.
         if number < 12 {
-            worker.run(job, &[], 0).await;
+            worker.run(&cluster.replica, job, &[], 0).await;
         }
         newest_first.insert(0, job.to_string());
     }

@@ -6,7 +6,7 @@ use stint_gateway::Config;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use crate::harness::{FakeWorker, HttpResponse, TestCluster, read_some, until, with_timeout};
+use crate::harness::{HttpResponse, TestCluster, read_some, until, with_timeout};
 
 const SAY: &str = r#"{"action":"say"}"#;
 
@@ -32,12 +32,12 @@ fn objects(body: &str) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn output_is_an_array_of_lines() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
     let path = format!("/api/v0/jobs/{job}/logs");
     assert_eq!(cluster.get(&path).await.body, "[]");
-    let lease = worker.claim(job).await;
-    worker.print(job, lease, 0, &["one", "a \"two\"", ""]).await;
+    let lease = worker.claim(&cluster.replica, job).await;
+    worker.print(&cluster.replica, (job, lease), 0, &["one", "a \"two\"", ""]).await;
     let literal = concat!(
         r#"[{"data":"one","lineNum":0,"source":"stdout","Data":"one"},"#,
         r#"{"data":"a \"two\"","lineNum":1,"source":"stdout","Data":"a \"two\""},"#,
@@ -46,7 +46,7 @@ async fn output_is_an_array_of_lines() {
     let response = cluster.get(&path).await;
     assert_eq!(response.header("content-type"), Some("application/json; charset=utf-8"));
     assert_eq!(response.body, literal);
-    worker.finish(job, lease, 0).await;
+    worker.finish(&cluster.replica, (job, lease), 0).await;
     assert_eq!(cluster.get(&path).await.body, literal);
     assert_eq!(cluster.get(&format!("{path}?offset=0&limit=0&stream=false")).await.body, literal);
     let second = cluster.get(&format!("{path}/?offset=1&limit=1")).await.json();
@@ -61,16 +61,16 @@ async fn output_is_an_array_of_lines() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_output_is_complete_and_ordered() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
-    let lease = worker.claim(job).await;
+    let lease = worker.claim(&cluster.replica, job).await;
     let count = 5_500;
     let texts: Vec<String> = (0..count).map(|i| format!("{i} {}", "x".repeat(i % 300))).collect();
     for (i, batch) in texts.chunks(500).enumerate() {
         let batch: Vec<_> = batch.iter().map(String::as_str).collect();
-        worker.print(job, lease, u64::try_from(i * 500).unwrap(), &batch).await;
+        worker.print(&cluster.replica, (job, lease), u64::try_from(i * 500).unwrap(), &batch).await;
     }
-    worker.finish(job, lease, 0).await;
+    worker.finish(&cluster.replica, (job, lease), 0).await;
     let path = format!("/api/v0/jobs/{job}/logs");
     let all = cluster.get(&path).await;
     assert!(all.is_whole);
@@ -89,14 +89,14 @@ async fn long_output_is_complete_and_ordered() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lines_are_streamed_until_the_job_ends() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
     let mut follower = start_following(&cluster, job, "").await;
     let mut part = start_following(&cluster, job, "&offset=1&limit=1").await;
-    let lease = worker.claim(job).await;
+    let lease = worker.claim(&cluster.replica, job).await;
     let mut seen = Vec::new();
     for (i, text) in ["one", "two", "three"].into_iter().enumerate() {
-        worker.print(job, lease, u64::try_from(i).unwrap(), &[text]).await;
+        worker.print(&cluster.replica, (job, lease), u64::try_from(i).unwrap(), &[text]).await;
         let line =
             format!(r#"{{"data":"{text}","lineNum":{i},"source":"stdout","Data":"{text}"}}"#);
         with_timeout("the line", async {
@@ -111,7 +111,7 @@ async fn lines_are_streamed_until_the_job_ends() {
         response.body,
         "{\"data\":\"two\",\"lineNum\":1,\"source\":\"stdout\",\"Data\":\"two\"}\n"
     );
-    worker.finish(job, lease, 1).await;
+    worker.finish(&cluster.replica, (job, lease), 1).await;
     with_timeout("the end", async { while read_some(&mut follower, &mut seen).await {} }).await;
     assert!(seen.ends_with(b"\r\n0\r\n\r\n"), "{}", String::from_utf8_lossy(&seen));
     cluster.stop().await;
@@ -120,17 +120,17 @@ async fn lines_are_streamed_until_the_job_ends() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deleting_a_job_ends_its_log_stream() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
-    let lease = worker.claim(job).await;
-    worker.print(job, lease, 0, &["one"]).await;
+    let lease = worker.claim(&cluster.replica, job).await;
+    worker.print(&cluster.replica, (job, lease), 0, &["one"]).await;
     let mut follower = start_following(&cluster, job, "").await;
     let mut seen = Vec::new();
     while !String::from_utf8_lossy(&seen).contains("one") {
         assert!(read_some(&mut follower, &mut seen).await, "the response ended");
     }
     assert_eq!(cluster.delete(&format!("/api/v0/jobs/{job}")).await.status, 204);
-    worker.finish(job, lease, 0).await;
+    worker.finish(&cluster.replica, (job, lease), 0).await;
     with_timeout("the end", async { while read_some(&mut follower, &mut seen).await {} }).await;
     assert!(seen.ends_with(b"0\r\n\r\n"));
     cluster.stop().await;
@@ -139,7 +139,7 @@ async fn deleting_a_job_ends_its_log_stream() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnecting_frees_a_stream_slot() {
     let cluster = TestCluster::with(Config { followers_max: 1, ..Config::default() }).await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
     let mut first = start_following(&cluster, job, "").await;
     let mut head = Vec::new();
@@ -162,17 +162,17 @@ async fn disconnecting_frees_a_stream_slot() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_followers_see_the_same_output() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
     let mut followers = Vec::new();
     for _ in 0..50 {
         followers.push(start_following(&cluster, job, "").await);
     }
-    let lease = worker.claim(job).await;
+    let lease = worker.claim(&cluster.replica, job).await;
     for i in 0..100_u64 {
-        worker.print(job, lease, i, &[&format!("line {i}")]).await;
+        worker.print(&cluster.replica, (job, lease), i, &[&format!("line {i}")]).await;
     }
-    worker.finish(job, lease, 0).await;
+    worker.finish(&cluster.replica, (job, lease), 0).await;
     for follower in &mut followers {
         let response = HttpResponse::read(follower).await;
         let lines = objects(&response.body);
@@ -185,9 +185,9 @@ async fn all_followers_see_the_same_output() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_output_is_reported_as_missing() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
-    worker.run(job, &["one", "two"], 0).await;
+    worker.run(&cluster.replica, job, &["one", "two"], 0).await;
     let path = format!("/api/v0/jobs/{job}/logs");
     assert_eq!(cluster.get(&path).await.json().as_array().expect("a list").len(), 2);
     cluster.lose_output_except(job, &[]).await;
@@ -202,11 +202,11 @@ async fn lost_output_is_reported_as_missing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lines_after_a_gap_are_returned() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
-    let lease = worker.claim(job).await;
+    let lease = worker.claim(&cluster.replica, job).await;
     for (first, texts) in [(0, ["a", "b"]), (2, ["c", "d"]), (4, ["e", "f"]), (6, ["g", "h"])] {
-        worker.print(job, lease, first, &texts).await;
+        worker.print(&cluster.replica, (job, lease), first, &texts).await;
     }
     cluster.lose_output_except(job, &[4]).await;
     let path = format!("/api/v0/jobs/{job}/logs");
@@ -232,8 +232,8 @@ async fn lines_after_a_gap_are_returned() {
         let (address, path) = (cluster.address, format!("{path}?stream=true"));
         async move { TestCluster::get_at(address, &path).await }
     });
-    worker.print(job, lease, 8, &["i"]).await;
-    worker.finish(job, lease, 0).await;
+    worker.print(&cluster.replica, (job, lease), 8, &["i"]).await;
+    worker.finish(&cluster.replica, (job, lease), 0).await;
     let followed = following.await.expect("a response");
     let expected = [&expected[..], &[line("i", 8, "stdout")]].concat();
     assert_eq!(objects(&followed.body), expected);
@@ -261,10 +261,10 @@ async fn events(cluster: &TestCluster, job: JobId, query: &str, last_id: &str) -
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_events_resume_after_last_event_id() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
-    let lease = worker.claim(job).await;
-    worker.print(job, lease, 0, &["one", "two", "three"]).await;
+    let lease = worker.claim(&cluster.replica, job).await;
+    worker.print(&cluster.replica, (job, lease), 0, &["one", "two", "three"]).await;
     let event = |number: usize, text: &str| {
         format!(
             "id: {number}\nevent: line\n\
@@ -274,8 +274,8 @@ async fn log_events_resume_after_last_event_id() {
     };
     let end = "event: end\ndata: {}\n\n";
     let (followed, ()) = tokio::join!(events(&cluster, job, "stream=true&offset=1", ""), async {
-        worker.print(job, lease, 3, &["four"]).await;
-        worker.finish(job, lease, 0).await;
+        worker.print(&cluster.replica, (job, lease), 3, &["four"]).await;
+        worker.finish(&cluster.replica, (job, lease), 0).await;
     });
     assert_eq!(followed.status, 200);
     assert_eq!(followed.header("content-type"), Some("text/event-stream"));

@@ -5,7 +5,6 @@ use stint_proto::v0;
 use stint_proto::v0::crons_client::CronsClient;
 use tonic::Code;
 
-use crate::crons::wait_for_feature_level;
 use crate::grpc::channel;
 use crate::harness::TestCluster;
 use crate::watch::Lines;
@@ -21,7 +20,6 @@ async fn put(cluster: &TestCluster, more: &Value) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_clients_see_one_cron_per_action() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     let mut old = Lines::ask(&cluster, "?kinds=crons", "").await;
     let mut new = Lines::ask(&cluster, "?kinds=crons&all=true", "").await;
     let (weekly, first) =
@@ -55,7 +53,6 @@ async fn old_clients_see_one_cron_per_action() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crons_are_addressed_by_name() {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     put(&cluster, &json!({})).await;
     let weekly = put(&cluster, &json!({"name": "weekly", "paused": true})).await;
     assert_eq!((&weekly["isPaused"], weekly.get("nextRun")), (&json!(true), None));

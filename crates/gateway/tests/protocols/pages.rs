@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use futures_util::{StreamExt as _, stream};
 use stint_consensus::Origin;
 use stint_core::{
-    ActionOffer, Bulk, CapacityMap, Command, Declare, DeclaredChange, GRANTS_MAX, Grants,
-    Incarnation, JobId, Level, NewToken, Registration, Role, Rule, Span, State, Team, TeamName,
-    WorkerId,
+    Bulk, Command, Declare, DeclaredChange, GRANTS_MAX, Grants, JobId, NewToken, Role, Rule, State,
+    Team, TeamName,
 };
 use stint_gateway::Secret;
 use stint_proto::v0;
@@ -15,10 +14,11 @@ use stint_proto::v0::audit_client::AuditClient;
 use stint_proto::v0::queues_client::QueuesClient;
 use stint_proto::v0::tokens_client::TokensClient;
 use stint_proto::v0::workers_client::WorkersClient;
+use stint_test_replicas::{id, propose, registration};
 
 use crate::access::bearer;
 use crate::grpc::channel;
-use crate::harness::{TestCluster, propose, until};
+use crate::harness::TestCluster;
 
 /// With 250 kB of action names each, this many workers exceed the 4 MiB of one message.
 const WORKERS: u64 = 18;
@@ -28,16 +28,8 @@ const ACTIONS: usize = 2_000;
 
 async fn register(cluster: &TestCluster, worker: u64) {
     let name = |n: usize| format!("{worker:02}-{n:04}-{}", "x".repeat(112));
-    let registration = Registration {
-        previous: stint_core::Previous::default(),
-        worker: WorkerId::new(worker).expect("a small number"),
-        incarnation: Incarnation(1),
-        capacity: CapacityMap::default(),
-        actions: (0..ACTIONS).map(|n| (name(n).into(), ActionOffer::default())).collect(),
-        ttl: Span::from_ms(600_000),
-        profile: None,
-    };
-    propose(cluster, Command::Register(registration)).await;
+    let new = registration(id(worker), (0..ACTIONS).map(name));
+    propose(&cluster.replica, Command::Register(new)).await;
 }
 
 /// Returns the field `name` of each item in a JSON list.
@@ -154,7 +146,6 @@ async fn large_audit_log_is_paged_without_gaps() {
 
 /// Declares as many teams as a token can name, with long names, and returns a role in each.
 async fn largest_grants(cluster: &TestCluster) -> Grants {
-    until("the level", async || cluster.replica.with_state(State::level) == Level::NEWEST).await;
     let names: Vec<TeamName> = (0..GRANTS_MAX).map(|n| format!("{n:0120}").into()).collect();
     let team = Team { users: ["etl".to_owned()].into(), ..Team::default() };
     let put =
@@ -162,7 +153,7 @@ async fn largest_grants(cluster: &TestCluster) -> Grants {
     let revision = cluster.replica.with_state(State::revision);
     let changes = names.iter().map(put).collect();
     let declare = Declare { set: "teams".into(), revision, changes };
-    propose(cluster, Command::Declare(Box::new(declare))).await;
+    propose(&cluster.replica, Command::Declare(Box::new(declare))).await;
     Grants {
         teams: names.into_iter().map(|name| (name, Role::Viewer)).collect(),
         ..Grants::default()
@@ -186,7 +177,7 @@ async fn many_sign_ins_are_paged_over_grpc() {
             description: String::new(),
             sign_in: Some(hash),
         };
-        propose(&cluster, Command::CreateToken(Box::new(new)))
+        propose(&cluster.replica, Command::CreateToken(Box::new(new)))
     };
     stream::iter(0..SIGN_INS).map(sign_in).buffer_unordered(50).count().await;
 
@@ -198,7 +189,7 @@ async fn many_sign_ins_are_paged_over_grpc() {
     };
     let first = page(String::new()).await;
     let last_id = first.tokens.last().expect("a token").id.parse().expect("an id");
-    propose(&cluster, Command::RevokeToken { id: last_id }).await;
+    propose(&cluster.replica, Command::RevokeToken { id: last_id }).await;
     let second = page(first.next).await;
     let ids: BTreeSet<_> = first.tokens.iter().chain(&second.tokens).map(|one| &one.id).collect();
     assert_eq!(first.tokens.len() + second.tokens.len(), ids.len());

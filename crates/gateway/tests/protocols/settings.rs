@@ -20,7 +20,6 @@ fn literal(is_enabled: bool, to_keep: u64, max_age: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_given_settings_change() {
     let cluster = TestCluster::start().await;
-    crate::crons::wait_for_feature_level(&cluster).await;
     assert_eq!(cluster.get(PATH).await.body, literal(false, 0, ""));
     for (body, expected) in [
         ("{}", literal(false, 0, "")),

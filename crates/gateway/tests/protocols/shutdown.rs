@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use crate::harness::{FakeWorker, HttpResponse, TestCluster, read_some, with_timeout};
+use crate::harness::{HttpResponse, TestCluster, read_some, with_timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_finishes_requests_and_closes_streams() {
     let mut cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(r#"{"action":"say"}"#).await;
-    let lease = worker.claim(job).await;
-    worker.print(job, lease, 0, &["one"]).await;
+    let lease = worker.claim(&cluster.replica, job).await;
+    worker.print(&cluster.replica, (job, lease), 0, &["one"]).await;
 
     let mut idle = cluster.connect().await;
     idle.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();

@@ -6,7 +6,7 @@ use stint_gateway::Config;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
-use crate::harness::{FakeWorker, HttpResponse, TestCluster, read_some, until, with_timeout};
+use crate::harness::{HttpResponse, TestCluster, read_some, until, with_timeout};
 
 fn short_timeouts() -> Config {
     Config {
@@ -152,13 +152,13 @@ async fn header_size_is_limited() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_stops_reading_is_disconnected() {
     let cluster = TestCluster::with(Config { requests_max: 1, ..short_timeouts() }).await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(r#"{"action":"say"}"#).await;
-    let lease = worker.claim(job).await;
+    let lease = worker.claim(&cluster.replica, job).await;
     let line = "x".repeat(10_000);
     // More than the socket buffers on both ends can hold.
     for batch in 0..24 {
-        worker.print(job, lease, batch * 50, &[line.as_str(); 50]).await;
+        worker.print(&cluster.replica, (job, lease), batch * 50, &[line.as_str(); 50]).await;
     }
     let head = format!("GET /api/v0/jobs/{job}/logs HTTP/1.1\r\nHost: x\r\n\r\n");
     // An earlier request may still hold the only permit, so retry until this one gets it.

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use stint_core::JobId;
+use stint_core::{Command, JobId};
 use stint_gateway::Config;
 use stint_proto::v0;
 use stint_proto::v0::jobs_client::JobsClient;
 use stint_proto::v0::waits_client::WaitsClient;
+use stint_test_replicas::propose;
 use tokio::io::AsyncWriteExt as _;
 use tonic::{Code, Streaming};
 
 use crate::grpc::channel;
-use crate::harness::{FakeWorker, HttpResponse, TestCluster, with_timeout};
+use crate::harness::{HttpResponse, TestCluster, with_timeout};
 
 const SAY: &str = r#"{"action":"say"}"#;
 const UNKNOWN: &str = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
@@ -37,20 +38,20 @@ async fn job_json(cluster: &TestCluster, id: JobId) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn finished_at_is_set_exactly_for_final_jobs() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let (id, lost) = (cluster.submit(SAY).await, cluster.submit(SAY).await);
     assert_eq!(job_json(&cluster, id).await["finishedAt"], Value::Null);
-    let lease = worker.claim(id).await;
+    let lease = worker.claim(&cluster.replica, id).await;
     assert_eq!(job_json(&cluster, id).await["finishedAt"], Value::Null);
-    worker.finish(id, lease, 0).await;
+    worker.finish(&cluster.replica, (id, lease), 0).await;
     let done = job_json(&cluster, id).await;
     assert_eq!(done["finishedAt"], done["attempts"][0]["endedAt"]);
     assert!(done["finishedAt"].is_string(), "{done}");
     cluster.delete(&format!("/api/v0/jobs/{id}")).await;
     assert_eq!(job_json(&cluster, id).await["finishedAt"], done["finishedAt"]);
 
-    worker.claim(lost).await;
-    worker.leave().await;
+    worker.claim(&cluster.replica, lost).await;
+    propose(&cluster.replica, Command::Leave { worker: worker.id, epoch: worker.epoch }).await;
     let lost = job_json(&cluster, lost).await;
     assert_eq!((&lost["status"], &lost["finishedAt"]), (&json!("worker_shutdown"), &Value::Null));
     cluster.stop().await;
@@ -59,7 +60,7 @@ async fn finished_at_is_set_exactly_for_final_jobs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn get_waits_until_the_job_ends_or_the_time_is_up() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let id = cluster.submit(SAY).await;
     let mut stream = cluster.connect().await;
     let head = format!("GET /api/v0/jobs/{id}?wait=5m HTTP/1.1\r\nHost: x\r\n\r\n");
@@ -67,7 +68,7 @@ async fn get_waits_until_the_job_ends_or_the_time_is_up() {
 
     let early = cluster.get(&format!("/api/v0/jobs/{id}?wait=200ms")).await;
     assert_eq!((early.status, &early.json()["status"]), (200, &json!("waiting")));
-    worker.run(id, &["one"], 0).await;
+    worker.run(&cluster.replica, id, &["one"], 0).await;
     assert_eq!(HttpResponse::read(&mut stream).await.json(), job_json(&cluster, id).await);
 
     let unknown = cluster.get(&format!("/api/v0/jobs/{UNKNOWN}?wait=5m")).await;
@@ -82,9 +83,9 @@ async fn get_waits_until_the_job_ends_or_the_time_is_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_reports_each_id_once() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let (early, late) = (cluster.submit(SAY).await, cluster.submit(SAY).await);
-    worker.run(early, &["one"], 0).await;
+    worker.run(&cluster.replica, early, &["one"], 0).await;
     let ids = [late.to_string(), early.to_string(), UNKNOWN.to_owned(), late.to_string()];
     let mut messages = open(&cluster, ids.to_vec(), false).await;
     let outcomes = |jobs: Option<Vec<v0::WaitedJob>>| -> Vec<_> {
@@ -92,7 +93,7 @@ async fn stream_reports_each_id_once() {
     };
     let expected = [(early.to_string(), Some("done".to_owned())), (UNKNOWN.to_owned(), None)];
     assert_eq!(outcomes(next(&mut messages).await), expected);
-    worker.run(late, &["one"], 1).await;
+    worker.run(&cluster.replica, late, &["one"], 1).await;
     assert_eq!(outcomes(next(&mut messages).await), [(late.to_string(), Some("error".to_owned()))]);
     assert_eq!(next(&mut messages).await, None);
     cluster.stop().await;
@@ -101,14 +102,14 @@ async fn stream_reports_each_id_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_follows_retries_only_on_request() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let id = cluster.submit(r#"{"action":"say","retries":1}"#).await;
     let mut following = open(&cluster, vec![id.to_string()], true).await;
     let mut plain = open(&cluster, vec![id.to_string()], false).await;
     assert_eq!(next(&mut following).await, Some(Vec::new()));
     assert_eq!(next(&mut plain).await, Some(Vec::new()));
 
-    worker.run(id, &["one"], 1).await;
+    worker.run(&cluster.replica, id, &["one"], 1).await;
     let failed = next(&mut plain).await.unwrap().remove(0).job.unwrap();
     assert_eq!(failed.status, "error");
     cluster.post(&format!("/api/v0/jobs/{}/cancel", failed.retried_by_id), "").await;
@@ -121,8 +122,7 @@ async fn stream_follows_retries_only_on_request() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_reports_thousands_of_jobs() {
     let cluster = TestCluster::start().await;
-    FakeWorker::register(&cluster, &[]).await;
-    crate::crons::wait_for_feature_level(&cluster).await;
+    cluster.register_worker(&[]).await;
     let job = v0::SubmitJobRequest { action: "say".to_owned(), ..Default::default() };
     let batch = v0::SubmitJobsRequest { jobs: vec![job; 3_000], ..Default::default() };
     let submitted = JobsClient::new(channel(&cluster).await).submit_jobs(batch).await.unwrap();
@@ -160,7 +160,7 @@ async fn invalid_ids_are_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_replica_answers_a_get_early() {
     let cluster = TestCluster::with(Config { followers_max: 1, ..Config::default() }).await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let id = cluster.submit(SAY).await;
     let _open = open(&cluster, vec![id.to_string()], false).await;
     let refused =
@@ -174,7 +174,7 @@ async fn full_replica_answers_a_get_early() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_ends_a_stream_with_an_error() {
     let mut cluster = TestCluster::start().await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let id = cluster.submit(SAY).await;
     let mut messages = open(&cluster, vec![id.to_string()], false).await;
     assert_eq!(next(&mut messages).await, Some(Vec::new()));

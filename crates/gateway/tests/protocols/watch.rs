@@ -10,7 +10,7 @@ use tonic::Code;
 use tonic_types::StatusExt as _;
 
 use crate::grpc::channel;
-use crate::harness::{FakeWorker, HttpResponse, TestCluster, read_some, until, with_timeout};
+use crate::harness::{HttpResponse, TestCluster, read_some, until, with_timeout};
 
 const SAY: &str = r#"{"action":"say"}"#;
 
@@ -73,10 +73,10 @@ fn kinds(messages: &[Value]) -> Vec<&str> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_resumes_from_any_next_index() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let mut live = Lines::ask(&cluster, "?from=0", "").await;
     let job = cluster.submit(SAY).await;
-    worker.run(job, &["one"], 0).await;
+    worker.run(&cluster.replica, job, &["one"], 0).await;
     let seen = live.until("job_ended").await;
     // The worker registers, then confirms that it has no old runs.
     let worker_event = ["worker_changed", "worker_changed"];
@@ -103,7 +103,7 @@ async fn watch_resumes_from_any_next_index() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_without_an_index_starts_with_a_bookmark() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     cluster.submit(SAY).await;
     let mut live = Lines::ask(&cluster, "?kinds=jobs", "").await;
     let bookmark = live.json().await;
@@ -138,7 +138,7 @@ async fn watch_without_an_index_starts_with_a_bookmark() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_waits_for_a_future_index() {
     let cluster = TestCluster::start().await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let now = Lines::ask(&cluster, "", "").await.json().await["next"].as_u64().expect("a number");
     let mut live = Lines::ask(&cluster, &format!("?from={}", now + 2), "").await;
     for _ in 0..4 {
@@ -152,7 +152,7 @@ async fn watch_waits_for_a_future_index() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_have_ids_for_resuming() {
     let cluster = TestCluster::start().await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
     let accept = "Accept: text/event-stream\r\n";
     let mut live = Lines::ask(&cluster, "?from=0&kinds=jobs", accept).await;
@@ -231,7 +231,7 @@ async fn submit_large(cluster: &TestCluster, count: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compacted_error_includes_the_oldest_index() {
     let cluster = TestCluster::start().await;
-    FakeWorker::register(&cluster, &[]).await;
+    cluster.register_worker(&[]).await;
     let mut slow = Lines::ask(&cluster, "?from=0", "").await;
     // More than the event ring and all socket buffers can hold.
     submit_large(&cluster, 120).await;
@@ -261,9 +261,9 @@ async fn compacted_error_includes_the_oldest_index() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_match_on_both_protocols() {
     let cluster = TestCluster::start().await;
-    let worker = FakeWorker::register(&cluster, &[]).await;
+    let worker = cluster.register_worker(&[]).await;
     let job = cluster.submit(SAY).await;
-    worker.run(job, &[], 3).await;
+    worker.run(&cluster.replica, job, &[], 3).await;
     assert_eq!(cluster.delete(&format!("/api/v0/jobs/{job}")).await.status, 204);
     let seen = Lines::ask(&cluster, "?from=0", "").await.until("job_deleted").await;
     let mut events = EventsClient::new(channel(&cluster).await);

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use crate::crons::wait_for_feature_level;
 use crate::harness::{TestCluster, until};
 
 const DECLARED: &str = r#"
@@ -25,7 +24,6 @@ approval = {}
 
 async fn start() -> TestCluster {
     let cluster = TestCluster::start().await;
-    wait_for_feature_level(&cluster).await;
     post(&cluster, "/declarations", json!({"text": DECLARED}), 200).await;
     cluster
 }
