@@ -88,9 +88,10 @@ const CRATES: &[Crate] = &[
     Crate { dir: "client", internal: &["proto", "text", "tls"], exclusive: &[] },
     Crate { dir: "drill", internal: &["client", "text", "tls"], exclusive: &[] },
     Crate { dir: "top", internal: &["client", "text"], exclusive: &["ratatui", "crossterm"] },
+    Crate { dir: "program", internal: &[], exclusive: &[] },
     Crate {
         dir: "console",
-        internal: &["client", "core", "declare", "import", "schedule", "text", "tls"],
+        internal: &["client", "core", "declare", "import", "program", "schedule", "text", "tls"],
         exclusive: &[],
     },
     Crate {
@@ -163,7 +164,7 @@ const CRATES: &[Crate] = &[
 
 /// External crates that only the crates with subcommands may use.
 const PROGRAM_DEPENDENCIES: &[(&str, &[&str])] =
-    &[("anyhow", &["console", "server", "bench", "cli"]), ("clap", &["console", "cli"])];
+    &[("anyhow", &["program", "console", "server", "bench", "cli"]), ("clap", &["console", "cli"])];
 
 /// The allowed dependencies of `core`. It has no runtime, clock, randomness or files, and no time zone rules,
 /// which differ between machines. `serde_json` only splits the results of steps into fields and items.

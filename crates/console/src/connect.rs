@@ -1,11 +1,11 @@
 //! Builds clients with the command line's defaults.
 
 use std::io::{self, IsTerminal as _};
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use stint_client::{Builder, Client};
+pub use stint_program::cluster::is_loopback;
 
 /// How often the command line polls for something that it is waiting for.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -50,10 +50,4 @@ pub fn client_builder(
         Some(token) => builder.token(token),
         None => builder,
     }
-}
-
-/// Returns whether a host and port refer to this machine's loopback interface.
-pub fn is_loopback(address: &str) -> bool {
-    address.starts_with("localhost:")
-        || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
 }

@@ -1,4 +1,4 @@
-//! The parts that all subcommands share: argument definitions, exit codes, signals and terminal output.
+//! The parts that all subcommands share: argument definitions, exit codes and terminal output.
 //!
 //! This crate runs no subcommand and knows nothing of a replica's internals. Start at [`args`], whose doc comments
 //! are the `--help` text.
@@ -10,8 +10,6 @@ pub mod exit;
 pub mod local;
 pub mod print;
 pub mod progress;
-pub mod runtime;
-pub mod shutdown;
 pub mod sockets;
-pub mod usage;
-pub mod version;
+
+pub use stint_program::{runtime, shutdown, usage, version};

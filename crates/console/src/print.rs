@@ -10,6 +10,7 @@ use tokio::io::unix::AsyncFd;
 pub mod table;
 mod terminal;
 
+pub use stint_program::cluster::hex;
 pub use stint_text::{counted, plain};
 
 /// A failure to write to standard output.
@@ -167,11 +168,6 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
         | Error::BadCertificate { .. }
         | Error::BadToken => None,
     }
-}
-
-/// Formats a cluster ID.
-pub fn hex(id: [u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(id))
 }
 
 /// Formats a log timestamp as RFC 3339.
