@@ -134,37 +134,44 @@ const CRATES: &[Crate] = &[
     Crate {
         dir: "cli",
         internal: &[
-            "bench",
-            "client",
-            "consensus",
-            "console",
-            "core",
-            "declare",
-            "dispatch",
-            "drill",
-            "gateway",
-            "import",
-            "schedule",
-            "server",
-            "storage",
-            "text",
-            "tls",
+            "client", "console", "core", "declare", "drill", "import", "schedule", "text", "tls",
             "top",
-            "worker-api",
-            "worker",
         ],
         exclusive: &["clap_mangen"],
     },
     Crate {
+        dir: "host",
+        internal: &[
+            "bench",
+            "cli",
+            "client",
+            "consensus",
+            "console",
+            "core",
+            "dispatch",
+            "drill",
+            "gateway",
+            "server",
+            "storage",
+            "text",
+            "tls",
+            "worker-api",
+            "worker",
+        ],
+        exclusive: &[],
+    },
+    Crate {
         dir: "stint",
-        internal: &["cli", "failpoint", "guardian"],
+        internal: &["failpoint", "guardian", "host"],
         exclusive: &["tikv-jemallocator"],
     },
 ];
 
 /// External crates that only the crates with subcommands may use.
-const PROGRAM_DEPENDENCIES: &[(&str, &[&str])] =
-    &[("anyhow", &["program", "console", "server", "bench", "cli"]), ("clap", &["console", "cli"])];
+const PROGRAM_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("anyhow", &["program", "console", "server", "bench", "cli", "host"]),
+    ("clap", &["console", "cli"]),
+];
 
 /// The allowed dependencies of `core`. It has no runtime, clock, randomness or files, and no time zone rules,
 /// which differ between machines. `serde_json` only splits the results of steps into fields and items.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
-use stint_client::Client;
+use stint_client::{Client, v0};
 use stint_console::args::Global;
 use stint_console::connect::{DEFAULT_TIMEOUT, client, client_builder};
 
@@ -15,7 +15,6 @@ use crate::print::{self, Printer};
 pub(crate) mod action;
 pub(crate) mod action_config;
 pub(crate) mod audit;
-pub(crate) mod backup;
 pub(crate) mod bulk;
 pub(crate) mod check;
 pub(crate) mod cluster;
@@ -29,7 +28,6 @@ pub(crate) mod health;
 mod ids;
 pub(crate) mod import;
 pub(crate) mod job;
-pub(crate) mod login;
 pub(crate) mod maintenance;
 pub(crate) mod manual;
 pub(crate) mod notifier;
@@ -43,12 +41,27 @@ pub(crate) mod top;
 pub(crate) mod watch;
 pub(crate) mod worker;
 
+/// The checks of a replica that commands repeat on this host. They are passed in, because their crates take long to
+/// compile.
+#[derive(Clone, Copy)]
+pub struct ReplicaChecks {
+    /// The validation of each job of `stint job submit --from`.
+    pub parse_job: JobParser,
+    /// The warning about a number of voters, if it is even.
+    pub even_voters_warning: fn(usize) -> Option<String>,
+}
+
+/// A function that converts one job's JSON to a request, or explains why it is invalid.
+type JobParser = fn(&str) -> Result<v0::SubmitJobRequest, String>;
+
 /// The client and output settings shared by all subcommands.
-pub(crate) struct Caller {
-    pub(crate) client: Client,
+pub struct Caller {
+    /// The client for the selected cluster.
+    pub client: Client,
     /// The CA certificate, for creating more clients of the same cluster.
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) printer: Printer,
+    pub ca: Option<PathBuf>,
+    /// The selected output format.
+    pub printer: Printer,
     /// The API token, if any.
     pub(crate) token: Option<String>,
     /// How long to wait for a job. `None` waits indefinitely.
@@ -56,7 +69,8 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    pub(crate) fn new(global: &Global) -> anyhow::Result<Self> {
+    /// Builds a client for the cluster that `global` selects.
+    pub fn new(global: &Global) -> anyhow::Result<Self> {
         stint_console::print::table::fit_to_terminal();
         let token = global.token()?;
         let builder =
@@ -73,12 +87,12 @@ impl Caller {
 }
 
 /// Returns whether the user can be prompted on a terminal.
-fn is_interactive() -> bool {
+pub fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 /// Reads a line from the terminal without showing it, and any further lines that were pasted with it.
-fn read_hidden_line(prompt: &str) -> anyhow::Result<String> {
+pub fn read_hidden_line(prompt: &str) -> anyhow::Result<String> {
     const PASTE_PAUSE_DECISECONDS: u8 = 2;
     let before = tcgetattr(io::stdin())?;
     let mut hidden = before.clone();

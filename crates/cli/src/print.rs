@@ -23,7 +23,7 @@ mod workflow;
 
 pub(crate) use backfill::backfill_progress;
 pub(crate) use stint_console::print::{
-    Error, counted, error, hex, json, line, note, plain, raw, rfc3339, shell_word, table_of, text,
+    Error, counted, error, json, line, note, plain, raw, shell_word, table_of, text,
 };
 pub(crate) use workflow::step_tree;
 
@@ -72,11 +72,11 @@ pub(crate) fn bulk_summary(total: &v0::BulkJobsResponse) -> String {
 
 /// Prints results in the selected output format.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Printer(pub(crate) Output);
+pub struct Printer(pub Output);
 
 impl Printer {
     /// Prints a value as JSON, or its table.
-    pub(crate) fn show<T: Serialize>(
+    pub fn show<T: Serialize>(
         self,
         value: &T,
         table: impl FnOnce(&T) -> String,

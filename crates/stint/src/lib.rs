@@ -1,6 +1,6 @@
 //! The `stint` program: a replica (`serve`), a remote worker (`worker run`) and the command line client.
 //!
-//! This crate only selects the allocator and records the commit. Continue with `stint_cli::main`.
+//! This crate only selects the allocator and records the commit. Continue with `stint_host::main`.
 #![deny(missing_docs)]
 
 #[cfg(all(feature = "failpoints", not(debug_assertions)))]
@@ -21,5 +21,5 @@ pub fn main() -> ExitCode {
     if let Some(code) = stint_guardian::role() {
         return code;
     }
-    stint_cli::main(env!("STINT_ORIGIN"))
+    stint_host::main(env!("STINT_ORIGIN"))
 }

@@ -6,7 +6,6 @@ use stint_console::exit::Exit;
 use super::Caller;
 use crate::print::table;
 
-/// Runs a subcommand. All but `check` call the cluster.
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
         Command::List(filter) => {
@@ -29,6 +28,6 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.printer.stats(&stats, args.by, args.limit)?;
             Ok(Exit::Done)
         }
-        Command::Check(args) => stint_server::check_action(args, caller.printer.0),
+        Command::Check(_) => unreachable!("handled without a cluster client"),
     }
 }

@@ -14,7 +14,7 @@ use stint_console::connect::POLL_INTERVAL;
 use stint_console::exit::Exit;
 use tokio::time::Instant;
 
-use super::{Caller, client, context, drill, ids};
+use super::{Caller, ReplicaChecks, client, context, drill, ids};
 use crate::print::{self, ClusterView};
 
 /// Timeout for the other replicas once one has responded.
@@ -24,6 +24,7 @@ pub(crate) async fn run(
     global: &Global,
     caller: &Caller,
     command: Command,
+    checks: ReplicaChecks,
 ) -> anyhow::Result<Exit> {
     match command {
         Command::Status => {
@@ -58,7 +59,7 @@ pub(crate) async fn run(
             let id = ids::worker(&id);
             caller.client.remove_replica(&id).await?;
             caller.printer.done(&format!("removed replica {id}"));
-            warn_of_even_voters(caller).await;
+            warn_of_even_voters(caller, checks).await;
         }
         Command::TransferLeader { id } => {
             let id = ids::worker(&id);
@@ -102,10 +103,10 @@ async fn rotate_authority(caller: &Caller, wait: bool) -> anyhow::Result<Exit> {
 }
 
 /// Warns if the cluster now has an even number of voters.
-async fn warn_of_even_voters(caller: &Caller) {
+async fn warn_of_even_voters(caller: &Caller, checks: ReplicaChecks) {
     if let Ok(status) = caller.client.cluster_status().await {
         let voters = status.members.iter().filter(|member| member.is_voter).count();
-        if let Some(warning) = stint_consensus::even_voters_warning(voters) {
+        if let Some(warning) = (checks.even_voters_warning)(voters) {
             print::note(&warning);
         }
     }

@@ -47,7 +47,7 @@ pub(crate) fn run(command: Command, output: Output) -> anyhow::Result<Exit> {
 }
 
 /// Warns that commands without an address would go to a saved cluster, and not to a local one.
-pub(crate) fn warn_if_current() {
+pub fn warn_if_current() {
     if let Some(name) = file().ok().and_then(|file| read(&file).ok()?.current) {
         print::note(&format!(
             "warning: commands without --address go to the context {name}, not to this cluster; change \

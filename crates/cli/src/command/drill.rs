@@ -54,7 +54,7 @@ pub(crate) async fn run(
 }
 
 /// Fails before the drill instead of after it. An existing report stays until the new one is ready.
-pub(crate) fn check_writable(page: Option<&Path>) -> anyhow::Result<()> {
+pub fn check_writable(page: Option<&Path>) -> anyhow::Result<()> {
     let Some(page) = page else { return Ok(()) };
     let checked = match File::create_new(page) {
         Ok(_) => fs::remove_file(page),
@@ -64,7 +64,8 @@ pub(crate) fn check_writable(page: Option<&Path>) -> anyhow::Result<()> {
     checked.with_context(|| format!("cannot write {}", page.display()))
 }
 
-pub(crate) fn show(report: &Report, printer: Printer, page: Option<&Path>) -> anyhow::Result<Exit> {
+/// Prints the report, writes it to `page`, and returns the exit code for its verdict.
+pub fn show(report: &Report, printer: Printer, page: Option<&Path>) -> anyhow::Result<Exit> {
     let shown = printer.show(report, |report| report.text(print::table_of));
     if let Some(page) = page {
         fs::write(page, report.html())

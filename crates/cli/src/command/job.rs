@@ -18,14 +18,18 @@ use stint_console::local;
 use stint_console::print::until_closed;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Caller, bulk, ids};
+use super::{Caller, JobParser, bulk, ids};
 use crate::limits::WAIT_REASON_INTERVAL;
 use crate::print;
 use output::LineOptions;
 
-pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
+pub(crate) async fn run(
+    caller: &Caller,
+    command: Command,
+    parse: JobParser,
+) -> anyhow::Result<Exit> {
     match command {
-        Command::Submit(args) => return Box::pin(submit(caller, *args)).await,
+        Command::Submit(args) => return Box::pin(submit(caller, *args, parse)).await,
         Command::Result { id, wait } => return result::run(caller, &id, wait).await,
         Command::List(args) => {
             let mut list_request = list_request(args);
@@ -89,9 +93,9 @@ async fn failures(
     Ok(caller.printer.failures(&found)?)
 }
 
-async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
+async fn submit(caller: &Caller, mut args: Submit, parse: JobParser) -> anyhow::Result<Exit> {
     if let Some(file) = args.from.take() {
-        return batch::submit(caller, &file, &args.into_request()?).await;
+        return batch::submit(caller, &file, &args.into_request()?, parse).await;
     }
     let (is_followed, is_waited_for) = (args.follow, args.wait);
     let at = args.at;

@@ -1,15 +1,10 @@
 //! `stint worker`.
 
-use std::collections::BTreeMap;
-
 use stint_client::{Error, v0};
 use stint_console::args::job_options::amounts;
-use stint_console::args::worker::{Call, Invite, List};
+use stint_console::args::worker::{Call, List};
 use stint_console::connect::POLL_INTERVAL;
-use stint_console::connect::is_loopback;
 use stint_console::exit::Exit;
-use stint_console::usage::Usage;
-use stint_gateway::Invitation;
 use stint_top::NamedWorker;
 use tokio::time::Instant;
 
@@ -28,7 +23,7 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
             };
             caller.printer.workers(&caller.client.workers_where(request).await?)?;
         }
-        Call::Invite(args) => invite(caller, args).await?,
+        Call::Invite(_) => unreachable!("handled by the host crate, which parses invitations"),
         Call::Revoke { id } => {
             let worker = ids::named_worker(caller, &id).await?;
             caller.client.revoke_worker(&worker.id).await?;
@@ -74,31 +69,6 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
         }
     }
     Ok(Exit::Done)
-}
-
-async fn invite(caller: &Caller, args: Invite) -> anyhow::Result<()> {
-    let labels = Some(v0::StringMap { entries: labels(&args.labels)? });
-    let request =
-        v0::InviteWorkerRequest { labels, uses: Some(args.uses), expires_in: args.expires };
-    let invited = caller.client.invite_worker(request).await?;
-    let replicas = Invitation::parse(&invited.invitation).map(|it| it.peers).unwrap_or_default();
-    let is_local = replicas.iter().all(|(_, address)| is_loopback(address));
-    Ok(caller.printer.worker_invitation(&invited, caller.ca.as_deref(), is_local)?)
-}
-
-/// Parses labels, rejecting duplicates. A label without `=` has an empty value.
-fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Usage> {
-    let mut labels = BTreeMap::new();
-    for label in given.iter().filter(|label| !label.trim().is_empty()) {
-        let (name, value) = label.split_once('=').unwrap_or((label, ""));
-        if value.starts_with('=') {
-            return Err(Usage(format!("--labels {label}: expected NAME=VALUE with a single =")));
-        }
-        if labels.insert(name.trim().to_owned(), value.trim().to_owned()).is_some() {
-            return Err(Usage(format!("the label \"{name}\" is given twice")));
-        }
-    }
-    Ok(labels)
 }
 
 /// Gets one worker, if it exists. Older replicas ignore the filter and return all workers.

@@ -32,7 +32,7 @@ struct FileStamp {
 }
 
 /// Rejects a path that does not exist or can only be read once, such as a pipe.
-pub(super) fn check_path(path: &Path) -> Result<(), Usage> {
+pub fn check_path(path: &Path) -> Result<(), Usage> {
     if path != Path::new("-") && (path.is_file() || path.is_dir()) {
         return Ok(());
     }

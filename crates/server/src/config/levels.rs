@@ -142,9 +142,15 @@ mod tests {
             let name = dir.unwrap().file_name().into_string().unwrap().replace('-', "_");
             let target = if name == "stint" { name } else { format!("stint_{name}") };
             // The server logs as `stint`, and the others never log.
-            let is_exempt =
-                ["stint_server", "stint_bench", "stint_cli", "stint_console", "stint_program"]
-                    .contains(&target.as_str());
+            let is_exempt = [
+                "stint_server",
+                "stint_bench",
+                "stint_cli",
+                "stint_console",
+                "stint_host",
+                "stint_program",
+            ]
+            .contains(&target.as_str());
             assert!(
                 is_exempt || TARGETS.contains(&target.as_str()),
                 "{target} is missing from TARGETS"

@@ -16,7 +16,7 @@ use crate::limits::{CONTEXT_CHECK_INTERVAL, CONTEXT_CHECK_TIMEOUT};
 use crate::print;
 
 /// Updates the context that a command has just used, unless that was done a moment ago.
-pub(crate) fn after_command(global: &Global) {
+pub fn after_command(global: &Global) {
     if followed_context(global).is_none() || start_check().is_none() {
         return;
     }

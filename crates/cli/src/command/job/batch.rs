@@ -9,7 +9,7 @@ use stint_console::exit::Exit;
 use stint_core::limits::BATCH_MAX;
 
 use super::file::{self, WithLine};
-use crate::command::{Caller, compat};
+use crate::command::{Caller, JobParser, compat};
 use crate::limits::BATCH_BYTES_MAX;
 use crate::print::{self, counted};
 
@@ -17,8 +17,9 @@ pub(super) async fn submit(
     caller: &Caller,
     from: &Path,
     defaults: &v0::SubmitJobRequest,
+    parse: JobParser,
 ) -> anyhow::Result<Exit> {
-    let mut remaining = file::read(from, defaults)?.into_iter();
+    let mut remaining = file::read(from, defaults, parse)?.into_iter();
     let total = remaining.len();
     let mut jobs = Vec::with_capacity(total);
     while remaining.len() > 0 {

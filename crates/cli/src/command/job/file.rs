@@ -14,6 +14,7 @@ use sha2::{Digest as _, Sha256};
 use stint_client::v0::SubmitJobRequest;
 use stint_console::usage::Usage;
 
+use crate::command::JobParser;
 use crate::limits::INVALID_JOBS_SHOWN;
 use crate::print::{counted, plain};
 
@@ -29,6 +30,7 @@ pub(super) fn name(file: &Path) -> String {
 pub(super) fn read(
     file: &Path,
     defaults: &SubmitJobRequest,
+    parse: JobParser,
 ) -> Result<Vec<WithLine<SubmitJobRequest>>, Usage> {
     let name = name(file);
     let text = if file.as_os_str() == "-" {
@@ -45,7 +47,7 @@ pub(super) fn read(
         [] => file.file_name().unwrap_or_default().as_encoded_bytes(),
         key => key,
     };
-    jobs(&stint_text::normalize_spaces(text.into()), defaults, scope).map_err(|errors| {
+    jobs(&stint_text::normalize_spaces(text.into()), defaults, scope, parse).map_err(|errors| {
         let shown = errors.iter().take(INVALID_JOBS_SHOWN);
         let shown: Vec<_> =
             shown.map(|(line, why)| format!("{name}:{line}: {}", plain(why))).collect();
@@ -61,12 +63,13 @@ fn jobs(
     text: &str,
     defaults: &SubmitJobRequest,
     scope: &[u8],
+    parse: JobParser,
 ) -> Result<Vec<WithLine<SubmitJobRequest>>, Vec<WithLine<String>>> {
     let (mut jobs, mut errors) = (Vec::new(), Vec::new());
     let mut duplicates: HashMap<u128, u32> = HashMap::new();
     let scope = Sha256::new_with_prefix(Sha256::digest(scope));
     for (line, json) in objects(text).map_err(|errors| vec![errors])? {
-        match stint_gateway::job_of_json(json).and_then(|job| with_defaults(&job, defaults)) {
+        match parse(json).and_then(|job| with_defaults(&job, defaults)) {
             Ok(job) if job.idempotency_key.is_empty() => {
                 let hash: [u8; 32] =
                     scope.clone().chain_update(job.encode_to_vec()).finalize().into();
@@ -154,10 +157,12 @@ fn with_defaults(
 
 #[cfg(test)]
 mod tests {
+    use stint_gateway::job_of_json;
+
     use super::*;
 
     fn keys(text: &str, scope: &str) -> Vec<String> {
-        let jobs = jobs(text, &SubmitJobRequest::default(), scope.as_bytes()).unwrap();
+        let jobs = jobs(text, &SubmitJobRequest::default(), scope.as_bytes(), job_of_json).unwrap();
         jobs.into_iter().map(|(_, job)| job.idempotency_key).collect()
     }
 
@@ -187,14 +192,14 @@ mod tests {
             (r#"{"action":"a","where":"gpu &&"}"#, "where: "),
         ] {
             let text = format!("{{\"action\":\n\"a\"}}\n{text}");
-            let errors = jobs(&text, &SubmitJobRequest::default(), b"").unwrap_err();
+            let errors = jobs(&text, &SubmitJobRequest::default(), b"", job_of_json).unwrap_err();
             assert!(matches!(&*errors, [(3, why)] if why.contains(expected)), "{text}: {errors:?}");
         }
     }
 
     #[test]
     fn job_fields_override_the_command_line() {
-        let job = |json| stint_gateway::job_of_json(json).unwrap();
+        let job = |json| job_of_json(json).unwrap();
         let defaults =
             job(r#"{"action":"a","priority":9,"retries":2,"parameters":{"A":"1","B":"1"}}"#);
         let line = job(r#"{"retries":0,"parameters":{"A":"2"}}"#);

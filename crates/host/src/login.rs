@@ -6,18 +6,18 @@ mod single_sign_on;
 use std::io::Write as _;
 
 use anyhow::{Context as _, anyhow, bail};
+use stint_cli::{is_interactive, read_hidden_line};
 use stint_client::v0::GetClusterStatusResponse;
 use stint_client::{Client, Code, Context, Error};
 use stint_console::args::Global;
 use stint_console::args::context::Login;
-use stint_console::connect::is_loopback;
+use stint_console::connect::{client, is_loopback};
 use stint_console::contexts::{self, NewContext};
 use stint_console::exit::Exit;
+use stint_console::print;
 use stint_console::usage::Usage;
 use stint_gateway::Secret;
 use tempfile::NamedTempFile;
-
-use crate::print;
 
 pub(crate) async fn run(global: &Global, mut args: Login) -> anyhow::Result<Exit> {
     let mut global = global.clone();
@@ -33,11 +33,11 @@ pub(crate) async fn run(global: &Global, mut args: Login) -> anyhow::Result<Exit
     let authority = authority(&global, &args).await?;
     let ca = authority.as_deref().map(write_temp_file).transpose()?;
     let connect = |token: Option<&str>| {
-        super::client(&args.replicas, ca.as_ref().map(NamedTempFile::path), token, global.timeout)
+        client(&args.replicas, ca.as_ref().map(NamedTempFile::path), token, global.timeout)
     };
     let mut token = global.token()?.filter(|token| !token.is_empty() && !args.sso);
     if token.is_none() && needs_token(&connect(None)?).await.map_err(explain)? {
-        let page = if args.sso || super::is_interactive() {
+        let page = if args.sso || is_interactive() {
             single_sign_on::find_page(&args.replicas, authority.as_deref()).await
         } else {
             None
@@ -120,7 +120,7 @@ async fn authority(global: &Global, args: &Login) -> anyhow::Result<Option<Strin
     }
     if let Some(file) = &global.ca {
         // This reports an unusable file under its own name.
-        super::client(&args.replicas, Some(file), None, None)?;
+        client(&args.replicas, Some(file), None, None)?;
         return Ok(Some(stint_text::read(file).with_context(|| file.display().to_string())?));
     }
     let is_safe = |address: &&String| address.contains("://") || is_loopback(address);
@@ -150,13 +150,13 @@ async fn needs_token(client: &Client) -> Result<bool, Error> {
 
 /// Reads a token from the terminal without showing it.
 fn ask_for_token() -> anyhow::Result<String> {
-    if !super::is_interactive() {
+    if !is_interactive() {
         bail!(Usage(
             "this cluster needs a token; pass --token-file, set STINT_TOKEN, or try --sso"
                 .to_owned()
         ));
     }
-    let line = super::read_hidden_line("Paste your token (it is not shown) and press Enter:")?;
+    let line = read_hidden_line("Paste your token (it is not shown) and press Enter:")?;
     Ok(stint_text::pasted_key(&line))
 }
 

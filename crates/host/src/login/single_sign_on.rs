@@ -12,12 +12,11 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::Value;
 use stint_client::{Address, Client, Code, Error};
+use stint_console::print;
 use stint_gateway::{Secret, SingleSignOn, TerminalKey};
 use stint_tls::{ClientStream, Outgoing};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
-
-use crate::print;
 
 /// The interval between checks whether the token is valid yet.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -9,14 +9,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use serde::Serialize;
+use stint_cli::Caller;
 use stint_consensus::{BackupFile, BackupInfo};
 use stint_console::args::Output;
 use stint_console::args::recovery::Backup;
 use stint_console::exit::Exit;
+use stint_console::print;
 use stint_console::progress;
-
-use crate::command::Caller;
-use crate::print;
 
 /// Runs `stint backup`.
 pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> {

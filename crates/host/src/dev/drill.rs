@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use rustix::process::Signal;
+use stint_cli::{Printer, check_report_writable, show_report};
 use stint_console::args::{Dev, Output};
 use stint_console::connect::client;
 use stint_console::exit::Exit;
+use stint_console::print;
 use stint_console::shutdown::Signals;
 use stint_drill::{Drill, Options, Report, Target, Verdict};
 use tokio::task::JoinSet;
@@ -18,8 +20,6 @@ use super::network::{Isolated, relay};
 use super::plan::Plan;
 use super::replica::Replica;
 use super::{START_TIMEOUT, prepare, stop_all, wait_for_start, wait_until_ready};
-use crate::command::drill::{check_writable, show};
-use crate::print::{self, Printer};
 
 /// How long a fault continues after the lease has expired, so that an unfenced run would overlap with the next one.
 const HOLD_TIME: Duration = Duration::from_secs(3);
@@ -42,7 +42,7 @@ struct LocalCluster {
 }
 
 pub(crate) async fn run(args: Dev, output: Output) -> anyhow::Result<Exit> {
-    check_writable(args.report.as_deref())?;
+    check_report_writable(args.report.as_deref())?;
     let mut signals = Signals::listen()?;
     let plan = Plan::new(&args)?;
     prepare::directory(&plan)?;
@@ -65,7 +65,7 @@ pub(crate) async fn run(args: Dev, output: Output) -> anyhow::Result<Exit> {
         cluster.plan.keep();
         print::note(&format!("the replicas' logs are kept in {}", cluster.plan.dir().display()));
     }
-    show(&report, Printer(output), args.report.as_deref())
+    show_report(&report, Printer(output), args.report.as_deref())
 }
 
 impl LocalCluster {

@@ -8,12 +8,11 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use stint_cli::Caller;
 use stint_consensus::BackupInfo;
 use stint_console::args::recovery::Backup;
 use stint_console::exit::Exit;
-
-use crate::command::Caller;
-use crate::print;
+use stint_console::print;
 
 /// Lets one backup at a time use the directory.
 const LOCK_FILE: &str = ".stint.lock";

@@ -9,12 +9,12 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use stint_console::args::Dev;
+use stint_console::print::hex;
 use stint_console::usage::ConfigError;
 use stint_worker::Action;
 use tempfile::TempDir;
 
 use super::replica::Replica;
-use crate::print::hex;
 
 /// The number of replicas: the fewest that survive the loss of one.
 const REPLICA_COUNT: u16 = 3;
@@ -74,7 +74,7 @@ impl Plan {
         if let Some(file) = &args.actions {
             stint_server::read_actions(file)?;
         }
-        args.apply.as_deref().map(super::jobs_file::check_path).transpose()?;
+        args.apply.as_deref().map(stint_cli::check_apply_path).transpose()?;
         let (client_ports, peer_ports) = (ports(args.client_port)?, ports(args.peer_port)?);
         if client_ports.iter().any(|port| peer_ports.contains(port)) {
             bail!(

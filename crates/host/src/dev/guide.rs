@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use stint_console::print;
 use stint_console::usage::ConfigError;
 use stint_worker::Action;
 
 use super::plan::Plan;
 use super::replica::{Replica, ReplicaExit};
-use crate::print;
 
 /// Describes the running cluster and suggests commands to try.
 pub(super) fn text(
