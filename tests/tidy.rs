@@ -98,7 +98,6 @@ const CRATES: &[Crate] = &[
         dir: "server",
         internal: &[
             "consensus",
-            "console",
             "core",
             "declare",
             "dispatch",
@@ -106,6 +105,7 @@ const CRATES: &[Crate] = &[
             "gateway",
             "oidc",
             "outbound",
+            "program",
             "storage",
             "text",
             "tls",

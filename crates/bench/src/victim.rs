@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use rustix::process::{Pid, Signal, kill_process};
 use stint_client::{Address, v0};
 use stint_console::sockets::{self, Socket};
+use stint_server::setup::init::stored_identity;
 
 /// A local replica that a benchmark may kill.
 pub(crate) struct Victim {
@@ -23,7 +24,7 @@ impl Victim {
         let sockets = sockets::of_process(pid).with_context(unreadable)?;
         let id = files.iter().filter(|file| file.ends_with("LOCK")).find_map(|lock| {
             let dir = format!("/proc/{pid}/root{}", lock.parent()?.display());
-            let identity = stint_server::stored_identity(Path::new(&dir)).ok()??;
+            let identity = stored_identity(Path::new(&dir)).ok()??;
             Some(format!("{:012x}", identity.replica))
         });
         let member = members.iter().find(|member| {

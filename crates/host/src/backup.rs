@@ -1,6 +1,7 @@
 //! `stint backup`: writes the cluster's data to one file, atomically.
 
 mod rotation;
+pub(crate) mod summary;
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
@@ -16,6 +17,7 @@ use stint_console::args::recovery::Backup;
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::progress;
+use stint_server::config::recovery_key;
 
 /// Runs `stint backup`.
 pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> {
@@ -67,7 +69,7 @@ pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
     let info =
         open(file).and_then(|backup| backup.read()).with_context(|| file.display().to_string())?;
     if let Some(file) = &args.recovery_key_file {
-        info.check_recovery_key(&stint_server::read_recovery_key(file)?)?;
+        info.check_recovery_key(&recovery_key::read(file)?)?;
     }
     print_summary(&info, output)?;
     Ok(Exit::Done)
@@ -129,7 +131,7 @@ struct Summary<'a> {
 
 fn print_summary(info: &BackupInfo, output: Output) -> Result<(), print::Error> {
     match output {
-        Output::Table => print::text(&stint_server::describe_backup(info)),
+        Output::Table => print::text(&summary::describe_backup(info)),
         Output::Json => print::json(&Summary {
             cluster_id: print::hex(info.cluster),
             replica_id: format!("{:012x}", info.replica),

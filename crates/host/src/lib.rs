@@ -6,17 +6,25 @@
 #![deny(missing_docs)]
 
 mod backup;
+mod daemon;
 mod dev;
+mod inspect;
 mod invite;
+mod limits;
 mod login;
+mod readdress;
+mod setup;
 
 use std::process::ExitCode;
 
 use stint_cli::{Caller, ReplicaChecks};
-use stint_console::args::{self, Cli, Command, Global, action, cluster, token, worker};
+use stint_console::args::{self, Cli, Command, Global, Layered, action, cluster, token, worker};
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::runtime::block_on;
+use stint_console::usage::ConfigError;
+use stint_server::AlreadyLogged;
+use stint_server::config::Layers;
 
 const REPLICA_CHECKS: ReplicaChecks = ReplicaChecks {
     parse_job: stint_gateway::job_of_json,
@@ -45,11 +53,12 @@ pub fn main(origin: &str) -> ExitCode {
     match global.map_err(Into::into).and_then(|global| run(&global, command)) {
         Ok(exit) => exit.into(),
         Err(error) if is_stdout_closed(&error) => Exit::Done.into(),
+        Err(error) if error.is::<AlreadyLogged>() => Exit::of_error(&error).into(),
         Err(error) => {
             let is_unreachable =
                 matches!(error.downcast_ref(), Some(stint_client::Error::Unreachable { .. }));
             match (is_unconfigured && is_unreachable)
-                .then(stint_server::local_login_advice)
+                .then(setup::login::local_login_advice)
                 .flatten()
             {
                 Some(advice) => print::note(&format!("stint: not logged in; {advice}")),
@@ -72,11 +81,11 @@ fn run(global: &Global, command: Command) -> anyhow::Result<Exit> {
     let output = global.output;
     #[expect(clippy::wildcard_enum_match_arm, reason = "`stint_cli::run` names every subcommand")]
     match command {
-        Command::Serve(args) => stint_server::serve(&args),
-        Command::Upgrade(args) => stint_server::upgrade(&args),
-        Command::Init(args) => stint_server::init(&args),
-        Command::Config(args) => stint_server::inspect_config(args),
-        Command::Action(action::Command::Check(args)) => stint_server::check_action(args, output),
+        Command::Serve(args) => daemon::serve(&args),
+        Command::Upgrade(args) => daemon::upgrade(&args),
+        Command::Init(args) => setup::init::run(&args),
+        Command::Config(args) => inspect::run(args),
+        Command::Action(action::Command::Check(args)) => inspect::action::run(args, output),
         Command::Dev(args) if args.drill => block_on(dev::drill::run(args, output))?,
         Command::Dev(args) => {
             stint_cli::warn_if_current_context();
@@ -84,24 +93,22 @@ fn run(global: &Global, command: Command) -> anyhow::Result<Exit> {
         }
         Command::Login(args) => block_on(login::run(global, args))?,
         Command::Sso(args::context::SsoCommand::Check) => block_on(login::check::run(global))?,
-        Command::Worker(worker::Command::Join(args)) => stint_server::join_worker(&args, output),
-        Command::Worker(worker::Command::Run(args)) => stint_server::run_worker(&args),
+        Command::Worker(worker::Command::Join(args)) => setup::join_worker::run(&args, output),
+        Command::Worker(worker::Command::Run(args)) => daemon::run_worker(&args),
         Command::Worker(worker::Command::RemoveContainers { data_dir }) => {
-            stint_server::remove_containers(&data_dir)
+            daemon::remove_containers(&data_dir)
         }
         Command::Worker(worker::Command::Call(worker::Call::Invite(args))) => {
             call(global, async |caller| invite::run(caller, args).await)
         }
-        Command::Cluster(cluster::Command::Create(args)) => {
-            stint_server::create_cluster(&args, output)
-        }
-        Command::Cluster(cluster::Command::Join(args)) => stint_server::join_cluster(&args, output),
-        Command::Cluster(cluster::Command::Readdress(args)) => stint_server::readdress(&args),
-        Command::Token(token::Command::ResetAdmin(args)) => stint_server::reset_admin(&args),
+        Command::Cluster(cluster::Command::Create(args)) => setup::create::run(&args, output),
+        Command::Cluster(cluster::Command::Join(args)) => setup::join::run(&args, output),
+        Command::Cluster(cluster::Command::Readdress(args)) => readdress::run(&args),
+        Command::Token(token::Command::ResetAdmin(args)) => setup::admin_token::reset(&args),
         Command::Backup(args) if args.check => backup::check(&args, output),
         Command::Backup(args) => call(global, async |caller| backup::run(caller, &args).await),
-        Command::Restore(args) => stint_server::restore(&args),
-        Command::Repair(args) => stint_server::repair(&args),
+        Command::Restore(args) => setup::restore::run(&args),
+        Command::Repair(args) => setup::repair::run(&args),
         Command::Bench(args) => stint_bench::run(global, args),
         other => stint_cli::run(global, other, REPLICA_CHECKS),
     }
@@ -115,6 +122,11 @@ fn call(
     let exit = block_on(command(&Caller::new(global)?))??;
     stint_cli::update_context(global);
     Ok(exit)
+}
+
+/// Combines the configuration file, the environment and `--set`.
+fn layers(args: &Layered) -> Result<Layers, ConfigError> {
+    Layers::new(&args.config, &args.set)
 }
 
 /// Returns whether the command connects to an address other than the context's.

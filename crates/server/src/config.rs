@@ -19,7 +19,7 @@ mod oidc;
 mod outbound;
 mod peers;
 mod preflight;
-pub(crate) mod recovery_key;
+pub mod recovery_key;
 mod remote_worker;
 mod restart_only;
 mod show;
@@ -35,24 +35,23 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use stint_consensus::{Member, Timing};
-use stint_console::args::Layered;
-use stint_console::usage::Usage;
 use stint_core::{TokenHash, WorkerId};
+use stint_program::usage::Usage;
 use stint_storage::Identity;
 use stint_worker::Action;
 
 pub(crate) use file::LogFormat;
-pub(crate) use generated::GeneratedConfig;
-pub use layers::variables;
-pub(crate) use layers::{Layers, misspelled_variables};
-pub(crate) use new_addresses::{overridden_addresses, with_new_addresses};
-pub(crate) use peers::PeersConfig;
-pub(crate) use preflight::{PreflightReport, preflight};
-pub(crate) use remote_worker::{PINNED_CA_FILE, RemoteWorker};
+pub use generated::GeneratedConfig;
+pub use layers::{Layers, misspelled_variables, variables};
+pub use new_addresses::{overridden_addresses, with_new_addresses};
+pub use peers::PeersConfig;
+pub use preflight::{PreflightReport, preflight};
+pub(crate) use remote_worker::PINNED_CA_FILE;
+pub use remote_worker::RemoteWorker;
 pub(crate) use restart_only::restart_only_values;
-pub(crate) use stint_console::usage::ConfigError as Error;
+pub(crate) use stint_program::usage::ConfigError as Error;
 pub(crate) use text::AdminTokenHash;
-pub(crate) use tls::Tls;
+pub use tls::Tls;
 
 use show::Redaction;
 use source::ConfigText;
@@ -76,13 +75,14 @@ pub struct Config {
     pub(crate) admin_token_hash: Option<TokenHash>,
     /// The listen address for other replicas.
     pub peer_address: SocketAddr,
-    pub(crate) tls: Tls,
+    /// The certificates and their authorities.
+    pub tls: Tls,
     /// The cluster's initial members. Empty if this replica joins an existing cluster.
     pub initial_members: BTreeMap<WorkerId, Member>,
     /// Set with `cluster.peers`. The IDs and addresses are then placeholders until the replica has data.
-    pub(crate) peers: Option<PeersConfig>,
+    pub peers: Option<PeersConfig>,
     /// This replica's advertised addresses.
-    pub(crate) member: Member,
+    pub member: Member,
     /// Raft timeouts.
     pub(crate) timing: Timing,
     /// `None` if the replica runs no jobs.
@@ -91,14 +91,15 @@ pub struct Config {
     pub(crate) worker_secret_file: Option<PathBuf>,
     /// The file with a token that can only read `/metrics`.
     pub(crate) metrics_token_file: Option<PathBuf>,
-    pub(crate) log: Log,
+    /// Logging settings.
+    pub log: Log,
     /// `None` if tracing is off.
     pub(crate) traces: Option<stint_trace::Config>,
 }
 
 /// Logging settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Log {
+pub struct Log {
     pub(crate) format: LogFormat,
     /// A filter such as `info` or `info,stint_consensus=debug`.
     pub(crate) level: String,
@@ -106,7 +107,7 @@ pub(crate) struct Log {
 
 impl Config {
     /// Reads and validates all layers.
-    pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
+    pub fn load(layers: &Layers) -> Result<Self, Error> {
         check::config(layers.read()?.source())
     }
 
@@ -116,13 +117,13 @@ impl Config {
     }
 
     /// Refuses a command that `cluster.peers` replaces, and says what to do `instead`.
-    pub(crate) fn check_no_peers(&self, instead: &str) -> Result<(), Usage> {
+    pub fn check_no_peers(&self, instead: &str) -> Result<(), Usage> {
         let message = format!("this command does not apply with cluster.peers; {instead}");
         if self.peers.is_some() { Err(Usage(message)) } else { Ok(()) }
     }
 
     /// Returns the identity that the data directory must have.
-    pub(crate) fn identity(&self) -> Identity {
+    pub fn identity(&self) -> Identity {
         Identity { replica: self.id.get(), cluster: self.cluster }
     }
 }
@@ -134,7 +135,7 @@ pub(crate) fn load_peers(layers: &Layers) -> Result<Option<PeersConfig>, Error> 
 
 /// Renders the effective configuration as one file, with defaults and the source of each value. Secrets are
 /// hidden unless `with_secrets` is set.
-pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error> {
+pub fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error> {
     if layers.is_remote_worker()? {
         RemoteWorker::load(layers)?;
     } else {
@@ -157,7 +158,7 @@ fn render_redacted(layers: &Layers, redaction: Redaction) -> Result<String, Erro
 
 /// Returns the actions of a configuration, even if its worker is disabled, or of a file that only has
 /// actions.
-pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, Error> {
+pub fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, Error> {
     let text = layers.read()?;
     let source = text.source();
     if source.is_replica()? {
@@ -189,11 +190,6 @@ fn read(path: &Path) -> Result<String, Error> {
         stint_text::Error::TooLarge => unreadable(error.to_string()),
     })?;
     Ok(stint_text::normalize_spaces(Cow::Owned(text)).into_owned())
-}
-
-/// Combines the file, the environment and `--set`.
-pub(crate) fn layers(args: &Layered) -> Result<Layers, Error> {
-    Layers::new(&args.config, &args.set)
 }
 
 #[cfg(test)]

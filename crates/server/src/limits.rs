@@ -61,16 +61,13 @@ pub(crate) const HEALTH_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const HEALTH_PROBES_MAX: usize = 32;
 
 /// The delay between a remote worker's attempts to join.
-pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+pub const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The `worker.finish_limit` of generated files. The stop timeouts in `deploy` allow for it.
 pub const FINISH_LIMIT_SUGGESTED: &str = "5m";
 
 /// The time that a stop needs after its jobs: to report results, transfer leadership and flush to disk.
 pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(90);
-
-/// How long `stint config check` waits for another replica's peer port. It allows for one lost packet.
-pub(crate) const PEER_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a replica or remote worker checks for new replica addresses to save.
 pub(crate) const ADDRESSES_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -142,14 +139,13 @@ pub(crate) const ALERTS_SCHEDULES_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long `cluster create`, `cluster join` and `worker join` wait for each step. It covers the start of a
 /// service and an election.
-pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
+pub const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The largest difference between a joining host's clock and the cluster's. Synchronized clocks differ by
-/// milliseconds, and the shortest certificates tolerate about 30 s.
-pub(crate) const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(10);
+/// How often `cluster create` checks whether its replica is ready.
+pub(crate) const SETUP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The default lifetime of managed certificates, as is usual for automatically renewed ones.
-pub(crate) const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
+pub const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
 
 /// The shortest lifetime, which leaves several [`CERTIFICATES_POLL_INTERVAL`]s for a renewal.
 pub(crate) const CERTIFICATE_LIFETIME_MIN: Duration = Duration::from_mins(1);

@@ -1,24 +1,22 @@
 //! `stint worker run`: a remote worker, which stores no cluster data. It joins once, then runs until it is
 //! stopped or revoked.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use stint_console::args::worker::RunWorker;
-use stint_console::exit::Exit;
-use stint_console::runtime;
-use stint_console::shutdown::StopRequests;
-use stint_console::usage::Usage;
+use stint_program::runtime;
+use stint_program::shutdown::StopRequests;
+use stint_program::usage::Usage;
 use stint_worker::Error::Stopped;
 use stint_worker::Worker;
 use stint_worker_api::Error::{Forgotten, Refused, Revoked};
 use stint_worker_api::Update;
 
 use crate::config::{self, Layers, LogFormat, RemoteWorker};
+use crate::daemon::logging::{self, AlreadyLogged};
 use crate::daemon::reload::{ProcessKind, Reload};
 use crate::daemon::stop::let_jobs_finish;
-use crate::daemon::{certificates, logging, supervisor};
+use crate::daemon::{certificates, supervisor};
 use crate::limits::{UPGRADE_CONNECT_TIMEOUT, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
 use crate::setup::invitation::parse_invitation;
 use crate::upgrade::{
@@ -29,38 +27,53 @@ mod authority;
 mod data_dir;
 mod enroll;
 mod health;
-pub(crate) mod join;
-pub(crate) mod readdress;
+pub mod join;
+mod readdress;
 mod routing;
 mod secret;
 
 use data_dir::{DataDir, SavedState, Stage};
 use enroll::Enrollment;
 use health::HealthServer;
+pub use readdress::readdress;
 
-/// Runs `stint worker run`.
-pub fn run(args: &RunWorker) -> anyhow::Result<Exit> {
-    let layers = layers(args)?;
-    let config = RemoteWorker::load(&layers)?;
-    if args.check_upgrade {
-        logging::filter(&config.log)?;
-        check(&config)?;
-        runtime::block_on(check_connection(&config))??;
-        return upgrade::accept(&ImmutableSettings::of_remote_worker(&config));
-    }
+/// An invitation that is not in the configuration.
+pub enum GivenInvitation {
+    /// The invitation's text.
+    Text(String),
+    /// The invitation is on standard input.
+    Stdin,
+}
+
+/// Runs a remote worker until it is stopped, optionally also by the end of standard input.
+pub fn run(
+    layers: &Layers,
+    given: Option<GivenInvitation>,
+    stops_with_stdin: bool,
+) -> anyhow::Result<()> {
+    let config = RemoteWorker::load(layers)?;
     logging::start(&config.log, &Arc::default())?;
-    match start(args, &layers, &config) {
+    match start(layers, &config, given, stops_with_stdin) {
         // With JSON logging, the fatal error must be JSON too.
         Err(error) if config.log.format == LogFormat::Json => {
             tracing::error!(error = format!("{error:#}"), "worker exiting after an error");
-            Ok(Exit::of_error(&error))
+            Err(error.context(AlreadyLogged))
         }
         outcome => outcome,
     }
 }
 
+/// Confirms to a running worker that this program can take over from it.
+pub fn check_upgrade(layers: &Layers) -> anyhow::Result<()> {
+    let config = RemoteWorker::load(layers)?;
+    logging::filter(&config.log)?;
+    check(&config)?;
+    runtime::block_on(check_connection(&config))??;
+    upgrade::accept(&ImmutableSettings::of_remote_worker(&config))
+}
+
 /// Runs the checks that precede connecting. Returns a note if the worker still needs an invitation.
-pub(crate) fn check(config: &RemoteWorker) -> anyhow::Result<Option<String>> {
+pub fn check(config: &RemoteWorker) -> anyhow::Result<Option<String>> {
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
     let enrollment = Enrollment { config, given: None };
     let dir = &config.worker.data_dir;
@@ -89,27 +102,24 @@ async fn check_connection(config: &RemoteWorker) -> anyhow::Result<()> {
     }
 }
 
-/// Runs `stint worker remove-containers`.
-pub fn remove_containers(data_dir: &Path) -> anyhow::Result<Exit> {
-    if !data_dir.is_dir() {
-        bail!(Usage(format!("{}: there is no such data directory", data_dir.display())));
-    }
-    stint_worker::Containers::remove_leftovers(data_dir)
-        .with_context(|| format!("cannot remove the containers of {}", data_dir.display()))?;
-    Ok(Exit::Done)
-}
-
-fn start(args: &RunWorker, layers: &Layers, config: &RemoteWorker) -> anyhow::Result<Exit> {
+fn start(
+    layers: &Layers,
+    config: &RemoteWorker,
+    given: Option<GivenInvitation>,
+    stops_with_stdin: bool,
+) -> anyhow::Result<()> {
     let inherited = InheritedState::inherit()?;
     for note in config::misspelled_variables() {
         tracing::warn!("{note}");
     }
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
-    // After an upgrade, the previous program has already consumed standard input.
-    let given = if inherited.is_some() && is_invitation_on_stdin(args) {
-        None
-    } else {
-        given_invitation(args)?
+    let given = match given {
+        Some(GivenInvitation::Text(text)) => Some(text),
+        // After an upgrade, the previous program has already consumed standard input.
+        Some(GivenInvitation::Stdin) if inherited.is_none() => {
+            Some(stint_text::read_from(std::io::stdin()).context("standard input")?)
+        }
+        Some(GivenInvitation::Stdin) | None => None,
     };
     let given = given.map(|text| parse_invitation("the invitation", &text)).transpose()?;
     let dir = DataDir::open(&config.worker.data_dir)?;
@@ -120,7 +130,7 @@ fn start(args: &RunWorker, layers: &Layers, config: &RemoteWorker) -> anyhow::Re
         .context("cannot start the async runtime")?;
     let enrollment = Enrollment { config, given };
     let outcome = runtime.block_on(async {
-        let stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
+        let stop_requests = StopRequests::listen(stops_with_stdin)?;
         let health = HealthServer::bind(config.health_address).await?;
         tokio::select! {
             never = health.serve() => match never {},
@@ -150,7 +160,7 @@ async fn join_and_run(
             saved = Box::pin(enrollment.enroll(dir, is_forgotten)) => saved?,
             why = stop_requests.next() => {
                 tracing::info!(why, "stopped before joining");
-                return Ok(NextStep::Exit(Exit::Done));
+                return Ok(NextStep::Exit);
             }
         };
         let data_dir = config.worker.data_dir.clone();
@@ -189,7 +199,7 @@ async fn join_and_run(
             never = routing::save_new_addresses(&cluster, dir, &mut saved) => match never {},
         };
         match stop_reason {
-            Ok(why) => return stop(worker, why, stop_requests).await.map(NextStep::Exit),
+            Ok(why) => return stop(worker, why, stop_requests).await.map(|()| NextStep::Exit),
             Err(Stopped(Forgotten)) => is_forgotten = true,
             Err(Stopped(Revoked)) => {
                 dir.save(&SavedState { stage: Stage::Revoked, ..saved })?;
@@ -203,51 +213,11 @@ async fn join_and_run(
     }
 }
 
-async fn stop(worker: Worker, why: &str, mut stop_requests: StopRequests) -> anyhow::Result<Exit> {
+async fn stop(worker: Worker, why: &str, mut stop_requests: StopRequests) -> anyhow::Result<()> {
     let_jobs_finish(Some(&worker), why, &mut stop_requests).await?;
     tokio::select! {
         () = worker.shutdown() => tracing::info!("stopped"),
         signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),
     }
-    Ok(Exit::Done)
-}
-
-/// Turns the flags into configuration overrides. Their paths are relative to the current directory.
-fn layers(args: &RunWorker) -> anyhow::Result<Layers> {
-    let mut set = args.set.clone();
-    for (key, path) in [
-        ("machine.data_dir", args.data_dir.as_ref()),
-        (
-            "machine.invitation_file",
-            args.invitation_file.as_ref().filter(|_| !is_invitation_on_stdin(args)),
-        ),
-        ("tls.ca", args.ca.as_ref()),
-    ] {
-        let Some(path) = path else { continue };
-        let path = std::path::absolute(path)
-            .and_then(|path| toml::Value::try_from(path).map_err(std::io::Error::other));
-        let path = path.map_err(|error| Usage(format!("{key}: {error}")))?;
-        set.push((key.to_owned(), path.to_string()));
-    }
-    if args.insecure_plain_text {
-        set.push(("machine.insecure_plain_text".to_owned(), true.to_string()));
-    }
-    Ok(match &args.config {
-        Some(file) => Layers::new(file, &set)?,
-        None => Layers::without_file(&set)?,
-    })
-}
-
-fn is_invitation_on_stdin(args: &RunWorker) -> bool {
-    args.invitation_file.as_deref() == Some(Path::new("-"))
-}
-
-/// Returns the invitation from the command line, environment or standard input. `--invitation-file` takes
-/// precedence.
-fn given_invitation(args: &RunWorker) -> anyhow::Result<Option<String>> {
-    if is_invitation_on_stdin(args) {
-        return Ok(Some(stint_text::read_from(std::io::stdin()).context("standard input")?));
-    }
-    let text = args.invitation.clone().filter(|text| !text.trim().is_empty());
-    Ok(text.filter(|_| args.invitation_file.is_none()))
+    Ok(())
 }

@@ -12,12 +12,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use stint_consensus::Replica;
-use stint_console::args::Serve;
-use stint_console::exit::Exit;
-use stint_console::shutdown::StopRequests;
 use stint_core::{TokenHash, WorkerId};
 use stint_dispatch::Dispatcher;
 use stint_gateway::{Gateway, ProcessInfo};
+use stint_program::shutdown::StopRequests;
 use stint_storage::Store;
 use stint_trace::Traces;
 use stint_worker::Worker;
@@ -25,13 +23,14 @@ use tokio::time::timeout;
 
 use self::peers::Peering;
 use crate::config;
-use crate::config::{Config, LogFormat};
+use crate::config::{Config, Layers, LogFormat};
 use crate::daemon::addresses::{self, SavedAddresses};
 use crate::daemon::certificates::{self, Certificates};
 use crate::daemon::client_secrets::ClientSecrets;
+use crate::daemon::logging::{self, AlreadyLogged};
 use crate::daemon::reload::{ProcessKind, Reload};
 use crate::daemon::stop::let_jobs_finish;
-use crate::daemon::{logging, supervisor};
+use crate::daemon::supervisor;
 use crate::limits::{UPGRADE_GATEWAY_TIMEOUT, UPGRADE_REPLICA_TIMEOUT, UPGRADE_TRACES_TIMEOUT};
 use crate::setup::{first_token, init, ownership, reset_admin};
 use crate::upgrade::{
@@ -47,48 +46,55 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two attempts to reach a leader after an upgrade.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(20);
 
-/// Runs `stint serve`.
-pub fn run(args: &Serve) -> anyhow::Result<Exit> {
-    let config = Config::load(&config::layers(&args.layered)?)?;
-    if args.check_upgrade {
-        logging::filter(&config.log)?;
-        check_initialized(&config, args)?;
-        Certificates::load(&config)?;
-        first_token::hash(&config)?;
-        ClientSecrets::load(&config)?;
-        if let Some(peers) = &config.peers {
-            peers.own_address().context("cluster.peers needs a restart to take effect")?;
-        }
-        return upgrade::accept(&ImmutableSettings::of_replica(&config));
-    }
+/// Runs a replica until it is stopped, optionally also by the end of standard input.
+pub fn run(layers: Layers, stops_with_stdin: bool) -> anyhow::Result<()> {
+    let config = Config::load(&layers)?;
     let process_info = Arc::default();
     logging::start(&config.log, &process_info)?;
     let format = config.log.format;
-    match serve(config, args, process_info) {
+    match serve(config, layers, stops_with_stdin, process_info) {
         // With JSON logging, the fatal error must be JSON too.
         Err(error) if format == LogFormat::Json => {
             tracing::error!(error = format!("{error:#}"), "replica exiting after an error");
-            Ok(Exit::of_error(&error))
+            Err(error.context(AlreadyLogged))
         }
         outcome => outcome,
     }
 }
 
-fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> anyhow::Result<Exit> {
+/// Confirms to a running replica that this program can take over from it.
+pub fn check_upgrade(layers: &Layers) -> anyhow::Result<()> {
+    let config = Config::load(layers)?;
+    logging::filter(&config.log)?;
+    check_initialized(&config, layers)?;
+    Certificates::load(&config)?;
+    first_token::hash(&config)?;
+    ClientSecrets::load(&config)?;
+    if let Some(peers) = &config.peers {
+        peers.own_address().context("cluster.peers needs a restart to take effect")?;
+    }
+    upgrade::accept(&ImmutableSettings::of_replica(&config))
+}
+
+fn serve(
+    mut config: Config,
+    layers: Layers,
+    stops_with_stdin: bool,
+    process_info: Arc<ProcessInfo>,
+) -> anyhow::Result<()> {
     let inherited = InheritedState::inherit()?;
-    let layers = config::layers(&args.layered)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.context("cannot start the async runtime")?;
     let mut stop_requests = None;
     if let (Some(peering), None) = (Peering::new(&config, &layers)?, &inherited) {
-        stop_requests = runtime.block_on(become_member(&peering, &config, args))?;
+        stop_requests = runtime.block_on(become_member(&peering, &config, stops_with_stdin))?;
         if stop_requests.is_none() {
             runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-            return Ok(Exit::Done);
+            return Ok(());
         }
         config = Config::load(&layers)?;
     }
-    check_initialized(&config, args)?;
+    check_initialized(&config, &layers)?;
     let peering = Peering::new(&config, &layers)?;
     let restart_only = config::restart_only_values(&layers)?;
     for note in config::misspelled_variables() {
@@ -103,7 +109,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
     let opened = Store::open(&config.data_dir, config.identity());
     let store = opened.map_err(|error| storage_error(config.id, error))?;
     let outcome = runtime.block_on(async {
-        let mut stop_requests = stop_requests.map_or_else(|| StopRequests::listen(args.stop_on_stdin_eof), Ok)?;
+        let mut stop_requests = stop_requests.map_or_else(|| StopRequests::listen(stops_with_stdin), Ok)?;
         let sighups = certificates::listen_for_sighup()?;
         let reload_sighups = certificates::listen_for_sighup()?;
         let pinned = ImmutableSettings::of_replica(&config);
@@ -115,7 +121,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
             never = supervisor::keep_alive(), if is_watched => match never {},
             why = stop_requests.next() => {
                 tracing::info!(why, "stopped during startup");
-                return Ok(NextStep::Exit(Exit::Done));
+                return Ok(NextStep::Exit);
             }
         };
         let upgrades = UpgradeListener::listen(pinned);
@@ -144,14 +150,14 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
 async fn become_member(
     peering: &Peering,
     config: &Config,
-    args: &Serve,
+    stops_with_stdin: bool,
 ) -> anyhow::Result<Option<StopRequests>> {
     ownership::check_owner(&config.data_dir)?;
     init::stored_identity(&config.data_dir)?;
     ClientSecrets::load(config)?;
     drop(bind("client_address", config.client_address)?);
     let listener = bind("peer_address", config.peer_address)?;
-    let mut stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
+    let mut stop_requests = StopRequests::listen(stops_with_stdin)?;
     let _ignored = certificates::listen_for_sighup()?;
     tokio::select! {
         formed = peering.form(config, listener) => formed.map(|()| Some(stop_requests)),
@@ -332,7 +338,7 @@ async fn until_stopped(
         }
     }
     tokio::select! {
-        outcome = stop(components) => outcome.map(NextStep::Exit),
+        outcome = stop(components) => outcome.map(|()| NextStep::Exit),
         signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),
     }
 }
@@ -347,7 +353,7 @@ async fn abort(components: Components) {
 }
 
 /// Stops the worker first, while it can still commit its shutdown, then the gateway, then consensus.
-async fn stop(components: Components) -> anyhow::Result<Exit> {
+async fn stop(components: Components) -> anyhow::Result<()> {
     let Components { replica, gateway, worker, traces, .. } = components;
     gateway.leave();
     if let Some(worker) = worker {
@@ -357,7 +363,7 @@ async fn stop(components: Components) -> anyhow::Result<Exit> {
     replica.shutdown().await?;
     tokio::task::spawn_blocking(move || traces.shutdown()).await?;
     tracing::info!("stopped");
-    Ok(Exit::Done)
+    Ok(())
 }
 
 /// Stops like [`stop`], but with timeouts, because the worker's lease is not renewed during an upgrade.
@@ -380,7 +386,7 @@ async fn stop_for_upgrade(components: Components) {
 
 /// Checks that the data directory is initialized. It is never created here, because a replica with a lost or
 /// unmounted disk would forget its votes and acknowledged entries.
-fn check_initialized(config: &Config, args: &Serve) -> anyhow::Result<()> {
+fn check_initialized(config: &Config, layers: &Layers) -> anyhow::Result<()> {
     ownership::check_owner(&config.data_dir)?;
     if init::stored_identity(&config.data_dir)?.is_some() {
         return Ok(());
@@ -396,7 +402,7 @@ fn check_initialized(config: &Config, args: &Serve) -> anyhow::Result<()> {
          lost or not mounted: reattach the disk. Do not initialize it again under its old ID, \
          because it would forget its votes and the entries it acknowledged. If this is a NEW \
          replica of {of}: stint {how} --config {}",
-        args.layered.config.display()
+        layers.path().display()
     )
 }
 

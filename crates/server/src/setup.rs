@@ -1,14 +1,8 @@
-//! The subcommands that create or repair a replica's data directory.
+//! The steps of creating or repairing a data directory that need no terminal.
 
-pub(crate) mod create;
-pub(crate) mod enroll;
-pub(crate) mod first_token;
-pub(crate) mod host;
-pub(crate) mod init;
-pub(crate) mod invitation;
-pub(crate) mod join;
-pub(crate) mod login;
-pub(crate) mod ownership;
-pub(crate) mod repair;
-pub(crate) mod reset_admin;
-pub(crate) mod restore;
+pub mod bootstrap;
+pub mod first_token;
+pub mod init;
+pub mod invitation;
+pub mod ownership;
+pub mod reset_admin;

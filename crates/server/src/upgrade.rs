@@ -9,14 +9,10 @@ use std::io;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::SocketAddr;
-use std::process::Command;
 
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
-use stint_console::args::Upgrade;
-use stint_console::exit::Exit;
-use stint_console::print;
-use stint_console::usage::Usage;
+use stint_program::runtime::block_on;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
@@ -43,13 +39,12 @@ enum Response {
     Failed(String),
 }
 
-/// Runs `stint upgrade`.
-pub fn run(args: &Upgrade) -> anyhow::Result<Exit> {
-    stint_console::runtime::block_on(request_upgrade(args))?
+/// Upgrades a process, and returns its report. `on_wait` receives the reason for each delay.
+pub fn request(pid: u32, on_wait: fn(&str)) -> anyhow::Result<String> {
+    block_on(exchange(pid, on_wait))?
 }
 
-async fn request_upgrade(args: &Upgrade) -> anyhow::Result<Exit> {
-    let pid = args.pid.map_or_else(|| main_pid(args.unit.as_deref().unwrap_or_default()), Ok)?;
+async fn exchange(pid: u32, on_wait: fn(&str)) -> anyhow::Result<String> {
     let mut stream = connect(pid)?;
     // Ignore write errors: a process that rejects the caller sends its reason and closes the connection.
     stream.write_all(REQUEST).await.ok();
@@ -62,28 +57,10 @@ async fn request_upgrade(args: &Upgrade) -> anyhow::Result<Exit> {
             bail!("process {pid} closed the connection before the upgrade finished; see its log");
         };
         match serde_json::from_str(&line).with_context(|| format!("invalid answer {line:?}"))? {
-            Response::Waiting(reason) => print::note(&format!("waiting: {reason}")),
+            Response::Waiting(reason) => on_wait(&reason),
             Response::Failed(reason) => bail!("process {pid}: {reason}"),
-            Response::Done(text) => {
-                print::line(&format!("process {pid} {text}"))?;
-                return Ok(Exit::Done);
-            }
+            Response::Done(text) => return Ok(text),
         }
-    }
-}
-
-fn main_pid(unit: &str) -> anyhow::Result<u32> {
-    let shown = Command::new("systemctl")
-        .args(["show", "--value", "--property=MainPID", "--", unit])
-        .output()
-        .context("cannot run systemctl; without systemd, use --pid")?;
-    match String::from_utf8_lossy(&shown.stdout).trim().parse() {
-        Ok(0) => bail!(Usage(format!("unit {unit} is not running: systemctl status {unit}"))),
-        Ok(pid) => Ok(pid),
-        Err(_) => bail!(
-            "systemctl shows no main process for unit {unit}: {}",
-            String::from_utf8_lossy(&shown.stderr).trim()
-        ),
     }
 }
 

@@ -15,7 +15,7 @@ use stint_console::print;
 use stint_console::usage::Usage;
 use stint_core::{Attempt, Job};
 use stint_gateway::Invitation;
-use stint_server::generate_identity;
+use stint_server::setup::invitation::generate_identity;
 use stint_worker::{Config, RunOutput, Runner, Worker};
 use stint_worker_api::Cluster;
 use tempfile::TempDir;
@@ -54,7 +54,7 @@ impl Fleet {
         let interrupted = Arc::default();
         let label = format!("bench-{}", std::process::id());
         let config = Config {
-            actions: stint_server::read_actions(&file)?,
+            actions: stint_server::config::read_actions(&file)?,
             capacity: [("bench".to_owned(), 1)].into_iter().collect(),
             labels: [(label.clone(), String::new())].into(),
             runner: Some(Arc::new(FakeRunner { started, interrupted: Arc::clone(&interrupted) })),

@@ -72,7 +72,7 @@ impl Plan {
     pub(super) fn new(args: &Dev) -> anyhow::Result<Self> {
         let actions_file = args.actions.as_deref().map(absolute).transpose()?;
         if let Some(file) = &args.actions {
-            stint_server::read_actions(file)?;
+            stint_server::config::read_actions(file)?;
         }
         args.apply.as_deref().map(stint_cli::check_apply_path).transpose()?;
         let (client_ports, peer_ports) = (ports(args.client_port)?, ports(args.peer_port)?);
@@ -155,7 +155,7 @@ impl Plan {
 
     /// Reads the actions file again. Returns `None` if there is none.
     pub(super) fn actions(&self) -> Result<Option<BTreeMap<String, Action>>, ConfigError> {
-        self.actions_file.as_deref().map(stint_server::read_actions).transpose()
+        self.actions_file.as_deref().map(stint_server::config::read_actions).transpose()
     }
 
     /// Returns the FIFO that a manually restarted replica uses as standard input, so that it exits with this
@@ -280,7 +280,7 @@ fn quoted(text: &str) -> String {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use stint_server::Config;
+    use stint_server::config::Config;
 
     pub(in crate::dev) fn plan(dir: &Path) -> Plan {
         Plan::new(&Dev {

@@ -5,7 +5,8 @@ use std::io::Read as _;
 use std::net::TcpListener;
 
 use anyhow::{Context as _, bail};
-use stint_server::Config;
+use stint_server::config::Config;
+use stint_server::setup::init;
 
 use super::plan::Plan;
 
@@ -27,7 +28,7 @@ pub(super) fn directory(plan: &Plan) -> anyhow::Result<()> {
             .with_context(|| format!("cannot write {}", layout.config.display()))?;
         let config = Config::of_file(&layout.config)?;
         if known.is_none() {
-            stint_server::prepare_data_dir(&config)?;
+            init::prepare(&config)?;
         }
     }
     Ok(())
@@ -37,7 +38,7 @@ pub(super) fn directory(plan: &Plan) -> anyhow::Result<()> {
 fn existing_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
     let mut owners = Vec::new();
     for layout in &plan.layouts {
-        owners.push((layout, stint_server::stored_identity(&layout.data_dir)?));
+        owners.push((layout, init::stored_identity(&layout.data_dir)?));
     }
     if owners.iter().all(|(_, owner)| owner.is_none()) {
         return Ok(None);
@@ -112,7 +113,7 @@ mod tests {
         let cluster = generate_cluster_id().unwrap();
         for layout in &plan.layouts {
             fs::write(&layout.config, plan.config(layout, cluster)).unwrap();
-            stint_server::prepare_data_dir(&Config::of_file(&layout.config).unwrap()).unwrap();
+            init::prepare(&Config::of_file(&layout.config).unwrap()).unwrap();
         }
         assert_eq!(existing_cluster(&plan).unwrap(), Some(cluster));
         check_ports_unchanged(&plan).unwrap();

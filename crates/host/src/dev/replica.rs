@@ -44,7 +44,7 @@ impl Replica {
         let mut command = Command::new(&program);
         // The environment must not override the generated configuration, which has no `pass_environment`.
         for name in
-            stint_server::config_variables().filter(|it| it != "STINT_WORKER__PASS_ENVIRONMENT")
+            stint_server::config::variables().filter(|it| it != "STINT_WORKER__PASS_ENVIRONMENT")
         {
             command.env_remove(name);
         }

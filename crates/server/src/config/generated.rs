@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use stint_console::usage::Usage;
+use stint_program::usage::Usage;
 use toml::{Table, Value};
 
 use super::keys;
@@ -12,14 +12,14 @@ use crate::limits::FINISH_LIMIT_SUGGESTED;
 
 /// A configuration file that has not been written yet.
 #[derive(Debug, Clone)]
-pub(crate) struct GeneratedConfig {
+pub struct GeneratedConfig {
     file: PathBuf,
     table: Table,
 }
 
 impl GeneratedConfig {
     /// Starts a file whose worker runs the actions that are declared in the cluster.
-    pub(crate) fn new(file: &Path) -> Self {
+    pub fn new(file: &Path) -> Self {
         let mut new = Self { file: file.to_owned(), table: Table::new() };
         new.put("worker", "declared_actions", true);
         new.put("worker", "finish_limit", FINISH_LIMIT_SUGGESTED);
@@ -27,12 +27,12 @@ impl GeneratedConfig {
     }
 
     /// Sets one key.
-    pub(crate) fn put(&mut self, table: &str, key: &str, value: impl Into<Value>) {
+    pub fn put(&mut self, table: &str, key: &str, value: impl Into<Value>) {
         insert(&mut self.table, &[table, key], value.into());
     }
 
     /// Applies `--set` flags. A value that is not valid TOML is a string.
-    pub(crate) fn apply(&mut self, flags: &[(String, String)]) {
+    pub fn apply(&mut self, flags: &[(String, String)]) {
         for (key, text) in flags {
             let takes_string = keys::takes_string(key);
             let value = text.parse::<Value>().ok().filter(|value| !takes_string || value.is_str());
@@ -42,22 +42,22 @@ impl GeneratedConfig {
     }
 
     /// Validates the file as a replica's configuration.
-    pub(crate) fn replica(&self) -> Result<Config, Usage> {
+    pub fn replica(&self) -> Result<Config, Usage> {
         self.validate(check::config)
     }
 
     /// Validates the file as a remote worker's configuration.
-    pub(crate) fn remote_worker(&self) -> Result<RemoteWorker, Usage> {
+    pub fn remote_worker(&self) -> Result<RemoteWorker, Usage> {
         self.validate(|source| RemoteWorker::of_source(source, true))
     }
 
     /// Writes the file. It has no secrets, and the service's user must be able to read it.
-    pub(crate) fn write(&self) -> Result<(), stint_tls::Error> {
+    pub fn write(&self) -> Result<(), stint_tls::Error> {
         stint_tls::replace_file(&self.file, self.text().as_bytes(), 0o644)
     }
 
     /// Returns whether the file exists with exactly these contents.
-    pub(crate) fn is_written(&self) -> bool {
+    pub fn is_written(&self) -> bool {
         std::fs::read_to_string(&self.file).is_ok_and(|text| text == self.text())
     }
 

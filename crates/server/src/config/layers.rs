@@ -25,7 +25,7 @@ const LOG_FILTER: (&str, &str) = ("STINT_LOG", "log.level");
 
 /// The sources of a configuration, kept so that it can be reloaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Layers {
+pub struct Layers {
     file: Option<PathBuf>,
     /// Later overrides take precedence.
     overrides: Vec<Override>,
@@ -103,13 +103,18 @@ impl Layers {
     }
 
     /// Uses the file, this process's environment and the `--set` flags.
-    pub(crate) fn new(file: &Path, set: &[(String, String)]) -> Result<Self, Error> {
+    pub fn new(file: &Path, set: &[(String, String)]) -> Result<Self, Error> {
         Self::of(file, std::env::vars_os(), set)
     }
 
     /// Uses only the environment and the `--set` flags.
-    pub(crate) fn without_file(set: &[(String, String)]) -> Result<Self, Error> {
+    pub fn without_file(set: &[(String, String)]) -> Result<Self, Error> {
         Ok(Self { file: None, ..Self::new(Path::new(""), set)? })
+    }
+
+    /// Returns the file's path, which is empty without a file.
+    pub(crate) fn path(&self) -> &Path {
+        self.file.as_deref().unwrap_or(Path::new(""))
     }
 
     pub(super) fn has_file(&self) -> bool {
@@ -117,7 +122,7 @@ impl Layers {
     }
 
     /// Returns whether this configures a remote worker: it has worker tables and no replica tables.
-    pub(crate) fn is_remote_worker(&self) -> Result<bool, Error> {
+    pub fn is_remote_worker(&self) -> Result<bool, Error> {
         let text = self.read()?;
         let tree = text.source().tree()?;
         let has = |tables: &[&str]| tables.iter().any(|table| tree.get_ref().contains_key(*table));
@@ -230,7 +235,7 @@ fn key_of(variable: &str) -> Option<Result<Vec<String>, String>> {
 }
 
 /// Returns a warning for each variable that would set a key if it had a second underscore.
-pub(crate) fn misspelled_variables() -> Vec<String> {
+pub fn misspelled_variables() -> Vec<String> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let mut found: Vec<_> = names.filter_map(|name| misspelling(&name)).collect();
     found.sort();

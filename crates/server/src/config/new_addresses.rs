@@ -11,7 +11,7 @@ use super::{Error, Layers};
 
 /// Returns the file's text with the addresses in `moved`, or `None` if it has them already. `before` has the
 /// addresses that this replica has advertised so far.
-pub(crate) fn with_new_addresses(
+pub fn with_new_addresses(
     layers: &Layers,
     before: &Member,
     moved: &BTreeMap<WorkerId, Member>,
@@ -53,7 +53,7 @@ pub(crate) fn with_new_addresses(
 }
 
 /// Returns the addresses in the replica's own entry of `cluster.members` that its `advertise_` keys override.
-pub(crate) fn overridden_addresses(layers: &Layers, own: &Member) -> Result<Vec<String>, Error> {
+pub fn overridden_addresses(layers: &Layers, own: &Member) -> Result<Vec<String>, Error> {
     let loaded = layers.read()?;
     let File { cluster, .. } = loaded.source().parse()?;
     let [listed] = cluster.members.get_ref().as_slice() else { return Ok(Vec::new()) };

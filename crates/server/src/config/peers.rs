@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use stint_consensus::{FormationRecord, Member};
-use stint_console::usage::Usage;
 use stint_core::{TokenHash, WorkerId};
 use stint_gateway::Secret;
+use stint_program::usage::Usage;
 use stint_storage::Store;
 use stint_tls::SharedSecret;
 use toml::Spanned;
@@ -21,13 +21,14 @@ use crate::limits::MEMBERS_MAX;
 
 /// The settings with which replicas form a cluster by themselves.
 #[derive(Debug, Clone)]
-pub(crate) struct PeersConfig {
+pub struct PeersConfig {
     /// The entries of `cluster.peers`, each with its port.
     pub(crate) addresses: BTreeSet<String>,
     pub(crate) secret_file: PathBuf,
     pub(crate) admin_token_file: Option<PathBuf>,
     pub(crate) restore_from: Option<PathBuf>,
-    pub(crate) recovery_key_file: Option<PathBuf>,
+    /// The file with the key that unlocks backups.
+    pub recovery_key_file: Option<PathBuf>,
     pub(crate) advertise_peer: Option<String>,
     advertise_client: Option<String>,
     client_port: u16,
@@ -37,7 +38,7 @@ pub(crate) struct PeersConfig {
 
 impl PeersConfig {
     /// Returns the replica's peer address, unless it has yet to find itself in the list.
-    pub(crate) fn own_address(&self) -> Option<&String> {
+    pub fn own_address(&self) -> Option<&String> {
         self.advertise_peer.as_ref().or(self.record.address.as_ref())
     }
 
@@ -59,7 +60,8 @@ impl PeersConfig {
             .map_err(|error| Usage(format!("cluster.secret_file: {error}")))
     }
 
-    pub(crate) fn read_admin_token(&self) -> Result<Option<TokenHash>, Usage> {
+    /// Returns the hash of the token in `cluster.admin_token_file`, if that is set.
+    pub fn read_admin_token(&self) -> Result<Option<TokenHash>, Usage> {
         let read = |file: &Path| {
             let text = stint_text::read(file)?;
             let token = Secret::from_text(stint_text::word(&text)).context(

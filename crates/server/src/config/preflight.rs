@@ -19,18 +19,18 @@ use super::source::ConfigText;
 
 /// The problems found, each with its location in the configuration.
 #[derive(Debug, Default)]
-pub(crate) struct PreflightReport {
+pub struct PreflightReport {
     /// Problems that prevent jobs from starting.
-    pub(crate) missing: Vec<Error>,
+    pub missing: Vec<Error>,
     /// Things that are valid but probably mistakes.
-    pub(crate) warnings: Vec<Error>,
+    pub warnings: Vec<Error>,
     /// Whether an enabled worker has no `finish_limit`, not even one of zero.
-    pub(crate) lacks_finish_limit: bool,
+    pub lacks_finish_limit: bool,
 }
 
 /// Checks the actions of a configuration or an actions file against this host. Finds nothing if the worker is
 /// disabled.
-pub(crate) fn preflight(layers: &Layers) -> Result<PreflightReport, Error> {
+pub fn preflight(layers: &Layers) -> Result<PreflightReport, Error> {
     let text = layers.read()?;
     let source = text.source();
     let mut found = PreflightReport::default();

@@ -19,7 +19,7 @@ pub(crate) const PINNED_CA_FILE: &str = "cluster-ca.pem";
 
 /// The validated configuration of a remote worker.
 #[derive(Debug)]
-pub(crate) struct RemoteWorker {
+pub struct RemoteWorker {
     /// `None` if the worker generates its own ID.
     pub(crate) id: Option<WorkerId>,
     pub(crate) addresses: Vec<String>,
@@ -33,13 +33,15 @@ pub(crate) struct RemoteWorker {
     pub(crate) tls: Option<Tls>,
     /// Whether plain text is also allowed to other hosts.
     pub(crate) is_plain_allowed: bool,
-    pub(crate) worker: stint_worker::Config,
-    pub(crate) log: Log,
+    /// The settings for running jobs.
+    pub worker: stint_worker::Config,
+    /// Logging settings.
+    pub log: Log,
 }
 
 impl RemoteWorker {
     /// Reads and validates all layers.
-    pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
+    pub fn load(layers: &Layers) -> Result<Self, Error> {
         Self::of_source(layers.read()?.source(), layers.has_file())
     }
 

@@ -20,15 +20,15 @@ const COMMON_NAMES: [&str; 4] = ["stint", "localhost", "127.0.0.1", "::1"];
 
 /// The paths of a replica's TLS files, which are loaded at startup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Tls {
+pub struct Tls {
     /// Set if the replica signs its own certificates. It then has no files for clients or peers.
-    pub(crate) managed: Option<ManagedConfig>,
+    pub managed: Option<ManagedConfig>,
     /// `None` if clients connect in plain text.
-    pub(crate) clients: Option<Files>,
+    pub clients: Option<Files>,
     /// `None` if peers connect in plain text.
     pub(crate) peers: Option<PeerFiles>,
     /// The CA that signed the client-facing certificates. It is passed to job processes.
-    pub(crate) client_ca: Option<PathBuf>,
+    pub client_ca: Option<PathBuf>,
     /// If set, remote workers must present a certificate from this CA as well as their token.
     pub(crate) workers_ca: Option<PathBuf>,
 }

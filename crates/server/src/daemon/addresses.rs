@@ -19,29 +19,31 @@ const FILE: &str = "addresses.json";
 /// The contents of the file. The keys of its maps are replica IDs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct SavedAddresses {
+pub struct SavedAddresses {
     /// The members' peer addresses in the log.
-    pub(crate) peers: BTreeMap<String, String>,
+    pub peers: BTreeMap<String, String>,
     /// The peer addresses from `stint cluster readdress` that the log does not have yet.
-    pub(crate) pending: BTreeMap<String, String>,
+    pub pending: BTreeMap<String, String>,
     /// This replica's client address in the log.
-    pub(crate) client: Option<String>,
+    pub client: Option<String>,
     /// The value of `client` before its last change.
     previous_client: Option<String>,
 }
 
 impl SavedAddresses {
-    pub(crate) fn read(dir: &Path) -> Self {
+    /// Reads the file in the data directory `dir`.
+    pub fn read(dir: &Path) -> Self {
         let bytes = std::fs::read(dir.join(FILE)).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()
     }
 
-    pub(crate) fn write(&self, dir: &Path) -> anyhow::Result<()> {
+    /// Replaces the file in the data directory `dir`.
+    pub fn write(&self, dir: &Path) -> anyhow::Result<()> {
         Ok(stint_tls::replace_file(&dir.join(FILE), &serde_json::to_vec_pretty(self)?, 0o600)?)
     }
 
     /// Copies the membership of replica `own`.
-    pub(crate) fn record(&mut self, own: WorkerId, members: &BTreeMap<WorkerId, Member>) {
+    pub fn record(&mut self, own: WorkerId, members: &BTreeMap<WorkerId, Member>) {
         let Some(Member { client_address, .. }) = members.get(&own) else { return };
         if self.client.as_ref() != Some(client_address) {
             self.previous_client = self.client.replace(client_address.clone());
@@ -58,7 +60,7 @@ impl SavedAddresses {
     }
 
     /// Returns the addresses with which a replica starts.
-    pub(crate) fn with_configured(&self, config: &Config) -> Addresses {
+    pub fn with_configured(&self, config: &Config) -> Addresses {
         let listed = config.initial_members.iter().map(|(id, one)| (*id, one.peer_address.clone()));
         let pending =
             self.pending.iter().filter_map(|(id, at)| Some((id.parse().ok()?, at.clone())));

@@ -16,14 +16,15 @@ use crate::limits::{CERTIFICATE_WARNING_INTERVAL, CERTIFICATES_POLL_INTERVAL};
 
 /// A replica's TLS state. `None` means that the listener uses plain text.
 #[derive(Debug, Clone)]
-pub(crate) struct Certificates {
+pub struct Certificates {
     pub(crate) clients: Option<Server>,
-    pub(crate) peers: Option<Peers>,
+    /// The state of the peer port.
+    pub peers: Option<Peers>,
 }
 
 impl Certificates {
     /// Loads the certificate files named in the configuration, or signs managed certificates.
-    pub(crate) fn load(config: &Config) -> Result<Self, stint_tls::Error> {
+    pub fn load(config: &Config) -> Result<Self, stint_tls::Error> {
         let me = PeerName { replica: config.id.get(), cluster: config.cluster };
         if let Some(mut managed) = config.tls.managed.clone() {
             if config.peers.is_some()

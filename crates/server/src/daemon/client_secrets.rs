@@ -1,20 +1,20 @@
 //! The configured secrets that a replica accepts on its client port.
 
-use stint_console::usage::Usage;
 use stint_dispatch::SecretFiles;
+use stint_program::usage::Usage;
 use stint_tls::SharedSecret;
 
 use crate::config::Config;
 
 /// The secrets for the workers' service and for the gateway.
-pub(crate) struct ClientSecrets {
+pub struct ClientSecrets {
     pub(crate) files: SecretFiles,
     pub(crate) metrics_token: Option<SharedSecret>,
 }
 
 impl ClientSecrets {
     /// Reads the files, and checks that no secret gives the rights of another.
-    pub(crate) fn load(config: &Config) -> Result<Self, Usage> {
+    pub fn load(config: &Config) -> Result<Self, Usage> {
         let peers = config.peers.as_ref();
         let admin = peers.and_then(|peers| peers.admin_token_file.clone());
         let files = SecretFiles { worker: config.worker_secret_file.clone(), admin };

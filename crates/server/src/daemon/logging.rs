@@ -15,8 +15,12 @@ use crate::config::{Log, LogFormat};
 /// important ones itself. A filter that names `openraft` overrides this.
 const OPENRAFT_FILTER: &str = "openraft=error";
 
+/// The context of a fatal error that is already in the log, and must not be printed as well.
+#[derive(Debug, derive_more::Display)]
+pub struct AlreadyLogged;
+
 /// Builds the log filter.
-pub(crate) fn filter(log: &Log) -> anyhow::Result<EnvFilter> {
+pub fn filter(log: &Log) -> anyhow::Result<EnvFilter> {
     let level = format!("{OPENRAFT_FILTER},{}", log.level);
     EnvFilter::builder().parse(level).context("log.level is not a valid filter")
 }

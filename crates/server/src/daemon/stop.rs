@@ -1,7 +1,7 @@
 //! The start of a planned stop, which is the same for replicas and remote workers.
 
 use anyhow::bail;
-use stint_console::shutdown::StopRequests;
+use stint_program::shutdown::StopRequests;
 use stint_worker::Worker;
 
 use super::supervisor;

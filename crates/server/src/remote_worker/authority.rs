@@ -9,9 +9,9 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::bail;
-use stint_console::usage::Usage;
 use stint_dispatch::Route;
 use stint_gateway::Invitation;
+use stint_program::usage::Usage;
 use stint_tls::{Outgoing, replace_file};
 use stint_worker_api::{Cluster, Error};
 

@@ -10,10 +10,10 @@ use anyhow::{Context as _, bail};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-use stint_console::print;
-use stint_console::usage::Usage;
 use stint_dispatch::Identity;
 use stint_gateway::Secret;
+use stint_program::cluster::hex;
+use stint_program::usage::Usage;
 
 use crate::config::PINNED_CA_FILE;
 use crate::limits::SAVED_ADDRESSES_MAX;
@@ -116,7 +116,7 @@ impl DataDir {
     pub(super) fn save(&self, saved: &SavedState) -> anyhow::Result<()> {
         let text = serde_json::to_string_pretty(&IdentityFile {
             id: saved.identity.worker.to_string(),
-            cluster: print::hex(saved.identity.cluster),
+            cluster: hex(saved.identity.cluster),
             token: saved.identity.token.clone(),
             stage: saved.stage,
             invited_by: saved.invited_by.clone(),

@@ -5,11 +5,11 @@
 //! restarts with a multi-use invitation would come back under a new ID.
 
 use anyhow::bail;
-use stint_console::print::hex;
-use stint_console::usage::Usage;
 use stint_core::TokenId;
 use stint_dispatch::{Credential, Identity};
 use stint_gateway::Invitation;
+use stint_program::cluster::hex;
+use stint_program::usage::Usage;
 use stint_tls::SharedSecret;
 use stint_worker_api::{Error, Update};
 

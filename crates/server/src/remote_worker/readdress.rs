@@ -1,24 +1,22 @@
-//! `stint cluster readdress` on the host of a remote worker.
+//! Gives a stopped remote worker the replicas' new hosts.
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, bail};
-use stint_console::exit::Exit;
-use stint_console::print;
-use stint_console::usage::Usage;
+use anyhow::Context as _;
 use stint_core::WorkerId;
 
 use super::data_dir::{DataDir, SavedState};
 use crate::config::RemoteWorker;
 use crate::setup::ownership;
 
-/// Adds `hosts` to the saved addresses. A worker knows no replica IDs, so each host gets all known ports.
-pub(crate) fn run(config: &RemoteWorker, hosts: &[(WorkerId, String)]) -> anyhow::Result<Exit> {
-    if hosts.is_empty() {
-        bail!(Usage("pass the same ID=HOST arguments as on the replicas".to_owned()));
-    }
+/// Adds `hosts` to the saved addresses, and returns the new ones. A worker knows no replica IDs, so each host gets all
+/// known ports.
+pub fn readdress(
+    config: &RemoteWorker,
+    hosts: &[(WorkerId, String)],
+) -> anyhow::Result<Vec<String>> {
     let path = &config.worker.data_dir;
-    let added = ownership::as_owner(path, || {
+    ownership::as_owner(path, || {
         let saved = SavedState::read(path)?;
         let mut saved = saved.with_context(|| {
             format!(
@@ -36,7 +34,5 @@ pub(crate) fn run(config: &RemoteWorker, hosts: &[(WorkerId, String)]) -> anyhow
         let added = Vec::from_iter(added);
         saved.add_addresses(&added);
         dir.save(&saved).map(|()| added)
-    })?;
-    print::note(&format!("Start this worker. It will look for replicas at {}", added.join(", ")));
-    Ok(Exit::Done)
+    })
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 
-use stint_console::connect::is_loopback;
 use stint_dispatch::{Route, Tls};
+use stint_program::cluster::is_loopback;
 use stint_worker_api::Cluster;
 
 use super::data_dir::{DataDir, SavedState};

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use anyhow::bail;
-use stint_console::usage::Usage;
+use stint_program::usage::Usage;
 use stint_tls::{SharedSecret, replace_file};
 use stint_worker_api::Error;
 use tokio::sync::watch;

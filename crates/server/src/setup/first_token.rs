@@ -5,46 +5,21 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use stint_consensus::Replica;
-use stint_console::print;
 use stint_core::{Command, State, TokenHash, TokenId};
-use stint_gateway::Secret;
 
 use crate::config::{AdminTokenHash, Config};
 
 /// How long to wait before proposing the token again when there is no leader.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Generates a token, writes it to `file`, and stores its hash in `data_dir`.
-pub(crate) fn generate(file: &Path, data_dir: &Path) -> anyhow::Result<()> {
-    let secret = generate_secret(file)?;
-    write_hash(&hash_path(data_dir), secret.hash())
-}
-
-/// Generates a token and writes it to `file`, or to standard output for `-`.
-pub(crate) fn generate_secret(file: &Path) -> anyhow::Result<Secret> {
-    let secret = Secret::generate().map_err(|error| anyhow!("cannot generate a token: {error}"))?;
-    if file == Path::new("-") {
-        print::line(&secret.reveal())?;
-        return Ok(secret);
-    }
-    // Only the owner may read the file, and an existing one is never overwritten.
-    File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(file)
-        .and_then(|mut file| {
-            writeln!(file, "{}", secret.reveal())?;
-            file.sync_all()
-        })
-        .with_context(|| format!("{}: cannot write the token", file.display()))?;
-    Ok(secret)
+/// Stores the first token's hash in `data_dir`.
+pub fn save(data_dir: &Path, hash: TokenHash) -> anyhow::Result<()> {
+    write_hash(&hash_path(data_dir), hash)
 }
 
 /// Writes a token hash to a file, replacing its contents.

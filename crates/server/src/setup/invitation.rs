@@ -1,13 +1,13 @@
 //! Reads an invitation, and generates the identity with which a machine accepts it.
 
 use anyhow::anyhow;
-use stint_console::usage::Usage;
 use stint_core::WorkerId;
 use stint_dispatch::Identity;
 use stint_gateway::{Invitation, Secret};
+use stint_program::usage::Usage;
 
 /// Parses an invitation, alone or inside a command that stint has printed.
-pub(crate) fn parse_invitation(what: &str, text: &str) -> Result<Invitation, Usage> {
+pub fn parse_invitation(what: &str, text: &str) -> Result<Invitation, Usage> {
     let key = stint_text::pasted_key(in_command(text).as_deref().unwrap_or(text));
     if let Some(odd) = key.chars().find(|c| !c.is_ascii_graphic() || "'\"`<>".contains(*c)) {
         let code = u32::from(odd);

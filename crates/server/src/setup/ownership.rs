@@ -7,15 +7,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
-use nix::unistd::User;
 use rustix::process::{Gid, Uid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
-use stint_console::print::shell_word;
 
 const ROOT: u32 = 0;
 
 /// Fails if this process is root and `dir` belongs to another user. A missing directory is accepted.
-pub(crate) fn check_owner(dir: &Path) -> anyhow::Result<()> {
+pub fn check_owner(dir: &Path) -> anyhow::Result<()> {
     let owner = match fs::metadata(dir) {
         Ok(metadata) => metadata.uid(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -34,7 +32,7 @@ pub(crate) fn check_owner(dir: &Path) -> anyhow::Result<()> {
 
 /// Runs `work` as the owner of `dir` if this process is root, and otherwise as the current user. On Linux each
 /// thread has its own credentials, which the threads that it starts inherit.
-pub(crate) fn as_owner<T: Send>(
+pub fn as_owner<T: Send>(
     dir: &Path,
     work: impl FnOnce() -> anyhow::Result<T> + Send,
 ) -> anyhow::Result<T> {
@@ -51,18 +49,8 @@ pub(crate) fn as_owner<T: Send>(
     outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Returns `command` as the caller must type it so that it runs as the owner of `dir`.
-pub(crate) fn command_as_owner(dir: &Path, command: &str) -> String {
-    let Some(metadata) = foreign_metadata(dir) else { return command.to_owned() };
-    let (uid, gid) = (metadata.uid(), metadata.gid());
-    match User::from_uid(uid.into()).ok().flatten() {
-        Some(user) => format!("runuser -u {} -- {command}", shell_word(&user.name)),
-        None => format!("setpriv --reuid {uid} --regid {gid} --clear-groups {command}"),
-    }
-}
-
 /// Returns the metadata of `dir` if this process is root and `dir` belongs to another user.
-fn foreign_metadata(dir: &Path) -> Option<fs::Metadata> {
+pub fn foreign_metadata(dir: &Path) -> Option<fs::Metadata> {
     let user = rustix::process::geteuid().as_raw();
     fs::metadata(dir).ok().filter(|dir| is_root_in_foreign_dir(user, dir.uid()))
 }

@@ -1,5 +1,4 @@
-//! `stint token reset-admin`: regains access to a cluster when all admin tokens are lost. It only needs write
-//! access to a replica's data directory.
+//! A replica's part of `stint token reset-admin`, which regains access to a cluster when all admin tokens are lost.
 //!
 //! The hash of a new token is written to the data directory. On its next start, the replica proposes the hash
 //! and deletes the file once it is committed.
@@ -8,17 +7,11 @@ use std::convert::Infallible;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use stint_consensus::{AuditFilter, Error, Origin, Replica};
-use stint_console::args::token::ResetAdmin;
-use stint_console::exit::Exit;
-use stint_console::print;
 use stint_core::{Command, TokenHash, TokenId};
 
-use crate::config::{self, Config};
-use crate::describe::describe_replica;
 use crate::setup::first_token::{self, RETRY_INTERVAL};
-use crate::setup::{init, ownership};
 
 /// The request ID recorded in the audit log.
 const REQUEST_ID: &str = "reset-admin";
@@ -29,31 +22,9 @@ const OPERATION: &str = "ResetAdmin";
 /// Page size for searching the audit log.
 const AUDIT_PAGE: usize = 10_000;
 
-/// Runs `stint token reset-admin`.
-pub fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
-    let config = Config::load(&config::layers(&args.layered)?)?;
-    let (id, dir) = (config.id, &config.data_dir);
-    ownership::check_owner(dir)?;
-    match init::stored_identity(dir)? {
-        Some(owner) if owner == config.identity() => {}
-        Some(owner) => bail!(
-            "{}: this is the data of {}, but {} is for {}; nothing was changed",
-            dir.display(),
-            describe_replica(owner),
-            args.layered.config.display(),
-            describe_replica(config.identity())
-        ),
-        None => bail!("{}: there is no data of replica {id}; nothing was changed", dir.display()),
-    }
-    let secret = first_token::generate_secret(&args.admin_token_file)?;
-    first_token::write_hash(&path(dir), secret.hash())?;
-    print::note(&format!(
-        "restart replica {id} to activate token {} for user {}; this needs a leader. Then \
-         revoke the lost tokens: stint token list, stint token revoke ID",
-        TokenId::of(secret.hash()),
-        stint_core::FIRST_USER
-    ));
-    Ok(Exit::Done)
+/// Stores the hash of a token that the replica commits at its next start.
+pub fn save(data_dir: &Path, hash: TokenHash) -> anyhow::Result<()> {
+    first_token::write_hash(&path(data_dir), hash)
 }
 
 /// Returns the pending token hash in the data directory, if there is one.

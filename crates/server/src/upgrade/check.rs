@@ -5,13 +5,13 @@
 //! executing an empty file also succeeds.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
-use stint_console::exit::Exit;
-use stint_console::print;
+use stint_program::cluster::hex;
 use stint_worker::Handover;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
@@ -36,7 +36,7 @@ impl ImmutableSettings {
     pub(crate) fn of_replica(config: &Config) -> Self {
         Self::new([
             ("replica.id", config.id.to_string()),
-            ("cluster.id", print::hex(config.cluster)),
+            ("cluster.id", hex(config.cluster)),
             ("replica.data_dir", config.data_dir.display().to_string()),
             ("replica.client_address", config.client_address.to_string()),
             ("replica.peer_address", config.peer_address.to_string()),
@@ -98,7 +98,7 @@ pub(super) async fn check_new_program(
 
 /// Handles `--check-upgrade` in the new program. The caller has validated the configuration that `pinned` is
 /// from.
-pub(crate) fn accept(pinned: &ImmutableSettings) -> anyhow::Result<Exit> {
+pub(crate) fn accept(pinned: &ImmutableSettings) -> anyhow::Result<()> {
     let request: CheckRequest = serde_json::from_reader(std::io::stdin().lock())
         .context("cannot read the request of the running program")?;
     if !Handover::is_readable(request.format) {
@@ -114,6 +114,5 @@ pub(crate) fn accept(pinned: &ImmutableSettings) -> anyhow::Result<Exit> {
             bail!("{key} has changed from {old} to {new}, which needs a restart");
         }
     }
-    print::line(ACCEPTED)?;
-    Ok(Exit::Done)
+    writeln!(std::io::stdout(), "{ACCEPTED}").context("cannot answer the running program")
 }

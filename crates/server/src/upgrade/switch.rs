@@ -15,9 +15,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
-use stint_console::exit::Exit;
-use stint_console::print;
-use stint_console::shutdown::StopRequests;
+use stint_program::shutdown::StopRequests;
 use stint_worker::{Adoption, Files, Handover, HandoverQueue, Worker};
 use stint_worker_api::Link;
 use tokio::net::UnixStream;
@@ -48,7 +46,7 @@ pub(crate) struct PreparedUpgrade {
 
 /// The next step after a replica or worker has stopped: exit, or execute the new program.
 pub(crate) enum NextStep {
-    Exit(Exit),
+    Exit,
     Upgrade(PreparedUpgrade, StopRequests),
 }
 
@@ -85,10 +83,10 @@ pub(super) fn queue(requester: &UnixStream, has_worker: bool) -> io::Result<Hand
 }
 
 impl NextStep {
-    /// Returns the exit code, or executes the new program. Call it after the runtime has shut down.
-    pub(crate) fn finish(self) -> anyhow::Result<Exit> {
+    /// Executes the new program, if there is one. Call it after the runtime has shut down.
+    pub(crate) fn finish(self) -> anyhow::Result<()> {
         let (switch, stop_requests) = match self {
-            Self::Exit(exit) => return Ok(exit),
+            Self::Exit => return Ok(()),
             Self::Upgrade(switch, stop_requests) => (switch, stop_requests),
         };
         stint_worker::block_signals()?;
@@ -176,14 +174,17 @@ impl Requester {
 }
 
 fn outcome(runs: Option<usize>) -> Response {
-    let version = stint_console::version::long();
+    let version = stint_program::version::long();
     match (std::env::var(FAILURE_VARIABLE), runs) {
         (Ok(failure), _) => {
             Response::Failed(format!("upgrade failed, the old program keeps running: {failure}"))
         }
         (Err(_), Some(runs)) => {
             tracing::info!(version, runs, "upgrade finished");
-            Response::Done(format!("runs stint {version} and kept {}", print::counted(runs, "run")))
+            Response::Done(format!(
+                "runs stint {version} and kept {}",
+                stint_text::counted(runs, "run")
+            ))
         }
         (Err(_), None) => Response::Failed(format!(
             "it runs stint {version}, but its lease expired during the upgrade, which killed its \

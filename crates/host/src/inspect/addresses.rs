@@ -6,9 +6,9 @@ use std::path::Path;
 use stint_consensus::Member;
 use stint_console::print;
 use stint_console::usage::Usage;
+use stint_server::SavedAddresses;
+use stint_server::config::Config;
 
-use crate::config::Config;
-use crate::daemon::addresses::SavedAddresses;
 use crate::limits::PEER_PROBE_TIMEOUT;
 
 /// Reports changed addresses, and fails if the replica could not announce them to any other.

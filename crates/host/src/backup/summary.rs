@@ -1,16 +1,10 @@
-//! Describes replicas and backups in messages.
+//! The text that describes a backup.
 
 use stint_consensus::BackupInfo;
 use stint_console::print::{counted, hex, rfc3339};
-use stint_storage::Identity;
-
-/// Names a replica and its cluster.
-pub(crate) fn describe_replica(identity: Identity) -> String {
-    format!("replica {:012x} of cluster {}", identity.replica, hex(identity.cluster))
-}
 
 /// Formats the human-readable summary of a backup.
-pub fn describe_backup(info: &BackupInfo) -> String {
+pub(crate) fn describe_backup(info: &BackupInfo) -> String {
     let missing = match info.lines_missing {
         0 => String::new(),
         1 => "1 line of output is missing: no reachable replica had it\n".to_owned(),

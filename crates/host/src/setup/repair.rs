@@ -15,16 +15,15 @@ use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::runtime;
 use stint_core::{Feature, Level, Timestamp};
+use stint_server::Certificates;
+use stint_server::config::Config;
+use stint_server::setup::init::describe_replica;
+use stint_server::setup::ownership;
 use stint_storage::{Identity, Store};
 
-use crate::config::{self, Config};
-use crate::daemon::certificates::Certificates;
-use crate::describe::describe_replica;
-use crate::setup::ownership;
-
 /// Runs `stint repair`.
-pub fn run(args: &Repair) -> anyhow::Result<Exit> {
-    let config = Config::load(&config::layers(&args.layered)?)?;
+pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
+    let config = Config::load(&crate::layers(&args.layered)?)?;
     let dir = config.data_dir.as_path();
     if !args.look {
         ownership::check_owner(dir)?;

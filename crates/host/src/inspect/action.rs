@@ -8,14 +8,14 @@ use stint_console::args::action::Check;
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::usage::Usage;
+use stint_server::config;
 use stint_worker::{Confinement, Preview};
 
-use crate::config;
 use crate::inspect;
 
 /// Runs `stint action check`.
-pub fn run(args: Check, output: Output) -> anyhow::Result<Exit> {
-    let layers = config::layers(&args.layered)?;
+pub(crate) fn run(args: Check, output: Output) -> anyhow::Result<Exit> {
+    let layers = crate::layers(&args.layered)?;
     let actions = config::all_actions(&layers)?;
     let file = args.layered.config.display();
     let Some(name) = args.name else {

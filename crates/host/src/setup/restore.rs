@@ -5,15 +5,15 @@ use stint_consensus::{BackupFile, BackupInfo};
 use stint_console::args::recovery::Restore;
 use stint_console::exit::Exit;
 use stint_console::print;
+use stint_server::config::{Config, recovery_key};
+use stint_server::setup::ownership;
 
-use crate::config::recovery_key;
-use crate::config::{self, Config};
-use crate::describe::describe_backup;
-use crate::setup::{host, ownership};
+use crate::backup::summary::describe_backup;
+use crate::setup::host;
 
 /// Runs `stint restore`.
-pub fn run(args: &Restore) -> anyhow::Result<Exit> {
-    let config = Config::load(&config::layers(&args.layered)?)?;
+pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
+    let config = Config::load(&crate::layers(&args.layered)?)?;
     config.check_no_peers("set cluster.restore_from, and start all peers without data")?;
     let dir = config.data_dir.as_path();
     let key = args.recovery_key_file.as_deref().map(recovery_key::read).transpose()?;

@@ -9,20 +9,22 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use nix::unistd::User;
 use serde::{Deserialize, Serialize};
 use stint_console::args::Output;
 use stint_console::args::setup::Host;
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::usage::Usage;
+use stint_server::config::{Config, GeneratedConfig, Layers};
+use stint_server::setup::init::{self, describe_replica};
+use stint_server::setup::invitation::generate_identity;
+use stint_server::setup::ownership;
 use stint_tls::{Applicant, CA_FILE, Fingerprint};
-
-use super::{init, ownership};
-use crate::config::{Config, GeneratedConfig};
-use crate::describe::describe_replica;
 
 const DATA_DIR: &str = "/var/lib/stint";
 const CLIENT_PORT: u16 = 7400;
@@ -52,7 +54,7 @@ impl SetupProgress {
                 format!("{}: the file is damaged; remove it to start again", file.display())
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self {
-                replica: crate::setup::invitation::generate_identity(cluster)?.worker.to_string(),
+                replica: generate_identity(cluster)?.worker.to_string(),
                 cluster: print::hex(cluster),
                 addresses: None,
                 token: None,
@@ -78,7 +80,7 @@ pub(super) fn existing_setup(host: &Host) -> anyhow::Result<Option<Config>> {
     if !host.config.exists() {
         return check_writable("--config", &host.config).map(|()| None);
     }
-    let config = Config::load(&crate::config::Layers::new(&host.config, &[])?)?;
+    let config = Config::load(&Layers::new(&host.config, &[])?)?;
     let (id, cluster, dir) = (config.id, print::hex(config.cluster), config.data_dir.display());
     if init::stored_identity(&config.data_dir)?.is_none() {
         config.check_no_peers("run `stint serve`")?;
@@ -242,7 +244,17 @@ pub(super) fn start_command(config: &Path, data_dir: &Path) -> String {
         return "systemctl enable --now stint".to_owned();
     }
     let file = print::shell_word(&config.to_string_lossy());
-    ownership::command_as_owner(data_dir, &format!("stint serve --config {file}"))
+    command_as_owner(data_dir, &format!("stint serve --config {file}"))
+}
+
+/// Returns `command` as the caller must type it so that it runs as the owner of `dir`.
+pub(super) fn command_as_owner(dir: &Path, command: &str) -> String {
+    let Some(metadata) = ownership::foreign_metadata(dir) else { return command.to_owned() };
+    let (uid, gid) = (metadata.uid(), metadata.gid());
+    match User::from_uid(uid.into()).ok().flatten() {
+        Some(user) => format!("runuser -u {} -- {command}", print::shell_word(&user.name)),
+        None => format!("setpriv --reuid {uid} --regid {gid} --clear-groups {command}"),
+    }
 }
 
 pub(crate) fn host_and_port(address: &str) -> (&str, &str) {

@@ -12,15 +12,17 @@ use stint_console::print::{self, hex};
 use stint_console::runtime;
 use stint_console::usage::Usage;
 use stint_gateway::Invitation;
+use stint_server::Certificates;
+use stint_server::config::{Config, Layers};
+use stint_server::setup::init::{self, describe_replica};
+use stint_server::setup::invitation::parse_invitation;
+use stint_server::setup::ownership;
 use stint_storage::Store;
 
-use crate::config::{Config, Layers};
-use crate::daemon::certificates::Certificates;
-use crate::describe::describe_replica;
-use crate::setup::{host, init, ownership};
+use crate::setup::host;
 
 /// Runs `stint cluster join`.
-pub fn run(args: &Join, output: Output) -> anyhow::Result<Exit> {
+pub(crate) fn run(args: &Join, output: Output) -> anyhow::Result<Exit> {
     let host = &args.host;
     if host.if_needed
         && let Some(config) = host::existing_setup(host)?
@@ -99,7 +101,7 @@ fn check_same_cluster(config: &Config, source: &InvitationSource) -> Result<(), 
 }
 
 /// Reads and parses the invitation. The argument and the file take precedence over the variable.
-pub(crate) fn read_invitation(source: &InvitationSource) -> anyhow::Result<Invitation> {
+pub(super) fn read_invitation(source: &InvitationSource) -> anyhow::Result<Invitation> {
     let text = match (source.text.as_ref().or(source.invitation.as_ref()), &source.invitation_file)
     {
         (Some(text), None) => text.clone(),
@@ -109,7 +111,7 @@ pub(crate) fn read_invitation(source: &InvitationSource) -> anyhow::Result<Invit
         (_, Some(file)) => stint_text::read(file).with_context(|| file.display().to_string())?,
         (None, None) => return Err(Usage("no invitation was given".to_owned()).into()),
     };
-    Ok(crate::setup::invitation::parse_invitation("the invitation", &text)?)
+    Ok(parse_invitation("the invitation", &text)?)
 }
 
 /// Opens the data directory, which is either new or left by an earlier attempt to join.

@@ -1,50 +1,35 @@
 //! `stint cluster create`: sets up the first replica of a cluster that manages its own certificates.
-//!
-//! The command runs the replica for a moment, without its gateway, to commit the first token and the
-//! invitations. So it can print everything that the other hosts need before the service is started.
 
 mod from_backup;
 
 use std::fmt::Write as _;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::bail;
 use serde_json::{Value, json};
-use stint_consensus::Replica;
 use stint_console::args::Output;
 use stint_console::args::setup::Create;
-use stint_console::connect::POLL_INTERVAL;
 use stint_console::contexts::{self, NewContext};
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::runtime::block_on;
 use stint_console::usage::Usage;
-use stint_core::{Command, Labels, Level, MembersChange, RemoteWorkersChange, Span, limits};
+use stint_core::{Span, limits};
 use stint_gateway::{Invitation, Secret};
+use stint_server::config::{Config, GeneratedConfig};
+use stint_server::setup::bootstrap::{
+    BootstrapOptions, JoinCredentials, bootstrap, generate_secret,
+};
+use stint_server::setup::{init, ownership};
 use stint_storage::Store;
 use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, Keyring, Managed, replace_file};
 
 use super::host::{self, SetupProgress};
-use super::{init, ownership};
-use crate::config::{Config, GeneratedConfig};
-use crate::daemon::certificates::Certificates;
-use crate::limits::SETUP_TIMEOUT;
 use from_backup::BackupSource;
 
-/// The CA certificates and invitations that other hosts need in order to join a newly created cluster.
-struct JoinCredentials {
-    /// The CA certificates that clients trust, in PEM.
-    authorities: String,
-    replicas: Vec<Invitation>,
-    workers: Option<Invitation>,
-    /// The number of remote workers from a backup, which need no invitation.
-    known_workers: usize,
-}
-
 /// Runs `stint cluster create`.
-pub fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
+pub(crate) fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
     let host = &args.host;
     if let Some(config) = host::existing_setup(host)? {
         return host::report(host, &config, false, output);
@@ -70,7 +55,14 @@ pub fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
     progress.save(host, &config)?;
     let credentials = ownership::as_owner(&config.data_dir, || {
         let store = prepare(&config, &keyring, source.as_ref())?;
-        block_on(bootstrap(args, &config, store, peers, token))?
+        let options = BootstrapOptions {
+            token,
+            is_restored: source.is_some(),
+            replicas: args.replicas,
+            workers: args.workers,
+            expires_in: args.expires_in,
+        };
+        bootstrap(&config, store, peers, &options)
     })?;
     let steps = save_credentials(args, &config, &credentials, token, source.as_ref())?;
     match output {
@@ -144,75 +136,6 @@ fn prepare(
         Managed::save(dir, keyring)?;
     }
     Ok(store)
-}
-
-/// Runs the replica until the token and the invitations are committed.
-async fn bootstrap(
-    args: &Create,
-    config: &Config,
-    store: Store,
-    peers: TcpListener,
-    token: Secret,
-) -> anyhow::Result<JoinCredentials> {
-    let consensus = stint_consensus::Config {
-        id: config.id,
-        cluster: config.cluster,
-        initial_members: config.initial_members.clone(),
-        peer_listener: peers.into(),
-        wall_clock: stint_consensus::WallClock::default(),
-        memory: crate::daemon::memory::of_this_process(config.memory_bytes),
-        peer_tls: Certificates::load(config)?.peers,
-        timing: config.timing,
-        retention: stint_consensus::LogRetention::default(),
-    };
-    let replica = Replica::start(consensus, store).await?;
-    let credentials =
-        tokio::time::timeout(SETUP_TIMEOUT, commit(args, config, &replica, token)).await;
-    replica.shutdown().await?;
-    credentials
-        .with_context(|| format!("the replica was not ready within {SETUP_TIMEOUT:?}; try again"))?
-}
-
-async fn commit(
-    args: &Create,
-    config: &Config,
-    replica: &Replica,
-    token: Secret,
-) -> anyhow::Result<JoinCredentials> {
-    while replica.barrier().await.is_err()
-        || replica.with_state(stint_core::State::level) < Level::NEWEST
-    {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    let propose = async |command| anyhow::Ok(replica.propose(command).await??);
-    let hash = token.hash();
-    propose(Command::Close { hash }).await?;
-    if args.from_backup.is_some() {
-        propose(Command::ResetAdmin { hash }).await?;
-    }
-    let managed = replica.managed_tls().context("tls.managed is not set")?;
-    let authorities = managed.keyring().client_authorities();
-    let invitation = || {
-        let (cluster, authority) = (config.cluster, Fingerprint::of_first(&authorities));
-        let peers = vec![(config.id, config.member.client_address.clone())];
-        anyhow::Ok(Invitation { secret: generate_secret()?, cluster, peers, authority })
-    };
-    let expires_at = replica.now().plus(Span::from(args.expires_in));
-    let replicas = (1..args.replicas).map(|_| invitation()).collect::<anyhow::Result<Vec<_>>>()?;
-    for one in &replicas {
-        let change = MembersChange::Invite { hash: one.secret.hash(), expires_at };
-        propose(Command::Members(Box::new(change))).await?;
-    }
-    let workers = (args.workers > 0).then(invitation).transpose()?;
-    if let Some(one) = &workers {
-        let (hash, labels, uses) = (one.secret.hash(), Labels::default(), args.workers);
-        let change = RemoteWorkersChange::Invite { hash, labels, uses, expires_at };
-        propose(Command::RemoteWorkers(Box::new(change))).await?;
-    }
-    let known_workers = replica.with_state(|state| {
-        state.workers().filter(|worker| worker.remote.is_some() && !worker.is_revoked()).count()
-    });
-    Ok(JoinCredentials { authorities, replicas, workers, known_workers })
 }
 
 /// Returns the result for `--output json`. Like the text, it has no invitations that were written to files.
@@ -338,8 +261,4 @@ fn write_invitations(dir: &Path, credentials: &JoinCredentials) -> anyhow::Resul
 
 fn token_file(args: &Create) -> PathBuf {
     args.admin_token_file.clone().unwrap_or_else(|| args.host.config.with_file_name("admin.token"))
-}
-
-fn generate_secret() -> anyhow::Result<Secret> {
-    Secret::generate().map_err(|error| anyhow!("cannot generate a secret: {error}"))
 }

@@ -6,12 +6,11 @@
 use std::path::{Path, PathBuf};
 
 use stint_console::print::shell_word;
+use stint_server::config::{Config, Layers};
 use stint_tls::{CA_FILE, Fingerprint};
 
-use crate::config::{Config, Layers};
-
 /// Explains how to log in, if the caller can read the configuration of a local replica that uses TLS.
-pub fn local_login_advice() -> Option<String> {
+pub(crate) fn local_login_advice() -> Option<String> {
     let file = std::env::var_os("STINT_CONFIG")
         .map_or_else(|| "/etc/stint/stint.toml".into(), PathBuf::from);
     let config = Config::load(&Layers::new(&file, &[]).ok()?).ok()?;

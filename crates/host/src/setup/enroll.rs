@@ -15,14 +15,15 @@ use stint_console::usage::Usage;
 use stint_core::WorkerId;
 use stint_dispatch::{Application, Discovered, Enrolled};
 use stint_gateway::Invitation;
+use stint_server::config::Config;
+use stint_server::setup::{init, ownership};
+use stint_server::{CERTIFICATE_LIFETIME, JOIN_RETRY_DELAY, SETUP_TIMEOUT};
 use stint_tls::{Applicant, Fingerprint, Managed, PeerName};
 use stint_worker_api::Error;
 use tokio::time::Instant;
 
 use super::host::{self, SetupProgress};
-use super::{init, ownership};
-use crate::config::Config;
-use crate::limits::{CERTIFICATE_LIFETIME, CLOCK_DIFFERENCE_MAX, JOIN_RETRY_DELAY, SETUP_TIMEOUT};
+use crate::limits::CLOCK_DIFFERENCE_MAX;
 
 pub(super) fn run(
     host: &Host,
@@ -111,7 +112,7 @@ fn start_over_advice(host: &Host, config: &Config, enrolled: &Enrolled) -> Strin
 }
 
 /// Connects to the invitation's cluster, waiting for it to start, and checks this host's clock against it.
-pub(crate) async fn discover(
+pub(super) async fn discover(
     invitation: &Invitation,
     authority: Fingerprint,
 ) -> anyhow::Result<Discovered> {

@@ -16,20 +16,20 @@ use stint_console::exit::Exit;
 use stint_console::usage::Usage;
 use stint_console::{contexts, print};
 use stint_core::WorkerId;
+use stint_server::config::{self, Config, RemoteWorker};
+use stint_server::setup::ownership;
+use stint_server::{SavedAddresses, remote_worker};
 
-use crate::config::{self, Config, RemoteWorker};
-use crate::daemon::addresses::SavedAddresses;
-use crate::remote_worker;
 use crate::setup::host::host_and_port;
-use crate::setup::{ownership, repair};
+use crate::setup::repair;
 
 type Members = BTreeMap<WorkerId, Member>;
 
 /// Runs `stint cluster readdress`.
-pub fn run(args: &Readdress) -> anyhow::Result<Exit> {
-    let layers = config::layers(&args.layered)?;
+pub(crate) fn run(args: &Readdress) -> anyhow::Result<Exit> {
+    let layers = crate::layers(&args.layered)?;
     if layers.is_remote_worker()? {
-        return remote_worker::readdress::run(&RemoteWorker::load(&layers)?, &args.hosts);
+        return run_for_worker(&RemoteWorker::load(&layers)?, &args.hosts);
     }
     let config = Config::load(&layers)?;
     config.check_no_peers("put the new addresses in that list, and restart the replicas")?;
@@ -70,6 +70,15 @@ pub fn run(args: &Readdress) -> anyhow::Result<Exit> {
          that is all. Otherwise run the same command on the other replicas, and on each remote \
          worker that knows no current address",
     );
+    Ok(Exit::Done)
+}
+
+fn run_for_worker(config: &RemoteWorker, hosts: &[(WorkerId, String)]) -> anyhow::Result<Exit> {
+    if hosts.is_empty() {
+        bail!(Usage("pass the same ID=HOST arguments as on the replicas".to_owned()));
+    }
+    let added = remote_worker::readdress(config, hosts)?;
+    print::note(&format!("Start this worker. It will look for replicas at {}", added.join(", ")));
     Ok(Exit::Done)
 }
 

@@ -3,31 +3,27 @@
 use stint_console::args::{Config as Command, Layered};
 use stint_console::exit::Exit;
 use stint_console::print;
-
-use crate::config::{self, Config, Layers, RemoteWorker};
-use crate::daemon::certificates::Certificates;
-use crate::daemon::client_secrets::ClientSecrets;
-use crate::daemon::logging;
-use crate::describe::describe_replica;
-use crate::limits::FINISH_LIMIT_SUGGESTED;
-use crate::remote_worker;
-use crate::setup::init;
+use stint_server::config::{self, Config, Layers, RemoteWorker};
+use stint_server::setup::init::{self, describe_replica};
+use stint_server::{
+    Certificates, ClientSecrets, FINISH_LIMIT_SUGGESTED, log_filter, remote_worker,
+};
 
 pub(crate) mod action;
 mod addresses;
 
 /// Runs `stint config`.
-pub fn run(command: Command) -> anyhow::Result<Exit> {
+pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
     for note in config::misspelled_variables() {
         print::note(&note);
     }
     match command {
-        Command::Check(layered) if config::layers(&layered)?.is_remote_worker()? => {
+        Command::Check(layered) if crate::layers(&layered)?.is_remote_worker()? => {
             check_remote_worker(&layered)
         }
         Command::Check(layered) => check(&layered),
         Command::Show { layered, secrets } => {
-            print::text(&config::show(&config::layers(&layered)?, secrets)?)?;
+            print::text(&config::show(&crate::layers(&layered)?, secrets)?)?;
             Ok(Exit::Done)
         }
     }
@@ -35,7 +31,7 @@ pub fn run(command: Command) -> anyhow::Result<Exit> {
 
 /// Runs the checks that `serve` makes at startup, and notes if the data directory is not initialized.
 fn check(layered: &Layered) -> anyhow::Result<Exit> {
-    let layers = config::layers(layered)?;
+    let layers = crate::layers(layered)?;
     let config = Config::load(&layers)?;
     let is_forming = config.peers.is_some() && init::stored_identity(&config.data_dir)?.is_none();
     if let Some(peers) = &config.peers {
@@ -48,7 +44,7 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
     if !is_forming {
         Certificates::load(&config)?;
     }
-    logging::filter(&config.log)?;
+    log_filter(&config.log)?;
     check_actions(&layers)?;
     ClientSecrets::load(&config)?;
     let file = layered.config.display();
@@ -86,9 +82,9 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
 
 /// Runs the checks that `worker run` makes at startup.
 fn check_remote_worker(layered: &Layered) -> anyhow::Result<Exit> {
-    let layers = config::layers(layered)?;
+    let layers = crate::layers(layered)?;
     let config = RemoteWorker::load(&layers)?;
-    logging::filter(&config.log)?;
+    log_filter(&config.log)?;
     check_actions(&layers)?;
     if let Some(note) = remote_worker::check(&config)? {
         print::note(&note);

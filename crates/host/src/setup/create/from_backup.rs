@@ -6,9 +6,9 @@ use anyhow::Context as _;
 use stint_consensus::{BackupFile, BackupInfo, RecoveryKey};
 use stint_console::args::setup::{Create, WORKER_CONFIG};
 use stint_console::print::{counted, hex, rfc3339, shell_word};
+use stint_server::config::{Config, recovery_key};
 use stint_tls::Keyring;
 
-use crate::config::{Config, recovery_key};
 use crate::setup::host::host_and_port;
 use crate::setup::restore::report_lost_secrets;
 
