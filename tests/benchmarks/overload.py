@@ -1,4 +1,4 @@
-"""Measures bursts of jobs on `stint dev` with default settings, against the same commands run without stint.
+"""Measures bursts of jobs with the settings of `stint dev`, against the same commands run without stint.
 
     overload.py STINT [SCENARIO...]
 
@@ -7,26 +7,25 @@ plain rate with no lost lease, no election and no read of a second or more.
 """
 
 import json
+import math
 import os
 import shlex
 import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+
+from harness import Cluster
 
 SECONDS = 30
 JOBS = 2000
 RATE_MIN = 0.8
 READ_SECONDS_MAX = 1.0
-PORT = 11000 + os.getpid() % 1500 * 6
 CORES = len(os.sched_getaffinity(0))
+SETTINGS = ["worker.lease_ttl=5s", "worker.drain_limit=2s", f"worker.cores={math.ceil(CORES / 3)}"]
 FUNCTIONS = "import stint\n@stint.job()\ndef function() -> int:\n    return 1\n"
 
 
@@ -72,45 +71,17 @@ def plain_rate(scenario: Scenario, work: Path) -> float:
         return sum(pool.map(loop, range(scenario.parallel)))
 
 
-def call(path: str, body: object = None) -> Any:
-    data = None if body is None else json.dumps(body).encode()
-    url = f"http://127.0.0.1:{PORT}/api/v0{path}"
-    with urllib.request.urlopen(
-        urllib.request.Request(url, data, {"content-type": "application/json"}), timeout=30
-    ) as r:
-        return json.loads(r.read() or "{}")
+def count_jobs(cluster: Cluster, status: str) -> int:
+    request = {"operation": "delete", "dryRun": True, "filter": {"status": status}}
+    return int(cluster.call("/jobs/bulk", request)["matched"])
 
 
-@contextmanager
-def running(command: list[str], log: Path) -> Iterator[None]:
-    with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
-        try:
-            yield
-        finally:
-            process.terminate()
-
-
-def wait_for_workers(count: int) -> None:
-    for _ in range(300):
-        try:
-            if sum(worker["status"] == "running" for worker in call("/workers")["workers"]) == count:
-                return
-        except OSError:
-            pass
-        time.sleep(0.1)
-    sys.exit(f"{count} workers did not start within 30 s")
-
-
-def count_jobs(status: str) -> int:
-    return int(call("/jobs/bulk", {"operation": "delete", "dryRun": True, "filter": {"status": status}})["matched"])
-
-
-def finish_started_jobs() -> None:
+def finish_started_jobs(cluster: Cluster) -> None:
     """Lets the work in progress count, as it does without stint."""
-    for worker in call("/workers")["workers"]:
-        call(f"/workers/{worker['id']}/drain", {})
+    for worker in cluster.call("/workers")["workers"]:
+        cluster.call(f"/workers/{worker['id']}/drain", {})
     for _ in range(SECONDS * 5):
-        if count_jobs("running") == 0:
+        if count_jobs(cluster, "running") == 0:
             return
         time.sleep(0.2)
 
@@ -118,20 +89,15 @@ def finish_started_jobs() -> None:
 def measure(stint: str, name: str, scenario: Scenario, work: Path) -> bool:
     """Runs one burst, prints its figures, and returns whether it met the target."""
     (work / "functions.py").write_text(FUNCTIONS)
-    actions = work / "actions.toml"
     keys = f"shell = {json.dumps(scenario.shell)}\nworking_dir = {json.dumps(str(work))}\n"
-    actions.write_text("".join(f"[actions.burst{number}]\n{keys}" for number in range(scenario.actions)))
+    keys += 'where = "remote"\n' if scenario.is_remote else ""
+    actions = "".join(f"[actions.burst{number}]\n{keys}" for number in range(scenario.actions))
     plain = plain_rate(scenario, work)
-    with ExitStack() as stack:
-        dev = [stint, "dev", f"--data-dir={work}/data", f"--client-port={PORT}", f"--peer-port={PORT + 3}"]
-        stack.enter_context(running(dev if scenario.is_remote else [*dev, f"--actions={actions}"], work / "dev.log"))
-        wait_for_workers(3)
+    with Cluster(stint, settings=SETTINGS, config="" if scenario.is_remote else actions, directory=work) as cluster:
+        call = cluster.call
         if scenario.is_remote:
-            invite = [stint, f"--address=127.0.0.1:{PORT}", "--output=json", "worker", "invite"]
-            invitation = json.loads(subprocess.check_output(invite))["invitation"]
-            worker = [stint, "worker", "run", f"--config={actions}", f"--data-dir={work}/worker"]
-            stack.enter_context(running([*worker, f"--invitation={invitation}"], work / "worker.log"))
-            wait_for_workers(4)
+            cluster.add_remote_worker(labels=["remote=true"])
+            cluster.apply(actions)
         term = call("/meta/cluster_status")["term"]
         end = time.monotonic() + SECONDS
         call("/jobs/batch", {"jobs": [{"action": f"burst{number % scenario.actions}"} for number in range(JOBS)]})
@@ -140,9 +106,9 @@ def measure(stint: str, name: str, scenario: Scenario, work: Path) -> bool:
             call("/jobs?status=waiting&limit=1")
             slowest = max(slowest, time.monotonic() - began)
             time.sleep(0.5)
-        finish_started_jobs()
+        finish_started_jobs(cluster)
         seconds = SECONDS + time.monotonic() - end
-        done, failed = count_jobs("done"), count_jobs("error")
+        done, failed = count_jobs(cluster, "done"), count_jobs(cluster, "error")
         elections = call("/meta/cluster_status")["term"] - term
         lost = sum(worker["epoch"] != 1 or worker["status"] != "running" for worker in call("/workers")["workers"])
     ratio = done / seconds / plain
@@ -155,10 +121,10 @@ def measure(stint: str, name: str, scenario: Scenario, work: Path) -> bool:
 
 
 def print_warnings(work: Path) -> None:
-    for log in sorted([*work.glob("*.log"), *work.glob("data/*.log")]):
+    for log in sorted(work.glob("*/log")):
         for line in log.read_text(errors="replace").splitlines():
             if " WARN " in line or " ERROR " in line:
-                print(f"{log.name}: {line}", flush=True)
+                print(f"{log.parent.name}: {line}", flush=True)
 
 
 def main() -> int:

@@ -8,26 +8,11 @@ import shlex
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from pathlib import Path
 
-from stint import Client, errors, rpc, v0
+from harness import HOST, Cluster
 
 TIMEOUT = 60
 PROGRAM, *DRIVERS = sys.argv[1:]
-CONFIG = """
-[replica]
-id = "00000000000a"
-data_dir = "data"
-insecure_open = true
-client_address = "127.0.0.1:7400"
-peer_address = "127.0.0.1:7500"
-[cluster]
-id = "0123456789abcdef0123456789abcdef"
-members = [{ id = "00000000000a", client_address = "127.0.0.1:7400", peer_address = "127.0.0.1:7500" }]
-"""
 
 
 def submit_with_each(failure: str = "", exit_code: int = 0, **variables: str) -> None:
@@ -45,38 +30,14 @@ def submit_with_each(failure: str = "", exit_code: int = 0, **variables: str) ->
             assert done.returncode == exit_code, done
 
 
-@contextmanager
-def running(config: str, token: str = "") -> Iterator[Client]:
-    with subprocess.Popen([PROGRAM, "serve", "--config", config], stderr=subprocess.DEVNULL) as process:
-        try:
-            with Client("127.0.0.1:7400", token=token, timeout=TIMEOUT) as client:
-                end = time.monotonic() + TIMEOUT
-                while time.monotonic() < end:
-                    with suppress(errors.NotAuthenticated):
-                        if client.call(rpc.Workers.ListWorkers, v0.ListWorkersRequest()).workers:
-                            break
-                yield client
-        finally:
-            process.kill()
-
-
 def main() -> None:
     submit_with_each("unreachable", 6)
-
-    Path("plain.toml").write_text(CONFIG)
-    subprocess.run([PROGRAM, "init", "--config=plain.toml"], check=True, capture_output=True)
-    with running("plain.toml") as client:
+    with Cluster(PROGRAM, hosts=[HOST]) as cluster:
         submit_with_each()
-        assert len(list(client.jobs(action="noop"))) == len(DRIVERS) + 1
-
-    Path("token.toml").write_text(CONFIG.replace('"data"', '"other"').replace("true", "false"))
-    subprocess.run(
-        [PROGRAM, "init", "--config=token.toml", "--admin-token-file=token"], check=True, capture_output=True
-    )
-    token = Path("token").read_text().strip()
-    with running("token.toml", token=token):
+        assert len(cluster.call("/jobs?action=noop")["jobs"]) == len(DRIVERS) + 1
+    with Cluster(PROGRAM, hosts=[HOST], requires_tokens=True) as cluster:
         submit_with_each("NOT_AUTHENTICATED", 1)
-        submit_with_each(STINT_TOKEN=token)
+        submit_with_each(STINT_TOKEN=cluster.token)
 
 
 if __name__ == "__main__":

@@ -32,7 +32,6 @@ import shlex
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -42,7 +41,7 @@ from functools import partial
 from pathlib import Path
 from threading import Barrier
 
-from cluster import IDS, ROOT, TIMEOUT, Cluster, equal, raises
+from cluster import IDS, ROOT, TIMEOUT, Cluster, equal, raises, running_cluster
 from proxy import Proxy
 
 from stint import Client, rpc, v0
@@ -343,7 +342,7 @@ def leader_killed(subject: Subject) -> None:
             if is_killer:
                 cluster.kill(VICTIM)
             ids += pending
-        wait_until(lambda: VICTIM not in cluster.processes)
+        wait_until(lambda: not cluster.replicas[VICTIM].is_running)
         gate.touch()
         equal((list(lines), list(job), list(jobs)), (HUNDRED_LINES[50:], ["done open"], [f"{id} done"]))
         equal(sorted(submit("list", action)), sorted(ids))
@@ -431,9 +430,7 @@ def main() -> None:
     of_jobs |= {check: ["typescript", "go", "rust"] for check in (retry_control, follow_ups)}
     of_jobs[isolation] = of_jobs[job_wrapper]
     of_jobs[stack_of_stopped_job] = ["go"]
-    os.environ["STINT_REPLICA__PUBLIC_URL"] = f"https://proxy.test{PREFIX}"
-    with tempfile.TemporaryDirectory() as work, closing(Cluster(sys.argv[1], Path(work))) as cluster:
-        cluster.start()
+    with running_cluster(sys.argv[1], f"replica.public_url=https://proxy.test{PREFIX}") as cluster:
         prepare(cluster, commands)
         run_guides(cluster, Path(sys.argv[2]))
         deploy_guides(cluster, Path(sys.argv[2]))

@@ -1,10 +1,7 @@
 """Runs the README's first command on the aged data, with the real clock and without the preloaded library."""
 
-import socket
-from contextlib import ExitStack, suppress
-
 import stint
-from harness import HOST, PORTS, Daemon, wait_until
+from harness import HOST, Daemon, free_port, wait_until
 
 from company import HERE, Company
 from judges import judge_output
@@ -12,7 +9,7 @@ from judges import judge_output
 
 def run_first_command(company: Company) -> None:
     """Expects the data of the stopped replicas in the company's directory `data`."""
-    port = free_ports(6)
+    port = free_port(6)
     jobs_file = HERE.parents[1] / "examples/jobs.toml"
     options = [f"--data-dir={company.directory}/data", f"--client-port={port}", f"--peer-port={port + 3}"]
     dev = Daemon([company.plan.program, "dev", "--apply", str(jobs_file), *options], company.directory / "dev")
@@ -29,13 +26,3 @@ def run_first_command(company: Company) -> None:
         raise
     finally:
         dev.stop()
-
-
-def free_ports(count: int) -> int:
-    """Returns the first of `count` consecutive free ports."""
-    for first in PORTS:
-        with suppress(OSError), ExitStack() as stack:
-            for port in range(first, first + count):
-                stack.enter_context(socket.create_server((HOST, port)))
-            return first
-    raise RuntimeError("no free ports")

@@ -3,10 +3,7 @@
 import re
 import signal
 import sys
-import tempfile
 import time
-from contextlib import closing
-from pathlib import Path
 
 import applications
 import arguments
@@ -19,14 +16,14 @@ import manual
 import processes
 import results
 import workflows
-from cluster import TIMEOUT, Cluster
+from cluster import TIMEOUT, running_cluster
 
 
 def main(program: str, name_filter: str = "") -> None:
     # Interrupt a hanging test, so that its traceback shows where it hung.
     signal.signal(signal.SIGALRM, signal.default_int_handler)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with tempfile.TemporaryDirectory() as work, closing(Cluster(program, Path(work))) as cluster:
+    with running_cluster(program) as cluster:
         groups = [arguments, basics, functions, processes, isolation, deployments, applications, workflows, results]
         groups += [faults, manual]
         for test in [test for group in groups for test in group.TESTS]:

@@ -6,28 +6,12 @@ import sys
 from pathlib import Path
 
 import stint
+from harness import Cluster
 from stint import rpc, v0
 
 from hosts import HERE, Host, Network, wait_until
 from stint_functions import add
 from system import JOB_COMMAND
-
-CONFIG = """
-[replica]
-id = "{id}"
-data_dir = "data"
-client_address = "{address}:7400"
-peer_address = "{address}:7500"
-insecure_plain_text = true
-insecure_open = true
-[cluster]
-id = "00000000000000000000000000000001"
-members = [{members}]
-[worker]
-enabled = {has_worker}
-declared_actions = true
-"""
-MEMBER = '{{ id = "{id}", client_address = "{address}:7400", peer_address = "{address}:7500" }}'
 
 
 class Stint:
@@ -35,15 +19,20 @@ class Stint:
         """Without remote workers, the three replicas run the jobs."""
         self.servers = network.add_hosts("stint", 3)
         self.workers = network.add_hosts("stint-worker", remote_workers)
-        self._ids = {f"{number:012x}": host for number, host in enumerate(self.servers, 1)}
-        members = ", ".join(MEMBER.format(id=id, address=host.address) for id, host in self._ids.items())
-        for id, host in self._ids.items():
-            text = CONFIG.format(id=id, address=host.address, members=members, has_worker=json.dumps(not self.workers))
-            config = host.write("stint.toml", text)
-            host.run(program, "init", "--config", config)
+        cluster = Cluster(
+            program,
+            hosts=[host.address for host in self.servers],
+            local_workers=not self.workers,
+            settings=["replica.insecure_plain_text=true"],
+            directory=self.servers[0].directory.parent,
+        )
+        cluster.initialize()
+        self._ids = {}
+        for replica, host in zip(cluster.replicas, self.servers, strict=True):
+            self._ids[replica.id] = host
             # Each run copies the host's mounts, and Nomad leaves hundreds of them in the sandbox.
-            host.serve(["unshare", "--mount", program, "serve", "--config", config])
-        self._address = ",".join(f"{host.address}:7400" for host in self.servers)
+            host.serve(["unshare", "--mount", *replica.command])
+        self._address = cluster.address
         self.client = stint.Client(self._address, token="", ca="")
 
         command = json.dumps([*JOB_COMMAND, "{param:directory}", "{param:name}", "{param:steps}"])

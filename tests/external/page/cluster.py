@@ -1,15 +1,16 @@
 """Three replicas with TLS, tokens and actions, each a process that can be killed and started again."""
 
+import functools
 import http.client
 import json
 import os
 import pathlib
-import random
 import ssl
-import subprocess
 import time
 
-IDS = ["00000000000a", "00000000000b", "00000000000c"]
+import harness
+
+IDS = [harness.replica_id(number) for number in (1, 2, 3)]
 PATIENCE = 60
 # The address of the balancer that the single sign-on test runs.
 BALANCER_PORT = 7700
@@ -18,9 +19,7 @@ PAGE_URL = f"https://browser-balancer.test:{BALANCER_PORT}"
 IS_LONG = "STINT_PAGE_LONG" in os.environ
 
 CONFIG = """
-[worker]
 lease_ttl = "6s"
-declared_actions = true
 capacity = { scan = 2, memory = 4 }
 
 [actions.talk]
@@ -46,89 +45,49 @@ command = ["sh", "-c", "echo 'this cannot work' >&2; exit 3"]
 
 
 class Cluster:
+    """The tests' view of the cluster, which runs while `launcher` is entered. It names replicas by their index."""
+
     def __init__(self, stint, work):
         self.stint, self.work = stint, pathlib.Path(work)
-        # Use a private subnet of 127.0.0.0/8, so that no other test takes these ports.
-        self.host = f"127.{random.randrange(64, 250)}.{random.randrange(1, 250)}.{random.randrange(1, 250)}"
-        self.processes, self.connections = {}, {}
-        root = pathlib.Path(__file__).resolve().parents[3]
-        names = [f"{id}={self.host}" for id in IDS]
-        subprocess.run([root / "deploy/certificates.sh", self.work / "files", *names], check=True)
-        self.admin = (self.work / "files/admin.token").read_text().strip()
-        self.context = ssl.create_default_context(cafile=self.work / "files/ca.pem")
+        self.host = harness.HOST
+        self.connections = {}
         self.issuer = f"https://{self.host}:7701"
         (self.work / "oidc-secret").write_text(os.urandom(16).hex() + "\n")
-        members = ", ".join(
-            f'{{ id = "{id}", client_address = "{self.address(i)}", peer_address = "{self.host}:{7600 + i}" }}'
-            for i, id in enumerate(IDS)
-        )
-        for i, id in enumerate(IDS):
-            place = self.work / f"replica{i}"
-            place.mkdir()
-            tls = self.work / "files" / id
-            (place / "stint.toml").write_text(
-                f"""
-[replica]
-id = "{id}"
-data_dir = "{place}/data"
-client_address = "{self.address(i)}"
-peer_address = "{self.host}:{7600 + i}"
-
-[tls]
-client_certificate = "{tls}/client.pem"
-client_key = "{tls}/client.key"
-peer_certificate = "{tls}/peer.pem"
-peer_key = "{tls}/peer.key"
-peer_ca = "{tls}/peer-ca.pem"
-client_ca = "{self.work / "files/ca.pem"}"
-
-[cluster]
-id = "{(self.work / "files/cluster-id").read_text().strip()}"
-admin_token_hash = "{(self.work / "files/admin.token.sha256").read_text().strip()}"
-members = [{members}]
-
+        self.files = self.work / "cluster"
+        self.files.mkdir()
+        oidc = f"""
 [oidc]
 issuer = "{self.issuer}"
 client_id = "stint"
 client_secret_file = "{self.work / "oidc-secret"}"
 url = "{PAGE_URL}"
-ca = "{self.work / "files/ca.pem"}"
+ca = "{self.files / "ca.pem"}"
 groups = {{ staff = "viewer", platform = "admin", "email:*@partner.example" = "viewer" }}
 """
-                + CONFIG.replace("PROGRAM", str(self.stint))
-            )
-            self.run(i, "init", check=True)
-            self.start(i)
+        config = CONFIG.replace("PROGRAM", stint) + oidc
+        self.launcher = harness.Cluster(stint, tls=True, config=config, directory=self.files)
+        self.replicas = self.launcher.replicas
+        self.ca = self.launcher.ca
+
+    @property
+    def admin(self):
+        return self.launcher.token
+
+    @functools.cached_property
+    def context(self):
+        return ssl.create_default_context(cafile=self.ca)
 
     def address(self, i):
-        return f"{self.host}:{7500 + i}"
+        return self.replicas[i].address
 
     def url(self, i):
-        return f"https://{self.address(i)}"
-
-    def run(self, i, *command, **options):
-        log = open(self.work / f"replica{i}.log", "a")
-        config = self.work / f"replica{i}/stint.toml"
-        return subprocess.run([self.stint, *command, "--config", config], stdout=log, stderr=log, **options)
+        return self.replicas[i].url
 
     def start(self, i):
-        log = open(self.work / f"replica{i}.log", "a")
-        config = self.work / f"replica{i}/stint.toml"
-        self.processes[i] = subprocess.Popen([self.stint, "serve", "--config", config], stdout=log, stderr=log)
+        self.replicas[i].start()
 
     def kill(self, i):
-        self.processes[i].kill()
-        self.processes[i].wait()
-
-    def stop(self):
-        for process in self.processes.values():
-            process.terminate()
-        for process in self.processes.values():
-            try:
-                process.wait(30)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+        self.replicas[i].kill()
 
     def call(self, method, path, value=None, token=None, at=None, has_key=True):
         """Tries the replicas in turn until one responds."""
@@ -150,7 +109,7 @@ groups = {{ staff = "viewer", platform = "admin", "email:*@partner.example" = "v
                 if status not in (401, 429, 503):
                     raise AssertionError(f"{method} {path}: {status} {why.decode()}")
             if time.monotonic() > end:
-                tails = "\n".join(self.tail(i) for i in range(len(IDS)))
+                tails = "\n".join(replica.tail() for replica in self.replicas)
                 raise AssertionError(f"{method} {path}: no answer, at last {why}\n{tails}")
             time.sleep(0.1)
 
@@ -168,21 +127,12 @@ groups = {{ staff = "viewer", platform = "admin", "email:*@partner.example" = "v
             connection.close()
             raise
 
-    def tail(self, i):
-        return f"replica {i}:\n" + "\n".join((self.work / f"replica{i}.log").read_text().splitlines()[-8:])
-
     def submit(self, action, **spec):
         return self.call("POST", "/jobs", {"action": action, **spec})["id"]
 
     def leader(self):
         """Returns the index of the leader."""
-        end = time.monotonic() + PATIENCE
-        while time.monotonic() < end:
-            id = self.call("GET", "/meta/cluster_status")["leaderID"]
-            if id in IDS:
-                return IDS.index(id)
-            time.sleep(0.1)
-        raise AssertionError("nobody leads")
+        return self.replicas.index(self.launcher.leader())
 
     def until_status(self, id, *statuses):
         return until(f"job {id} to be {statuses}", lambda: self.call("GET", f"/jobs/{id}")["status"] in statuses)

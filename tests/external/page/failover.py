@@ -59,7 +59,7 @@ def page_recovers_from_replica_loss(cluster, browser):
     browser.until_text("line 3 of talk", ".log")
     cluster.kill(0)
     browser.until_text("Connection to the replica lost", "#banners")
-    browser.until_text("0000000b", "#banners")
+    browser.until_text(IDS[1][-8:], "#banners")
     browser.shot("no-replica")
     cluster.start(0)
     until("the banner to go", lambda: "replica lost" not in browser.text("#banners"))

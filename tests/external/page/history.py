@@ -119,14 +119,12 @@ def notifications_are_hidden_and_a_phone_shows_jobs(cluster: Cluster, browser: B
 
 def a_month_of_history_shows_what_got_slower(cluster: Cluster, browser: Browser) -> None:
     shop = Shop(cluster.stint, pathlib.Path(cluster.work, "shop"), days=30)
-    try:
+    with shop.running():
         shop.live()
         running = shop.submit("export-orders")
         shop.tell(running, "echo 'connected'; echo '::stint-progress 61 orders 183,000 of 300,000'; exec sleep 3600\n")
         shop.jump(time.time())
         inspect_month(shop, browser, running)
-    finally:
-        shop.stop()
 
 
 def inspect_month(shop: Shop, browser: Browser, running: str) -> None:

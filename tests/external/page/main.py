@@ -34,6 +34,11 @@ TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, 
 def main():
     stint, shots, work, *words = sys.argv[1:]
     cluster = Cluster(stint, work)
+    with cluster.launcher:
+        run_tests(cluster, shots, words)
+
+
+def run_tests(cluster, shots, words):
     failed = []
     chromium = None
     try:
@@ -66,9 +71,7 @@ def main():
         if chromium:
             chromium.quit()
         if failed:
-            for i in range(3):
-                print(cluster.tail(i))
-        cluster.stop()
+            print(*(replica.tail() for replica in cluster.replicas), sep="\n")
     if failed:
         sys.exit("".join(failed))
 

@@ -7,16 +7,15 @@ Leases use the monotonic clock, so they survive the jumps. A jump takes effect w
 import datetime
 import glob
 import heapq
-import json
-import os
 import pathlib
 import random
-import subprocess
 import time
-import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
-from cluster import IDS, until
+from cluster import until
+from harness import ENVIRONMENT, Cluster
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 HOSTS = ["web1", "web2", "db1"]
@@ -65,55 +64,40 @@ class Shop:
     """Three open replicas with one clock, which starts `days` ago."""
 
     def __init__(self, stint: str, work: pathlib.Path, days: int) -> None:
-        self.stint, self.work, self.days = stint, work, days
-        self.host = f"127.{random.randrange(64, 250)}.{random.randrange(1, 250)}.1"
-        self.url = f"http://{self.host}:7500"
+        self.work = work
         self.random = random.Random(1)
         self.offset = -days * DAY
         # The time, job and script of each pending end.
         self.ends: list[tuple[float, str, str]] = []
         (work / "pipes").mkdir(parents=True)
         self.write_clock()
-        self.processes = [self.start(i) for i in range(len(IDS))]
-
-    def start(self, i: int) -> subprocess.Popen[bytes]:
-        addresses = [f'client_address = "{self.host}:{7500 + n}", peer_address = "{self.host}:{7600 + n}"' for n in range(3)]
-        members = ", ".join(f'{{ id = "{id}", {addresses[n]} }}' for n, id in enumerate(IDS))
-        config = self.work / f"{HOSTS[i]}.toml"
-        config.write_text(f"""
-            replica = {{ id = "{IDS[i]}", data_dir = "{HOSTS[i]}", insecure_open = true, {addresses[i]} }}
-            cluster = {{ id = "{"5" * 32}", members = [{members}] }}
-            [worker]
-            declared_actions = true
-            lease_ttl = "60s"
-            labels = {{ host = "{HOSTS[i]}", role = "{HOSTS[i][:-1]}" }}
-        """)
-        environment = os.environ | {
+        environment = ENVIRONMENT | {
             "LD_PRELOAD": glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
             "FAKETIME_TIMESTAMP_FILE": str(self.work / "clock"),
             "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
         }
-        with open(self.work / f"{HOSTS[i]}.log", "a") as log:
-            subprocess.run([self.stint, "init", "--config", config], env=environment, stderr=log, check=True)
-            return subprocess.Popen([self.stint, "serve", "--config", config], env=environment, stderr=log)
+        self.cluster = Cluster(stint, settings=["worker.lease_ttl=60s"], environment=environment)
+        for replica, host in zip(self.cluster.replicas, HOSTS, strict=True):
+            replica.set("worker.labels.host", host)
+            replica.set("worker.labels.role", host[:-1])
+        self.replica = self.cluster.replicas[0]
 
-    def stop(self) -> None:
-        try:
-            for job in self.call("GET", "/jobs?running=true&limit=0")["jobs"]:
-                self.call("POST", f"/jobs/{job['id']}/cancel")
-        finally:
-            for process in self.processes:
-                process.terminate()
-            for process in self.processes:
-                process.wait()
+    @property
+    def url(self) -> str:
+        return str(self.replica.url)
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        with self.cluster:
+            try:
+                yield
+            finally:
+                for job in self.call("GET", "/jobs?running=true&limit=0")["jobs"]:
+                    self.call("POST", f"/jobs/{job['id']}/cancel")
 
     def call(self, method: str, path: str, value: object = None) -> Any:
-        data = None if value is None else json.dumps(value).encode()
-        request = urllib.request.Request(f"{self.url}/api/v0{path}", data, {"Content-Type": "application/json"})
-        request.method = method
-        with urllib.request.urlopen(request, timeout=30) as response:
-            return json.loads(response.read() or "null")
+        return self.replica.call(path, value, method=method)
 
     def write_clock(self) -> None:
         (self.work / "clock.new").write_text(f"{self.offset:+d}")
@@ -130,8 +114,7 @@ class Shop:
 
     def leader_time(self) -> float:
         """Sends this and later requests to the leader, whose clock stamps the log."""
-        leader = IDS.index(self.call("GET", "/meta/cluster_status")["leaderID"])
-        self.url = f"http://{self.host}:{7500 + leader}"
+        self.replica = self.cluster.leader()
         return seconds(self.call("GET", "/attention")["at"])
 
     def declare(self, text: str) -> None:

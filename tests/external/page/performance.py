@@ -37,7 +37,7 @@ def total_asset_size_is_small(cluster, browser):
 
 def used(cluster):
     """Returns the CPU seconds that replica 0 has used."""
-    stat = open(f"/proc/{cluster.processes[0].pid}/stat").read()
+    stat = open(f"/proc/{cluster.replicas[0].pid}/stat").read()
     return sum(int(it) for it in stat.rsplit(")")[1].split()[11:13]) / os.sysconf("SC_CLK_TCK")
 
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from browser import Browser
 from cluster import PATIENCE, Cluster, until
+from harness import Daemon
 from single_sign_on import provider
 
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / "docs/operations/proxy.md"
@@ -32,7 +33,7 @@ class Site:
         self.cluster, self.place = cluster, cluster.work / "proxy"
         self.url = f"https://{cluster.host}:{PROXY_PORT}/stint"
         self.place.mkdir()
-        system = {"XDG_CONFIG_HOME": str(self.place), "SSL_CERT_FILE": str(cluster.work / "files/ca.pem")}
+        system = {"XDG_CONFIG_HOME": str(self.place), "SSL_CERT_FILE": str(cluster.ca)}
         self.environment = {"PATH": os.environ["PATH"] + ":/usr/sbin", **system}
 
     def stint(self, *arguments: str) -> str:
@@ -42,17 +43,9 @@ class Site:
         return done.stdout.decode().strip()
 
     @contextlib.contextmanager
-    def running(self, name: str, *command: str) -> Iterator["subprocess.Popen[bytes]"]:
-        with (self.place / f"{name}.log").open("w") as log:
-            process = subprocess.Popen(command, env=self.environment, cwd=self.place, stdout=log, stderr=log)
-        try:
-            yield process
-        except Exception:
-            print(f"{name}: {self.read(f'{name}.log')[-1000:]}")
-            raise
-        finally:
-            process.terminate()
-            process.wait(PATIENCE)
+    def running(self, name: str, *command: str) -> Iterator[Daemon]:
+        with Daemon(command, self.place / name, self.environment, cwd=self.place).running() as daemon:
+            yield daemon
 
     def read(self, name: str) -> str:
         return str((self.place / name).read_text())
@@ -62,11 +55,11 @@ class Site:
             return bytes(response.read())
 
     def create_cluster(self) -> None:
-        host, work = self.cluster.host, self.cluster.work
+        host = self.cluster.host
         ports = [f"--client-port={CLIENT_PORT}", f"--peer-port={PEER_PORT}", "--allow-loopback", "--replicas=1"]
         self.stint("cluster", "create", "--config", "stint.toml", "--data-dir", "data", "--advertise", host, *ports)
         text = self.read("stint.toml").replace("[replica]", f"[replica]\npublic_url = '{self.url}'")
-        oidc = f"issuer = '{self.cluster.issuer}'\nclient_id = 'public'\nca = '{work}/files/ca.pem'"
+        oidc = f"issuer = '{self.cluster.issuer}'\nclient_id = 'public'\nca = '{self.cluster.ca}'"
         (self.place / "stint.toml").write_text(f"{text}\n[oidc]\n{oidc}\ngroups.platform = 'admin'\n")
 
     def configure_nginx(self) -> None:
@@ -76,7 +69,7 @@ class Site:
             r"replica-2\S+:7400": f"{host}:{CLIENT_PORT} max_fails=0",
             r"replica-\S+:7400": f"{host}:{UNUSED_PORT}",
             "listen 443": f"listen {host}:{PROXY_PORT}",
-            "/etc/nginx/tools": f"{self.cluster.work}/files/00000000000a/client",
+            "/etc/nginx/tools": f"{self.cluster.files}/{self.cluster.replicas[0].id}/client",
             "/etc/nginx/stint-ca.pem": f"{self.place}/data/ca.pem",
         }.items():
             text = re.sub(pattern, value, text)
@@ -101,7 +94,7 @@ def everything_works_under_a_prefix_of_nginx(cluster: Cluster, browser: Browser)
         site.stint("apply", "--yes", "jobs.toml")
         assert site.fetch(site.stint("check", "outside", "--url")).strip() == b"ok"
         assert b'"basePath":"/stint/api/v0"' in site.fetch(f"{site.url}/api/v0/docs.json")
-        worker = ["--invitation", site.stint("worker", "invite").split()[-1], "--data-dir", "worker"]
+        worker = ["--invitation", site.stint("worker", "invite").split()[-1], "--data-dir", "worker/data"]
         with site.running("worker", cluster.stint, "worker", "run", *worker):
             a_job_is_followed(site, browser)
         browser.click("button", "Sign out")
@@ -119,11 +112,11 @@ def everything_works_under_a_prefix_of_nginx(cluster: Cluster, browser: Browser)
 
 def a_terminal_signs_in(site: Site, browser: Browser) -> None:
     with site.running("login", site.cluster.stint, "login", "--sso", site.url) as login:
-        prompt = until("the link", lambda: re.search(r"(https://\S+)\n.*code (\w{4}-\w{4})", site.read("login.log")))
+        prompt = until("the link", lambda: re.search(r"(https://\S+)\n.*code (\w{4}-\w{4})", site.read("login/log")))
         browser.go(prompt[1])
         browser.fill("#code", f"{prompt[2]}\n")
         browser.fill("#name", "ann\n")
-        assert login.wait(PATIENCE) == 0
+        assert login.wait() == 0
     browser.driver.execute_cdp_cmd("Network.clearBrowserCookies", {})
 
 
@@ -138,7 +131,7 @@ def a_job_is_followed(site: Site, browser: Browser) -> None:
     with site.running("follow", site.cluster.stint, "job", "logs", "--follow", job):
         (site.place / "first").touch()
         browser.until_text("first gate", ".log")
-        until("the line in the terminal", lambda: "first gate" in site.read("follow.log"))
+        until("the line in the terminal", lambda: "first gate" in site.read("follow/log"))
     (site.place / "second").touch()
     browser.until_text("failed", ".title")
     assert until("the remote worker's message", lambda: site.read("link")) == browser.driver.current_url

@@ -1,10 +1,10 @@
 """Tests that remote workers are listed, counted, reported missing and revoked like those of replicas."""
 
 import re
-import subprocess
 import urllib.request
 
 from cluster import until
+from harness import Daemon
 
 # Together with the replicas' workers, they fill more than one page.
 MACHINES = 22
@@ -18,9 +18,10 @@ schedules = [{ schedule = "@yearly", everywhere = true }]
 
 
 def start(cluster, name, invitation):
-    command = [cluster.stint, "worker", "run", "--invitation", invitation, "--ca", cluster.work / "files/ca.pem"]
-    with open(cluster.work / f"{name}.log", "a") as log:
-        return subprocess.Popen([*command, "--data-dir", cluster.work / name, "--set", "worker.lease_ttl=8s"], stdout=log, stderr=log)
+    options = [f"--invitation={invitation}", f"--ca={cluster.ca}", f"--data-dir={cluster.work}/{name}/data"]
+    worker = Daemon([cluster.stint, "worker", "run", *options, "--set=worker.lease_ttl=8s"], cluster.work / name)
+    worker.start()
+    return worker
 
 
 def metric(cluster, name):
@@ -44,7 +45,7 @@ def remote_workers_can_be_listed_and_revoked(cluster, browser):
     try:
         browser.go(f"{cluster.url(0)}/workers")
         browser.until_text("of 25 live", ".title")
-        assert start(cluster, "late", gpu).wait(60) != 0
+        assert start(cluster, "late", gpu).wait() != 0
         browser.until_text("invitation", "#refused")
         assert len(browser.all(".worker")) == 24
         browser.shot("machines")
@@ -63,7 +64,6 @@ def remote_workers_can_be_listed_and_revoked(cluster, browser):
     finally:
         for process in processes:
             process.kill()
-            process.wait()
     browser.until_text(f"{MACHINES} workers are dead", "#banners")
     until("that nobody offers it", lambda: metric(cluster, "stint_action_unoffered") == [1, 1, 1])
     check_retry_is_offered_only_when_final(cluster, browser, lost)

@@ -56,7 +56,7 @@ class Balancer:
 @contextlib.contextmanager
 def provider(cluster: Cluster, url: str = PAGE_URL) -> Iterator[None]:
     """Runs the provider, which has a new signing key each time."""
-    tls = cluster.work / "files/00000000000a"
+    tls = cluster.files / cluster.replicas[0].id
     secret = (cluster.work / "oidc-secret").read_text().strip()
     arguments = [cluster.issuer, f"{url}/login/callback", secret, tls / "client.pem", tls / "client.key"]
     command = ["node", cluster.work / "provider.mjs", *arguments]
@@ -221,14 +221,11 @@ def a_terminal_outlasts_an_outage_of_the_provider(cluster: Cluster, browser: Bro
 
 
 def a_public_client_needs_no_secret(cluster: Cluster, browser: Browser, replica: int) -> None:
-    config = cluster.work / f"replica{replica}/stint.toml"
+    config = cluster.replicas[replica].config
     text, count = re.subn(r'client_id = "stint"\nclient_secret_file = .*', 'client_id = "public"', config.read_text())
     assert count == 1, text
     config.write_text(text)
-    cluster.processes[replica].terminate()
-    cluster.processes[replica].wait()
-    cluster.start(replica)
-    cluster.call("GET", "/tokens", at=replica)
+    cluster.replicas[replica].restart()
     sign_in(browser, "pia")
     assert caller(browser)["user"] == "pia@example.org", browser.text()
 
@@ -280,7 +277,7 @@ def audit(cluster: Cluster, user: str) -> list[tuple[str, str]]:
 
 
 def ca(cluster: Cluster) -> list[str]:
-    return ["--ca", str(cluster.work / "files/ca.pem")]
+    return ["--ca", str(cluster.ca)]
 
 
 def environment(cluster: Cluster) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import signal
 import ssl
 import urllib.request
@@ -23,7 +24,8 @@ def main(stack: contextlib.ExitStack) -> None:
         command = "create" if n == 1 else f"join {run(f'{STINT} cluster invite').split()[-1]}"
         ports = f"--advertise 127.0.0.1 --allow-loopback --client-port 740{n} --peer-port 750{n}"
         run(f"{STINT} cluster {command} --config {n}.toml --data-dir data{n} {ports}")
-        replicas[n] = stack.enter_context(running(f"replica{n}", serve(n)))
+        serve = f"{STINT} serve --config {n}.toml --set replica.public_url={URL}"
+        replicas[n] = stack.enter_context(running(f"replica{n}", serve))
         wait_until_ready(n)
         until(
             "a login", lambda: run(f"{STINT} login https://127.0.0.1:7401 --ca data1/ca.pem --token-file admin.token")
@@ -35,21 +37,16 @@ def main(stack: contextlib.ExitStack) -> None:
     standard_services_pass()
 
     for n in REPLICAS:
-        replicas[n].terminate()
-        replicas[n].wait(TIMEOUT)
+        replicas[n].stop()
         requests_pass()
-        replicas[n] = stack.enter_context(running(f"replica{n}", serve(n)))
+        replicas[n].start()
         wait_until_ready(n)
 
     until("a leader", lambda: status()["leaderID"])
     leader = status()["leaderID"]
     [frozen] = [n for n in REPLICAS if f"starting replica={leader}" in log(f"replica{n}")]
-    replicas[frozen].send_signal(signal.SIGSTOP)
+    os.kill(replicas[frozen].pid, signal.SIGSTOP)
     requests_pass()
-
-
-def serve(n: int) -> str:
-    return f"{STINT} serve --config {n}.toml --set replica.public_url={URL}"
 
 
 def wait_until_ready(n: int) -> None:

@@ -168,7 +168,7 @@ def workers_use_their_own_settings(inside: str) -> None:
     ]:
         invitation = run(f"{STINT} worker invite").split()[-1]
         settings = ["webhook.ca=site.pem", 'webhook.allow=["unresolved"]', f"worker.labels.case={name}"]
-        options = f"--invitation {invitation} --data-dir {name} " + " ".join(f"--set '{it}'" for it in settings)
+        options = f"--invitation {invitation} --data-dir {name}/data " + " ".join(f"--set '{it}'" for it in settings)
         with running(name, f"{inside} env {variables} {STINT} worker run {options}"):
             assert_webhook("https://chat.example/worker", expected, f"--where 'case == {name}'")
             if name == "right":

@@ -1,15 +1,19 @@
 """Runs commands and servers in the current directory."""
 
-import contextlib
 import shlex
+import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+from functools import partial
 from pathlib import Path
+
+from harness import Daemon, wait_until
 
 STINT = shlex.quote(sys.argv[1])
 TIMEOUT = 120
+
+until = partial(wait_until, pause=0.2)
 
 
 def run(command: str, code: int = 0) -> str:
@@ -20,36 +24,12 @@ def run(command: str, code: int = 0) -> str:
     return done.stderr + done.stdout
 
 
-@contextlib.contextmanager
-def running(name: str, command: str) -> Iterator["subprocess.Popen[bytes]"]:
-    """Runs a server, and shows the end of its log after a failure."""
-    with Path(f"{name}.log").open("a") as file:
-        process = subprocess.Popen(shlex.split(command), stdout=file, stderr=file)
-    try:
-        yield process
-    except Exception:
-        print(f"--- {name}\n{log(name)[-1500:]}")
-        raise
-    finally:
-        process.kill()
-        process.wait()
+def running(name: str, command: str) -> AbstractContextManager[Daemon]:
+    return Daemon(shlex.split(command), Path(name)).running(signal.SIGKILL)
 
 
 def log(name: str) -> str:
-    return Path(f"{name}.log").read_text()
-
-
-def until(what: str, condition: Callable[[], object]) -> None:
-    end = time.monotonic() + TIMEOUT
-    failure = None
-    while time.monotonic() < end:
-        try:
-            if condition():
-                return
-        except OSError as error:
-            failure = error
-        time.sleep(0.2)
-    raise AssertionError(f"timed out waiting for {what}; last error: {failure}")
+    return Path(name, "log").read_text()
 
 
 def self_sign(names: str) -> None:

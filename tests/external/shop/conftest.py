@@ -6,7 +6,7 @@ from contextlib import closing
 
 import django
 import pytest
-from cluster import IDS, Cluster
+from cluster import IDS, Cluster, running_cluster
 from services import Gunicorn, Postgres, Receiver, deploy, python
 
 for name in [name for name in os.environ if name.startswith(("PG", "SENTRY_", "OTEL_"))]:
@@ -38,11 +38,8 @@ def receiver() -> Iterator[Receiver]:
 
 
 @pytest.fixture(scope="session")
-def cluster(
-    postgres: Postgres, receiver: Receiver, pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Cluster]:
-    with closing(Cluster(pytestconfig.getoption("--stint-program"), tmp_path_factory.mktemp("cluster"))) as running:
-        running.start()
+def cluster(postgres: Postgres, receiver: Receiver, pytestconfig: pytest.Config) -> Iterator[Cluster]:
+    with running_cluster(pytestconfig.getoption("--stint-program")) as running:
         deploy()
         yield running
 
