@@ -6,7 +6,6 @@
 
 mod crons;
 mod etcd;
-mod failover;
 mod machine;
 mod pages;
 mod protocols;

@@ -85,11 +85,6 @@ impl Session {
         for load in Load::BOTH {
             self.compare(load, seconds, &mut report)?;
         }
-        for _ in 0..size("KILLS", 5) {
-            let (etcd, stint) = (self.runtime.block_on(self.etcd.outage())?, self.stint_outage());
-            print(&format!("outage: etcd {etcd:.2?}, stint {stint:.2?}"));
-            report.outages.extend([(System::Etcd, etcd), (System::Stint, stint)]);
-        }
         report.stint_only = self.run_stint_only(seconds)?;
         Ok(report)
     }
@@ -137,17 +132,6 @@ impl Session {
             disturbed_percent: Usage::read().disturbed_percent_since(&before),
         };
         Ok([etcd, stint])
-    }
-
-    /// Kills stint's leader, restarts it, and returns how long no job was accepted.
-    fn stint_outage(&mut self) -> Duration {
-        let leader = self.stint.leader();
-        let figures =
-            bench(&self.stint, &["outage", "--kill", &self.stint.pid(leader).to_string()]);
-        self.stint.kill(leader);
-        self.stint.spawn(leader);
-        self.stint.wait_until_healthy();
-        Duration::from_secs_f64(figure(&figures, "outageMs") / 1_000.0)
     }
 
     /// Runs the benchmarks that have no etcd equivalent and returns their figures by name.

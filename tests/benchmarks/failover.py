@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures the time from the loss of the leader to the next write, for two stint programs and for etcd.
+"""Measures how long writes stop when the leader is lost or replaced, for two stint programs and for etcd.
 
-Fails if the new program needs more than a third of etcd's time after kill -9. Needs etcd 3.4 or later in PATH, such as
-Debian's etcd-server. All clusters have three members and default settings.
+Fails if an accepted job does not finish, or if the new program misses a target. Needs etcd 3.4 or later in PATH, such
+as Debian's etcd-server. All clusters have three members and default settings.
 """
 
 import base64
@@ -15,16 +15,47 @@ import sys
 import tempfile
 import time
 import urllib.request
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
+from http.client import HTTPException
+from itertools import pairwise
 from pathlib import Path
+from threading import Event
 from typing import Any
+from urllib.error import HTTPError
 
-from harness import HOST, HTTP, Cluster, Daemon, Figures, argument_parser, compare, free_port, timed, wait_until
+from harness import (
+    HOST,
+    HTTP,
+    Cluster,
+    Daemon,
+    Figures,
+    Replica,
+    argument_parser,
+    compare,
+    format_figure,
+    free_port,
+    timed,
+    wait_until,
+)
 
 CLIENT = "kill -9, stint's client, ms"
 FOLLOWER = "kill -9, HTTP to one follower, ms"
 SILENT = "SIGSTOP, HTTP to one follower, ms"
+KILLED = "kill -9, longest gap under load, ms"
+TRANSFERRED = "transfer-leader, longest gap under load, ms"
+STOPPED = "SIGTERM, longest gap under load, ms"
+# The targets: a fraction of etcd's time, and milliseconds for the median round and for the slowest one.
 RATIO_MAX = 1 / 3
+KILLED_MEDIAN_MAX = 333
+SLOWEST_MAX = {KILLED: 3000, TRANSFERRED: 100, STOPPED: 100}
+# A light load that always has a request in flight. Its pauses are much shorter than the gaps.
+LOAD_CLIENTS = 4
+LOAD_PAUSE_SECONDS = 0.002
+# The jobs that are accepted before a leader change, and after it.
+LOAD_JOBS = 20
 # A write that was forwarded to the lost leader can take seconds to fail, so the HTTP client gives up early.
 ATTEMPT_SECONDS = 0.1
 RETRY_SECONDS = 0.005
@@ -39,11 +70,24 @@ def main() -> None:
     if not shutil.which("etcd"):
         sys.exit("etcd is missing: apt-get install etcd-server")
     etcd = statistics.median(measure_etcd() for _ in range(options.rounds))
-    _, new = compare(options.old, options.new, options.rounds, measure)
-    ratio = max(new[CLIENT], new[FOLLOWER]) / etcd
-    print(f"\netcd, {FOLLOWER}: {etcd:,.0f}\nnew / etcd, with the slower client: {ratio:.3f}")
-    if ratio > RATIO_MAX:
-        sys.exit(f"the target is at most {RATIO_MAX:.3f}")
+    slowest = dict.fromkeys(SLOWEST_MAX, 0.0)
+
+    def measure_and_record(program: str) -> Figures:
+        figures = measure(program)
+        if program == options.new:
+            slowest.update({name: max(ms, figures[name]) for name, ms in slowest.items()})
+        return figures
+
+    _, new = compare(options.old, options.new, options.rounds, measure_and_record)
+    print(f"\netcd, {FOLLOWER}: {etcd:,.0f}")
+    targets = [
+        ("new / etcd, with the slower client", max(new[CLIENT], new[FOLLOWER]) / etcd, RATIO_MAX),
+        (f"median: {KILLED}", new[KILLED], KILLED_MEDIAN_MAX),
+        *((f"slowest: {name}", slowest[name], limit) for name, limit in SLOWEST_MAX.items()),
+    ]
+    for name, value, limit in targets:
+        print(f"{'met' if value < limit else 'MISSED'}: {name}: {format_figure(value)}, limit {format_figure(limit)}")
+    sys.exit(any(value >= limit for _, value, limit in targets))
 
 
 def measure(program: str) -> Figures:
@@ -60,7 +104,66 @@ def measure(program: str) -> Figures:
                 how = signal.SIGSTOP if name == SILENT else signal.SIGKILL
                 figures[name] = outage_ms(leader, how, f"http://{follower.address}/api/v0/jobs", JOB)
             leader.restart(signal.SIGKILL)
+        for name in (KILLED, TRANSFERRED, STOPPED):
+            time.sleep(SETTLE_SECONDS)
+            figures[name] = longest_gap_ms(cluster, partial(change_leader, cluster, cluster.leader(), name))
     return figures
+
+
+def change_leader(cluster: Cluster, leader: Replica, name: str) -> None:
+    if name == TRANSFERRED:
+        cluster.cli("cluster", "transfer-leader", next(it.id for it in cluster.replicas if it is not leader))
+        return
+    if name == STOPPED:
+        os.kill(leader.pid, signal.SIGTERM)
+        assert leader.wait() == 0, leader.tail()
+    leader.kill()
+
+
+def longest_gap_ms(cluster: Cluster, change: Callable[[], None]) -> float:
+    """Returns the longest time without an accepted job. Then restores the cluster, and checks that all jobs finish."""
+    accepted: dict[str, float] = {}
+    stop = Event()
+    with ThreadPoolExecutor(LOAD_CLIENTS) as pool:
+        clients = [pool.submit(submit_jobs, cluster, first, accepted, stop) for first in range(LOAD_CLIENTS)]
+
+        def wait_for_jobs() -> None:
+            count = len(accepted) + LOAD_JOBS
+            wait_until("accepted jobs", lambda: len(accepted) >= count or any(it.done() for it in clients))
+
+        try:
+            wait_for_jobs()
+            since = time.monotonic()
+            change()
+            wait_for_jobs()
+        finally:
+            stop.set()
+    for client in clients:
+        client.result()
+    cluster.start()
+    for id in accepted:
+        wait_until(f"job {id} to be done", partial(is_done, cluster, id))
+    times = sorted([since, *(at for at in accepted.values() if at > since)])
+    return 1000 * max(later - earlier for earlier, later in pairwise(times))
+
+
+def submit_jobs(cluster: Cluster, target: int, accepted: dict[str, float], stop: Event) -> None:
+    """Records each job's id and time. After a failure, repeats the submission on the next replica."""
+    key = os.urandom(8).hex()
+    while not stop.wait(LOAD_PAUSE_SECONDS):
+        try:
+            job = cluster.replicas[target % len(cluster.replicas)].call("/jobs", JOB, key=key)
+        except (OSError, HTTPException) as error:
+            if isinstance(error, HTTPError) and error.code != 503:
+                raise
+            target += 1
+        else:
+            accepted[job["id"]] = time.monotonic()
+            key = os.urandom(8).hex()
+
+
+def is_done(cluster: Cluster, id: str) -> bool:
+    return bool(cluster.call(f"/jobs/{id}")["status"] == "done")
 
 
 def measure_etcd() -> float:

@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use tonic::transport::{Channel, Endpoint};
 
-use super::load;
-use super::wire::{self, Kv, PutRequest};
+use super::wire::{Kv, PutRequest};
 
 /// The same as the number of stint replicas.
 const MEMBERS: u16 = 3;
@@ -18,10 +17,6 @@ const MEMBERS: u16 = 3;
 const START_MAX: Duration = Duration::from_mins(1);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The timeout of a write during a failover, and the pause before retrying it.
-const PUT_MAX: Duration = Duration::from_millis(100);
-const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// An etcd cluster that is killed on drop.
 pub(super) struct Etcd {
@@ -99,57 +94,6 @@ impl Etcd {
         }
         Ok(())
     }
-
-    /// Returns the index of the leader.
-    async fn leader(&self) -> anyhow::Result<u16> {
-        for n in 0..MEMBERS {
-            let status = wire::status(channel(&self.client_url(n))?).await?;
-            if status.header.is_some_and(|header| header.member_id == status.leader) {
-                return Ok(n);
-            }
-        }
-        bail!("etcd has no leader")
-    }
-
-    /// Kills the leader and returns the time until the next successful write. One client writes to each
-    /// remaining member, and the first success counts.
-    pub(super) async fn outage(&mut self) -> anyhow::Result<Duration> {
-        let leader = self.leader().await?;
-        let mut survivors = Vec::new();
-        for n in (0..MEMBERS).filter(|n| *n != leader) {
-            let mut kv = self.connection(n)?;
-            for _ in 0..50 {
-                kv.put(load::record(b"warm", 0)).await.context("warm-up write failed")?;
-            }
-            survivors.push(kv);
-        }
-        let index = usize::from(leader);
-        let child = self.members.get_mut(index).context("the leader has no process")?;
-        let killed = Instant::now();
-        child.kill().context("cannot kill the leader")?;
-        let mut writers = tokio::task::JoinSet::new();
-        for mut kv in survivors {
-            writers.spawn(async move {
-                // A request forwarded to the dead leader takes seconds to fail, so time out and retry.
-                while !try_put(&mut kv).await {
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-            });
-        }
-        let first = tokio::time::timeout(START_MAX, writers.join_next()).await;
-        let outage = killed.elapsed();
-        writers.shutdown().await;
-        if first.is_err() {
-            bail!("etcd accepted no write within a minute of losing its leader");
-        }
-        child.wait().context("cannot wait for the killed leader")?;
-        let restarted = self.spawn(leader)?;
-        if let Some(member) = self.members.get_mut(index) {
-            *member = restarted;
-        }
-        self.wait().await?;
-        Ok(outage)
-    }
 }
 
 impl Drop for Etcd {
@@ -160,11 +104,6 @@ impl Drop for Etcd {
             drop(member.wait());
         }
     }
-}
-
-async fn try_put(kv: &mut Kv) -> bool {
-    let put = kv.put(load::record(b"next", 0));
-    matches!(tokio::time::timeout(PUT_MAX, put).await, Ok(Ok(_)))
 }
 
 fn channel(url: &str) -> anyhow::Result<Channel> {

@@ -28,7 +28,7 @@ const LEASE_SECONDS: i64 = 3_600;
 const LONGEST_US: u64 = 60_000_000;
 
 /// Returns a put request with a record-sized value.
-pub(super) fn record(key: &[u8], lease: i64) -> PutRequest {
+fn record(key: &[u8], lease: i64) -> PutRequest {
     PutRequest { key: key.to_vec(), value: vec![b'x'; RECORD_BYTES], lease }
 }
 

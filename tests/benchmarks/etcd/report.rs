@@ -3,18 +3,16 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use serde_json::json;
 
-use super::round::{Load, Round, System, ms};
+use super::round::{Load, Round, System};
 use crate::benchmarks::machine;
 
 pub(super) struct Report {
     disturbed_above: f64,
     pub(super) rounds: Vec<Round>,
-    pub(super) outages: Vec<(System, Duration)>,
     /// The figures of the stint-only benchmarks, by benchmark name.
     pub(super) stint_only: BTreeMap<String, BTreeMap<String, f64>>,
 }
@@ -53,12 +51,7 @@ pub(super) const METRICS: [Metric; 6] = [
 
 impl Report {
     pub(super) fn new(disturbed_above: f64) -> Self {
-        Self {
-            disturbed_above,
-            rounds: Vec::new(),
-            outages: Vec::new(),
-            stint_only: BTreeMap::new(),
-        }
+        Self { disturbed_above, rounds: Vec::new(), stint_only: BTreeMap::new() }
     }
 
     pub(super) fn is_undisturbed(&self, round: &Round) -> bool {
@@ -87,29 +80,11 @@ impl Report {
         median(self.usable_rounds(load, system).into_iter().map(metric.value).collect())
     }
 
-    fn outage(&self, system: System) -> (f64, usize) {
-        let times: Vec<_> = self
-            .outages
-            .iter()
-            .filter(|(measured, _)| *measured == system)
-            .map(|(_, outage)| ms(*outage))
-            .collect();
-        let count = times.len();
-        (median(times), count)
-    }
-
     pub(super) fn write(&self, path: &Path) -> anyhow::Result<()> {
-        let outages: Vec<_> = self
-            .outages
-            .iter()
-            .map(|(system, outage)| json!({"side": system, "ms": ms(*outage)}))
-            .collect();
-
         let json = json!({
             "machine": machine::describe(),
             "disturbedAbovePercent": self.disturbed_above,
             "rounds": self.rounds,
-            "outages": outages,
             "stint": self.stint_only,
         });
         let text = serde_json::to_string_pretty(&json)? + "\n";
@@ -141,15 +116,6 @@ impl Report {
                 )
                 .expect("writing to a String cannot fail");
             }
-        }
-        let [(etcd, count), (stint, _)] = System::BOTH.map(|system| self.outage(system));
-        if count > 0 {
-            write!(
-                text,
-                "\n| `kill -9` of the leader to the next write, median of {count} | etcd | stint | ratio |\n\
-                 |---|---|---|---|\n| | {etcd:.0} ms | {stint:.0} ms | {:.2} |\n",
-                stint / etcd
-            ).expect("writing to a String cannot fail");
         }
         text.push_str("\n| stint alone | figure | value |\n|---|---|---|\n");
         for (name, figures) in &self.stint_only {

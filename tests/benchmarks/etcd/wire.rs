@@ -11,8 +11,6 @@ use tonic_prost::ProstCodec;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ResponseHeader {
-    #[prost(uint64, tag = "2")]
-    pub(super) member_id: u64,
     #[prost(int64, tag = "3")]
     pub(super) revision: i64,
 }
@@ -119,17 +117,6 @@ pub(super) struct LeaseGrantResponse {
     pub(super) id: i64,
 }
 
-#[derive(Clone, PartialEq, Message)]
-struct StatusRequest {}
-
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct StatusResponse {
-    #[prost(message, optional, tag = "1")]
-    pub(super) header: Option<ResponseHeader>,
-    #[prost(uint64, tag = "4")]
-    pub(super) leader: u64,
-}
-
 /// A connection to one member.
 #[derive(Clone)]
 pub(super) struct Kv(tonic::client::Grpc<Channel>);
@@ -161,9 +148,4 @@ impl Kv {
         let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::<Q, A>::default());
         Ok(self.0.unary(Request::new(request), path, codec).await?.into_inner())
     }
-}
-
-/// Fetches a member's status.
-pub(super) async fn status(channel: Channel) -> Result<StatusResponse, Status> {
-    Kv::new(channel).call(StatusRequest {}, "/etcdserverpb.Maintenance/Status").await
 }
