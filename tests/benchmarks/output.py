@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Compares what job output costs in two programs: one job that prints a lot, locally and from a distant worker, and
-many shells that print a little. The data directories are in TMPDIR, which must be on a disk.
+"""Compares what job output costs in two programs, with one job that prints a lot, locally and from a distant worker.
+
+The data directories are in TMPDIR, which must be on a disk.
 """
 
 import argparse
@@ -12,12 +13,11 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from harness import ENVIRONMENT, Cluster, Figures, argument_parser, compare, timed, wait_until
+from harness import ENVIRONMENT, Cluster, Figures, argument_parser, compare, timed
 
 MB = 1_000_000
 ROUND_TRIP_MS = 20
 PROBE_PAUSE_SECONDS = 0.005
-JOBS_PER_BATCH = 500
 # Replicas finish their background writes in this time.
 SETTLE_SECONDS = 1
 
@@ -52,8 +52,6 @@ def declare(cluster: Cluster, text: Path) -> None:
         lines_max = 50000000
         [actions.printing]
         shell = "head -n 100 {text}"
-        [actions.silent]
-        shell = "head -n 100 {text} > /dev/null"
     """)
     cluster.cli("job", "submit", "printing", "--wait")
 
@@ -117,26 +115,6 @@ def remote_flood(program: str, text: Path) -> Figures:
     return {"remote flood, MB/s": text.stat().st_size / MB / seconds}
 
 
-def shell_rate(cluster: Cluster, action: str, count: int) -> float:
-    started = time.perf_counter()
-    for submitted in range(0, count, JOBS_PER_BATCH):
-        cluster.call("/jobs/batch", {"jobs": [{"action": action}] * min(JOBS_PER_BATCH, count - submitted)})
-
-    def are_finished() -> bool:
-        return not any(cluster.call(f"/jobs?status={status}&limit=1")["jobs"] for status in ("waiting", "running"))
-
-    wait_until("the shells", are_finished, pause=0.05)
-    return count / (time.perf_counter() - started)
-
-
-def shells(program: str, text: Path, count: int) -> Figures:
-    with Cluster(program) as cluster:
-        declare(cluster, text)
-        shell_rate(cluster, "silent", count // 10)
-        silent, printing = (shell_rate(cluster, action, count) for action in ("silent", "printing"))
-    return {"silent shells, 1/s": silent, "printing shells, 1/s": printing, "printing / silent": printing / silent}
-
-
 def main(options: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory() as directory:
         text = options.text.resolve() if options.text else Path(directory) / "log"
@@ -144,7 +122,7 @@ def main(options: argparse.Namespace) -> None:
             write_log(text, options.megabytes * MB)
 
         def measure(program: str) -> Figures:
-            return local_flood(program, text) | remote_flood(program, text) | shells(program, text, options.shells)
+            return local_flood(program, text) | remote_flood(program, text)
 
         compare(options.old, options.new, options.rounds, measure)
 
@@ -153,5 +131,4 @@ if __name__ == "__main__":
     parser = argument_parser(__doc__)
     parser.add_argument("--megabytes", type=float, default=100, help="the size of the flood; default: %(default)s")
     parser.add_argument("--text", type=Path, help="a file of plain lines to print instead of the generated log")
-    parser.add_argument("--shells", type=int, default=3000, help="default: %(default)s")
     main(parser.parse_args())

@@ -1,26 +1,35 @@
 #!/usr/bin/env python3
 """Compares the rate of jobs that each start a shell with the rate of `xargs`, for two programs.
 
+It also compares shells that print 100 lines with silent ones, and can measure Nomad.
+
 Needs an idle machine. Run it as root, so that the jobs get cgroups and namespaces.
 """
 
 import json
 import os
+import shutil
 import subprocess
+import sys
 from functools import partial
 from pathlib import Path
 
-from harness import Cluster, Figures, argument_parser, compare, timed, wait_until
+from harness import Cluster, Figures, argument_parser, compare, format_figure, run, timed, wait_until
+from output import write_log
 
 XARGS_PROCESSES = 8
 BATCH_JOBS = 1000
+LOG_BYTES = 100_000
+RATE = "shells per second"
 
 
 def measure(program: str, shells: int) -> Figures:
     with Cluster(program) as cluster:
         counter = cluster.directory / "counter"
         script = f"echo >> '{counter}'"
-        cluster.apply(f"[actions.shell]\nshell = {json.dumps(script)}")
+        write_log(log := cluster.directory / "text", LOG_BYTES)
+        scripts = {"shell": script, "silent": f"head -n 100 '{log}' > /dev/null", "printing": f"head -n 100 '{log}'"}
+        cluster.apply("".join(f"actions.{name}.shell = {json.dumps(text)}\n" for name, text in scripts.items()))
         # The workers admit only a few jobs of an action until they have measured it.
         run_jobs(cluster, shells // 10, counter)
         before = timed(partial(run_xargs, script, shells))
@@ -28,11 +37,15 @@ def measure(program: str, shells: int) -> Figures:
         seconds = run_jobs(cluster, shells, counter)
         busy = busy_seconds() - started
         plain = (before + timed(partial(run_xargs, script, shells))) / 2
+        silent, printing = (finished_rate(cluster, action, shells) for action in ("silent", "printing"))
     return {
-        "shells per second": shells / seconds,
+        RATE: shells / seconds,
         "xargs, shells per second": shells / plain,
         "% of xargs": 100 * plain / seconds,
         "the machine's CPU time per job, ms": 1000 * busy / shells,
+        "silent shells, 1/s": silent,
+        "printing shells, 1/s": printing,
+        "printing / silent": printing / silent,
     }
 
 
@@ -40,14 +53,36 @@ def run_jobs(cluster: Cluster, count: int, counter: Path) -> float:
     """Returns the seconds until every shell has appended its byte to `counter`."""
 
     def burst() -> None:
-        for first in range(0, count, BATCH_JOBS):
-            cluster.call("/jobs/batch", {"jobs": [{"action": "shell"}] * min(BATCH_JOBS, count - first)})
+        submit(cluster, "shell", count)
         wait_until(f"{count} shells", lambda: counter.stat().st_size >= count, pause=0.01)
 
     counter.write_bytes(b"")
     seconds = timed(burst)
-    wait_until("the last results", lambda: not cluster.call("/jobs?status=running&limit=1")["jobs"])
+    wait_for_results(cluster)
     return seconds
+
+
+def finished_rate(cluster: Cluster, action: str, count: int) -> float:
+    """Returns the jobs per second, including the time to store their output and results."""
+
+    def burst(jobs: int) -> None:
+        submit(cluster, action, jobs)
+        wait_for_results(cluster)
+
+    burst(count // 10)
+    return count / timed(partial(burst, count))
+
+
+def submit(cluster: Cluster, action: str, count: int) -> None:
+    for first in range(0, count, BATCH_JOBS):
+        cluster.call("/jobs/batch", {"jobs": [{"action": action}] * min(BATCH_JOBS, count - first)})
+
+
+def wait_for_results(cluster: Cluster) -> None:
+    def are_finished() -> bool:
+        return not any(cluster.call(f"/jobs?status={status}&limit=1")["jobs"] for status in ("waiting", "running"))
+
+    wait_until("the last results", are_finished, pause=0.05)
 
 
 def run_xargs(script: str, count: int) -> None:
@@ -60,8 +95,18 @@ def busy_seconds() -> float:
     return (user + nice + system + interrupts + soft_interrupts) / os.sysconf("SC_CLK_TCK")
 
 
-if __name__ == "__main__":
+def main() -> None:
     parser = argument_parser(__doc__, rounds=5)
     parser.add_argument("--shells", type=int, default=4000, help="default: %(default)s")
+    parser.add_argument("--nomad", action="store_true", help="also measure Nomad, in network namespaces")
     options = parser.parse_args()
-    compare(options.old, options.new, options.rounds, partial(measure, shells=options.shells))
+    if options.nomad and (os.geteuid() != 0 or not shutil.which("nomad")):
+        parser.error("--nomad needs root, and nomad in PATH")
+    _, new = compare(options.old, options.new, options.rounds, partial(measure, shells=options.shells))
+    if options.nomad:
+        nomad = float(run([sys.executable, f"{Path(__file__).parent}/rivals/nomad_shells.py", str(options.rounds)]))
+        print(f"\nNomad, {RATE}: {format_figure(nomad)}\nnew / Nomad: {format_figure(new[RATE] / nomad)}")
+
+
+if __name__ == "__main__":
+    main()

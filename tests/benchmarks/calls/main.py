@@ -21,8 +21,8 @@ from celery import group
 import celery_tasks
 from harness import HOST, Cluster, Daemon, Figures, argument_parser, compare, format_figure, free_port, run, wait_until
 from hosts import HERE as RIVALS
-from speed import call_rate, latency_ms
 from stint_functions import add
+from timing import call_rate, latency_ms
 
 ONE, MANY, REMOTE = "one call, ms", "many calls, 1/s", "many calls from a remote worker, 1/s"
 ROUND_TRIP_MS = 20

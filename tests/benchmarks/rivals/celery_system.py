@@ -4,10 +4,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from celery import group
 from redis import Redis
 
-from celery_tasks import add, app, configure, work
+from celery_tasks import app, configure, work
 from hosts import HERE, Host, Network, wait_until
 from system import LONG_JOB_SECONDS, SLOTS, WORKER_TIMEOUT
 
@@ -74,7 +73,7 @@ class ReplicatedCelery:
             "worker_prefetch_multiplier": 1,
             "task_ignore_result": True,
         }
-        start_workers(self.workers, settings, SLOTS)
+        start_workers(self.workers, settings)
 
     def leader(self) -> Host:
         return next(host for host in self.servers if ask(host.address, 6379, "INFO", "replication")["role"] == "master")
@@ -83,27 +82,10 @@ class ReplicatedCelery:
         work.apply_async((str(directory), name, steps), task_id=name)
 
 
-class SingleCelery:
-    """One Redis server without replicas, and one worker with four processes and the prefetch for short tasks."""
-
-    def __init__(self, network: Network) -> None:
-        (host,) = network.add_hosts("celery", 1)
-        host.serve(["redis-server", host.write("redis.conf", REDIS.format(address=host.address))])
-        wait_until("Redis", lambda: ask(host.address, 6379, "PING"))
-        url = f"redis://{host.address}"
-        start_workers([host], {"broker_url": url, "result_backend": url, "worker_prefetch_multiplier": 64}, 4)
-
-    def call(self, number: int) -> int:
-        return int(add.delay(number, 1).get())
-
-    def call_many(self, count: int) -> list[int]:
-        return list(group([add.s(number, 1) for number in range(count)]).apply_async().get())
-
-
-def start_workers(hosts: list[Host], settings: dict[str, Any], processes: int) -> None:
+def start_workers(hosts: list[Host], settings: dict[str, Any]) -> None:
     variables = configure(settings) | {"PYTHONPATH": str(HERE), "C_FORCE_ROOT": "1"}
     for host in hosts:
-        options = [f"--concurrency={processes}", f"--hostname={host.name}"]
+        options = [f"--concurrency={SLOTS}", f"--hostname={host.name}"]
         host.serve([sys.executable, "-m", "celery", "--app=celery_tasks", "worker", *options], variables)
     wait_until("Celery's workers", lambda: len(app.control.ping(limit=len(hosts)) or []) == len(hosts))
 

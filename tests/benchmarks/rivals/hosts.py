@@ -1,26 +1,48 @@
 """Simulated hosts: network namespaces on a bridge, inside a sandbox that has no other interface."""
 
+import json
 import os
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 HERE = Path(__file__).resolve().parent
 # How long a system may take to start while others start beside it.
 START_SECONDS = 120
 
 
-def sandboxed(script: str, *arguments: object) -> list[str]:
-    """Returns the command that runs a script in new namespaces. Every process in them dies when the script ends."""
+@contextmanager
+def sandbox(script: str, directory: Path, *arguments: object) -> Iterator[subprocess.Popen[str]]:
+    """Runs a script in new namespaces. Every process in them dies when the script ends."""
+    directory.mkdir()
+    # Neither a proxy nor the settings for a real cluster may reach the systems.
+    environment = {
+        name: os.environ[name] for name in ("PATH", "PYTHONPATH", "PYTHONPYCACHEPREFIX") if name in os.environ
+    }
+    environment["HOME"] = str(directory)
     namespaces = ["unshare", "--net", "--pid", "--mount", "--mount-proc", "--fork", "--kill-child"]
     # The shell stays as process 1 and reaps orphans.
     init = ["bash", "-c", '"$@"; exit', "init"]
-    return [*namespaces, *init, sys.executable, str(HERE / script), *map(str, arguments)]
+    command = [*namespaces, *init, sys.executable, str(HERE / script), str(directory), *map(str, arguments)]
+    with subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment, text=True
+    ) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def result_of(process: subprocess.Popen[str], directory: Path) -> Any:
+    if process.wait() != 0:
+        raise RuntimeError(f"{directory.name} failed; the logs are in {directory}")
+    return json.loads((directory / "result.json").read_text())
 
 
 def ip(command: str) -> str:
@@ -32,7 +54,7 @@ class Network:
 
     def __init__(self, work: Path) -> None:
         if os.getppid() != 1 or ip("-oneline link show up"):
-            sys.exit("this script runs only in the sandbox that compare-rivals creates")
+            sys.exit("this script runs only in a sandbox: use compare-rivals or shells.py")
         # An empty /run also hides the sockets of the machine's own services.
         subprocess.run(["mount", "-t", "tmpfs", "none", "/run"], check=True)
         for command in ["link set lo up", "link add hub up type bridge", "address add 10.0.0.254/24 dev hub"]:

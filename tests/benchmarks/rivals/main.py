@@ -9,8 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack
 from datetime import date
 from importlib.metadata import version
 from pathlib import Path
@@ -18,7 +17,8 @@ from typing import Any
 
 import report
 from faults import FAULTS, SHORT_JOBS, SYSTEMS, Result
-from hosts import HERE, sandboxed
+from hosts import HERE, result_of, sandbox
+from nomad_system import without_leftover_cgroups
 
 # How many trials of a system run together, and how many seconds apart they begin. Nomad needs so much CPU time to start
 # a job that two cores keep up only if one trial submits jobs at a time.
@@ -30,47 +30,16 @@ SLOWDOWN_MAX = 1.1
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser("compare-rivals", description=__doc__)
     parser.add_argument("stint", type=os.path.abspath, help="the program to measure, from a release build")
-    parser.add_argument("parts", nargs="*", metavar="faults|speed", help="the parts to run (default: both)")
     parser.add_argument("--out", type=Path, default=HERE.parents[2] / "docs/reference/comparison", metavar="DIR")
-    parser.add_argument("--system", action="append", choices=SYSTEMS, help="only this system; for speed, this rival")
+    parser.add_argument("--system", action="append", choices=SYSTEMS, help="only this system")
     parser.add_argument("--fault", action="append", choices=FAULTS, help="only this fault")
-    parser.add_argument("--rounds", type=int, default=3, help="the rounds of each speed measurement (default: 3)")
-    parser.add_argument("--scale", type=float, default=1, help="multiplies the number of jobs in a round")
     parser.add_argument("--keep", action="store_true", help="keep the systems' logs and the jobs' files")
-    arguments = parser.parse_intermixed_args()
-    if unknown := set(arguments.parts) - {"faults", "speed"}:
-        parser.error(f"unknown part {min(unknown)!r}: use faults or speed")
-    if arguments.rounds < 1 or not arguments.scale > 0:
-        parser.error("--rounds and --scale must be greater than 0")
+    arguments = parser.parse_args()
     if not os.access(arguments.stint, os.X_OK):
         parser.error(f"{arguments.stint} is not an executable: run `cargo build --profile dist -p stint`")
     if os.geteuid() != 0:
         parser.error("creating network namespaces needs root")
     return arguments
-
-
-@contextmanager
-def sandbox(script: str, directory: Path, *arguments: object) -> Iterator[subprocess.Popen[str]]:
-    directory.mkdir()
-    # Neither a proxy nor the settings for a real cluster may reach the systems.
-    environment = {
-        name: os.environ[name] for name in ("PATH", "PYTHONPATH", "PYTHONPYCACHEPREFIX") if name in os.environ
-    }
-    environment["HOME"] = str(directory)
-    command = sandboxed(script, directory, *arguments)
-    with subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment, text=True
-    ) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def result_of(process: subprocess.Popen[str], directory: Path) -> Any:
-    if process.wait() != 0:
-        raise RuntimeError(f"{directory.name} failed; the logs are in {directory}")
-    return json.loads((directory / "result.json").read_text())
 
 
 def run_faults(arguments: argparse.Namespace, work: Path) -> dict[str, dict[str, Any]]:
@@ -104,17 +73,6 @@ def run_trials(stint: str, system: str, faults: list[str], stagger: float, work:
         return [(fault, result_of(trial, work / f"{system}-{fault}")) for fault, trial in trials.items()]
 
 
-def run_speed(arguments: argparse.Namespace, work: Path) -> dict[str, Any]:
-    figures: dict[str, Any] = {}
-    for rival in ["Celery", "Nomad"]:
-        if rival in (arguments.system or SYSTEMS):
-            print(f"speed: stint and {rival}", file=sys.stderr)
-            directory = work / f"{rival}-speed"
-            with sandbox("speed.py", directory, arguments.stint, rival, arguments.rounds, arguments.scale) as pair:
-                figures |= result_of(pair, directory)
-    return figures
-
-
 def save(file: Path, stint: str, results: object) -> None:
     def first_line(*command: str) -> str:
         return subprocess.check_output(command, text=True).splitlines()[0]
@@ -135,40 +93,17 @@ def save(file: Path, stint: str, results: object) -> None:
     file.write_text(json.dumps({"setup": setup, "results": results}, indent=1) + "\n")
 
 
-@contextmanager
-def without_leftover_cgroups() -> Iterator[None]:
-    """Removes the cgroups that Nomad creates and leaves behind, unless this machine already had them."""
-
-    def roots() -> set[Path]:
-        return {path for pattern in ("nomad.slice", "*/nomad") for path in Path("/sys/fs/cgroup").glob(pattern)}
-
-    before = roots()
-    try:
-        yield
-    finally:
-        for root in roots() - before:
-            for directory, _, _ in os.walk(root, topdown=False):
-                with suppress(OSError):
-                    os.rmdir(directory)
-
-
 def main() -> int:
     arguments, work = parse_arguments(), Path(tempfile.mkdtemp(prefix="rivals-"))
-    parts, broken = arguments.parts or ["faults", "speed"], []
     arguments.out.mkdir(parents=True, exist_ok=True)
     with without_leftover_cgroups():
-        if "speed" in parts:
-            figures = run_speed(arguments, work)
-            save(arguments.out / "speed.json", arguments.stint, figures)
-            print(*report.speed_table(figures), "", sep="\n", flush=True)
-        if "faults" in parts:
-            results = run_faults(arguments, work)
-            save(arguments.out / "faults.json", arguments.stint, results)
-            trials = {fault: {name: Result(**each) for name, each in row.items()} for fault, row in results.items()}
-            report.plot(trials, arguments.out / "faults.svg")
-            print(*report.fault_table(trials), sep="\n")
-            ours = {fault: row["stint"] for fault, row in trials.items() if "stint" in row}
-            broken = [fault for fault, result in ours.items() if result.lost or result.overlapped]
+        results = run_faults(arguments, work)
+    save(arguments.out / "faults.json", arguments.stint, results)
+    trials = {fault: {name: Result(**each) for name, each in row.items()} for fault, row in results.items()}
+    report.plot(trials, arguments.out / "faults.svg")
+    print(*report.fault_table(trials), sep="\n")
+    ours = {fault: row["stint"] for fault, row in trials.items() if "stint" in row}
+    broken = [fault for fault, result in ours.items() if result.lost or result.overlapped]
     if broken:
         print(f"stint lost a job or overlapped its runs: {', '.join(broken)}", file=sys.stderr)
     if broken or arguments.keep:

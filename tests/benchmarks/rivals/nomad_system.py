@@ -1,8 +1,11 @@
 """Nomad, with parameterized batch jobs on the raw_exec driver. docs/reference/comparison.md explains the settings."""
 
 import json
+import os
 import urllib.request
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -127,3 +130,20 @@ class Nomad:
 
 def is_ready(node: Any) -> bool:
     return bool(node["Status"] == "ready" and node["Drivers"]["raw_exec"]["Healthy"])
+
+
+@contextmanager
+def without_leftover_cgroups() -> Iterator[None]:
+    """Removes the cgroups that Nomad creates and leaves behind, unless this machine already had them."""
+
+    def roots() -> set[Path]:
+        return {path for pattern in ("nomad.slice", "*/nomad") for path in Path("/sys/fs/cgroup").glob(pattern)}
+
+    before = roots()
+    try:
+        yield
+    finally:
+        for root in roots() - before:
+            for directory, _, _ in os.walk(root, topdown=False):
+                with suppress(OSError):
+                    os.rmdir(directory)

@@ -1,6 +1,5 @@
-"""Turns the results into the tables and the plot of docs/reference/comparison.md."""
+"""Turns the results into the table and the plot of docs/reference/comparison.md."""
 
-import statistics
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
@@ -14,11 +13,6 @@ from faults import FAULT_SECONDS, Result
 # The results by fault and system.
 Trials = Mapping[str, Mapping[str, Result]]
 
-MEASUREMENTS = {
-    "latency": ("one Python call, from submission to result, p50", " ms"),
-    "calls": ("many Python calls with results, 4 at a time", "/s"),
-    "shells": ("one shell process per job", "/s"),
-}
 FIRST, LATER, OVERLAP, FAULT = "#78828c", "#146ec8", "#d62728", "#fff3d6"
 
 
@@ -33,22 +27,6 @@ def fault_table(trials: Trials) -> Iterator[str]:
             done = "never" if result.all_done is None else f"{result.all_done:.0f} s"
             cells = ["" if row else fault.replace("-", " "), system, *counts, result.interrupted]
             yield f"| {' | '.join(map(str, cells))} | {result.slowest_submission:.1f} s | {done} |"
-
-
-def speed_table(figures: Mapping[str, Mapping[str, list[float]]]) -> Iterator[str]:
-    yield "| work | stint | others |"
-    yield "|---|---|---|"
-    for measurement, (title, unit) in MEASUREMENTS.items():
-        cells = {
-            system: f"{number(statistics.median(rounds))}{unit} ({number(min(rounds))} to {number(max(rounds))})"
-            for system, rounds in figures.get(measurement, {}).items()
-        }
-        if cells:
-            yield f"| {title} | {cells.pop('stint')} | {'; '.join(f'{name}: {cell}' for name, cell in cells.items())} |"
-
-
-def number(value: float) -> str:
-    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}"
 
 
 def plot(trials: Trials, file: Path) -> None:

@@ -1,4 +1,4 @@
-"""The function that stint runs in the speed comparison."""
+"""The function that stint runs in compare-calls."""
 
 import stint
 
