@@ -21,7 +21,7 @@ from judges import judge_history
 from maintenance import maintain
 from outages import repair_outage
 from periods import turn_host_off, update_time_zone
-from rollout import roll_out
+from rollout import roll_out, upgrade_in_place
 
 Operation = Callable[[Company], None]
 # The syncs of one replica for one log entry: the log, history, output and its index, and as many in the background.
@@ -110,6 +110,7 @@ OPERATIONS: list[Operation] = [
     burst,
     restart_replicas,
     roll_out,
+    upgrade_in_place,
     deploy,
     add_replica,
     maintain,
