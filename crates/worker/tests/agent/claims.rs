@@ -4,19 +4,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use stint_core::{
-    ActionOffer, CapacityMap, Command, Epoch, Incarnation, JobId, JobSpec, Level, NewJob, Offer,
-    Placement, Previous, Profile, Registration, Reply, Span, State, Status,
+    ActionOffer, CapacityMap, Command, Epoch, JobId, JobSpec, NewJob, Offer, Placement, Profile,
+    Reply, State, Status,
 };
+use stint_test_replicas::registration;
 use stint_worker::Worker;
 use stint_worker_api::Update;
 use tokio::sync::{mpsc, watch};
 
-use crate::harness::{TestCluster, capacity, eventually, finished, spec, stop, submit};
+use crate::harness::{TestCluster, capacity, finished, spec, stop, submit};
 
 /// Runs queued jobs of a script one at a time, and returns how many offers the worker received.
 async fn offers_for(jobs: usize, script: &str) -> usize {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[("step", script)]);
+    let mut config = cluster.config(&[("step", script)]);
     config.capacity = capacity(&[("slot", 1)]);
     let mut link = stint_dispatch::Dispatcher::start(cluster.replica.clone()).link();
     let (forward, delayed) = mpsc::channel(64);
@@ -66,23 +67,10 @@ async fn each_long_job_of_a_backlog_is_offered() {
 #[tokio::test]
 async fn a_worker_claims_nothing_until_the_cluster_has_its_labels() {
     let TestCluster { replica, node: _node } = TestCluster::new().await;
-    let stores_labels =
-        || async { (replica.with_state(State::level) >= Level::FIFTH).then_some(()) };
-    eventually("the required feature level", stores_labels).await;
     let link = stint_dispatch::Dispatcher::start(replica.clone()).link();
     let propose = async |command| link.cluster.propose(command).await.unwrap().unwrap();
     let (worker, epoch) = (replica.id(), Epoch(1));
-    let actions = || [("step".into(), ActionOffer::default())].into();
-    propose(Command::Register(Registration {
-        previous: Previous::default(),
-        worker,
-        incarnation: Incarnation(1),
-        capacity: CapacityMap::default(),
-        actions: actions(),
-        ttl: Span::from_ms(300_000),
-        profile: None,
-    }))
-    .await;
+    propose(Command::Register(registration(worker, ["step"]))).await;
     propose(Command::Confirm { worker, epoch }).await;
     let mut elsewhere =
         NewJob::new(JobId::from_bytes([9; 16]), replica.with_state(State::sequence), spec("step"));
@@ -100,7 +88,7 @@ async fn a_worker_claims_nothing_until_the_cluster_has_its_labels() {
         epoch,
         number: 1,
         capacity: CapacityMap::default(),
-        actions: actions(),
+        actions: [("step".into(), ActionOffer::default())].into(),
         declared: None,
         profile: Some(Arc::new(Profile { labels, runs_max: 8, place: 1, ..Profile::default() })),
     })))

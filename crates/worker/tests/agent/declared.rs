@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use stint_consensus::{Origin, Replica};
-use stint_core::{Command, Declare, DeclaredChange, Job, Level, Refusal, Reply, Status};
-use stint_worker::{Accepts, Action, CommandLine, Config, Worker};
+use stint_core::{Command, Declare, DeclaredChange, Job, Refusal, Reply, Status};
+use stint_test_replicas::{Node, id};
+use stint_worker::{Accepts, Action, CommandLine, Config};
 
 use crate::harness::{
-    Node, TestCluster, eventually, finished, id, output_lines, shell, spec, stop, submit,
+    TestCluster, eventually, finished, nodes, output_lines, shell, spec, start, start_worker, stop,
+    submit, worker_config,
 };
 
 /// Declares an action that prints this text. Retries after leader changes and concurrent declarations.
 async fn declare(replica: &Replica, name: &str, output_text: &str) {
     let action = echo_action(output_text);
-    let is_known = || async { replica.with_state(|s| s.level() >= Level::THIRD).then_some(()) };
-    eventually("the required feature level", is_known).await;
     eventually("the declaration commits", || async {
         replica.barrier().await.ok()?;
         let put = DeclaredChange::PutAction {
@@ -42,7 +42,7 @@ fn echo_action(text: &str) -> Action {
 }
 
 fn accepting(node: &Node) -> Config {
-    Config { accepts: Accepts::Everything, ..node.config(&[]) }
+    Config { accepts: Accepts::Everything, ..worker_config(node, &[]) }
 }
 
 async fn output(replica: &Replica, name: &str) -> (Arc<Job>, Vec<String>) {
@@ -90,19 +90,12 @@ async fn a_local_action_shadows_a_declared_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_accepting_workers_run_declared_actions() {
-    let (mut nodes, mut replicas) = (Vec::new(), Vec::new());
-    for (node, listener) in Node::of_cluster(3) {
-        replicas.push(node.start(listener).await);
-        nodes.push(node);
-    }
-    let start_worker = |n: usize, config| {
-        Worker::start(stint_dispatch::Dispatcher::start(replicas[n].clone()).link(), config)
-            .expect("cannot start the worker")
-    };
+    let mut nodes = nodes([1, 2, 3]);
+    let replicas = start(&mut nodes).await;
     let workers = [
-        start_worker(0, accepting(&nodes[0])),
-        start_worker(1, accepting(&nodes[1])),
-        start_worker(2, nodes[2].config(&[])),
+        start_worker(&replicas[0], accepting(&nodes[0])),
+        start_worker(&replicas[1], accepting(&nodes[1])),
+        start_worker(&replicas[2], worker_config(&nodes[2], &[])),
     ];
     for round in 0..6_usize {
         let text = format!("round-{round}");

@@ -1,111 +1,54 @@
-//! Test harness: replicas in temporary directories, and helpers for jobs and processes.
+//! Test harness: a replica with a worker, and helpers for jobs and processes.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
-use std::net::TcpListener;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, test_kill_process};
-use stint_consensus::{Config as ReplicaConfig, EntryEvents, Events, Member, Replica, Timing};
+use stint_consensus::{EntryEvents, Events, Replica, Timing};
 use stint_core::{
-    AttemptEnd, CapacityMap, Command, Job, JobId, JobSpec, Line, NewJob, Policy, State, Status,
-    Stream, Timeout, WorkerId,
+    AttemptEnd, CapacityMap, Command, Job, JobId, JobSpec, Line, NewJob, State, Status, Stream,
+    Timeout,
 };
-use stint_storage::{Identity, Store};
+use stint_dispatch::Dispatcher;
+use stint_test_replicas::{Node, poll_within, propose, start_cluster, within};
 use stint_worker::{Action, CommandLine, Config, Worker};
-use tempfile::TempDir;
 
 /// Long enough for the slowest machine. A passing test waits only a fraction of it.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
-const CLUSTER: [u8; 16] = [5; 16];
-
-pub(crate) fn id(number: u64) -> WorkerId {
-    WorkerId::new(number).expect("invalid worker ID")
+/// Prepares the replicas of one cluster, with these IDs.
+pub(crate) fn nodes<const N: usize>(ids: [u64; N]) -> [Node; N] {
+    let timing = Timing { request: Duration::from_secs(2), ..Timing::default() };
+    Node::group(ids.map(|id| Node { timing, ..Node::new(id) }))
 }
 
-/// The directory and address of one replica, which survive its restarts.
-pub(crate) struct Node {
-    pub(crate) dir: TempDir,
-    id: WorkerId,
-    address: String,
-    initial_members: BTreeMap<WorkerId, Member>,
+/// Starts a cluster, and waits for the newest feature level.
+pub(crate) async fn start<const N: usize>(nodes: &mut [Node; N]) -> [Replica; N] {
+    start_cluster(nodes, TIMEOUT).await.map(|node| node.replica)
 }
 
-impl Node {
-    /// Creates the nodes of one cluster, with listeners that reserve their addresses.
-    pub(crate) fn of_cluster(count: u64) -> Vec<(Self, TcpListener)> {
-        let listeners: Vec<_> = (1..=count).map(|number| (id(number), listen())).collect();
-        let initial_members: BTreeMap<_, _> = listeners
-            .iter()
-            .map(|(id, listener)| {
-                let peer_address = address(listener);
-                (*id, Member { peer_address, client_address: "127.0.0.1:1".to_owned() })
-            })
-            .collect();
-        listeners
-            .into_iter()
-            .map(|(id, listener)| {
-                let dir = tempfile::tempdir().expect("cannot create a directory");
-                let address = address(&listener);
-                (Self { dir, id, address, initial_members: initial_members.clone() }, listener)
-            })
-            .collect()
-    }
+pub(crate) fn worker_dir(node: &Node) -> PathBuf {
+    node.dir.path().join("worker")
+}
 
-    pub(crate) async fn start(&self, peer_listener: TcpListener) -> Replica {
-        let store_dir = self.dir.path().join("store");
-        let identity = Identity { replica: self.id.get(), cluster: CLUSTER };
-        // A stopped replica may still hold the lock.
-        let store = eventually("the store to be unlocked", || async {
-            let store_dir = store_dir.clone();
-            let opening = tokio::task::spawn_blocking(move || Store::open(&store_dir, identity));
-            match opening.await.expect("the task panicked") {
-                Err(stint_storage::Error::Locked { .. }) => None,
-                opened => Some(opened.expect("cannot open the store")),
-            }
-        })
-        .await;
-        let config = ReplicaConfig {
-            id: self.id,
-            cluster: CLUSTER,
-            initial_members: self.initial_members.clone(),
-            peer_listener: peer_listener.into(),
-            wall_clock: stint_consensus::WallClock::default(),
-            memory: stint_consensus::Memory::default(),
-            peer_tls: None,
-            timing: Timing { request: Duration::from_secs(2), ..Timing::default() },
-            retention: stint_consensus::LogRetention::default(),
-        };
-        Replica::start(config, store).await.expect("cannot start the replica")
+/// Returns a configuration with these shell scripts as actions. Its lease outlasts the stalls of a slow
+/// machine, so tests of expiry set a shorter one.
+pub(crate) fn worker_config(node: &Node, scripts: &[(&str, &str)]) -> Config {
+    let mut config = Config::new(worker_dir(node));
+    config.program = Some(env!("CARGO_BIN_EXE_stint-guardian-under-test").into());
+    config.drain_limit = TIMEOUT;
+    for (name, script) in scripts {
+        config.actions.insert((*name).to_owned(), shell(script));
     }
+    config
+}
 
-    /// Starts the replica again at its old address.
-    pub(crate) async fn start_again(&self) -> Replica {
-        let listener = eventually("its old address is free", || async {
-            TcpListener::bind(&self.address).ok()
-        });
-        self.start(listener.await).await
-    }
-
-    pub(crate) fn worker_dir(&self) -> PathBuf {
-        self.dir.path().join("worker")
-    }
-
-    /// Returns a configuration with these shell scripts as actions. Its lease outlasts the stalls of a slow
-    /// machine, so tests of expiry set a shorter one.
-    pub(crate) fn config(&self, scripts: &[(&str, &str)]) -> Config {
-        let mut config = Config::new(self.worker_dir());
-        config.program = Some(env!("CARGO_BIN_EXE_stint-guardian-under-test").into());
-        config.drain_limit = TIMEOUT;
-        for (name, script) in scripts {
-            config.actions.insert((*name).to_owned(), shell(script));
-        }
-        config
-    }
+pub(crate) fn start_worker(replica: &Replica, config: Config) -> Worker {
+    Worker::start(Dispatcher::start(replica.clone()).link(), config)
+        .expect("cannot start the worker")
 }
 
 /// A cluster of one replica with a worker.
@@ -116,21 +59,29 @@ pub(crate) struct TestCluster {
 
 impl TestCluster {
     pub(crate) async fn new() -> Self {
-        let (node, listener) = Node::of_cluster(1).pop().expect("no node");
-        let replica = node.start(listener).await;
+        let mut nodes = nodes([1]);
+        let [replica] = start(&mut nodes).await;
+        let [node] = nodes;
         Self { node, replica }
     }
 
     /// Starts a replica, and a worker with these scripts as actions.
     pub(crate) async fn with(scripts: &[(&str, &str)]) -> (Self, Worker) {
         let cluster = Self::new().await;
-        let worker = cluster.start_worker(cluster.node.config(scripts));
+        let worker = cluster.start_worker(cluster.config(scripts));
         (cluster, worker)
     }
 
+    pub(crate) fn config(&self, scripts: &[(&str, &str)]) -> Config {
+        worker_config(&self.node, scripts)
+    }
+
     pub(crate) fn start_worker(&self, config: Config) -> Worker {
-        Worker::start(stint_dispatch::Dispatcher::start(self.replica.clone()).link(), config)
-            .expect("cannot start the worker")
+        start_worker(&self.replica, config)
+    }
+
+    pub(crate) async fn cancel(&self, job: JobId) {
+        propose(&self.replica, Command::Cancel { job }).await;
     }
 }
 
@@ -191,17 +142,16 @@ pub(crate) async fn submit(replica: &Replica, spec: JobSpec, retries: u32) -> Jo
     static LAST: AtomicU64 = AtomicU64::new(1);
     let number = LAST.fetch_add(1, Ordering::Relaxed);
     let id = JobId::from_bytes(u128::from(number).to_be_bytes());
-    let is_offered = || async { replica.with_state(|s| s.offers(&spec.action)).then_some(()) };
-    eventually("the action is offered", is_offered).await;
+    // Tests spawn this future, and the compiler cannot prove that one with `eventually` is `Send`.
+    let offered = async {
+        while !replica.with_state(|state| state.offers(&spec.action)) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    within(TIMEOUT, "the action to be offered", offered).await;
     let id_sequence = replica.with_state(State::sequence);
-    let policy = Policy::default();
-    let retries = Some(retries);
-    let job = NewJob { retries, policy, ..NewJob::new(id, id_sequence, spec) };
-    replica
-        .propose(Command::Submit(job))
-        .await
-        .expect("the cluster is unavailable")
-        .expect("the command was refused");
+    let job = NewJob { retries: Some(retries), ..NewJob::new(id, id_sequence, spec) };
+    propose(replica, Command::Submit(job)).await;
     id
 }
 
@@ -294,29 +244,12 @@ pub(crate) fn stalls() -> Duration {
 
 /// Lists the worker's run records.
 pub(crate) fn run_records(node: &Node) -> BTreeSet<String> {
-    let dir = std::fs::read_dir(node.worker_dir().join("runs"));
+    let dir = std::fs::read_dir(worker_dir(node).join("runs"));
     let entries = dir.into_iter().flatten().flatten();
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
 }
 
-pub(crate) async fn eventually<T, F: Future<Output = Option<T>>>(
-    what: &str,
-    check: impl Fn() -> F,
-) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(found) = check().await {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-fn listen() -> TcpListener {
-    TcpListener::bind("127.0.0.1:0").expect("cannot bind a port")
-}
-
-fn address(listener: &TcpListener) -> String {
-    listener.local_addr().expect("no local address").to_string()
+/// Polls until `check` returns a value.
+pub(crate) async fn eventually<T>(what: &str, check: impl AsyncFnMut() -> Option<T>) -> T {
+    poll_within(TIMEOUT, what, check).await
 }

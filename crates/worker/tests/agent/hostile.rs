@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use stint_core::{AttemptEnd, Command, JobId, JobSpec, Status};
+use stint_core::{AttemptEnd, JobSpec, Status};
 use stint_worker::{Action, Confinement};
 
 use crate::harness::{
@@ -120,11 +120,6 @@ fn marked_action(script: &str, mark: &str) -> Action {
     action
 }
 
-async fn cancel(cluster: &TestCluster, job: JobId) {
-    let answer = cluster.replica.propose(Command::Cancel { job }).await;
-    answer.expect("the cluster is unavailable").expect("the command was refused");
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn no_process_outlives_a_hostile_job() {
     run_hostile_jobs(Some(false)).await;
@@ -140,7 +135,7 @@ async fn hostile_jobs_are_killed_in_a_pid_namespace() {
 async fn run_hostile_jobs(private_pids: Option<bool>) {
     let cluster = TestCluster::new().await;
     let mark = |name: &str| format!("{}/{name}.", cluster.node.dir.path().display());
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     for (name, _, script) in HOSTILE_JOBS {
         let mut marked_action = marked_action(script, &mark(name));
         marked_action.confinement.private_pids = private_pids;
@@ -160,7 +155,7 @@ async fn run_hostile_jobs(private_pids: Option<bool>) {
         .await;
         let (started, stalls_before) = (Instant::now(), stalls());
         if *outcome == Outcome::Canceled {
-            cancel(&cluster, job).await;
+            cluster.cancel(job).await;
         }
         let job = finished(&cluster.replica, job).await;
         let left = find_marked(&mark(name));
@@ -203,7 +198,7 @@ async fn a_fork_bomb_stays_within_its_limit() {
     const LIMIT: usize = 40;
     let cluster = TestCluster::new().await;
     let mark = format!("{}/bomb.", cluster.node.dir.path().display());
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     let mut bomb =
         marked_action("exec perl -e '$SIG{TERM} = \"IGNORE\"; while (1) { fork }'", &mark);
     bomb.confinement.pids = u64::try_from(LIMIT).ok();
@@ -216,7 +211,7 @@ async fn a_fork_bomb_stays_within_its_limit() {
         (find_marked(&mark).len() > LIMIT / 2).then_some(())
     })
     .await;
-    cancel(&cluster, job).await;
+    cluster.cancel(job).await;
     let mut peak = 0;
     let job = loop {
         peak = peak.max(find_marked(&mark).len());
@@ -243,7 +238,7 @@ async fn a_gigabyte_line_is_truncated() {
     let mark = format!("{}/flood.", cluster.node.dir.path().display());
     let mut flood = marked_action("head -c 1000000000 /dev/zero", &mark);
     flood.output.bytes_max = 100_000;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     config.actions.insert("flood".to_owned(), flood);
     let worker = cluster.start_worker(config);
     let job = submit(&cluster.replica, spec("flood"), 0).await;
@@ -272,7 +267,7 @@ async fn a_process_gets_its_actions_limits() {
         open_files: Some(33),
         ..Confinement::default()
     };
-    let mut config = cluster.node.config(&[("plain", script)]);
+    let mut config = cluster.config(&[("plain", script)]);
     config.actions.insert("confined".to_owned(), confined);
     let worker = cluster.start_worker(config);
     let job = submit(&cluster.replica, spec("plain"), 0).await;
@@ -300,7 +295,7 @@ async fn a_process_gets_its_actions_limits() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unenforceable_limit_reports_its_reason() {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     let is_root = rustix::process::geteuid().is_root();
     let mut add = |name: &str, confinement: Confinement, dir: Option<&str>| {
         let mut action = shell("exit 0");
@@ -333,7 +328,7 @@ async fn an_unenforceable_limit_reports_its_reason() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_over_its_memory_limit_is_killed() {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     let mut hungry = shell("exec perl -e '$x = \"x\" x 300_000_000; print length $x'");
     hungry.confinement.memory_bytes = Some(64 * 1024 * 1024);
     config.actions.insert("hungry".to_owned(), hungry);

@@ -1,37 +1,35 @@
 //! Tests of lost leases and of recovery.
 
+use std::net::TcpListener;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use rustix::process::Pid;
-use stint_consensus::EntryEvents;
+use stint_consensus::{EntryEvents, Replica};
 use stint_core::{AttemptEnd, Event, JobId, Status, WorkerStatus};
+use stint_test_replicas::Node;
 use stint_worker::Error;
 
 use crate::harness::{
-    Node, TIMEOUT, TestCluster, eventually, finished, is_running, next, output_lines, run_records,
-    spec, stop, submit, wait_for_job, wait_for_pid, wait_until_gone, with_pid_file,
+    TIMEOUT, TestCluster, eventually, finished, is_running, next, nodes, output_lines, run_records,
+    spec, start, start_worker, stop, submit, wait_for_job, wait_for_pid, wait_until_gone,
+    with_pid_file, worker_config, worker_dir,
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
-    let mut nodes = Node::of_cluster(2).into_iter();
-    let (node, listener) = nodes.next().expect("no first node");
-    let (other_node, other_listener) = nodes.next().expect("no second node");
-    let (replica, other) = tokio::join!(node.start(listener), other_node.start(other_listener));
+    let mut nodes = nodes([1, 2]);
+    let [replica, other] = start(&mut nodes).await;
+    let [node, mut other_node] = nodes;
     let file = node.dir.path().join("pid");
     // The first run waits to be killed, the second one ends.
     let script =
         format!("[ -e {0} ] && exit 0; {1}", file.display(), with_pid_file(&file, "sleep 600"));
-    let mut config = node.config(&[("once", &script)]);
+    let mut config = worker_config(&node, &[("once", &script)]);
     config.ttl = Duration::from_secs(3);
-    let worker = stint_worker::Worker::start(
-        stint_dispatch::Dispatcher::start(replica.clone()).link(),
-        config,
-    )
-    .expect("cannot start the worker");
+    let worker = start_worker(&replica, config);
     let job = submit(&replica, spec("once"), 0).await;
     let pid = wait_for_pid(&file).await;
 
@@ -41,7 +39,7 @@ async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
     let last_seen = replica.with_state(|state| state.job(job).map(|job| job.status));
     assert_eq!(last_seen, Some(Status::Running), "no commit without a quorum");
 
-    let other = other_node.start_again().await;
+    let other = restart(&mut other_node).await;
     let found = finished(&replica, job).await;
     assert_eq!((found.status, found.extra().attempt_count), (Status::Done, 2), "{found:?}");
     let first = found.extra().attempts.first().and_then(|attempt| attempt.end.clone());
@@ -54,13 +52,25 @@ async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
     other.shutdown().await.expect("the shutdown failed");
 }
 
+/// Starts a stopped replica again, once its port and its directory are released.
+async fn restart(node: &mut Node) -> Replica {
+    let bind = async || TcpListener::bind(&node.member.peer_address).ok();
+    node.listener = Some(eventually("the old address to be free", bind).await);
+    let open = async || match node.open() {
+        Err(stint_storage::Error::Locked { .. }) => None,
+        opened => Some(opened.expect("cannot open the store")),
+    };
+    let store = eventually("the store to be unlocked", open).await;
+    node.start_on(store).await.replica
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expired_worker_starts_a_new_epoch() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let script =
         format!("[ -e {0} ] && exit 0; {1}", file.display(), with_pid_file(&file, "sleep 600"));
-    let worker = cluster.start_worker(cluster.node.config(&[("once", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("once", &script)]));
     let job = submit(&cluster.replica, spec("once"), 0).await;
     let pid = wait_for_pid(&file).await;
     let (id, epoch, renewal) = cluster.replica.with_state(|state| {
@@ -86,7 +96,7 @@ async fn an_expired_worker_starts_a_new_epoch() {
 /// Fakes a leftover run of an earlier epoch, with its record. One process escapes the group and writes its
 /// PID to `escaped`.
 fn spawn_leftover(cluster: &TestCluster, lease: u64, escaped: &Path) -> Child {
-    let run_records = cluster.node.worker_dir().join("runs");
+    let run_records = worker_dir(&cluster.node).join("runs");
     std::fs::create_dir_all(&run_records).expect("cannot create the records directory");
     let job = JobId::from_bytes([8; 16]);
     let script = format!(
@@ -119,7 +129,7 @@ async fn leftovers_are_killed_before_registration() {
     let (pid, escaped) = (Pid::from_child(&leftover), wait_for_pid(&file).await);
 
     let mut events = cluster.replica.events(None);
-    let worker = cluster.start_worker(cluster.node.config(&[]));
+    let worker = cluster.start_worker(cluster.config(&[]));
     let is_registered = |event: &Event| matches!(event, Event::WorkerChanged(_));
     let has_registration = |entry: &EntryEvents| entry.events.iter().any(is_registered);
     while !next(&mut events).await.iter().any(has_registration) {}
@@ -135,7 +145,7 @@ async fn a_worker_stops_when_its_replica_does() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let worker =
-        cluster.start_worker(cluster.node.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
+        cluster.start_worker(cluster.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
     wait_for_job(&cluster.replica, job, |job| job.status == Status::Running).await;
     let pid = wait_for_pid(&file).await;
@@ -153,15 +163,10 @@ async fn a_worker_stops_when_its_replica_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_completes_without_a_leader() {
-    let mut nodes = Node::of_cluster(2).into_iter();
-    let (node, listener) = nodes.next().expect("no first node");
     // The other member never starts, so there is no leader.
-    let replica = node.start(listener).await;
-    let worker = stint_worker::Worker::start(
-        stint_dispatch::Dispatcher::start(replica.clone()).link(),
-        node.config(&[]),
-    )
-    .expect("cannot start the worker");
+    let [mut node, _] = nodes([1, 2]);
+    let replica = node.start().await.replica;
+    let worker = start_worker(&replica, worker_config(&node, &[]));
     stop(worker).await;
     eventually("the replica stops too", || async { replica.shutdown().await.ok() }).await;
 }
@@ -197,7 +202,7 @@ async fn a_guardian_is_locked_in_memory() {
     let status = std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo");
     assert!(status.success());
     let script = script.replace("$0", &pipe.display().to_string());
-    let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
     let job = wait_for_job(&cluster.replica, job, |job| job.extra().line_count == 2).await;
     let output_lines = output_lines(&cluster.replica, &job).await;

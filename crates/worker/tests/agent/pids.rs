@@ -6,14 +6,14 @@ use stint_core::{AttemptEnd, Job, OnWorkerLoss, Status};
 
 use crate::harness::{
     TestCluster, attempt_end, eventually, finished, output_lines, run_records, shell, spec, stop,
-    submit, wait_for_job,
+    submit, wait_for_job, worker_dir,
 };
 
 /// Reads the guardian's PID from the only run record.
 fn guardian(cluster: &TestCluster) -> Option<String> {
     let lease = run_records(&cluster.node).pop_first()?;
     let record =
-        std::fs::read_to_string(cluster.node.worker_dir().join("runs").join(lease)).ok()?;
+        std::fs::read_to_string(worker_dir(&cluster.node).join("runs").join(lease)).ok()?;
     let guardian = record.lines().find_map(|line| line.strip_prefix("guardian "))?;
     Some(guardian.split(' ').next()?.to_owned())
 }
@@ -24,7 +24,7 @@ async fn a_job_sees_only_its_own_processes() {
         return;
     }
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     let script = format!(
         "set -- /proc/[0-9]*; echo $#; echo $PPID; ps -o comm= -p 1; kill -0 {} || echo unseen; \
          [ $$ -gt 2 ] && kill -0 $$ && [ -d /proc/$$ ] && echo seen; kill -9 $$",
@@ -49,7 +49,7 @@ async fn killing_the_guardian_kills_its_namespace() {
         return;
     }
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     let pipe = cluster.node.dir.path().join("pipe");
     // The reader sees the end of the pipe only when all processes of the run are dead.
     let script = format!(
@@ -106,7 +106,7 @@ async fn lose_guardian_before_start(on_worker_loss: OnWorkerLoss) -> (Arc<Job>, 
     let (gate, runs) = (cluster.node.dir.path().join("gate"), cluster.node.dir.path().join("runs"));
     let wait = format!("echo started; until rm {}; do sleep 0.01; done 2>&-", gate.display());
     let count = format!("echo $STINT_JOB_ID >> {}", runs.display());
-    let mut config = cluster.node.config(&[("wait", &wait), ("count", &count)]);
+    let mut config = cluster.config(&[("wait", &wait), ("count", &count)]);
     for action in config.actions.values_mut() {
         action.confinement.private_pids = Some(true);
         action.traits.on_worker_loss = on_worker_loss;
@@ -150,7 +150,7 @@ async fn a_reused_guardian_leaks_no_mounts_or_output() {
         return;
     }
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     // Mount below `/proc`, which is private to the run even if the host's mounts are shared.
     let mut action = shell(
         "echo $STINT_JOB_ID $(grep -c ^of-a-run /proc/mounts); mount -t tmpfs of-a-run /proc/fs && \
@@ -196,7 +196,7 @@ async fn a_namespace_costs_less_than_half_a_run() {
     const RUNS: u64 = 20;
     const TICK_MS: u64 = 10;
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[("open", "exit 0")]);
+    let mut config = cluster.config(&[("open", "exit 0")]);
     let mut private = shell("exit 0");
     private.confinement.private_pids = Some(true);
     config.actions.insert("private".to_owned(), private);

@@ -8,13 +8,13 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 use stint_consensus::{Origin, Replica};
 use stint_core::{
-    ActionOffer, AttemptEnd, COMPACTION_ACTION, CapacityMap, Change, Command, Declare,
-    DeclaredChange, Epoch, Exit, ExitCause, Finished, Incarnation, Labels, LeaseId, Level, Line,
-    Placement, Profile, Registration, RemoteWorkersChange, Reply, SecretId, SettingsChange, Span,
-    State, Status, Stream, TokenHash,
+    ActionOffer, AttemptEnd, COMPACTION_ACTION, Change, Command, Declare, DeclaredChange, Epoch,
+    Incarnation, Labels, LeaseId, Line, Placement, Profile, Registration, RemoteWorkersChange,
+    Reply, SecretId, SettingsChange, Span, State, Status, Stream, TokenHash,
 };
 use stint_dispatch::{Dispatcher, Identity, Route, connect, join};
 use stint_proto::work::v1::{JoinRequest, work_client::WorkClient};
+use stint_test_replicas::{exited, id, propose, registration};
 use stint_worker::Worker;
 use stint_worker_api::{Error, Link, Update, Want};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -24,7 +24,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use crate::harness::{
-    TIMEOUT, TestCluster, attempt_end, eventually, finished, id, output_lines, spec, submit,
+    TIMEOUT, TestCluster, attempt_end, eventually, finished, output_lines, spec, submit,
     wait_for_job,
 };
 
@@ -40,21 +40,13 @@ impl RemoteCluster {
     async fn new() -> Self {
         let cluster = TestCluster::new().await;
         let replica = &cluster.replica;
-        eventually("the required feature level", || async {
-            (replica.with_state(State::level) >= Level::FIFTH).then_some(())
-        })
-        .await;
         let invite = RemoteWorkersChange::Invite {
             hash: TokenHash(Sha256::digest(INVITATION).into()),
             labels: Labels::new(),
             uses: 100,
             expires_at: replica.now().plus(Span::from_ms(3_600_000)),
         };
-        replica
-            .propose(Command::RemoteWorkers(Box::new(invite)))
-            .await
-            .expect("the cluster is unavailable")
-            .expect("the command was refused");
+        propose(replica, Command::RemoteWorkers(Box::new(invite))).await;
         let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())
             .expect("cannot bind a port")
             .with_nodelay(Some(true));
@@ -78,7 +70,7 @@ impl RemoteCluster {
     }
 
     async fn worker(&self, number: u64, scripts: &[(&str, &str)]) -> Worker {
-        let mut config = self.cluster.node.config(scripts);
+        let mut config = self.cluster.config(scripts);
         config.data_dir.push(number.to_string());
         config.ttl = Duration::from_mins(5);
         Worker::start(self.link(number).await, config).expect("cannot start the worker")
@@ -88,13 +80,9 @@ impl RemoteCluster {
     async fn passive_worker(&self, number: u64) -> Link {
         let (link, worker) = (self.link(number).await, id(number));
         let registration = Registration {
-            previous: stint_core::Previous::default(),
-            worker,
             incarnation: Incarnation(number),
-            capacity: CapacityMap::default(),
-            actions: ["noop", "dump"].map(|name| (name.into(), ActionOffer::default())).into(),
-            ttl: Span::from_ms(300_000),
             profile: Some(Arc::new(Profile { runs_max: 8, place: 1, ..Profile::default() })),
+            ..registration(worker, ["noop", "dump"])
         };
         for command in
             [Command::Register(registration), Command::Confirm { worker, epoch: Epoch(1) }]
@@ -141,7 +129,6 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
     let before = wait_for_job(replica, job, |job| job.status == Status::Running).await;
     let (lease, epoch) = (before.lease().unwrap(), Epoch(1));
     let as_worker = |worker| {
-        let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
         let lines = vec![Line { stream: Stream::Out, text: "not mine".to_owned() }];
         [
             Command::AppendLines { worker, epoch, job, lease, first: 0, lines: lines.into() },
@@ -153,19 +140,7 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
                 hash: TokenHash([1; 32]),
                 submits: [].into(),
             },
-            Command::Finish {
-                worker,
-                epoch,
-                runs: vec![Finished {
-                    job,
-                    lease,
-                    exit,
-                    result: None,
-                    usage: None,
-                    output: None,
-                    error_line: None,
-                }],
-            },
+            Command::Finish { worker, epoch, runs: vec![exited(job, lease, 0)] },
         ]
     };
     let for_other_workers = [
@@ -340,8 +315,7 @@ async fn finish_a_job_per_request(worker: TcpStream, target: String, replica: Re
     let mut buffer = Vec::with_capacity(1 << 16);
     while let Ok(1..) = requests.read_buf(&mut buffer).await {
         let job = submit(&replica, spec("dump"), 0).await;
-        let answer = replica.propose(Command::Cancel { job }).await;
-        answer.expect("the cluster is unavailable").expect("the command was refused");
+        propose(&replica, Command::Cancel { job }).await;
         if to_replica.write_all(&buffer).await.is_err() {
             return;
         }
@@ -355,8 +329,7 @@ async fn keep_one_job(replica: &Replica) {
         job_history_to_keep: Change::To(Some(1)),
         ..SettingsChange::default()
     };
-    let answer = replica.propose(Command::PutSettings(change)).await;
-    answer.expect("the cluster is unavailable").expect("the command was refused");
+    propose(replica, Command::PutSettings(change)).await;
 }
 
 /// Declares the action `dump`, which names the secret `db`.
@@ -371,8 +344,7 @@ async fn declare_dump(replica: &Replica, selector: Option<&str>) {
     }];
     let new =
         Declare { set: "jobs".into(), revision: replica.with_state(State::revision), changes };
-    let answer = replica.propose(Command::Declare(Box::new(new))).await;
-    answer.expect("the cluster is unavailable").expect("the command was refused");
+    propose(replica, Command::Declare(Box::new(new))).await;
 }
 
 #[tokio::test]
@@ -399,16 +371,7 @@ async fn only_the_lease_holder_gets_the_named_secrets() {
     assert!(matches!(ask(&other, lease).await, Err(Error::Refused(_))));
     assert!(matches!(ask(&holder, LeaseId(lease.0 + 1)).await, Err(Error::Refused(_))));
 
-    let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-    let runs = vec![Finished {
-        job,
-        lease,
-        exit,
-        result: None,
-        usage: None,
-        output: None,
-        error_line: None,
-    }];
+    let runs = vec![exited(job, lease, 0)];
     holder.cluster.propose(Command::Finish { worker, epoch, runs }).await.unwrap().unwrap();
     assert!(matches!(ask(&holder, lease).await, Err(Error::Refused(_))), "after the run");
 }

@@ -31,7 +31,7 @@ async fn job_output_is_stored_line_by_line() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_gets_a_clean_environment() {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     let mut print = action(&["sh", "-c", "env; pwd; echo \"$@\"", "print", "<{param:who}>"]);
     print.environment.insert("GREETING".to_owned(), "hello".to_owned());
     print.working_dir = Some("/tmp".into());
@@ -85,7 +85,7 @@ async fn a_failed_job_is_retried() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_start_reports_its_reason() {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     config.actions.insert("absent".to_owned(), action(&["no-such-program"]));
     config.actions.insert("greet".to_owned(), action(&["echo", "{param:who}"]));
     let worker = cluster.start_worker(config);
@@ -124,7 +124,7 @@ async fn built_in_actions_need_no_configuration() {
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_share_the_capacity_of_their_worker() {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[("scan", "echo $$; sleep 0.1")]);
+    let mut config = cluster.config(&[("scan", "echo $$; sleep 0.1")]);
     config.capacity = capacity(&[("scan", 1)]);
     let worker = cluster.start_worker(config);
     let mut jobs = Vec::new();
@@ -156,7 +156,7 @@ async fn runs_max_limits_concurrent_runs() {
          exit 9",
         cluster.node.dir.path().display()
     );
-    let mut config = cluster.node.config(&[("wait", &script)]);
+    let mut config = cluster.config(&[("wait", &script)]);
     config.runs_max = 2;
     let worker = cluster.start_worker(config);
     let mut jobs = Vec::new();
@@ -186,7 +186,7 @@ async fn a_chatty_job_loses_no_line() {
 #[tokio::test(flavor = "multi_thread")]
 async fn excess_output_is_truncated_with_a_note() {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     let mut count = shell("seq 1 1000");
     count.output.lines_max = 3;
     config.actions.insert("count".to_owned(), count);
@@ -202,7 +202,7 @@ async fn excess_output_is_truncated_with_a_note() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_worker_is_woken_by_a_job() {
     let cluster = TestCluster::new().await;
-    let mut config = cluster.node.config(&[]);
+    let mut config = cluster.config(&[]);
     // With this TTL, no renewal wakes the worker for three minutes.
     config.ttl = Duration::from_mins(10);
     let worker = cluster.start_worker(config);
@@ -219,7 +219,7 @@ async fn waiting_jobs_are_claimed_and_reported_in_batches() {
     let cluster = TestCluster::new().await;
     let go = cluster.node.dir.path().join("go");
     let script = format!("while [ ! -e {} ]; do sleep 0.01; done", go.display());
-    let mut config = cluster.node.config(&[("hold", &script)]);
+    let mut config = cluster.config(&[("hold", &script)]);
     config.capacity = capacity(&[("slot", 100)]);
     let worker = cluster.start_worker(config);
     let needs = |action, amount| JobSpec {

@@ -2,31 +2,27 @@
 
 use std::time::{Duration, Instant};
 
-use stint_core::{AttemptEnd, Command, JobId, JobSpec, Status, WorkerStatus};
+use stint_core::{AttemptEnd, JobSpec, Status, WorkerStatus};
+use stint_test_replicas::id;
 
 use crate::harness::{
-    TestCluster, attempt_end, eventually, finished, id, is_running, output_lines, run_records,
-    spec, stop, submit, timeout, wait_for_job, wait_for_pid, wait_until_gone, with_pid_file,
+    TestCluster, attempt_end, eventually, finished, is_running, output_lines, run_records, spec,
+    stop, submit, timeout, wait_for_job, wait_for_pid, wait_until_gone, with_pid_file,
 };
-
-async fn cancel(cluster: &TestCluster, job: JobId) {
-    let answer = cluster.replica.propose(Command::Cancel { job }).await;
-    answer.expect("the cluster is unavailable").expect("the command was refused");
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_canceled_job_is_stopped() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let worker =
-        cluster.start_worker(cluster.node.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
+        cluster.start_worker(cluster.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
     for action in ["wait", "sleep"] {
         let job = submit(&cluster.replica, spec(action), 3).await;
         wait_for_job(&cluster.replica, job, |job| job.status == Status::Running).await;
         if action == "wait" {
             wait_for_pid(&file).await;
         }
-        cancel(&cluster, job).await;
+        cluster.cancel(job).await;
         let job = finished(&cluster.replica, job).await;
         assert_eq!((job.status, attempt_end(&job)), (Status::Cancel, AttemptEnd::Canceled));
     }
@@ -54,7 +50,7 @@ async fn a_job_that_ignores_sigterm_is_killed() {
     let job = submit(&cluster.replica, spec, 0).await;
     wait_for_job(&cluster.replica, job, |job| job.extra().line_count == 1).await;
     let canceled_at = Instant::now();
-    cancel(&cluster, job).await;
+    cluster.cancel(job).await;
     let job = finished(&cluster.replica, job).await;
     let took = canceled_at.elapsed();
     assert!(took >= Duration::from_secs(3), "killed before its stop timeout, after {took:?}");
@@ -71,7 +67,7 @@ async fn a_job_finishes_while_its_pipe_is_held_open() {
         &file,
         &format!("while [ ! -e {} ]; do sleep 0.01; done; echo after; exit 4", go.display()),
     );
-    let worker = cluster.start_worker(cluster.node.config(&[("talk", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("talk", &script)]));
     let job = submit(&cluster.replica, spec("talk"), 0).await;
     let pid = wait_for_pid(&file).await.as_raw_nonzero();
     // This process is not part of the run, so it is not killed.
@@ -94,7 +90,7 @@ async fn a_fully_detached_process_dies_with_its_job() {
         with_pid_file(&file, "trap '' TERM; exec sleep 600"),
         file.display(),
     );
-    let worker = cluster.start_worker(cluster.node.config(&[("fork", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("fork", &script)]));
     let job = submit(&cluster.replica, spec("fork"), 0).await;
     let escaped = wait_for_pid(&file).await;
     let job = finished(&cluster.replica, job).await;
@@ -116,7 +112,7 @@ async fn a_run_is_killed_when_its_guardian_dies() {
         escaped.display(),
         with_pid_file(&leader, "sleep 600"),
     );
-    let worker = cluster.start_worker(cluster.node.config(&[("kill-guardian", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("kill-guardian", &script)]));
     let job = submit(&cluster.replica, spec("kill-guardian"), 0).await;
     let job = finished(&cluster.replica, job).await;
     let AttemptEnd::CouldNotStart(reason) = attempt_end(&job) else { panic!("{job:?}") };
@@ -134,11 +130,11 @@ async fn a_stopped_guardian_does_not_block_cancellation() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let script = format!("kill -STOP $PPID; {}", with_pid_file(&file, "sleep 600"));
-    let worker = cluster.start_worker(cluster.node.config(&[("stop", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("stop", &script)]));
     let spec = JobSpec { stop_timeout: timeout("200ms"), ..spec("stop") };
     let job = submit(&cluster.replica, spec, 0).await;
     let pid = wait_for_pid(&file).await;
-    cancel(&cluster, job).await;
+    cluster.cancel(job).await;
     let job = finished(&cluster.replica, job).await;
     assert_eq!((job.status, attempt_end(&job)), (Status::Cancel, AttemptEnd::Canceled));
     assert!(!is_running(pid));
@@ -163,7 +159,7 @@ async fn forked_processes_do_not_outlive_the_job() {
         member.display(),
         escaped.display(),
     );
-    let worker = cluster.start_worker(cluster.node.config(&[("fork", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("fork", &script)]));
     let job = submit(&cluster.replica, spec("fork"), 0).await;
     let job = finished(&cluster.replica, job).await;
     assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
@@ -182,7 +178,7 @@ async fn shutdown_stops_and_reports_running_jobs() {
     let file = cluster.node.dir.path().join("pid");
     let script = "trap 'echo bye; exit 0' TERM; ".to_owned()
         + &with_pid_file(&file, "while :; do sleep 0.01; done");
-    let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
     let pid = wait_for_pid(&file).await;
     stop(worker).await;
@@ -204,7 +200,7 @@ async fn shutdown_stops_and_reports_running_jobs() {
     assert_eq!(status, Some(WorkerStatus::Shutdown));
 
     // The next worker reclaims the job, and the new attempt appends to its output.
-    let worker = cluster.start_worker(cluster.node.config(&[("wait", "echo again")]));
+    let worker = cluster.start_worker(cluster.config(&[("wait", "echo again")]));
     let found = finished(&cluster.replica, job).await;
     assert_eq!((found.status, found.extra().attempt_count), (Status::Done, 2));
     assert_eq!(output_lines(&cluster.replica, &found).await, ["bye", "again"]);
@@ -217,7 +213,7 @@ async fn shutdown_respects_the_drain_limit() {
     let file = cluster.node.dir.path().join("pid");
     let script =
         "trap '' TERM; ".to_owned() + &with_pid_file(&file, "while :; do sleep 0.01; done");
-    let mut config = cluster.node.config(&[("stubborn", &script)]);
+    let mut config = cluster.config(&[("stubborn", &script)]);
     config.drain_limit = Duration::from_millis(300);
     let worker = cluster.start_worker(config);
     let spec = JobSpec { stop_timeout: timeout("10m"), ..spec("stubborn") };
@@ -240,7 +236,7 @@ async fn dropping_a_worker_kills_its_processes() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let worker =
-        cluster.start_worker(cluster.node.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
+        cluster.start_worker(cluster.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
     submit(&cluster.replica, spec("wait"), 0).await;
     let pid = wait_for_pid(&file).await;
     drop(worker);
@@ -261,7 +257,7 @@ async fn a_run_and_its_guardian_have_separate_cgroups() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let script = format!("echo $PPID; {}", with_pid_file(&file, "sleep 600"));
-    let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
+    let worker = cluster.start_worker(cluster.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
     let pid = wait_for_pid(&file).await.as_raw_nonzero().to_string();
     let running = wait_for_job(&cluster.replica, job, |job| job.extra().line_count == 1).await;
@@ -275,7 +271,7 @@ async fn a_run_and_its_guardian_have_separate_cgroups() {
     let key =
         of_run.strip_suffix(&format!("/{lease}")).expect("the cgroup is not named after the lease");
     assert_eq!(of_guardian, format!("{key}/guardians"));
-    cancel(&cluster, job).await;
+    cluster.cancel(job).await;
     finished(&cluster.replica, job).await;
     stop(worker).await;
     let mounts = std::fs::read_to_string("/proc/mounts").expect("cannot read the mounts");
