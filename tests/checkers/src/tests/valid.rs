@@ -194,6 +194,7 @@ pub(super) fn valid_history() -> History {
     let history = History { epoch, lease: Duration::from_secs(4), ..History::default() };
     let state = State::default();
     let mut scenario = Scenario { state, now: Duration::from_secs(1), history };
+    scenario.apply(Command::RaiseLevel { to: Level::NEWEST });
     for number in [1, 2] {
         let actions =
             [ACTION, CRON_ACTION, TEAM_ACTION].map(|name| (name.into(), ActionOffer::default()));
@@ -296,7 +297,6 @@ fn run_workflow(scenario: &mut Scenario) {
     let offer = ActionOffer { workflow, ..ActionOffer::default() }.into();
     let changes =
         vec![DeclaredChange::PutAction { name: WORKFLOW.into(), definition: String::new(), offer }];
-    scenario.apply(Command::RaiseLevel { to: Level::SIXTH });
     let revision = scenario.state.revision();
     scenario.apply(Command::Declare(Box::new(Declare { set: "flows".into(), revision, changes })));
     scenario.submit_with(4, |spec| (spec.action, spec.capacity_map) = (WORKFLOW.into(), None));
