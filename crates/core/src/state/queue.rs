@@ -291,7 +291,8 @@ impl State {
         for job in jobs.filter_map(|key| self.jobs.get(&key.id)).filter(|job| job.is_claimable()) {
             let since = if job.is_for_past_tick() { job.created_at } else { job.due_since() };
             oldest_due = Some(oldest_due.map_or(since, |oldest| since.min(oldest)));
-            if !job.is_for_past_tick() {
+            // The index is sorted by `scheduled_at`, which is not when these two kinds of jobs became due.
+            if !job.is_for_past_tick() && job.extra().snoozed_until.is_none() {
                 break;
             }
         }

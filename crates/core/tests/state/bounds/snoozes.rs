@@ -4,7 +4,7 @@ use stint_core::{
     Command, Event, Exit, ExitCause, NewJob, Policy, Span, Status, UniqueUntil, limits,
 };
 
-use super::cluster::{Cluster, exit, job, new_job};
+use super::cluster::{ACTION, Cluster, exit, job, new_job};
 
 fn cluster_with(new: NewJob) -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
@@ -30,6 +30,16 @@ fn a_snoozed_job_queues_behind_earlier_jobs() {
     cluster.submit(new_job(2));
     cluster.now_ms += 500;
     assert!(cluster.claim(2).iter().map(|run| run.id).eq([job(2), job(1)]));
+}
+
+#[test]
+fn a_snoozed_job_does_not_hide_the_age_of_its_queue() {
+    let mut cluster = cluster_with(new_job(1));
+    let run = cluster.claim(1).remove(0);
+    cluster.finish(&run, snooze(3_600_000));
+    cluster.now_ms += 500;
+    let waiting = cluster.submit(new_job(2));
+    assert_eq!(cluster.state.queue_of(ACTION).oldest_due, Some(waiting.scheduled_at));
 }
 
 #[test]
