@@ -259,10 +259,11 @@ impl State {
         }
     }
 
-    /// Updates an existing worker. For fields that the roster indexes, use [`Self::relist_worker`].
-    pub(crate) fn change_worker<T>(&mut self, id: WorkerId, f: impl FnOnce(&mut Worker) -> T) -> T {
-        let worker = self.workers.get_mut(&id).expect("the caller checked that the worker exists");
-        f(Arc::make_mut(worker))
+    /// Updates a worker, unless it has been forgotten. For fields that the roster indexes, use [`Self::relist_worker`].
+    pub(crate) fn change_worker(&mut self, id: WorkerId, f: impl FnOnce(&mut Worker)) {
+        if let Some(worker) = self.workers.get_mut(&id) {
+            f(Arc::make_mut(worker));
+        }
     }
 
     /// Emits the current record of a worker.

@@ -21,8 +21,9 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: BackfillChan
         BackfillChange::Cancel(cron) => cancel(state, events, &cron),
         BackfillChange::Forget(all) => forget(state, all)?,
         BackfillChange::Dismiss { cron, range } => {
-            state.crons.get(&cron).ok_or_else(|| Refusal::NoSuchCron(cron.truncated()))?;
-            state.crons.change(&cron, |cron| cron.history.periods.holes.remove(range));
+            let changed =
+                state.crons.change(&cron, |cron| cron.history.periods.holes.remove(range));
+            changed.ok_or_else(|| Refusal::NoSuchCron(cron.truncated()))?;
         }
     }
     Ok(Reply::Ok)
@@ -31,9 +32,7 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: BackfillChan
 fn forget(state: &mut State, all: Vec<CronPeriod>) -> Result<(), Refusal> {
     at_most("periods per log entry", all.len(), limits::BULK_MAX)?;
     for CronPeriod { cron, period } in all {
-        if state.crons.get(&cron).is_some() {
-            state.crons.change(&cron, |cron| cron.history.periods.forget(period));
-        }
+        state.crons.change(&cron, |cron| cron.history.periods.forget(period));
     }
     Ok(())
 }

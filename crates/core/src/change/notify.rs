@@ -94,16 +94,20 @@ pub(crate) fn send_or_fold(
 ) {
     let is_of_changes = is_change && state.level.supports(Feature::OrderedNotifications);
     for name in names {
-        let Notifier { storm_max, storm_within, .. } = *named(state, name);
+        let Some(&Notifier { storm_max, storm_within, .. }) = state.notifier_in_force(name) else {
+            continue;
+        };
         let mut last = Notification { notifier: name.clone(), ..what.clone() };
         let Storm { until, mut sent, last: Notification { folded, includes_action, .. }, .. } =
             take_or_begin(state, storm_within, &last, is_of_changes);
         last.includes_action |= folded > 0 && includes_action;
         if folded == 0
             && sent < storm_max.get()
-            && has_free_space(state, named(state, name))
-            && state.team_may_notify(named(state, name), &what.subject)
+            && let Some(notifier) = state.notifier_in_force(name)
+            && has_free_space(state, notifier)
+            && state.team_may_notify(notifier, &what.subject)
         {
+            let notifier = notifier.clone();
             sent += 1;
             if is_of_changes {
                 // It counts for the storm of its action too, which folds the repetitions.
@@ -111,17 +115,12 @@ pub(crate) fn send_or_fold(
                 whole.sent = whole.sent.saturating_add(1);
                 state.storms.put(whole);
             }
-            let notifier = named(state, name).clone();
             send_in_order(state, events, &notifier, &last);
         } else {
             last.folded = folded + 1;
         }
         state.storms.put(Storm { until, sent, last, is_of_changes });
     }
-}
-
-fn named<'a>(state: &'a State, name: &str) -> &'a Notifier {
-    state.notifier_in_force(name).expect("rules only refer to existing notifiers")
 }
 
 /// Removes the storm that a notification belongs to from the state, or returns a new one.

@@ -40,7 +40,7 @@ pub(crate) fn reset(state: &mut State, events: &mut Events, reset: &TimeReset) -
                 cron.reopen_ticks(by.to, reset);
             }
         });
-        events.extend(reset.map(|_| Event::CronChanged(cron)));
+        events.extend(reset.and(cron).map(Event::CronChanged));
     }
     for subject in state.healths().map(|health| health.subject.clone()).collect::<Vec<_>>() {
         if state.rewind_health(by, &subject) {

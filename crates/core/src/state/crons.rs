@@ -75,9 +75,9 @@ impl Crons {
         Some(cron)
     }
 
-    /// Updates an existing cron. `f` must not change any client-supplied field.
-    pub(crate) fn change(&mut self, key: &CronKey, f: impl FnOnce(&mut Cron)) -> Arc<Cron> {
-        let cron = self.by_key.get_mut(key).expect("the caller checked that the cron exists");
+    /// Updates a cron, and returns `None` if it does not exist. `f` must not change any client-supplied field.
+    pub(crate) fn change(&mut self, key: &CronKey, f: impl FnOnce(&mut Cron)) -> Option<Arc<Cron>> {
+        let cron = self.by_key.get_mut(key)?;
         let before = cron.due();
         f(Arc::make_mut(cron));
         let (cron, after) = (Arc::clone(cron), cron.due());
@@ -89,7 +89,7 @@ impl Crons {
                 self.due.insert((due, key.clone()));
             }
         }
-        cron
+        Some(cron)
     }
 
     /// Returns the earliest due time.

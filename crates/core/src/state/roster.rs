@@ -159,9 +159,9 @@ impl State {
         self.workers.remove(&id).inspect(|worker| self.roster.remove(worker))
     }
 
-    /// Updates a worker and reindexes it. Use this to change its actions, status or absence time.
+    /// Updates and reindexes a worker, unless it has been forgotten. Use this to change its actions, status or absence time.
     pub(crate) fn relist_worker(&mut self, id: WorkerId, f: impl FnOnce(&mut Worker)) {
-        let worker = self.workers.get_mut(&id).expect("the caller checked that the worker exists");
+        let Some(worker) = self.workers.get_mut(&id) else { return };
         self.roster.remove(worker);
         f(Arc::make_mut(worker));
         self.roster.insert(worker);

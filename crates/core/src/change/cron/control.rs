@@ -21,7 +21,7 @@ pub(crate) fn pause(
     if cron.is_paused() != is_paused {
         let now = state.now;
         let cron = state.crons.change(key, |cron| cron.set_paused(is_paused, now));
-        events.push(Event::CronChanged(cron));
+        events.extend(cron.map(Event::CronChanged));
     }
     Ok(Reply::Ok)
 }

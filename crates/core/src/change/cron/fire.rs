@@ -30,7 +30,7 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
         if cron.as_ref().is_some_and(|cron| firing.moves(cron)) {
             let moved = state.crons.change(&firing.cron, |cron| cron.next_run = firing.next_run);
-            events.push(Event::CronChanged(moved));
+            events.extend(moved.map(Event::CronChanged));
         } else if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
             && budget.admits(state, &cron, &mut firing)
         {
