@@ -114,7 +114,7 @@ fn failures_from_before_the_upgrade_do_not_count() {
     let mut cluster = Cluster::at_level(Level::SEVENTH, 1_000, &[]);
     cluster.submit(new_job(1));
     run(&mut cluster, 1);
-    cluster.ok(Command::RaiseLevel { to: Level::EIGHTH });
+    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
     assert_eq!(unresolved(&cluster), 0);
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, CapacityMap, Command, Epoch, Event, Exit, ExitCause, Incarnation, Job, JobSpec,
-    LeaseId, Line, NewJob, Parameters, Parts, Refusal, Registration, Reply, Span, State, Status,
-    Stream, Timestamp, limits,
+    LeaseId, Level, Line, NewJob, Parameters, Parts, Refusal, Registration, Reply, Span, State,
+    Status, Stream, Timestamp, limits,
 };
 
 use super::cluster::{
@@ -154,17 +154,17 @@ fn an_operator_set_capacity_is_limited() {
 
 #[test]
 fn known_workers_can_register_at_the_worker_limit() {
-    let mut cluster = Cluster::empty(stint_core::Level::FIRST);
-    for n in 0..number(limits::workers_max(stint_core::Level::FIRST)) {
-        cluster.ok(Command::Register(registration(n)));
+    for level in [Level::FIRST, Level::NEWEST] {
+        let (mut cluster, limit) = (Cluster::empty(level), limits::workers_max(level));
+        for n in 0..number(limit) {
+            cluster.ok(Command::Register(registration(n)));
+        }
+        let one_more = Command::Register(registration(number(limit)));
+        assert_eq!(cluster.apply(one_more).reply, Err(Refusal::TooManyWorkers { limit }));
+        let again = Registration { incarnation: Incarnation(2), ..registration(7) };
+        assert_eq!(cluster.ok(Command::Register(again)).0, Reply::Registered { epoch: Epoch(2) });
+        cluster.check();
     }
-    let one_more =
-        Command::Register(registration(number(limits::workers_max(stint_core::Level::FIRST))));
-    let limit = limits::workers_max(stint_core::Level::FIRST);
-    assert_eq!(cluster.apply(one_more).reply, Err(Refusal::TooManyWorkers { limit }));
-    let again = Registration { incarnation: Incarnation(2), ..registration(7) };
-    assert_eq!(cluster.ok(Command::Register(again)).0, Reply::Registered { epoch: Epoch(2) });
-    cluster.check();
 }
 
 #[test]

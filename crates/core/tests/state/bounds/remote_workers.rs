@@ -27,7 +27,7 @@ fn invitations_enforce_their_uses_and_expiry() {
         hash: once,
         replica: worker(1),
         disk: [0; 16],
-        newest_level: Level::FIFTH,
+        newest_level: Level::NEWEST,
     };
     for (command, refusal) in [
         (admit(once, 3, 7), InvitationUsedUp { uses: 1 }),

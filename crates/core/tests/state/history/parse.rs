@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! after 5s | back 5s                     moves the leader's clock without adding a log entry
-//! tick | level 2
+//! tick | upgrade
 //! submit JOB ACTION [needs=a:1,b:2] [with=a:x,b:y] [retries=2] [in=5s] [deadline=5s] [stop=5s]
 //!     [of=JOB [lease=1]] [priority=50] [unique=KEY] [expires=5s]
 //! drain WORKER [limit=5s] | resume WORKER
@@ -250,9 +250,7 @@ pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step,
             Step::Entry(members::change(verb, &mut words, state)?)
         }
         "tick" => Step::Entry(Command::Tick),
-        "level" => {
-            Step::Entry(Command::RaiseLevel { to: Level::new(small(words.word("the level")?)?) })
-        }
+        "upgrade" => Step::Entry(Command::RaiseLevel { to: Level::NEWEST }),
         "pause" => Step::Entry(pause(&mut words)?),
         "unpause" => Step::Entry(Command::ResumeQueue { action: words.action()? }),
         "retry" => Step::Entry(retry(&mut words, state, names)?),

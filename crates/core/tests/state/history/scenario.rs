@@ -10,7 +10,7 @@ use super::print::{Names, parameters, spec};
 /// Returns the scenario with its actual output. An error names the invalid line.
 pub(crate) fn actual(written: &str) -> Result<String, String> {
     // A scenario that raises the level itself starts at the first one.
-    let has_upgrade = written.lines().any(|line| line.starts_with("level "));
+    let has_upgrade = written.lines().any(|line| line == "upgrade");
     let level = if has_upgrade { Level::FIRST } else { Level::NEWEST };
     let state = State::from_parts(Parts { level, ..Parts::default() })
         .map_err(|violation| violation.to_string())?;

@@ -3,8 +3,8 @@
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, ActionOffer, ActionTraits, Alerts, Command, DeclaredChange, KeyPart, Level,
-    Limit, NewJob, Occasion, OnWorkerLoss, PerKey, Rate, Refusal, Reply, Rule, Span, Status, Step,
+    ActionLimits, ActionOffer, ActionTraits, Alerts, Command, DeclaredChange, KeyPart, Limit,
+    NewJob, Occasion, OnWorkerLoss, PerKey, Rate, Refusal, Reply, Rule, Span, Status, Step,
     Subject, TimeReset, Timestamp, WaitReason, When,
 };
 
@@ -251,7 +251,6 @@ fn a_rejection_or_timeout_fails_an_approval() {
 #[test]
 fn a_run_that_started_early_continues_after_a_reset() {
     let mut cluster = Cluster::with(vec![step("a", &[]), approval("ok", &[], 60_000)]);
-    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
     let to = Timestamp::from_ms(cluster.now_ms);
     let scheduled_at = Some(to.plus(Span::from_ms(3_600_000)));
     let new = NewJob { scheduled_at, ..cluster.new_job(FLOW) };
