@@ -53,15 +53,54 @@ BUGS: list[tuple[str, list[tuple[str, str, str]]]] = [
     ]),
 ]
 
-# The seed that is tried first for each bug. A search found it, and finds another if the generator changes.
-FIRST_SEEDS: dict[str, int] = {
-    "a refusal overflows its audit record": 37,
-    "a claim expects a job that an expiry has ended": 8915,
-    "the lists of fan-outs take any amount of memory": 16,
-    "items that fail at once escape the budget": 106,
-    "a result is parsed for each placeholder": 637,
-    "workers overflow the header of a checkpoint": 137,
-    "a blocked job of a forgotten worker invalidates a checkpoint": 753,
-    "the defaults of a batch take any amount of memory": 437,
-    "steps wait for each other's memory": 545,
+# The plan that is tried first for each bug: the first line of a log, which has a seed and its features. A search found
+# it, and finds another if the generator's moves change.
+FIRST_PLANS: dict[str, str] = {
+    "a refusal overflows its audit record": (
+        "37 Large 6 8 false true 2 65536 Faults Jumps Upgrades Families Policies Cancels Retries Pauses Output "
+        "Crons Configs Declarations Retention Tokens Batches After Workflows Limits Alerts ChangingAlerts Teams "
+        "Secrets RemoteWorkers Reports Backfills Constraints TimeResets BusyOutages Jobs Extremes Overruns Repairs "
+        "NestedInputs LargeActions LargeRuns"
+    ),
+    "a claim expects a job that an expiry has ended": (
+        "8915 Small 8 8 false false 3 8388608 Jumps Upgrades Families Cancels Crons Declarations Retention Batches "
+        "Limits Alerts RemoteWorkers Backfills Constraints TimeResets BusyOutages Jobs SubmitOptions RetryControl"
+    ),
+    "the lists of fan-outs take any amount of memory": (
+        "16 Small 8 8 false false 1 1 Faults Jumps Upgrades Families Cancels Retries Losses Disconnects Pauses "
+        "Output Crons Configs Calendars Retention Tokens Members Batches After Workflows Limits Alerts "
+        "ChangingAlerts Secrets RemoteWorkers Placement Reports Backfills TimeResets BusyOutages Jobs SubmitOptions "
+        "RetryControl"
+    ),
+    "items that fail at once escape the budget": (
+        "106 Small 8 8 false false 1 8388608 Faults Jumps Families Retries Losses Disconnects Pauses Output "
+        "Calendars Members Batches After Workflows Limits ChangingAlerts RemoteWorkers Placement Reports Backfills "
+        "TimeResets BusyOutages Jobs Overruns Repairs"
+    ),
+    "a result is parsed for each placeholder": (
+        "637 Large 8 8 false true 8192 8388608 Faults Upgrades Families Policies Cancels Retries Losses Disconnects "
+        "Pauses Crons Configs Retention Tokens Members Batches After Workflows Limits Alerts ChangingAlerts Secrets "
+        "RemoteWorkers Placement Backfills Jobs Extremes Overruns Repairs NestedInputs LargeActions LargeRuns"
+    ),
+    "workers overflow the header of a checkpoint": (
+        "137 Large 8 8 false true 8192 8388608 Faults Jumps Policies Cancels Retries Losses Pauses Declarations "
+        "Calendars Workflows Alerts ChangingAlerts TimeResets BusyOutages Jobs Extremes Overruns Repairs "
+        "NestedInputs LargeActions LargeRuns"
+    ),
+    "a blocked job of a forgotten worker invalidates a checkpoint": (
+        "753 Small 8 8 false false 2 64 Jumps Families Cancels Retries Losses Disconnects Pauses Crons Configs "
+        "Declarations Retention Tokens Batches After Limits Secrets RemoteWorkers Placement Backfills TimeResets "
+        "BusyOutages Jobs Prefetch"
+    ),
+    "the defaults of a batch take any amount of memory": (
+        "437 Large 8 8 false true 2 1024 Faults Jumps Families Cancels Retries Pauses Configs Declarations "
+        "Calendars Retention Tokens Members Batches After Workflows Limits Alerts Teams Secrets RemoteWorkers "
+        "Placement Backfills TimeResets BusyOutages Jobs Extremes Overruns Repairs NestedInputs LargeActions "
+        "LargeRuns"
+    ),
+    "steps wait for each other's memory": (
+        "545 Small 8 8 false false 3 1 Faults Upgrades Policies Cancels Retries Disconnects Pauses Crons Configs "
+        "Declarations Retention Tokens Members Batches Workflows Limits ChangingAlerts Teams Placement Reports "
+        "Backfills Jobs SubmitOptions NestedInputs RetryControl"
+    ),
 }

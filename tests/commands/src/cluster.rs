@@ -49,7 +49,7 @@ pub(crate) struct Cluster {
     pub(crate) coverage: Coverage,
     pub(crate) costliest: Costliest,
     /// A hash of all replies, events, finished jobs and checkpoints.
-    pub(crate) digest: Sha256,
+    digest: Sha256,
     plan: Plan,
     disk: Disk,
     oracles: Oracles,
@@ -96,15 +96,19 @@ impl Cluster {
         }
     }
 
-    /// Applies a command, unless a leader would reject it for its level or its size.
     pub(crate) fn propose(&mut self, command: &Command) {
+        self.propose_within(command, self.plan.budget);
+    }
+
+    /// Applies a command, unless a leader would reject it for its level or its size.
+    pub(crate) fn propose_within(&mut self, command: &Command, budget: Budget) {
         // Choosing a command may have scanned the state.
         self.load += 8 * self.records();
         if command.needs_level() <= self.state.level() {
             let fits = self.state.level() < Level::SEVENTH
                 || self.state.memory_for_defaults(command) <= DEFAULTS_BYTES_MAX;
             // Time also passes while a replica rejects a submission.
-            self.commit(if fits { command } else { &Command::Tick }, self.plan.budget);
+            self.commit(if fits { command } else { &Command::Tick }, budget);
         }
     }
 
@@ -209,6 +213,9 @@ impl Cluster {
 
     /// Compares the answers of the state's queries with those of the model.
     pub(crate) fn query(&mut self, seed: u64) {
+        if let Some(recording) = &mut self.recording {
+            recording.add_line(&format!("query {seed}"));
+        }
         self.oracles.query(&self.state, seed, &mut self.coverage);
     }
 
@@ -226,7 +233,7 @@ impl Cluster {
 
     fn load_checkpoint(&mut self) {
         if let Some(recording) = &mut self.recording {
-            recording.add_checkpoint();
+            recording.add_line("checkpoint");
         }
         let restored = self.disk.load(|bytes| {
             self.digest.update(bytes);
@@ -234,6 +241,10 @@ impl Cluster {
         });
         assert!(restored == self.state, "the state that was loaded differs from the original");
         self.oracles.set_twin(restored, &self.state);
+    }
+
+    pub(crate) fn short_digest(&self) -> String {
+        format!("{:.16x}", self.digest.clone().finalize())
     }
 
     pub(crate) fn finish(&mut self) {

@@ -41,13 +41,13 @@ const NAMES: &str = "\
     StaleLease StaleEpoch Renewed NotConfirmed LineGap TooManyLines NoSuchCron TicksChanged \
     NoSuchActionConfig NextRunTooEarly NoSuchToken TokenTaken LastAdmin TokenExpiresTooEarly \
     BadUser ClusterIsOpen RetentionChanged DeclarationsChanged Change BuiltInAction \
-    NoSuchCalendar CalendarInUse \
+    NoSuchCalendar CalendarInUse AlreadyHandled \
     Ok Submitted SubmittedBefore Registered Reconnected WorkerAlive Claimed LinesAppended Finished Bulk \
-    +AwaitsChildren +Retried +QueuePaused +QueueResumed +Submitted +Due +Claimed \
+    +AwaitsChildren +Retried +Superseded +Dismissed +Snoozed +QueuePaused +QueueResumed +Submitted +Due +Claimed \
     +CancelRequested +WorkerLost +WorkerReturned +Resurrected +Ended +Deleted +Compacted \
     +LinesAppended +WorkerChanged +CronChanged +CronDeleted +CronTicked +ActionConfigChanged \
     +ActionConfigDeleted +ActionsDeclared +CalendarChanged +CalendarDeleted +SettingsChanged +TokenCreated +TokenRevoked \
-    =Exited =Signaled =DeadlineExceeded =Canceled =CouldNotStart =WorkerDead =WorkerShutdown \
+    =Exited =Signaled =DeadlineExceeded =Canceled =CouldNotStart =WorkerDead =WorkerShutdown =BadResult \
     ?Paused ?NotDue ?NoWorkerOffers ?NoWorkerHas ?CapacityInUse ?Draining ?Soon";
 
 /// The skip reasons that a modeled history is large enough to reach.
@@ -293,8 +293,6 @@ impl Coverage {
     pub(crate) fn missing_paths(&self) -> Vec<String> {
         let rows =
             transitions::ALLOWED.iter().filter(|(from, to, _)| !self.rows.contains(&(*from, *to)));
-        // The model ends below the level of snoozes, which count among the kinds of commands.
-        let rows = rows.filter(|(from, to, _)| (*from, *to) != (Status::Running, Status::Waiting));
         let rows = rows.map(|(from, to, by)| format!("{from} to {to} by {by}"));
         let names = NAMES.split(' ').filter(|name| !self.names.contains(*name));
         let words = SKIPS.iter().chain(&PATHS).filter(|word| !self.words.contains(*word));

@@ -111,30 +111,36 @@ pub(crate) struct Generator<'a> {
 
 /// Plays the given steps of a plan on a cluster, and then lets all jobs finish.
 pub(crate) fn play(plan: &Plan, steps: &[u64], cluster: &mut Cluster) {
-    let rng = RefCell::new(Rng::for_case(plan.seed, u64::MAX));
-    let mut generator = Generator {
-        plan,
-        cluster,
-        rng,
-        stretch: 0,
-        has_fresh_names: false,
-        common_expiry: None,
-        submitted: Vec::new(),
-    };
+    let mut generator = Generator::new(plan, cluster, u64::MAX);
     generator.set_up();
     for step in steps {
         if generator.cluster.load < LOAD_MAX {
             generator.step(*step);
         }
     }
-    generator.rng = RefCell::new(Rng::for_case(plan.seed, u64::MAX - 1));
-    generator.stretch = 0;
-    generator.cluster.back_up_and_restore();
-    generator.wind_down();
-    generator.cluster.finish();
+    finish(plan, cluster);
 }
 
-impl Generator<'_> {
+/// Lets all jobs finish, and checks the whole history.
+pub(crate) fn finish(plan: &Plan, cluster: &mut Cluster) {
+    cluster.back_up_and_restore();
+    Generator::new(plan, cluster, u64::MAX - 1).wind_down();
+    cluster.finish();
+}
+
+impl<'a> Generator<'a> {
+    fn new(plan: &'a Plan, cluster: &'a mut Cluster, case: u64) -> Self {
+        Self {
+            plan,
+            cluster,
+            rng: RefCell::new(Rng::for_case(plan.seed, case)),
+            stretch: 0,
+            has_fresh_names: false,
+            common_expiry: None,
+            submitted: Vec::new(),
+        }
+    }
+
     /// Starts workers and declares the basics, so that a short history is not all refusals.
     fn set_up(&mut self) {
         self.propose(Command::RaiseLevel { to: self.plan.first_level });
@@ -153,6 +159,9 @@ impl Generator<'_> {
         self.rng = RefCell::new(Rng::for_case(self.plan.seed, number));
         self.stretch = if self.has(Feature::Extremes) { self.one_of(&[0, 1, 2, 5]) } else { 0 };
         self.move_clock();
+        if number >= self.plan.steps() / 2 && !self.is_at(self.plan.last_level) {
+            self.propose(Command::RaiseLevel { to: self.plan.last_level });
+        }
         self.some_move()(self);
         if self.one_in(30) {
             self.cluster.checkpoint();

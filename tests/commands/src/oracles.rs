@@ -91,9 +91,7 @@ impl Oracles {
         outcome.events.iter().for_each(|event| check_code_fits(event, after));
         self.steps.watch(command, &outcome.events, after, is_pending);
         if let Some(model) = &mut self.model {
-            let expected = model.apply(at.as_ms(), command);
-            model.count_markers(&outcome.events);
-            expect(comparison::compare_outcomes(&failures::unmodeled_removed(outcome), &expected));
+            expect(comparison::compare_outcomes(outcome, &model.apply(at.as_ms(), command)));
             expect(Comparison { state: after, model }.compare_records());
         }
         if let Some(twin) = &mut self.twin {

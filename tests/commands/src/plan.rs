@@ -3,11 +3,16 @@
 //! A seed enables only some features. A history with all of them rarely gets deep into any one, because the others
 //! keep undoing its state (Groce et al., "Swarm testing", 2012).
 
+use std::collections::BTreeSet;
+use std::fmt;
+
 use stint_core::{Budget, Level};
 use stint_test_rng::Rng;
 
+use crate::parse;
+
 /// A group of commands or of field values.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Feature {
     /// Submissions, claims and exits, which every seed has.
     Jobs,
@@ -15,16 +20,19 @@ pub(crate) enum Feature {
     Faults,
     /// Long jumps of the clock, and outages of all workers.
     Jumps,
-    /// Resets of log time, which come with [`Self::Jumps`].
+    /// Resets of log time.
     TimeResets,
-    /// Outages during which much expires, which also come with [`Self::Jumps`].
+    /// Outages during which much expires.
     BusyOutages,
     /// Periods of schedules, repairs of resumed runs, `none_failed`, date formats, waits and workspaces.
     Repairs,
     /// Holes, trials, ticks that expire or shift, and the keys of workflows that came with them.
     Holes,
-    /// Follow-ups, retry control, relative delays, `unique_until` and trace contexts.
-    Applications,
+    /// Follow-ups, relative delays, `unique_until` and trace contexts.
+    SubmitOptions,
+    /// Exits that forbid or delay a retry, and snoozes.
+    RetryControl,
+    /// A start at an older feature level.
     Upgrades,
     Families,
     /// Priorities, unique keys, delays and expiry.
@@ -75,9 +83,9 @@ pub(crate) enum Feature {
     Constraints,
     /// Strings and lists at their limits.
     Extremes,
-    /// Runs whose graph and results are both at their limits, which come with workflows and [`Self::Extremes`].
+    /// Runs whose graph and results are both at their limits.
     LargeRuns,
-    /// Declared and offered actions at their limits, with small jobs, which come with [`Self::Extremes`].
+    /// Declared and offered actions at their limits, with small jobs.
     LargeActions,
     /// Nested workflows that take parameters, or run for each item.
     NestedInputs,
@@ -86,73 +94,72 @@ pub(crate) enum Feature {
 }
 
 /// The features that the naive model describes, each with the level that it needs.
-const MODELED: [(Feature, Level); 18] = [
+const MODELED: [(Feature, Level); 19] = [
     (Feature::Faults, Level::FIRST),
     (Feature::Jumps, Level::FIRST),
-    (Feature::Upgrades, Level::FIRST),
     (Feature::Families, Level::FIRST),
     (Feature::Policies, Level::FIRST),
     (Feature::Cancels, Level::FIRST),
     (Feature::Retries, Level::FIRST),
     (Feature::Losses, Level::FIRST),
-    (Feature::Disconnects, Level::SIXTH),
     (Feature::Pauses, Level::FIRST),
     (Feature::Output, Level::FIRST),
     (Feature::Crons, Level::FIRST),
     (Feature::Configs, Level::FIRST),
-    (Feature::Declarations, Level::THIRD),
-    (Feature::Calendars, Level::THIRD),
     (Feature::Retention, Level::FIRST),
     (Feature::Tokens, Level::FIRST),
     (Feature::Members, Level::FIRST),
+    (Feature::Declarations, Level::THIRD),
+    (Feature::Calendars, Level::THIRD),
+    (Feature::Disconnects, Level::SIXTH),
+    (Feature::RetryControl, Level::SEVENTH),
+    (Feature::Failures, Level::EIGHTH),
 ];
 
-const UNMODELED: [(Feature, Level); 13] = [
-    (Feature::Batches, Level::FIFTH),
-    (Feature::After, Level::SIXTH),
-    (Feature::Workflows, Level::SIXTH),
+const UNMODELED: [(Feature, Level); 26] = [
+    (Feature::Constraints, Level::FIRST),
     (Feature::Limits, Level::FOURTH),
     (Feature::Alerts, Level::FOURTH),
     (Feature::ChangingAlerts, Level::FOURTH),
-    (Feature::Teams, Level::SIXTH),
-    (Feature::Secrets, Level::SIXTH),
+    (Feature::Batches, Level::FIFTH),
     (Feature::RemoteWorkers, Level::FIFTH),
     (Feature::Placement, Level::FIFTH),
+    (Feature::After, Level::SIXTH),
+    (Feature::Workflows, Level::SIXTH),
+    (Feature::Teams, Level::SIXTH),
+    (Feature::Secrets, Level::SIXTH),
     (Feature::Reports, Level::SIXTH),
     (Feature::Backfills, Level::SIXTH),
-    (Feature::Constraints, Level::FIRST),
+    (Feature::TimeResets, Level::SEVENTH),
+    (Feature::BusyOutages, Level::SEVENTH),
+    (Feature::Overruns, Level::SEVENTH),
+    (Feature::Repairs, Level::SEVENTH),
+    (Feature::SubmitOptions, Level::SEVENTH),
+    (Feature::NestedInputs, Level::SEVENTH),
+    (Feature::Prefetch, Level::SEVENTH),
+    (Feature::LargeRuns, Level::SEVENTH),
+    (Feature::LargeActions, Level::SEVENTH),
+    (Feature::Maintenance, Level::EIGHTH),
+    (Feature::Holes, Level::EIGHTH),
+    (Feature::Deployments, Level::EIGHTH),
+    (Feature::Renames, Level::EIGHTH),
 ];
 
-/// The features of level 7. They have their own random numbers, so that they do not change histories at level 6.
-const LATER: [Feature; 6] = [
-    Feature::Overruns,
-    Feature::Repairs,
-    Feature::Applications,
-    Feature::NestedInputs,
-    Feature::LargeActions,
-    Feature::Prefetch,
+/// The features that have their own odds.
+const SPECIAL: [(Feature, Level); 4] = [
+    (Feature::Jobs, Level::FIRST),
+    (Feature::Upgrades, Level::FIRST),
+    (Feature::Extremes, Level::FIRST),
+    (Feature::Crowds, Level::FIRST),
 ];
 
-/// The seeds that tests and injected bugs rely on, each with the features of [`LATER`] that it needs.
-const PINNED: &[(u64, &[Feature])] = &[
-    (16, &[Feature::Applications]),
-    (37, &[Feature::Overruns, Feature::Repairs, Feature::NestedInputs, Feature::LargeActions]),
-    (106, &[Feature::Overruns, Feature::Repairs]),
-    (137, &[Feature::Overruns, Feature::Repairs, Feature::NestedInputs, Feature::LargeActions]),
-    (437, &[Feature::Overruns, Feature::Repairs, Feature::NestedInputs, Feature::LargeActions]),
-    (545, &[Feature::Applications, Feature::NestedInputs]),
-    (637, &[Feature::Overruns, Feature::Repairs, Feature::NestedInputs, Feature::LargeActions]),
-    (753, &[Feature::Prefetch]),
-    (8_915, &[Feature::Applications]),
-    (1_798_505_660_059, &[]),
-    (
-        1_798_509_863_196,
-        &[Feature::Overruns, Feature::Repairs, Feature::Applications, Feature::Prefetch],
-    ),
-    (1_798_509_863_269, &[Feature::Overruns, Feature::Repairs, Feature::Applications]),
-    (1_798_521_300_316, &[Feature::Applications]),
-    (1_798_533_754_087, &[Feature::NestedInputs, Feature::LargeActions]),
-    (1_798_783_948_014, &[Feature::Applications]),
+/// Pairs of a feature and another that it needs, which is drawn earlier.
+const NEEDS: [(Feature, Feature); 5] = [
+    (Feature::TimeResets, Feature::Jumps),
+    (Feature::BusyOutages, Feature::Jumps),
+    (Feature::LargeRuns, Feature::Workflows),
+    (Feature::LargeRuns, Feature::Extremes),
+    (Feature::LargeActions, Feature::Extremes),
 ];
 
 /// The size of a seed's history, which decides the oracles that can follow it.
@@ -165,7 +172,7 @@ pub(crate) enum Scale {
     Large,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
     pub(crate) scale: Scale,
@@ -176,93 +183,42 @@ pub(crate) struct Plan {
     /// Whether the list of recently ended jobs starts nearly full, as after a day of work.
     pub(crate) is_aged: bool,
     pub(crate) has_long_names: bool,
-    pub(crate) steps: u64,
     /// Usually tiny, so that most commands leave work to later entries.
     pub(crate) budget: Budget,
 }
 
-impl Scale {
-    pub(crate) const fn of(seed: u64) -> Self {
-        match seed % 10 {
-            0..3 => Self::Modeled,
-            3..7 => Self::Small,
-            _ => Self::Large,
-        }
+impl Feature {
+    /// Returns every feature with the level that it needs.
+    fn all() -> impl Iterator<Item = (Self, Level)> {
+        SPECIAL.into_iter().chain(MODELED).chain(UNMODELED)
     }
-}
 
-fn has_deployments(seed: u64) -> bool {
-    Scale::of(seed) != Scale::Modeled
-        && PINNED.iter().all(|(known, _)| *known != seed)
-        && Rng::for_case(seed, u64::MAX - 88).one_in(2)
+    pub(crate) fn parse(name: &str) -> (Self, Level) {
+        let found = Self::all().find(|(feature, _)| format!("{feature:?}") == name);
+        found.unwrap_or_else(|| panic!("{name} is not a feature in plan.rs"))
+    }
 }
 
 impl Plan {
     /// Draws the plan of a seed for a cluster that never exceeds the level `newest`.
     pub(crate) fn new(seed: u64, newest: Level) -> Self {
-        let (mut rng, scale) = (Rng::new(seed), Scale::of(seed));
-        let unmodeled = UNMODELED.into_iter().filter(|_| scale != Scale::Modeled);
-        let share = rng.between(2, 4);
-        let all = MODELED.into_iter().chain(unmodeled);
-        let mut features: Vec<_> = all.filter(|_| rng.chance(share, 5)).collect();
-        if scale != Scale::Modeled && features.iter().any(|(it, _)| *it == Feature::Jumps) {
-            features.extend(
-                [Feature::TimeResets, Feature::BusyOutages].map(|one| (one, Level::SEVENTH)),
-            );
-        }
-        let always: &[_] = match seed % 10 {
-            7 => &[Feature::Jobs, Feature::Extremes],
-            8 => &[Feature::Jobs, Feature::Crowds],
-            9 => &[Feature::Jobs, Feature::Extremes, Feature::Crowds],
-            _ => &[Feature::Jobs],
-        };
-        features.extend(always.iter().map(|feature| (*feature, Level::FIRST)));
-        let pinned = PINNED.iter().find(|(known, _)| *known == seed);
-        let mut later_rng = Rng::for_case(seed, u64::MAX - 2);
-        for feature in LATER {
-            let is_drawn = pinned.map_or(later_rng.chance(2, 5), |(_, all)| all.contains(&feature));
-            let fits = feature != Feature::LargeActions || always.contains(&Feature::Extremes);
-            if is_drawn && fits && scale != Scale::Modeled {
-                features.push((feature, Level::SEVENTH));
-            }
-        }
-        let has_maintenance = Rng::for_case(seed, u64::MAX - 24).one_in(3);
-        if has_maintenance && pinned.is_none() && scale != Scale::Modeled {
-            features.push((Feature::Maintenance, Level::EIGHTH));
-        }
-        if scale != Scale::Modeled
-            && pinned.is_none()
-            && Rng::for_case(seed, u64::MAX - 20).one_in(2)
-        {
-            features.push((Feature::Holes, Level::EIGHTH));
-        }
-        features.extend(has_deployments(seed).then_some((Feature::Deployments, Level::EIGHTH)));
+        let mut rng = Rng::new(seed);
+        let scale = rng.weighted(&[(3, Scale::Modeled), (4, Scale::Small), (3, Scale::Large)]);
         let mut plan = Self {
             seed,
             scale,
-            features,
+            features: draw_features(&mut rng, scale),
             first_level: newest,
             last_level: newest,
-            is_aged: seed % 200 == 1,
-            has_long_names: always.contains(&Feature::Extremes) && rng.one_in(2),
-            steps: if scale == Scale::Large { 120 } else { 200 },
+            is_aged: scale == Scale::Modeled && rng.one_in(30),
+            has_long_names: false,
             budget: Budget::DEFAULT,
         };
-        if plan.has(Feature::Retries) && scale != Scale::Modeled && pinned.is_none() {
-            plan.features.push((Feature::Failures, Level::EIGHTH));
-        }
-        if plan.has(Feature::Workflows) && plan.has(Feature::Extremes) {
-            plan.features.push((Feature::LargeRuns, Level::SEVENTH));
-        }
-        // The low seeds keep the histories that tests and injected bugs rely on.
-        if seed % 1_000 >= 800 && pinned.is_none() && scale != Scale::Modeled {
-            plan.features.push((Feature::Renames, Level::EIGHTH));
-        }
-        if plan.has(Feature::Upgrades) && (scale == Scale::Modeled || rng.one_in(2)) {
-            plan.first_level = Level::new(*rng.one_of(&[1, 2, 3, 4, 5, 6, 6, 6, 6]));
-            if newest > Level::SEVENTH && pinned.is_none() && later_rng.one_in(3) {
-                plan.first_level = Level::SEVENTH;
-            }
+        plan.has_long_names = plan.has(Feature::Extremes) && rng.one_in(2);
+        if plan.has(Feature::Upgrades) {
+            let previous = newest.get() - 1;
+            let steps_back = if rng.one_in(2) { 0 } else { rng.below(previous.into()) };
+            plan.first_level = Level::new(previous - u32::try_from(steps_back).expect("a level"));
         }
         // The model does all the work of a command in one entry.
         if scale != Scale::Modeled && !rng.one_in(5) {
@@ -274,6 +230,26 @@ impl Plan {
         plan
     }
 
+    /// Reverses `Display`.
+    pub(crate) fn parse(line: &str) -> Self {
+        let words: Vec<_> = line.split(' ').collect();
+        let mut scales = [Scale::Modeled, Scale::Small, Scale::Large].into_iter();
+        Self {
+            seed: parse(words[0]),
+            scale: scales.find(|scale| format!("{scale:?}") == words[1]).expect("a scale"),
+            first_level: Level::new(parse(words[2])),
+            last_level: Level::new(parse(words[3])),
+            is_aged: parse(words[4]),
+            has_long_names: parse(words[5]),
+            budget: Budget { jobs: parse(words[6]), bytes: parse(words[7]) },
+            features: words[8..].iter().map(|name| Feature::parse(name)).collect(),
+        }
+    }
+
+    pub(crate) fn steps(&self) -> u64 {
+        if self.scale == Scale::Large { 120 } else { 200 }
+    }
+
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.has_at(feature, self.last_level)
     }
@@ -281,24 +257,81 @@ impl Plan {
     pub(crate) fn has_at(&self, feature: Feature, level: Level) -> bool {
         self.features.iter().any(|(enabled, from)| *enabled == feature && *from <= level)
     }
+
+    /// Returns its pairs of features. After an upgrade, a history may be too short for two others to meet.
+    fn pairs(&self) -> BTreeSet<(Feature, Feature)> {
+        let all = || self.features.iter().map(|(feature, _)| *feature);
+        let firsts = all().filter(|one| *one == Feature::Upgrades || !self.has(Feature::Upgrades));
+        firsts.flat_map(|one| all().map(move |other| (one.min(other), one.max(other)))).collect()
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { seed, scale, first_level, last_level, is_aged, has_long_names, .. } = self;
+        write!(f, "{seed} {scale:?} {first_level} {last_level} {is_aged} {has_long_names}")?;
+        write!(f, " {} {}", self.budget.jobs, self.budget.bytes)?;
+        self.features.iter().try_for_each(|(feature, _)| write!(f, " {feature:?}"))
+    }
+}
+
+fn draw_features(rng: &mut Rng, scale: Scale) -> Vec<(Feature, Level)> {
+    let mut drawn = vec![Feature::Jobs];
+    if rng.one_in(4) {
+        drawn.push(Feature::Upgrades);
+    }
+    if scale == Scale::Large {
+        let sizes: [&[Feature]; 3] =
+            [&[Feature::Extremes], &[Feature::Crowds], &[Feature::Extremes, Feature::Crowds]];
+        drawn.extend_from_slice(sizes[rng.index(sizes.len())]);
+    }
+    let share = rng.between(2, 4);
+    let unmodeled = if scale == Scale::Modeled { &[][..] } else { &UNMODELED };
+    for (feature, _) in MODELED.iter().chain(unmodeled) {
+        let is_possible = NEEDS.iter().all(|(of, needed)| of != feature || drawn.contains(needed));
+        if rng.chance(share, 5) && is_possible {
+            drawn.push(*feature);
+        }
+    }
+    Feature::all().filter(|(feature, _)| drawn.contains(feature)).collect()
+}
+
+/// Returns the plans that `cargo test` plays.
+pub(crate) fn usual_plans(scale: Scale) -> Vec<Plan> {
+    let all = (0..).map(|seed| Plan::new(seed, Level::NEWEST)).filter(|plan| plan.scale == scale);
+    match scale {
+        Scale::Modeled => all.take(100).collect(),
+        Scale::Small => all.take(70).collect(),
+        Scale::Large => most_varied(all.take(100).collect(), 4),
+    }
+}
+
+/// Selects large plans one at a time, each with the most pairs of features that no other has. Each takes seconds.
+fn most_varied(mut candidates: Vec<Plan>, count: usize) -> Vec<Plan> {
+    let mut seen: BTreeSet<_> = usual_plans(Scale::Small).iter().flat_map(Plan::pairs).collect();
+    let mut chosen = Vec::new();
+    for _ in 0..count {
+        candidates.sort_by_cached_key(|plan| plan.pairs().difference(&seen).count());
+        let best = candidates.pop().expect("there are enough candidates");
+        seen.extend(best.pairs());
+        chosen.push(best);
+    }
+    chosen
 }
 
 #[test]
 fn every_pair_of_features_occurs() {
-    let plans: Vec<_> = (0..300).map(|seed| Plan::new(seed, Level::NEWEST)).collect();
-    let drawn = MODELED.into_iter().chain(UNMODELED).map(|(feature, _)| feature).chain(LATER);
-    let all = drawn.chain([
-        Feature::TimeResets,
-        Feature::BusyOutages,
-        Feature::Extremes,
-        Feature::LargeRuns,
-        Feature::Holes,
-        Feature::Crowds,
-    ]);
-    for one in all.clone() {
-        for other in all.clone() {
-            let occurs = plans.iter().any(|plan| plan.has(one) && plan.has(other));
-            assert!(occurs, "no seed has both {one:?} and {other:?}");
-        }
+    let plans = [Scale::Small, Scale::Large].into_iter().flat_map(usual_plans);
+    let seen: BTreeSet<_> = plans.flat_map(|plan| plan.pairs()).collect();
+    let all = || Feature::all().map(|(feature, _)| feature);
+    let pairs = all().flat_map(|one| all().map(move |other| (one, other)));
+    let missing: Vec<_> = pairs.filter(|pair| pair.0 < pair.1 && !seen.contains(pair)).collect();
+    assert_eq!(missing, [], "no seed has both features");
+}
+
+#[test]
+fn a_plan_is_read_as_it_was_written() {
+    for plan in (0..200).map(|seed| Plan::new(seed, Level::NEWEST)) {
+        assert_eq!(Plan::parse(&plan.to_string()), plan);
     }
 }

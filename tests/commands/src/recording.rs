@@ -1,76 +1,150 @@
 //! Histories as files, which keep their meaning when the generator changes.
 //!
-//! The first line has the seed and the level that select the oracles, and the expected digest if there is one. Each
-//! further line is `checkpoint`, or a budget and an encoded log entry in hexadecimal.
+//! A log is compressed with gzip. Its first line is the [`Plan`], which selects the oracles. The other lines are:
+//!
+//! - `entry JOBS BYTES LENGTH`: a budget, followed by an encoded log entry of this length
+//! - `checkpoint`
+//! - `query SEED`: a comparison of queries with the model
+//! - `digest HEX`: the expected digest of all results, at the end of a history that has passed
 
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use sha2::Digest as _;
-use stint_core::{Budget, Level};
+use stint_core::{Budget, Command, Level};
+use zlib_rs::{DeflateConfig, InflateConfig, ReturnCode};
 
 use crate::cluster::Cluster;
 use crate::plan::Plan;
+use crate::{generator, parse};
 
-#[derive(Default)]
-pub(crate) struct Recording(String);
+/// The value with which zlib uses its largest window and the gzip format.
+const GZIP_WINDOW_BITS: i32 = 31;
+
+pub(crate) struct Recording(Vec<u8>);
 
 impl Recording {
+    pub(crate) fn new(plan: &Plan) -> Self {
+        Self(format!("{plan}\n").into_bytes())
+    }
+
     pub(crate) fn add_entry(&mut self, budget: Budget, entry: &[u8]) {
-        write!(self.0, "{} {} ", budget.jobs, budget.bytes).expect("a string can grow");
-        for byte in entry {
-            write!(self.0, "{byte:02x}").expect("a string can grow");
-        }
-        self.0.push('\n');
+        self.add_line(&format!("entry {} {} {}", budget.jobs, budget.bytes, entry.len()));
+        self.0.extend_from_slice(entry);
     }
 
-    pub(crate) fn add_checkpoint(&mut self) {
-        self.0.push_str("checkpoint\n");
+    pub(crate) fn add_line(&mut self, line: &str) {
+        self.0.extend_from_slice(line.as_bytes());
+        self.0.push(b'\n');
     }
 
-    /// Writes the history below the target directory, and returns its path.
-    pub(crate) fn save(&self, plan: &Plan, digest: &str) -> PathBuf {
-        let Plan { seed, last_level, .. } = plan;
-        let name = format!("level-{last_level}-seed-{seed}.hex");
-        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        fs::write(&path, format!("{seed} {last_level} {digest}\n{}", self.0)).expect("I/O error");
+    /// Writes the history to a directory below the target directory, and returns its path.
+    pub(crate) fn save(&self, directory: &str, seed: u64) -> PathBuf {
+        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(directory);
+        fs::create_dir_all(&directory).expect("I/O error");
+        let config = DeflateConfig { window_bits: GZIP_WINDOW_BITS, ..DeflateConfig::new(9) };
+        let mut buffer = vec![0; zlib_rs::compress_bound(self.0.len()) + 32];
+        let (compressed, code) = zlib_rs::compress_slice(&mut buffer, &self.0, config);
+        assert_eq!(code, ReturnCode::Ok);
+        let path = directory.join(format!("seed-{seed}.gz"));
+        fs::write(&path, compressed).expect("I/O error");
         path
     }
 }
 
 #[test]
-fn recorded_logs_replay_to_the_same_results() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("logs");
-    for file in fs::read_dir(dir).expect("I/O error") {
-        let path = file.expect("I/O error").path();
-        println!("replaying {}", path.display());
-        replay(&fs::read_to_string(path).expect("I/O error"));
+fn released_logs_replay_to_the_same_state() {
+    // No release had the levels 2 to 4.
+    for level in [1].into_iter().chain(5..Level::NEWEST.get()) {
+        for path in logs_in(&format!("level-{level}")) {
+            let log = read(&path);
+            let (plan, entries) = split_line(&log);
+            let plan = Plan::parse(plan);
+            assert_eq!(plan.last_level.get(), level);
+            let mut cluster = Cluster::new(&plan);
+            let expected = replay(entries, &mut cluster, |cluster, command, budget| {
+                cluster.commit(&command, budget);
+            });
+            assert_eq!(Some(cluster.short_digest()), expected);
+            cluster.finish();
+        }
     }
 }
 
-fn replay(text: &str) {
-    let mut lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let header = lines.next().expect("the file is empty");
-    let level = Level::new(header[1].parse().expect("a level"));
-    let mut cluster = Cluster::new(&Plan::new(header[0].parse().expect("a seed"), level));
-    for line in lines {
-        let [jobs, bytes, hex] = line[..] else {
-            assert_eq!(line, ["checkpoint"]);
-            cluster.checkpoint();
-            continue;
-        };
-        let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-        let entry: Vec<_> = (0..hex.len()).step_by(2).map(|at| byte(at).expect("a byte")).collect();
-        let (at, command, _) = stint_codec::decode_audited(&entry).expect("a valid entry");
-        let jobs = jobs.parse().expect("a number");
-        cluster.clock = at.as_ms();
-        cluster.commit(&command, Budget { jobs, bytes: bytes.parse().expect("a number") });
+#[test]
+fn earlier_failures_stay_fixed() {
+    for path in logs_in("failures") {
+        let log = read(&path);
+        let (plan, entries) = split_line(&log);
+        let plan = Plan::parse(plan);
+        replay_failure(&plan, entries, plan.last_level);
+        if plan.last_level < Level::NEWEST {
+            replay_failure(&plan, entries, Level::NEWEST);
+        }
     }
-    if let Some(expected) = header.get(2) {
-        assert_eq!(format!("{:.16x}", cluster.digest.clone().finalize()), *expected);
+}
+
+/// Replays a history with `level` in place of its last level, and then lets all jobs finish.
+fn replay_failure(recorded: &Plan, entries: &[u8], level: Level) {
+    let mut plan = recorded.clone();
+    plan.last_level = level;
+    let mut cluster = Cluster::new(&plan);
+    replay(entries, &mut cluster, |cluster, mut command, budget| {
+        if command == (Command::RaiseLevel { to: recorded.last_level }) {
+            command = Command::RaiseLevel { to: level };
+        }
+        // The fix may be that the leader rejects the command.
+        cluster.propose_within(&command, budget);
+    });
+    generator::finish(&plan, &mut cluster);
+}
+
+/// Passes each entry of a log to `apply`, and returns the digest that the log expects.
+fn replay(
+    mut log: &[u8],
+    cluster: &mut Cluster,
+    apply: impl Fn(&mut Cluster, Command, Budget),
+) -> Option<String> {
+    while !log.is_empty() {
+        let (line, rest) = split_line(log);
+        log = rest;
+        match line.split(' ').collect::<Vec<_>>()[..] {
+            ["entry", jobs, bytes, length] => {
+                let (entry, rest) = log.split_at(parse(length));
+                log = rest;
+                let (at, command, _) = stint_codec::decode_audited(entry).expect("a valid entry");
+                cluster.clock = at.as_ms();
+                apply(cluster, command, Budget { jobs: parse(jobs), bytes: parse(bytes) });
+            }
+            ["checkpoint"] => cluster.checkpoint(),
+            ["query", seed] => cluster.query(parse(seed)),
+            ["digest", digest] => return Some(digest.to_owned()),
+            _ => panic!("unknown line: {line}"),
+        }
     }
-    if cluster.state.live_count() == 0 {
-        cluster.finish();
-    }
+    None
+}
+
+fn logs_in(directory: &str) -> Vec<PathBuf> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("logs").join(directory);
+    let files = fs::read_dir(&directory).into_iter().flatten();
+    let mut paths: Vec<_> = files.map(|file| file.expect("I/O error").path()).collect();
+    assert!(paths.len() >= 10, "{} has only {} logs", directory.display(), paths.len());
+    paths.sort();
+    paths
+}
+
+fn read(path: &Path) -> Vec<u8> {
+    println!("replaying {}", path.display());
+    let compressed = fs::read(path).expect("I/O error");
+    // A gzip file ends with the length of its contents.
+    let length = u32::from_le_bytes(*compressed.last_chunk().expect("the file is too short"));
+    let mut log = vec![0; length.try_into().expect("the length fits")];
+    let config = InflateConfig { window_bits: GZIP_WINDOW_BITS };
+    assert_eq!(zlib_rs::decompress_slice(&mut log, &compressed, config).1, ReturnCode::Ok);
+    log
+}
+
+fn split_line(log: &[u8]) -> (&str, &[u8]) {
+    let end = log.iter().position(|byte| *byte == b'\n').expect("a line has no end");
+    (str::from_utf8(&log[..end]).expect("a line of text"), &log[end + 1..])
 }

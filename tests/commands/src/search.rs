@@ -8,7 +8,6 @@ use std::sync::{Mutex, Once};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use sha2::Digest as _;
 use stint_core::Level;
 
 use crate::cluster::Cluster;
@@ -28,8 +27,7 @@ const SHOWN_MAX: usize = 40;
 #[derive(Default)]
 pub(crate) struct Found {
     pub(crate) coverage: Coverage,
-    /// The digest of each seed that passed.
-    pub(crate) digests: BTreeMap<u64, String>,
+    passed: usize,
     costliest: Costliest,
     /// The failing seeds, by the place in the code where they failed.
     failures: BTreeMap<String, Vec<u64>>,
@@ -47,36 +45,31 @@ thread_local! {
     static CAUGHT: RefCell<Option<Failure>> = const { RefCell::new(None) };
 }
 
-/// Plays all seeds with levels up to `newest`, and then panics if any has failed.
-pub(crate) fn search(seeds: impl Iterator<Item = u64> + Send, newest: Level) -> Found {
+/// Plays all plans, and then panics if any has failed.
+pub(crate) fn search(plans: impl Iterator<Item = Plan> + Send) -> Found {
     catch_panics_quietly();
-    let (began, seeds, found) = (Instant::now(), Mutex::new(seeds), Mutex::new(Found::default()));
-    let next = || seeds.lock().expect("the iterator does not panic").next();
+    let (began, plans, found) = (Instant::now(), Mutex::new(plans), Mutex::new(Found::default()));
+    let next = || plans.lock().expect("the iterator does not panic").next();
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get).min(THREADS_MAX);
     thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
-                while let Some(seed) = next() {
-                    try_seed(&Plan::new(seed, newest), newest, &found);
+                while let Some(plan) = next() {
+                    try_seed(&plan, &found);
                 }
             });
         }
     });
     let found = found.into_inner().expect("no thread has panicked");
-    println!(
-        "{} seeds passed in {:.1?}\n{}",
-        found.digests.len(),
-        began.elapsed(),
-        found.costliest
-    );
+    println!("{} seeds passed in {:.1?}\n{}", found.passed, began.elapsed(), found.costliest);
     assert!(found.failures.is_empty(), "seeds have failed: {:?}", found.failures);
     found
 }
 
-fn try_seed(plan: &Plan, newest: Level, found: &Mutex<Found>) {
-    let (seed, steps) = (plan.seed, (0..plan.steps).collect::<Vec<_>>());
+fn try_seed(plan: &Plan, found: &Mutex<Found>) {
+    let (seed, steps) = (plan.seed, (0..plan.steps()).collect::<Vec<_>>());
     let (began, mut cluster) = (Instant::now(), Cluster::new(plan));
-    cluster.recording = crate::from_env("STINT_COMMANDS_RECORD").map(|_| Recording::default());
+    cluster.recording = std::env::var_os("STINT_COMMANDS_RECORD").map(|_| Recording::new(plan));
     let failure = play(plan, &steps, &mut cluster);
     if began.elapsed() > Duration::from_secs(20) {
         println!("seed {seed} took {:.0?}", began.elapsed());
@@ -85,21 +78,22 @@ fn try_seed(plan: &Plan, newest: Level, found: &Mutex<Found>) {
     found.coverage.add(&cluster.coverage);
     found.costliest.merge(&cluster.costliest);
     let Some(failure) = failure else {
-        let digest = format!("{:.16x}", cluster.digest.finalize());
-        if let Some(recording) = cluster.recording {
-            println!("recorded {}", recording.save(plan, &digest).display());
+        if let Some(mut recording) = cluster.recording.take() {
+            recording.add_line(&format!("digest {}", cluster.short_digest()));
+            let path = recording.save(&format!("level-{}", plan.last_level), seed);
+            println!("recorded {}", path.display());
         }
-        found.digests.insert(seed, digest);
+        found.passed += 1;
         return;
     };
     let seeds = found.failures.entry(failure.place.clone()).or_default();
     seeds.push(seed);
     let is_first = seeds.len() == 1;
     drop((found, cluster));
-    let level = if newest == Level::NEWEST {
+    let level = if plan.last_level == Level::NEWEST {
         String::new()
     } else {
-        format!(" STINT_COMMANDS_LEVEL={newest}")
+        format!(" STINT_COMMANDS_LEVEL={}", plan.last_level)
     };
     println!(
         "seed {seed} fails at {}: {}\n  STINT_COMMANDS_SEED={seed}{level} cargo test -p stint-commands -- --ignored --nocapture",
@@ -119,10 +113,13 @@ fn try_seed(plan: &Plan, newest: Level, found: &Mutex<Found>) {
 
 fn save_failure(plan: &Plan, steps: &[u64]) {
     let mut cluster = Cluster::new(plan);
-    cluster.recording = Some(Recording::default());
+    cluster.recording = Some(Recording::new(plan));
     play(plan, steps, &mut cluster);
-    let path = cluster.recording.unwrap_or_default().save(plan, "");
-    println!("to keep this failure as a test, move {} to tests/commands/logs", path.display());
+    let path = cluster.recording.expect("it was just set").save("failures", plan.seed);
+    println!(
+        "to keep this failure as a test, move {} to tests/commands/logs/failures",
+        path.display()
+    );
 }
 
 fn play(plan: &Plan, steps: &[u64], cluster: &mut Cluster) -> Option<Failure> {

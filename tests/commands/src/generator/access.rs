@@ -113,8 +113,13 @@ impl Generator<'_> {
                 return self.start_some_worker();
             }
         };
+        let is_join = matches!(change, MembersChange::Join { .. });
+        if is_join && !self.is_at(self.plan.last_level) {
+            let expires_at = Timestamp::from_ms(self.now() + 1_000);
+            self.propose(Command::Members(Box::new(MembersChange::Invite { hash, expires_at })));
+        }
         self.propose(Command::Members(Box::new(change)));
-        if matches!(change, MembersChange::Join { .. }) && self.has(Feature::Upgrades) {
+        if is_join && self.has(Feature::Upgrades) {
             self.raise_level();
         }
     }

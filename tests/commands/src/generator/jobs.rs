@@ -59,11 +59,11 @@ impl Generator<'_> {
             new.policy.priority = Priority::new(level).expect("a valid priority");
         }
         new.policy.expires_at = self.common_expiry.or(new.policy.expires_at);
-        if self.uses(Feature::Applications, 4) {
+        if self.uses(Feature::SubmitOptions, 4) {
             new.policy.unique_key = Some(self.unique_key());
             new.policy.unique_until = UniqueUntil::Started;
         }
-        new.extra = self.uses(Feature::Applications, 3).then(|| Box::new(self.new_job_extra()));
+        new.extra = self.uses(Feature::SubmitOptions, 3).then(|| Box::new(self.new_job_extra()));
         if self.uses(Feature::After, 4) {
             new.start = Some(Box::new(Start::After(self.after())));
         }

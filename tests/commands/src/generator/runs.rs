@@ -118,7 +118,7 @@ impl Generator<'_> {
         if self.uses(Feature::Prefetch, 6) {
             return of(ExitCause::Unstarted, 0);
         }
-        if self.uses(Feature::Applications, 4) {
+        if self.uses(Feature::RetryControl, 4) {
             return match self.below(6) {
                 0 => of(ExitCause::NoRetry, 1),
                 1 => of(ExitCause::RetryAfter(self.span()), 1),
@@ -189,7 +189,7 @@ impl Generator<'_> {
         let Held { worker, epoch, job, lease } = self.some_run();
         let names = || self.words(limits::SUBMITS_MAX, limits::NAME_BYTES_MAX, 1 << 20);
         let submits =
-            self.uses(Feature::Applications, 2).then(names).into_iter().flatten().collect();
+            self.uses(Feature::SubmitOptions, 2).then(names).into_iter().flatten().collect();
         self.propose(Command::GiveToken {
             worker,
             epoch,

@@ -86,6 +86,7 @@ impl Generator<'_> {
             used: id.get(),
             limit: u64::MAX,
         });
+        let may_be_current = self.has(Feature::Deployments) || self.has(Feature::Failures);
         let profile = Profile {
             reserves: reserves.into_iter().collect(),
             labels: self.labels(),
@@ -99,7 +100,9 @@ impl Generator<'_> {
                 0 => Fencing::Namespace,
                 _ => Fencing::Failed,
             },
-            level: if keeps_runs && self.has(Feature::Repairs) || self.has(Feature::Prefetch) {
+            level: if keeps_runs && may_be_current && !id.get().is_multiple_of(3) {
+                self.plan.last_level
+            } else if keeps_runs && self.has(Feature::Repairs) || self.has(Feature::Prefetch) {
                 Level::SEVENTH
             } else {
                 Level::FIRST

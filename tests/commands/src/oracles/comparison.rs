@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionConfig, Calendar, Cron, Event, Filter, Job, JobId, ListKey, Order, Outcome, Refusal,
-    Reply, State, Status, Timestamp, Token, WorkerId,
+    ActionConfig, Calendar, CauseId, Cron, Detail, Event, Filter, Job, JobId, LastError, ListKey,
+    Order, Outcome, Refusal, Reply, State, Status, Timestamp, Token, WorkerId,
 };
 use stint_test_rng::Rng;
 
-use super::failures::without_error;
-use super::model::Model;
+use super::model::{Model, due_at};
 use crate::brief;
 use crate::coverage::Coverage;
 use crate::generator::PROCESSES;
@@ -26,7 +25,7 @@ impl Comparison<'_> {
         jobs.sort_by_key(|job| job.id);
         same("the number of live jobs", &self.state.jobs().len(), &jobs.len())?;
         for (job, expected) in self.state.jobs().zip(jobs) {
-            same("a job", without_error(job).as_ref(), expected)?;
+            same("a job", as_modeled(job).as_ref(), expected)?;
         }
         let mut workers: Vec<_> =
             (0..self.model.workers.len()).map(|w| self.model.record_of(w)).collect();
@@ -36,6 +35,7 @@ impl Comparison<'_> {
             same("a worker", worker.as_ref(), expected)?;
         }
         self.compare_configuration()?;
+        self.compare_unresolved()?;
         same("the next cron", &self.state.next_cron_due(), &self.model.next_cron_due())?;
         same("the next deadline", &self.state.next_deadline(), &self.model.next_deadline())
     }
@@ -68,6 +68,16 @@ impl Comparison<'_> {
         same("the settings", self.state.settings(), &self.model.configuration.settings)
     }
 
+    fn compare_unresolved(&self) -> Result<(), String> {
+        let actions = self.state.unresolved_counts().keys();
+        let mut got = BTreeMap::new();
+        for group in actions.flat_map(|action| self.state.failure_groups(action)) {
+            got.extend(group.jobs.iter().map(|failed| (*failed, modeled_error(&group.error))));
+        }
+        let expected = self.model.unresolved.iter().map(|it| (it.failed, Arc::clone(&it.error)));
+        same("the unresolved work", &got, &expected.collect())
+    }
+
     fn compare_queue(&self, action: &str) -> Result<(), String> {
         let queue = self.state.queue_of(action);
         let jobs = || self.model.live_jobs().filter(|job| job.spec.action == action);
@@ -77,7 +87,7 @@ impl Comparison<'_> {
         same("the running jobs of a queue", &queue.running, &running)?;
         let scheduled = jobs().count() - running - queue.due;
         same("the scheduled jobs of a queue", &queue.scheduled, &scheduled)?;
-        let oldest = jobs().filter(is_due).map(|job| job.scheduled_at).min();
+        let oldest = jobs().filter(is_due).map(due_at).min();
         same("the oldest job of a queue", &queue.oldest_due, &oldest)?;
         same("the pause of a queue", &queue.pause.as_ref(), &self.model.paused.get(action))
     }
@@ -98,7 +108,7 @@ impl Comparison<'_> {
         let (mut after, mut all) = (after, Vec::new());
         loop {
             let scan = self.state.scan(filter, order, after, 2, places);
-            all.extend(scan.jobs.iter().map(without_error));
+            all.extend(scan.jobs.iter().map(as_modeled));
             let Some(stopped) = scan.stopped else { return all };
             after = Some(stopped);
         }
@@ -134,7 +144,7 @@ impl Comparison<'_> {
             let expected = self.model.list(&filter, after, most);
             same(
                 "a list",
-                &self.state.list(&filter, after, most).iter().map(without_error).collect(),
+                &self.state.list(&filter, after, most).iter().map(as_modeled).collect(),
                 &expected,
             )?;
             let steps = usize::try_from(1 + number % 5).expect("a small number");
@@ -181,6 +191,7 @@ fn same<T: PartialEq + std::fmt::Debug>(what: &str, got: &T, expected: &T) -> Re
 }
 
 pub(super) fn compare_outcomes(got: &Outcome, expected: &Outcome) -> Result<(), String> {
+    let got = with_modeled_errors(got.clone());
     same("the reply", &without_descriptions(got.reply.clone()), &expected.reply)?;
     for (got, expected) in got.events.iter().zip(&expected.events) {
         same("an event", got, expected)?;
@@ -194,6 +205,46 @@ pub(super) fn compare_outcomes(got: &Outcome, expected: &Outcome) -> Result<(), 
         surplus(&got.events, expected.events.len()),
         surplus(&expected.events, got.events.len()),
     ))
+}
+
+fn with_modeled_errors(mut outcome: Outcome) -> Outcome {
+    if let Ok(Reply::Submitted(job)) = &mut outcome.reply {
+        *job = as_modeled(job);
+    }
+    for event in &mut outcome.events {
+        if let Event::Submitted(job)
+        | Event::Due(job)
+        | Event::Claimed(job)
+        | Event::CancelRequested(job)
+        | Event::WorkerLost(job)
+        | Event::WorkerReturned(job)
+        | Event::Resurrected(job)
+        | Event::Snoozed(job)
+        | Event::AwaitsChildren(job)
+        | Event::Ended(job)
+        | Event::LinesAppended { job, .. } = event
+        {
+            *job = as_modeled(job);
+        }
+    }
+    outcome
+}
+
+fn as_modeled(job: &Arc<Job>) -> Arc<Job> {
+    let mut job = Arc::clone(job);
+    if let Some(error) = job.extra().last_error.as_deref().map(modeled_error) {
+        Arc::make_mut(&mut job).extra_mut().last_error = Some(error);
+    }
+    job
+}
+
+/// Blanks the hash of an error, and its text unless a worker has written it.
+fn modeled_error(error: &LastError) -> Arc<LastError> {
+    // A stored error wraps its text or phrase in a truncation.
+    let is_phrase = error.text.as_stored().contains(",[");
+    let text =
+        if is_phrase { Detail::default() } else { Detail::verbatim(&error.text.to_string()) };
+    Arc::new(LastError { cause: CauseId::OTHER, text, exit_code: error.exit_code })
 }
 
 /// Blanks the description in `OverLimit` refusals, which the model does not produce.

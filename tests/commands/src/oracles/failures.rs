@@ -1,8 +1,6 @@
-//! Checks the unresolved work, which the naive model does not describe.
+//! Checks the unresolved work in any history, also in those that the naive model cannot follow.
 
-use std::sync::Arc;
-
-use stint_core::{Event, Job, Outcome, Reply, State, Status};
+use stint_core::{Event, State, Status};
 
 /// Checks that no job is unresolved after it was handled, and that an unresolved job is in the group of its cause.
 pub(super) fn check(events: &[Event], after: &State) {
@@ -41,37 +39,4 @@ pub(super) fn check(events: &[Event], after: &State) {
             );
         }
     }
-}
-
-pub(super) fn without_error(job: &Arc<Job>) -> Arc<Job> {
-    let mut job = Arc::clone(job);
-    if job.extra().last_error.is_some() {
-        Arc::make_mut(&mut job).extra_mut().last_error = None;
-    }
-    job
-}
-
-/// Returns an outcome as the model would have it.
-pub(super) fn unmodeled_removed(outcome: &Outcome) -> Outcome {
-    let mut outcome = outcome.clone();
-    if let Ok(Reply::Submitted(job)) = &mut outcome.reply {
-        *job = without_error(job);
-    }
-    outcome.events.retain(|event| !matches!(event, Event::Superseded { .. }));
-    for event in &mut outcome.events {
-        if let Event::Submitted(job)
-        | Event::Due(job)
-        | Event::Claimed(job)
-        | Event::CancelRequested(job)
-        | Event::WorkerLost(job)
-        | Event::WorkerReturned(job)
-        | Event::Resurrected(job)
-        | Event::AwaitsChildren(job)
-        | Event::Ended(job)
-        | Event::LinesAppended { job, .. } = event
-        {
-            *job = without_error(job);
-        }
-    }
-    outcome
 }

@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use stint_checkers::transitions;
 use stint_core::{
-    ActionName, CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId,
-    JobSpec, LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
-    RetryChain, Status, Timestamp, Worker, limits,
+    ActionName, CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Feature, Job,
+    JobId, JobSpec, LazyExtra, LeaseId, Level, Names, NewJob, Outcome, Parts, Policy, QueuePause,
+    Refusal, Reply, RetryChain, Status, Timestamp, Worker, limits,
 };
 
 use self::configuration::Configuration;
 use self::declared::Declared;
+use self::failures::Unresolved;
 use self::tokens::Tokens;
 
 mod actions;
@@ -22,6 +23,7 @@ mod claims;
 pub(crate) mod configuration;
 mod declared;
 mod disconnect;
+mod failures;
 mod family;
 mod members;
 mod policies;
@@ -60,6 +62,7 @@ pub(crate) struct Model {
     pub(crate) ended: Vec<(u64, JobId)>,
     /// The entry that ended the last job forgotten before the model started.
     forgotten_before: u64,
+    pub(crate) unresolved: Vec<Unresolved>,
     pub(crate) configuration: Configuration,
     pub(crate) declared: Declared,
     pub(crate) tokens: Tokens,
@@ -171,6 +174,10 @@ impl Model {
         Outcome { reply, events: std::mem::take(&mut self.events) }
     }
 
+    fn supports(&self, feature: Feature) -> bool {
+        Level::new(self.level).supports(feature)
+    }
+
     /// Returns the index of the live job with this id.
     pub(crate) fn live(&self, id: JobId) -> Option<usize> {
         self.jobs.iter().position(|entry| !entry.is_finished && entry.job.id == id)
@@ -187,7 +194,7 @@ impl Model {
     }
 
     pub(crate) fn is_due(&self, job: &Job) -> bool {
-        (job.scheduled_at.as_ms(), Some(job.id)) <= self.due_up_to
+        (due_at(job).as_ms(), Some(job.id)) <= self.due_up_to
     }
 
     /// Makes claimable jobs due in order of time and id. A flood continues in the next entry.
@@ -195,7 +202,7 @@ impl Model {
         let mut places: Vec<_> = self
             .live_jobs()
             .filter(|job| Self::is_claimable_status(job) && !self.is_due(job))
-            .map(|job| (job.scheduled_at.as_ms(), Some(job.id)))
+            .map(|job| (due_at(job).as_ms(), Some(job.id)))
             .filter(|(time, _)| *time <= self.now)
             .collect();
         places.sort_unstable();
@@ -227,12 +234,18 @@ impl Model {
         if let Some(answer) = self.find_duplicate(new.id, new.id_sequence) {
             return answer;
         }
+        if let Some(job) = new.retry_from
+            && new.extra.as_ref().is_some_and(|extra| extra.is_only_retry)
+        {
+            self.check_unhandled(job)?;
+        }
         if let Some(twin) = self.job_with_same_key(new) {
             return Ok(Reply::Submitted(Arc::new(self.jobs[twin].job.clone())));
         }
         let i = self.create_with_defaults(new)?;
         if let Some(job) = new.retry_from {
             self.events.push(Event::Retried { job, by: new.id });
+            self.take_over(i);
         }
         self.announce_new(i);
         Ok(Reply::Submitted(Arc::new(self.jobs[i].job.clone())))
@@ -267,8 +280,10 @@ impl Model {
         self.jobs[i].job.policy = new.policy.clone();
         self.jobs[i].job.from_config = from_config.into_iter().collect();
         self.jobs[i].job.extra_mut().parent = new.parent.map(|parent| parent.job);
-        let parent =
-            new.parent.and_then(|parent| self.live(parent.job)).filter(|_| self.level >= 6);
+        let parent = new
+            .parent
+            .and_then(|parent| self.live(parent.job))
+            .filter(|_| self.supports(Feature::ScheduledTimes));
         self.jobs[i].job.extra_mut().scheduled =
             parent.map(|parent| self.jobs[parent].job.scheduled_time());
         self.jobs[i].job.defaulted = defaulted;
@@ -362,7 +377,10 @@ impl Model {
     fn delete(&mut self, id: JobId) -> Reply {
         match self.live(id) {
             // Finished jobs are the history's concern.
-            None => self.events.push(Event::Deleted(id)),
+            None => {
+                self.drop_unresolved(id);
+                self.events.push(Event::Deleted(id));
+            }
             Some(i) if Self::is_claimable_status(&self.jobs[i].job) => self.end(i, Status::Deleted),
             Some(i) => {
                 self.jobs[i].job.extra_mut().delete_requested = true;
@@ -401,6 +419,7 @@ impl Model {
 
     /// Finishes the job with `status`, and deletes it if that was requested.
     fn finish_job(&mut self, i: usize, status: Status) {
+        self.conclude_error(i, status);
         self.set_status(i, status);
         if self.jobs[i].job.extra().delete_requested && status != Status::Deleted {
             self.set_status(i, Status::Deleted);
@@ -408,6 +427,7 @@ impl Model {
         self.jobs[i].is_finished = true;
         self.ended.push((self.sequence, self.jobs[i].job.id));
         self.emit(Event::Ended, i);
+        self.resolve(i);
     }
 
     /// Creates the retry of a failed job.
@@ -422,10 +442,11 @@ impl Model {
         let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), left, total);
         self.jobs[retry].job.extra_mut().cron = failed.extra().cron;
         self.jobs[retry].job.extra_mut().scheduled =
-            (self.level >= 6).then(|| failed.scheduled_time());
+            self.supports(Feature::ScheduledTimes).then(|| failed.scheduled_time());
         self.jobs[retry].job.extra_mut().parent = failed.extra().parent;
+        self.jobs[retry].job.extra_mut().last_error.clone_from(&failed.extra().last_error);
         self.jobs[retry].job.policy = failed.policy.clone();
-        if self.level > 1 {
+        if self.supports(Feature::RetrySettings) {
             let runs = u32::try_from(failed.extra().attempts.len()).expect("a small number");
             let previous = failed
                 .extra()
@@ -445,6 +466,11 @@ impl Model {
         self.last_lease += 1;
         LeaseId(self.last_lease)
     }
+}
+
+/// Returns the time from which a worker may claim the job.
+pub(crate) fn due_at(job: &Job) -> Timestamp {
+    job.extra().snoozed_until.unwrap_or(job.scheduled_at)
 }
 
 /// Returns the job's non-zero capacity needs.

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    Attempt, Epoch, Event, Job, Refusal, Reply, Status, Timestamp, Worker, WorkerId, limits,
+    Attempt, Epoch, Event, Feature, Job, Profile, Refusal, Reply, Status, Timestamp, Worker,
+    WorkerId, limits,
 };
 
 use super::{Answer, Model, need_of};
@@ -24,7 +25,7 @@ impl Model {
             if !self.workers[w].profile.as_ref().is_some_and(|profile| profile.keeps_runs) {
                 traits.disconnect_timeout = None;
             }
-            let host = self.workers[w].host().filter(|_| self.level >= 6);
+            let host = self.workers[w].host().filter(|_| self.supports(Feature::HostNames));
             let host = host.unwrap_or_default().to_owned();
             self.set_status(*i, Status::Running);
             let job = &mut self.jobs[*i].job;
@@ -59,6 +60,7 @@ impl Model {
             })
             .filter(|i| self.offer_to(worker, &self.jobs[*i].job.spec.action).is_some())
             .filter(|i| !self.paused.contains_key(&self.jobs[*i].job.spec.action))
+            .filter(|i| !self.is_too_new(&self.jobs[*i].job, worker))
             .collect();
         // The sort is stable, so ties stay in order of creation.
         candidates.sort_by_key(|i| Self::place(&self.jobs[*i].job));
@@ -72,6 +74,14 @@ impl Model {
             }
         }
         chosen
+    }
+
+    /// Checks whether the worker's release is known to be unable to decode the job.
+    pub(super) fn is_too_new(&self, job: &Job, worker: &Worker) -> bool {
+        let lacks_snoozes = |profile: &Profile| !profile.level.supports(Feature::RetryControl);
+        self.supports(Feature::WorkerLevels)
+            && job.extra().snoozed_until.is_some()
+            && worker.profile.as_deref().is_some_and(lacks_snoozes)
     }
 
     pub(super) fn fits(worker: &Worker, used: &BTreeMap<String, u64>, job: &Job) -> bool {

@@ -241,6 +241,9 @@ impl Model {
         }
         let over: Vec<_> =
             step.jobs.iter().copied().filter(|id| self.live(*id).is_none()).collect();
+        for job in &over {
+            self.drop_unresolved(*job);
+        }
         if !over.is_empty() {
             self.events.push(Event::Compacted(over));
         }

@@ -1,10 +1,8 @@
 //! Models priorities, unique keys, expiry and paused queues.
 
-use stint_core::{
-    Bulk, Event, Job, Level, NewJob, QueuePause, Refusal, Reply, Status, Timestamp, limits,
-};
+use stint_core::{Bulk, Event, Job, NewJob, QueuePause, Refusal, Reply, Status, Timestamp, limits};
 
-use super::{Answer, Model, over_limit};
+use super::{Answer, Model, due_at, over_limit};
 
 impl Model {
     /// Ends the waiting jobs that have expired, earliest first.
@@ -53,7 +51,7 @@ impl Model {
     /// Returns the job's queue position: the time it started waiting, 36 seconds earlier for each priority
     /// level.
     pub(super) fn place(job: &Job) -> u64 {
-        let waits_from = job.scheduled_at.max(job.created_at).as_ms();
+        let waits_from = due_at(job).max(job.created_at).as_ms();
         waits_from.saturating_add(36_000 * (100 - u64::from(job.policy.priority.level())))
     }
 
@@ -78,20 +76,6 @@ impl Model {
         Reply::Ok
     }
 
-    /// Lets the markers of retried jobs take their space among the recent ids.
-    pub(crate) fn count_markers(&mut self, events: &[Event]) {
-        for event in events {
-            if let Event::Retried { job, .. } | Event::Superseded { job, .. } = event
-                && self.level >= Level::EIGHTH.get()
-            {
-                let marker = job.derive(Timestamp::ZERO, "handled");
-                if self.ended.iter().all(|(_, id)| *id != marker) {
-                    self.ended.push((self.sequence, marker));
-                }
-            }
-        }
-    }
-
     pub(super) fn bulk(&mut self, bulk: &Bulk) -> Reply {
         let mut answers = Vec::new();
         match bulk {
@@ -104,7 +88,7 @@ impl Model {
                     answers.push(Ok(*job));
                 }
             }
-            Bulk::Dismiss(_) => unreachable!("the model has no unresolved work"),
+            Bulk::Dismiss(jobs) => answers.extend(jobs.iter().map(|job| self.dismiss(*job))),
             Bulk::Retry(jobs) => {
                 for new in jobs {
                     answers.push(self.submit(new).map(|reply| match reply {

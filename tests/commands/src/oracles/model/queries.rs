@@ -9,7 +9,7 @@ use stint_core::{
     WorkerStatus, limits,
 };
 
-use super::{Model, need_of};
+use super::{Model, due_at, need_of};
 
 impl Model {
     pub(crate) fn list(
@@ -61,7 +61,7 @@ impl Model {
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         let waiting =
             self.live_jobs().filter(|job| Self::is_claimable_status(job) && !self.is_due(job));
-        let due = waiting.map(|job| job.scheduled_at);
+        let due = waiting.map(due_at);
         let free = self.live_jobs().filter(|job| Self::is_claimable_status(job));
         due.chain(free.filter_map(|job| job.policy.expires_at)).min()
     }
@@ -78,7 +78,7 @@ impl Model {
             return None;
         }
         if !self.is_due(job) {
-            return Some(WaitReason::NotDue(job.scheduled_at));
+            return Some(WaitReason::NotDue(due_at(job)));
         }
         let action = &job.spec.action;
         if self.paused.contains_key(action) {
@@ -90,6 +90,16 @@ impl Model {
             .filter(|w| w.status == WorkerStatus::Running && w.is_confirmed)
             .filter(|w| self.offer_to(w, action).is_some())
             .collect();
+        if able.iter().all(|w| self.is_too_new(job, w))
+            && let Some(newest) = able.iter().min_by_key(|w| (Reverse(w.level()), w.id))
+        {
+            return Some(WaitReason::Refused {
+                action: action.clone(),
+                worker: newest.id,
+                host: newest.host().map(str::to_owned),
+                reason: "its release does not support snoozed jobs; upgrade it".to_owned(),
+            });
+        }
         let need = job.spec.capacity_map.clone().unwrap_or_default();
         Some(if able.is_empty() {
             self.refusal_of(action).unwrap_or_else(|| WaitReason::NoWorkerOffers(action.clone()))

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    AttemptEnd, Backoff, Ending, Epoch, Event, Exit, ExitCause, Finished, JobId, LeaseId,
-    LineBatch, OnWorkerLoss, Refusal, Reply, Status, Timestamp, WorkerId, limits,
+    AttemptEnd, Backoff, Detail, Ending, Epoch, Event, Exit, ExitCause, Finished, JobId, LeaseId,
+    LineBatch, OnWorkerLoss, Refusal, Reply, Span, Status, Timestamp, WorkerId, limits,
 };
 
 use super::{Answer, Model};
@@ -84,22 +84,33 @@ impl Model {
                 drop(self.append(worker, epoch, run.job, run.lease, last.first, &last.lines));
             }
             let held = self.held(worker, run.job, run.lease);
-            answers.push(held.map(|i| self.finish_one(i, &run.exit)));
+            answers.push(held.map(|i| {
+                self.note_error_line(i, run);
+                self.finish_one(i, &run.exit);
+            }));
         }
         Ok(Reply::Finished(answers))
     }
 
     fn finish_one(&mut self, i: usize, exit: &Exit) {
         let was_asked_to_stop = self.jobs[i].job.status == Status::CancelRequest;
-        if let ExitCause::AskedToWait(span) = exit.cause {
-            let job = &mut self.jobs[i].job;
-            let (tried, id) = (job.retries_total - job.retries_left, job.id);
-            let run = job.extra_mut().attempts.last_mut().expect("the job is running");
-            let own = run.traits.backoff.wait(tried, id);
-            run.traits.backoff = Backoff::constant(if own > span { own } else { span });
+        let job = &mut self.jobs[i].job;
+        let (tried, id) = (job.retries_total - job.retries_left, job.id);
+        let run = job.extra_mut().attempts.last_mut().expect("the job is running");
+        match exit.cause {
+            ExitCause::AskedToWait(span) => {
+                run.traits.backoff =
+                    Backoff::constant(run.traits.backoff.wait(tried, id).max(span));
+            }
+            ExitCause::RetryAfter(span) => run.traits.backoff = Backoff::constant(span),
+            ExitCause::NoRetry | ExitCause::BadResult(_) => job.retries_left = 0,
+            _ => {}
         }
         match &exit.cause {
-            ExitCause::Own | ExitCause::AskedToWait(_) => {
+            ExitCause::Own
+            | ExitCause::AskedToWait(_)
+            | ExitCause::NoRetry
+            | ExitCause::RetryAfter(_) => {
                 let end = match exit.signal {
                     Some(signal) => AttemptEnd::Signaled(signal),
                     None => AttemptEnd::Exited(exit.code),
@@ -134,13 +145,28 @@ impl Model {
                 self.close(i, AttemptEnd::CouldNotStart(kept));
                 self.fail(i);
             }
-            ExitCause::NoRetry
-            | ExitCause::RetryAfter(_)
-            | ExitCause::Snooze(_)
-            | ExitCause::BadResult(_) => unreachable!("retry control is not modeled"),
+            ExitCause::BadResult(reason) => {
+                self.close(i, AttemptEnd::BadResult(Detail::verbatim(reason)));
+                self.fail(i);
+            }
+            ExitCause::Snooze(delay) => self.snooze(i, (*delay).min(limits::BACKOFF_MAX)),
             ExitCause::Unstarted => unreachable!("prefetch is not modeled"),
             ExitCause::Shutdown => self.lose(i, Status::WorkerShutdown, false),
             ExitCause::LeaseLost => self.lose(i, Status::WorkerDead, false),
+        }
+    }
+
+    fn snooze(&mut self, i: usize, delay: Span) {
+        self.close(i, AttemptEnd::Snoozed(delay));
+        let job = &mut self.jobs[i].job;
+        if job.status == Status::CancelRequest {
+            self.end(i, Status::Cancel);
+        } else if job.extra().attempt_count >= limits::ATTEMPTS_MAX {
+            self.fail(i);
+        } else {
+            job.extra_mut().snoozed_until = Some(Timestamp::from_ms(self.now).plus(delay));
+            self.set_status(i, Status::Waiting);
+            self.emit(Event::Snoozed, i);
         }
     }
 
