@@ -98,7 +98,7 @@ fn all_samples() -> Vec<Command> {
     samples::commands().into_iter().chain(newest).chain(fifth).collect()
 }
 
-/// Applies all sample commands to an empty state. Returns the state and the number accepted.
+/// Applies all sample commands to an empty state, and raises it to the newest level. Returns the state and the number accepted.
 fn sample_state() -> (State, usize) {
     let mut state = State::default();
     let mut changed = 0;
@@ -106,6 +106,7 @@ fn sample_state() -> (State, usize) {
         let at = Timestamp::from_ms(1_700_000_000_000 + second * 1_000);
         changed += usize::from(state.apply(at, command).reply.is_ok());
     }
+    state.apply(state.now(), Command::RaiseLevel { to: stint_core::Level::NEWEST });
     (state, changed)
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use stint_core::{
     ActionOffer, CapacityMap, Command, Epoch, Event, Exit, ExitCause, Finished, Incarnation, Job,
-    JobId, JobSpec, NewJob, Policy, Registration, Span, State, Timestamp, WorkerId,
+    JobId, JobSpec, Level, NewJob, Policy, Registration, Span, State, Timestamp, WorkerId,
 };
 use stint_gateway::measured::page_in_json;
 
@@ -26,6 +26,7 @@ impl Bench {
     fn new() -> Self {
         let worker = WorkerId::new(1).expect("a small number");
         let mut bench = Self { state: State::default(), worker };
+        bench.apply(Command::RaiseLevel { to: Level::NEWEST });
         bench.apply(Command::Register(Registration {
             previous: stint_core::Previous::default(),
             worker,

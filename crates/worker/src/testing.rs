@@ -1,43 +1,24 @@
 //! Helpers shared by unit tests.
 
-use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use stint_consensus::{Config, LogRetention, Member, Replica, Timing};
+use stint_consensus::Replica;
 use stint_core::{
     ActionTraits, Attempt, DefaultedFields, Epoch, Job, JobExtra, JobId, JobSpec, LeaseId, Names,
     Parameters, Policy, Status, Timestamp, WorkerId,
 };
 use stint_guardian::wire::{self, Order};
-use stint_storage::{Identity, Store};
+use stint_test_replicas::Node;
 use tempfile::TempDir;
 
 use crate::run::handle::Link;
 
 /// Starts a cluster of one replica, with ID 42, in a temporary directory.
 pub(crate) async fn replica() -> (TempDir, Replica) {
-    let dir = tempfile::tempdir().expect("cannot create a directory");
-    let id = WorkerId::new(42).expect("42 is a valid worker ID");
-    let identity = Identity { replica: id.get(), cluster: [5; 16] };
-    let store = Store::open(&dir.path().join("store"), identity).expect("cannot open the store");
-    let peer_listener = TcpListener::bind("127.0.0.1:0").expect("cannot bind a port");
-    let peer_address = peer_listener.local_addr().expect("no local address").to_string();
-    let member = Member { client_address: peer_address.clone(), peer_address };
-    let config = Config {
-        id,
-        cluster: identity.cluster,
-        initial_members: BTreeMap::from([(id, member)]),
-        peer_listener: peer_listener.into(),
-        wall_clock: stint_consensus::WallClock::default(),
-        memory: stint_consensus::Memory::default(),
-        peer_tls: None,
-        timing: Timing::default(),
-        retention: LogRetention::default(),
-    };
-    let replica = Replica::start(config, store).await.expect("cannot start the replica");
-    (dir, replica)
+    let [mut node] = Node::group([Node::new(42)]);
+    let replica = node.start().await.replica;
+    (node.dir, replica)
 }
 
 /// Returns a job that worker 42 runs under lease 12.

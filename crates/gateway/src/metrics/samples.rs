@@ -143,7 +143,7 @@ mod tests {
     fn state_with_teams() -> State {
         let mut state = State::default();
         assert!(
-            state.apply(Timestamp::ZERO, Command::RaiseLevel { to: Level::SIXTH }).reply.is_ok()
+            state.apply(Timestamp::ZERO, Command::RaiseLevel { to: Level::NEWEST }).reply.is_ok()
         );
         let put = |rule| DeclaredChange::PutRule(Box::new(rule));
         for name in ["a", "b"] {

@@ -41,8 +41,14 @@ fn put(state: &mut State, action: &str, schedule: &str, policy: CronPolicy) {
     assert!(outcome.reply.is_ok(), "{outcome:?}");
 }
 
-fn with_cron(schedule: &str, policy: CronPolicy) -> State {
+fn new_state() -> State {
     let mut state = State::default();
+    state.apply(Timestamp::ZERO, Command::RaiseLevel { to: Level::NEWEST });
+    state
+}
+
+fn with_cron(schedule: &str, policy: CronPolicy) -> State {
+    let mut state = new_state();
     put(&mut state, "sleep", schedule, policy);
     state
 }
@@ -181,8 +187,7 @@ fn an_invalid_schedule_does_not_block_others() {
 
 /// Returns a state with a cron that excludes its second day, a Wednesday.
 fn without_wednesday(schedule: &str, missed: Missed) -> State {
-    let mut state = State::default();
-    state.apply(at(START), Command::RaiseLevel { to: Level::THIRD });
+    let mut state = new_state();
     let wednesday = Day(i32::try_from(START / DAY + 1).unwrap());
     let name = "wednesday".to_owned();
     let new = DeclaredChange::PutCalendar { name: name.clone(), days: [wednesday].into() };
