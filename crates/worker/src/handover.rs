@@ -30,7 +30,7 @@ pub struct Handover {
 
 impl Handover {
     /// The version of the handover that this build writes.
-    pub const FORMAT: u32 = 2;
+    pub const FORMAT: u32 = 3;
 
     /// Returns whether this build can take over from a build that writes `format`.
     pub fn is_readable(format: u32) -> bool {

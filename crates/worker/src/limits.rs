@@ -368,8 +368,11 @@ pub(crate) const FORK_SEARCHES_AT_ONCE_MAX: usize = 2;
 /// The first pause between checks that a forked guardian has left its cgroup, which takes about this long.
 pub(crate) const FORK_EXIT_PAUSE: Duration = Duration::from_millis(2);
 
-/// The maximum size of a warm process reply: an exit code, or enough of an invalid reply to show it.
+/// The maximum size of a warm process reply without its result: an exit code, or enough of an invalid reply to show it.
 pub(crate) const WARM_REPLY_BYTES_MAX: usize = 64;
+
+/// The largest result in such a reply. A process writes this much to a socket in one call.
+pub(crate) const INLINE_RESULT_BYTES_MAX: usize = 4_096;
 
 /// The maximum size of a result file. It is copied before the job finishes.
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;

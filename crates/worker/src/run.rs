@@ -170,13 +170,15 @@ pub(crate) async fn conclude(
     }
     let (results_dir, is_read) = (context.results_dir.clone(), result_file.is_read);
     let (team, shares) = (context.secrets.scope.team.clone(), Arc::clone(&context.result_shares));
-    let read = blocking(move || {
+    let needs_disk = result_file.needs_disk();
+    let read = move || {
         result_file.is_used().then(|| {
             let directive =
                 has_failed.then(|| directive::parse(&result_file.first_line()?)).flatten();
             (directive, result_file.read(results_dir.as_deref(), run_id, team.as_deref(), &shares))
         })
-    });
+    };
+    let read = async { if needs_disk { blocking(read).await } else { read() } };
     if let Some((directive, mut result)) = orders::unless_lease_lost(read, orders).await.ok()? {
         match directive {
             Some(Ok(cause)) => {

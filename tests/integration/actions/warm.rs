@@ -39,6 +39,31 @@ fn cluster(lease_ttl: &'static str) -> Cluster {
 }
 
 #[test]
+fn a_reply_can_carry_the_result() {
+    let cluster = cluster("1m");
+    let largest = "x".repeat(4096);
+    for (script, status, result) in [
+        ("code = '0=a = é '", "done", json!("a = é ")),
+        ("open(env['STINT_RESULT'], 'w').write('file')", "done", json!("file")),
+        ("code = '0=' + 'x' * int(env['STINT_INLINE_RESULT_BYTES'])", "done", json!(largest)),
+        ("code = '3=why'", "error", json!("why")),
+        ("pass", "done", json!(null)),
+    ] {
+        let job = run(&cluster, "warm", script).job;
+        assert_eq!((&job["status"], &job["result"]), (&json!(status), &result), "{script}");
+    }
+    let rest = run(&cluster, "warm", "code = '1=::stint-no-retry'").rest;
+    assert_eq!(rest, "the job asked not to be retried");
+    for script in [
+        "code = '0=' + 'x' * 4097",
+        "code = '256=x'",
+        "os.write(0, b'0=\\xff\\n'); time.sleep(600)",
+    ] {
+        run(&cluster, "warm", script).assert_failed("write one exit code");
+    }
+}
+
+#[test]
 fn warm_process_keeps_its_jobs_separate() {
     let cluster = cluster("1m");
     let script = "print(count, env['STINT_LEASE'], env.get('STINT_PARAM_N1'), end=''); code = count - 1\n\

@@ -29,6 +29,11 @@ leave_background = true
 [actions.warm]
 shell = 'while :; do eval "$STINT_PARAM_SCRIPT" < /dev/null; echo 0 >&0; read -r next || exit 0; done'
 reuse = 10
+
+[actions.replying]
+shell = 'echo 0=inline >&0; read -r next; (eval "$STINT_PARAM_SCRIPT") &'
+reuse = 1
+wait_for_background = true
 "#;
 
 /// Starts a cluster of one replica that runs the installed program.
@@ -100,6 +105,18 @@ fn background_processes_keep_their_terms_in_an_upgrade() {
     assert_ends_as(&cluster, &leaving, "done");
     installation.touch("later");
     installation.wait_for("alive");
+}
+
+#[test]
+fn a_result_from_a_reply_survives_an_upgrade() {
+    let installation = Installation::new();
+    let cluster = replica(&installation, long_lease());
+    let id = script(&cluster, "replying", &format!("echo a; {}", installation.shell_wait("end")));
+
+    upgrade(cluster.pid(0)).assert_code(0);
+
+    installation.touch("end");
+    assert_eq!(assert_ends_as(&cluster, &id, "done").job["result"], "inline");
 }
 
 #[test]

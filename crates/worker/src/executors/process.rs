@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::handover::format::Background;
 use crate::host::service;
 use crate::host::wait::blocking;
+use crate::limits::INLINE_RESULT_BYTES_MAX;
 use crate::output::pump::Pump;
 use crate::output::{Output, Pipes};
 use crate::run::input::InputFiles;
@@ -146,6 +147,11 @@ fn prepare(run: &RunInputs) -> Result<(Invocation, ResultFile), NotStarted> {
     }
     if run.action.reuse > 0 {
         invocation.environment.insert(warm::VARIABLE.to_owned(), "1".to_owned());
+        // The file of another user exists already, and must be removed anyway.
+        if invocation.account.is_none() {
+            let bytes_max = INLINE_RESULT_BYTES_MAX.to_string();
+            invocation.environment.insert(warm::INLINE_VARIABLE.to_owned(), bytes_max);
+        }
     }
     Ok((invocation, result_file))
 }

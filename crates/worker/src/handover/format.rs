@@ -155,6 +155,9 @@ pub(crate) struct ResultFile {
     pub(crate) private: Option<PrivateResult>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) no_retry_exit_codes: Vec<i32>,
+    /// The result from a warm process's reply. Since format 3, in which a running process may still send one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inline: Option<String>,
 }
 
 /// The access to a result in `results_dir` that other users must not read.

@@ -46,6 +46,8 @@ pub(crate) struct ResultFile {
     private: Option<PrivateResult>,
     /// The exit codes that have the effect of `::stint-no-retry` in the file.
     pub(super) no_retry_exit_codes: Vec<i32>,
+    /// The result that a warm process has put in its reply. That process has not created the file.
+    pub(crate) inline: Option<String>,
 }
 
 impl ResultFile {
@@ -72,6 +74,7 @@ impl ResultFile {
             is_read: false,
             private: None,
             no_retry_exit_codes: Vec::new(),
+            inline: None,
         })
     }
 
@@ -98,6 +101,7 @@ impl ResultFile {
             is_read: false,
             private: None,
             no_retry_exit_codes: Vec::new(),
+            inline: None,
         }
     }
 
@@ -125,6 +129,7 @@ impl ResultFile {
             is_read: self.is_read,
             private: self.private,
             no_retry_exit_codes: self.no_retry_exit_codes.clone(),
+            inline: self.inline.clone(),
         }
     }
 
@@ -137,6 +142,7 @@ impl ResultFile {
             is_read: saved.is_read,
             private: saved.private,
             no_retry_exit_codes: saved.no_retry_exit_codes,
+            inline: saved.inline,
         }
     }
 
@@ -144,9 +150,14 @@ impl ResultFile {
         self.path.to_string_lossy().into_owned()
     }
 
+    /// Returns whether reading and dropping this can block on the disk.
+    pub(super) fn needs_disk(&self) -> bool {
+        self.inline.is_none() || self.other_user.is_some()
+    }
+
     /// Returns whether the job has written a result.
     pub(crate) fn is_used(&self) -> bool {
-        fs::symlink_metadata(&self.path).is_ok_and(|found| found.len() > 0)
+        self.inline.is_some() || fs::symlink_metadata(&self.path).is_ok_and(|found| found.len() > 0)
     }
 
     /// Reads the result. The error text continues the phrase "the job's result".
@@ -157,6 +168,9 @@ impl ResultFile {
         team: Option<&str>,
         shares: &DiskShares,
     ) -> Result<JobResult, String> {
+        if let Some(text) = &self.inline {
+            return Ok(JobResult::Inline(text.as_str().into()));
+        }
         let (file, bytes) = self.open()?;
         if bytes > RESULT_FILE_BYTES_MAX {
             return Err(format!("has {bytes} bytes, more than {RESULT_FILE_BYTES_MAX}"));
@@ -191,6 +205,9 @@ impl ResultFile {
 
     /// Returns the start of the first line, even if the whole result cannot be kept.
     pub(super) fn first_line(&self) -> Option<String> {
+        if self.inline.is_some() {
+            return self.inline.clone();
+        }
         let (file, _) = self.open().ok()?;
         BufReader::new(file.take(DIRECTIVE_BYTES_MAX)).lines().next()?.ok()
     }
@@ -217,6 +234,9 @@ impl ResultFile {
 
 impl Drop for ResultFile {
     fn drop(&mut self) {
+        if !self.needs_disk() {
+            return;
+        }
         in_place(|| {
             fs::remove_file(&self.path).ok();
             if let Some((_, link)) = &self.other_user {

@@ -22,13 +22,16 @@ use super::start::Guardian;
 use super::{Context, RunInputs};
 use crate::handover::Files;
 use crate::handover::format::{self, WarmState};
-use crate::limits::WARM_REPLY_BYTES_MAX;
+use crate::limits::{INLINE_RESULT_BYTES_MAX, WARM_REPLY_BYTES_MAX};
 use crate::output::Pipes;
 use crate::run::handle::OrderSink as _;
 use crate::run::invocation::Invocation;
 
 /// The variable that tells a process that it may be reused.
 pub(crate) const VARIABLE: &str = "STINT_REUSE";
+
+/// The variable with the size of the largest result that a process may put in its reply, instead of the file.
+pub(crate) const INLINE_VARIABLE: &str = "STINT_INLINE_RESULT_BYTES";
 
 /// The reply of a process that has loaded its code and can fork.
 pub(super) const PRELOADED: &[u8] = b"preloaded\n";
@@ -265,7 +268,7 @@ impl Warm {
             let count = self.socket.write(&self.unsent).await?;
             self.unsent.drain(..count);
         }
-        while !self.received.contains(&b'\n') && self.received.len() < WARM_REPLY_BYTES_MAX {
+        while !self.received.contains(&b'\n') && self.received.len() < self.reply_bytes_max() {
             if self.socket.read_buf(&mut self.received).await? == 0 {
                 return Ok(WarmState::ClosedWithoutReply);
             }
@@ -273,8 +276,29 @@ impl Warm {
         Ok(WarmState::Replied)
     }
 
+    fn reply_bytes_max(&self) -> usize {
+        let has_result = self.received.contains(&b'=');
+        WARM_REPLY_BYTES_MAX + if has_result { INLINE_RESULT_BYTES_MAX } else { 0 }
+    }
+
+    /// Splits a reply that has the form `CODE=RESULT`.
+    fn code_and_result(&self) -> Option<(u8, &str)> {
+        let line = str::from_utf8(&self.received).ok()?.strip_suffix('\n')?;
+        let (code, result) = line.split_once('=')?;
+        (result.len() <= INLINE_RESULT_BYTES_MAX).then_some((code.parse().ok()?, result))
+    }
+
+    /// Returns the result that the process has put in its reply.
+    pub(crate) fn inline_result(&self) -> Option<String> {
+        self.code_and_result().map(|(_, result)| result.to_owned())
+    }
+
     fn code(&self) -> Result<u8, String> {
-        let text = String::from_utf8_lossy(&self.received);
+        if let Some((code, _)) = self.code_and_result() {
+            return Ok(code);
+        }
+        let start = self.received.get(..WARM_REPLY_BYTES_MAX).unwrap_or(&self.received);
+        let text = String::from_utf8_lossy(start);
         text.trim().parse().map_err(|_| {
             format!("the warm process answered {text:?}: write one exit code, 0 to 255, on a line")
         })

@@ -184,6 +184,9 @@ impl ProcessRun<'_> {
         let ended_by_itself = has_lease && self.stop.cause() == ExitCause::Own;
         let mut finished =
             Finished { outcome, has_lease, is_expired, descendants: None, ended_by_itself };
+        if let Some(text) = self.warm.as_ref().and_then(Warm::inline_result) {
+            self.running.result_file.inline = Some(text);
+        }
         let warm = self.warm.as_ref().filter(|_| ended_by_itself);
         let has_missed_job = warm.is_some_and(Warm::has_missed_its_job);
         let supervisor = Supervisor::of(self.context, &self.running.guardian);
