@@ -3,6 +3,7 @@
 import contextvars
 import logging
 import os
+import resource
 import tempfile
 import time
 from concurrent.futures import ProcessPoolExecutor
@@ -49,6 +50,16 @@ async def wander(owner: str) -> tuple[str, str, int]:
     logging.getLogger("kennel").info("walked with %s", owner)
     logging.getLogger("kennel").debug("hidden")
     return found
+
+
+@stint.job(environment=ENVIRONMENT, reuse=10)
+def pad(length: int, own_text: str = "", is_disk_full: bool = False) -> str:
+    """Returns the path of the result file, padded to a length."""
+    path = os.environ["STINT_RESULT"]
+    resource.setrlimit(resource.RLIMIT_FSIZE, (0 if is_disk_full else resource.RLIM_INFINITY, resource.RLIM_INFINITY))
+    if own_text:
+        Path(path).write_text(own_text)
+    return path.ljust(length)
 
 
 @stint.job(environment=ENVIRONMENT, reuse=1000, max_running=1, prefer="same")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from cluster import IDS, Cluster, equal, raises
 from functions import jobs_file
-from kennel import Animal, Dog, admit, hold, pooled, wander
+from kennel import Animal, Dog, admit, hold, pad, pooled, wander
 
 from stint import Client, Handle
 
@@ -58,6 +58,14 @@ def warm_jobs_start_from_the_state_after_import(cluster: Cluster, client: Client
     equal([line.data for line in client.logs(first.id)], ["INFO:kennel:walked with kim"])
 
 
+def only_a_large_result_needs_the_file(cluster: Cluster, client: Client) -> None:
+    client.apply(jobs_file("kennel"))
+    # The quotes of the JSON string count too.
+    for length, own_text, is_disk_full in [(4094, "", True), (4095, "", False), (4094, "replaced", False)]:
+        result = pad.submit(length, own_text, is_disk_full).result()
+        equal((len(result), Path(result.rstrip()).exists()), (length, False))
+
+
 def functions_can_be_sent_to_a_process_pool(cluster: Cluster, client: Client) -> None:
     client.apply(jobs_file("kennel"))
     handle = pooled.submit()
@@ -81,6 +89,7 @@ TESTS = [
     a_started_job_frees_its_unique_key,
     a_delay_counts_from_the_submission,
     warm_jobs_start_from_the_state_after_import,
+    only_a_large_result_needs_the_file,
     functions_can_be_sent_to_a_process_pool,
     arguments_arrive_whole_or_are_refused,
 ]

@@ -52,12 +52,12 @@ class Leftovers:
         end = time.monotonic() + limits.LEFTOVER_TIMEOUT
         # Work that finishes meanwhile can start more.
         self._is_recording = True
-        while (work := self._first_pending()) and time.monotonic() < end:
+        while (work := self.first_pending()) and time.monotonic() < end:
             runner.run(asyncio.sleep(limits.LEFTOVER_POLL_INTERVAL))
         self._is_recording = False
         return work
 
-    def _first_pending(self) -> object | None:
+    def first_pending(self) -> object | None:
         return next((work for each in self._work.valuerefs() if (work := each()) and is_pending(work)), None)
 
     def _observe(self, owner: type, name: str) -> None:

@@ -38,29 +38,27 @@ class Target:
         self.load()[0].signature.check_names(dict.fromkeys([*self.plain, *self.gathered]))
         return {"files": watched_files([sys.modules[self.name.partition(":")[0]]])}
 
-    def environment(self) -> Mapping[str, str]:
+    def environment(self, variables: Mapping[str, str]) -> Mapping[str, str]:
         if not self.gathered:
-            return os.environ
+            return variables
         # Such a step also gets the parameters of its run, which must not replace the function's defaults.
-        given = {name: os.environ[name] for name in map(variable_name, [*self.plain, *self.gathered])}
+        given = {name: variables[name] for name in map(variable_name, [*self.plain, *self.gathered])}
         for name in map(variable_name, self.gathered):
             given[name] = Path(given[name]).read_text(encoding="utf-8")
         return given
 
-    def function(self) -> AnyFunction:
+    def function(self, variables: Mapping[str, str]) -> AnyFunction:
         return find(self.name)[0]
 
-    def newer_arguments(self) -> list[str]:
+    def newer_arguments(self, variables: Mapping[str, str]) -> list[str]:
         """Returns the job's arguments that the loaded function does not take yet. Newer code has removed them."""
         # An action that was written or edited by hand may have more parameters, for other purposes.
-        deployed = os.environ.get(DEPLOYED_ARGUMENTS, "").split()
-        given = [name for name in deployed if variable_name(name) in os.environ]
+        unknown = unknown_arguments(self.name, variables.get(DEPLOYED_ARGUMENTS, ""))
+        given = [name for name in unknown if variable_name(name) in variables]
         if self.gathered:
             given = [name for name in given if name in (*self.plain, *self.gathered)]
-        function, modified_at = find(self.name)
-        unknown = function.signature.unknown(given)
-        known_at = unknown and (os.environ.get(DEPLOYED_AT) or os.environ.get("STINT_SCHEDULED_AT"))
-        return [] if known_at and modified_at > datetime.fromisoformat(str(known_at)).timestamp() else unknown
+        known_at = given and (variables.get(DEPLOYED_AT) or variables.get("STINT_SCHEDULED_AT"))
+        return [] if known_at and find(self.name)[1] > datetime.fromisoformat(str(known_at)).timestamp() else given
 
 
 class Application:
@@ -93,19 +91,19 @@ class Application:
         has = {action: function._traits for action, function in self._functions.items()}
         return {"actions": actions, "has": has, "files": watched_files(self._modules)}
 
-    def environment(self) -> Mapping[str, str]:
-        return os.environ
+    def environment(self, variables: Mapping[str, str]) -> Mapping[str, str]:
+        return variables
 
-    def function(self) -> AnyFunction:
+    def function(self, variables: Mapping[str, str]) -> AnyFunction:
         """Returns the job's function. The worker has checked it, but the files may have changed since."""
-        if function := self._functions.get(os.environ["STINT_ACTION"]):
+        if function := self._functions.get(variables["STINT_ACTION"]):
             names = {variable_name(name): is_required for name, is_required in function._parameter_names.items()}
-            given = {name for name in os.environ if name.startswith("STINT_PARAM_")}
+            given = {name for name in variables if name.startswith("STINT_PARAM_")}
             if {name for name in names if names[name]} <= given <= names.keys():
                 return function
         raise Snooze(limits.OTHER_CODE_SNOOZE, f"this worker's code of {self.name} cannot run the job")
 
-    def newer_arguments(self) -> list[str]:
+    def newer_arguments(self, variables: Mapping[str, str]) -> list[str]:
         return []
 
 
@@ -128,6 +126,11 @@ def watched_files(modules: Sequence[ModuleType]) -> list[str]:
     own = [os.path.realpath(module.__file__) for module in modules if module.__file__]
     files = dict.fromkeys([_project.FILE, *own, *(str(file) for _, file in _revision.project_files(modules))])
     return [name for name in files if name.isprintable()][: limits.WATCHED_FILES_MAX]
+
+
+@functools.cache
+def unknown_arguments(target: str, deployed: str) -> list[str]:
+    return find(target)[0].signature.unknown(deployed.split())
 
 
 @functools.cache

@@ -8,7 +8,6 @@ import json
 import logging
 import os
 import signal
-import socket
 import sys
 import time
 from contextlib import nullcontext
@@ -53,7 +52,7 @@ def serve(target: Program) -> int:
                 worker.write(load())
             return 0
         preload(load_for_forks)
-        if inheritance.is_fork and target.newer_arguments():
+        if inheritance.is_fork and target.newer_arguments(os.environ):
             # The preloaded process outlives a failed job, so its forks would never see the code that has arrived since.
             os.chdir(directory)
             os.execv(sys.executable, sys.orig_argv)
@@ -86,9 +85,9 @@ def run_jobs(target: Program) -> int:
             return report_failure(error)
         print_stacks_on_sigterm()
         while True:
-            code, is_intact = 0, True
+            code, is_intact, result = 0, True, b""
             try:
-                process.run_job()
+                result = process.run_job()
             except (Exception, asyncio.CancelledError) as error:
                 # Exit after an unexpected failure, so that the next job does not inherit broken state.
                 code, is_intact = report_failure(error), all(map(directive, leaves(error)))
@@ -96,7 +95,7 @@ def run_jobs(target: Program) -> int:
                 prepare_exit(work, code)
                 return code
             paused_at = time.monotonic()
-            if not is_intact or worker is None or not next_job(worker, code):
+            if not is_intact or worker is None or not process.next_job(worker, code, result):
                 return code
             if process.uses_event_loop and time.monotonic() - paused_at > limits.WAKE_PAUSE_MIN:
                 runner.run(catch_up())
@@ -124,15 +123,19 @@ class Process:
         self._directory, self._context = os.getcwd(), contextvars.copy_context()
         self.leftovers = Leftovers(modules) if is_reused else None
         self.uses_event_loop = False
+        # The variables of the current job. A dictionary is many times faster than `os.environ`.
+        self._variables = dict(os.environ)
 
-    def run_job(self) -> None:
-        function = self._target.function()
+    def run_job(self) -> bytes:
+        """Runs the current job. Returns its result if that belongs in the reply, and otherwise writes the file."""
+        variables = self._variables
+        function = self._target.function(variables)
         signature, context = function.signature, self._context.copy()
-        result, environment = os.environ["STINT_RESULT"], self._target.environment()
+        environment = self._target.environment(variables)
         os.chdir(self._directory)
-        run = _hooks.Run._from_variables(os.environ, signature.received(environment))
+        run = _hooks.Run._from_variables(variables, signature.received(environment))
         with _frameworks.around_job(), _hooks.applied(run, context):
-            if unknown := self._target.newer_arguments():
+            if unknown := self._target.newer_arguments(variables):
                 raise TypeError(
                     f"{self._target.name} on this worker has no argument {unknown[0]!r}, so it was not called: "
                     "give the worker the code that was deployed"
@@ -143,9 +146,37 @@ class Process:
                     self.uses_event_loop = True
                     value = self._runner.run(value, context=context)
             data = signature.encode_result(value)
-        if value is not None:
-            with open(result, "wb") as file:
-                file.write(data)
+        if value is None:
+            return b""
+        if self._fits_reply(data):
+            return data
+        with open(variables["STINT_RESULT"], "wb") as file:
+            file.write(data)
+        return b""
+
+    def _fits_reply(self, result: bytes) -> bool:
+        # After leftover work, the process may exit instead of replying.
+        will_reply = self.leftovers is not None and not self.leftovers.first_pending()
+        fits = len(result) <= int(self._variables.get("STINT_INLINE_RESULT_BYTES", 0)) and b"\n" not in result
+        return will_reply and fits and not os.access(self._variables["STINT_RESULT"], os.F_OK)
+
+    def next_job(self, worker: io.BufferedRWPair, code: int, result: bytes) -> bool:
+        """Reports the job's outcome and loads the next job's environment. Returns False if there is no next job."""
+        flush_logs()
+        sys.stdout.flush()
+        sys.stderr.flush()
+        worker.write(b"%d=%s\n" % (code, result) if result else b"%d\n" % code)
+        worker.flush()
+        if not (line := worker.readline()):
+            return False
+        changes = json.loads(line.decode())
+        set_variables(changes)
+        self._variables |= changes
+        if None in changes.values():
+            self._variables = {name: value for name, value in self._variables.items() if value is not None}
+        if "STINT_TOKEN" in self._variables:
+            Defaults.version += 1
+        return True
 
 
 def report_failure(error: BaseException) -> int:
@@ -158,22 +189,8 @@ def report_failure(error: BaseException) -> int:
 
 def take_socket() -> io.BufferedRWPair:
     """Takes the worker's socket off standard input, so that the function and its children cannot read it."""
-    with socket.socket(fileno=os.dup(0)) as connection, open(os.devnull) as devnull:
+    connection = io.FileIO(os.dup(0), "r+")
+    os.set_blocking(connection.fileno(), True)
+    with open(os.devnull) as devnull:
         os.dup2(devnull.fileno(), 0)
-        connection.setblocking(True)
-        return connection.makefile("rwb")
-
-
-def next_job(worker: io.BufferedRWPair, code: int) -> bool:
-    """Reports the exit code and loads the next job's environment. Returns False if there is no next job."""
-    flush_logs()
-    sys.stdout.flush()
-    sys.stderr.flush()
-    worker.write(b"%d\n" % code)
-    worker.flush()
-    if not (line := worker.readline()):
-        return False
-    set_variables(json.loads(line))
-    if "STINT_TOKEN" in os.environ:
-        Defaults.version += 1
-    return True
+    return io.BufferedRWPair(connection, connection)
