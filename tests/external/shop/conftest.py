@@ -7,7 +7,8 @@ from contextlib import closing
 import django
 import pytest
 from cluster import IDS, Cluster, running_cluster
-from services import Gunicorn, Postgres, Receiver, deploy, python
+from postgres import Postgres
+from services import Gunicorn, Receiver, deploy, python
 
 for name in [name for name in os.environ if name.startswith(("PG", "SENTRY_", "OTEL_"))]:
     del os.environ[name]

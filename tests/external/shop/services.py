@@ -1,14 +1,11 @@
-"""The servers around the shop: PostgreSQL, gunicorn, and a receiver for Sentry events and OTLP spans."""
+"""The servers around the shop: gunicorn, and a receiver for Sentry events and OTLP spans."""
 
 import gzip
 import json
-import os
-import shutil
 import signal
 import socket
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable
@@ -37,27 +34,6 @@ def python(*arguments: str) -> str:
 
 def deploy() -> str:
     return python("stint", "deploy", "shop.jobs", "stint.django.queues")
-
-
-class Postgres:
-    """A server that listens only on a socket in its own directory."""
-
-    def __init__(self) -> None:
-        self.directory = tempfile.mkdtemp()
-        # PostgreSQL refuses to run as root.
-        self._user = "nobody" if os.geteuid() == 0 else None
-        if self._user:
-            shutil.chown(self.directory, self._user)
-        self.control("init", "-o", "--auth=trust --username=shop --no-sync --no-locale --encoding=UTF8")
-        self.control("start", "-o", f"-k {self.directory} -p 5432 -c listen_addresses= -c fsync=off")
-
-    def control(self, *arguments: str) -> None:
-        command = ["pg_ctl", "--silent", "--log=log", f"--pgdata={self.directory}/data", *arguments]
-        subprocess.run(command, cwd=self.directory, user=self._user, check=True)
-
-    def close(self) -> None:
-        self.control("stop", "--mode=immediate")
-        shutil.rmtree(self.directory)
 
 
 class Gunicorn:

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 from cluster import IDS, TIMEOUT, Cluster
 from django.db import connection
-from services import Gunicorn, Postgres, Receiver, deploy, python, until
+from postgres import Postgres
+from services import Gunicorn, Receiver, deploy, python, until
 from shop.probes import database
 
 import stint.testing
