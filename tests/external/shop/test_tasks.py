@@ -9,7 +9,6 @@ from unittest import mock
 
 import pytest
 from cluster import IDS, TIMEOUT, Cluster
-from django.conf import settings
 from django.core import checks
 from django.db import connection, transaction
 from django.tasks import TaskResult, default_task_backend
@@ -127,13 +126,10 @@ def test_a_task_waits_for_the_commit(client: Client) -> None:
     assert str(ids) in python("django", "shell", "--command", program)
 
 
-def test_an_unset_on_commit_warns_with_atomic_requests() -> None:
+def test_an_unset_on_commit_is_reported_below_warning() -> None:
     (message,) = Backend("default", {}).check()
     assert (message.id, message.is_serious(checks.WARNING)) == ("stint.I001", False)
-    with mock.patch.dict(settings.DATABASES["default"], ATOMIC_REQUESTS=True):
-        (message,) = Backend("default", {}).check()
-        assert (message.id, message.level) == ("stint.W001", checks.WARNING)
-        assert Backend("default", {"OPTIONS": {"on_commit": False}}).check() == []
+    assert Backend("default", {"OPTIONS": {"on_commit": False}}).check() == []
 
 
 def test_an_early_task_is_logged_once(client: Client, caplog: pytest.LogCaptureFixture) -> None:

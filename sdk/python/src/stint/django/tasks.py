@@ -95,10 +95,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         if self.on_commit is not None:
             return []
         message = f"TASKS[{self.alias!r}]: a task that is enqueued in a transaction can run before the commit."
-        if any(database.get("ATOMIC_REQUESTS") for database in settings.DATABASES.values()):
-            message += " With ATOMIC_REQUESTS, every view is in a transaction."
-            return [checks.Warning(message, hint=ON_COMMIT_HINT, id="stint.W001")]
-        # A higher level would fail `check --fail-level WARNING` in projects that never enqueue in a transaction.
+        # A higher level would fail `check --fail-level WARNING` in projects that defer their tasks themselves.
         return [checks.Info(message, hint=ON_COMMIT_HINT, id="stint.I001")]
 
     def enqueue(self, task: Task, args: Sequence[object], kwargs: Mapping[str, object]) -> TaskResult:
