@@ -28,6 +28,7 @@ pub(crate) mod health;
 mod ids;
 pub(crate) mod import;
 pub(crate) mod job;
+pub(crate) mod login;
 pub(crate) mod maintenance;
 pub(crate) mod manual;
 pub(crate) mod notifier;
@@ -59,7 +60,7 @@ pub struct Caller {
     /// The client for the selected cluster.
     pub client: Client,
     /// The CA certificate, for creating more clients of the same cluster.
-    pub ca: Option<PathBuf>,
+    pub(crate) ca: Option<PathBuf>,
     /// The selected output format.
     pub printer: Printer,
     /// The API token, if any.
@@ -87,12 +88,12 @@ impl Caller {
 }
 
 /// Returns whether the user can be prompted on a terminal.
-pub fn is_interactive() -> bool {
+pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 /// Reads a line from the terminal without showing it, and any further lines that were pasted with it.
-pub fn read_hidden_line(prompt: &str) -> anyhow::Result<String> {
+pub(crate) fn read_hidden_line(prompt: &str) -> anyhow::Result<String> {
     const PASTE_PAUSE_DECISECONDS: u8 = 2;
     let before = tcgetattr(io::stdin())?;
     let mut hidden = before.clone();

@@ -11,6 +11,7 @@ mod print;
 
 use std::cell::Cell;
 
+use stint_console::args::context::SsoCommand;
 use stint_console::args::{Command, Global, worker};
 use stint_console::exit::Exit;
 use stint_console::runtime::block_on;
@@ -18,7 +19,7 @@ use stint_console::runtime::block_on;
 pub use command::context::follow::after_command as update_context;
 pub use command::context::warn_if_current as warn_if_current_context;
 pub use command::drill::{check_writable as check_report_writable, show as show_report};
-pub use command::{Caller, ReplicaChecks, is_interactive, read_hidden_line};
+pub use command::{Caller, ReplicaChecks};
 pub use dev::apply_and_follow;
 pub use dev::jobs_file::check_path as check_apply_path;
 pub use print::Printer;
@@ -39,6 +40,8 @@ pub fn run(global: &Global, command: Command, checks: ReplicaChecks) -> anyhow::
         Command::Schema => command::declarations::schema::run(),
         Command::Import(args) => command::import::run(args),
         Command::Context(args) => command::context::run(args, global.output),
+        Command::Login(args) => block_on(command::login::run(global, args))?,
+        Command::Sso(SsoCommand::Check) => block_on(command::login::check::run(global))?,
         Command::Status { strict } => block_on(command::status::run(&caller()?, strict))?,
         Command::Check(args) => block_on(command::check::run(global, args))?,
         Command::Notifier(args) => block_on(command::notifier::run(&caller()?, args))?,
@@ -71,8 +74,6 @@ pub fn run(global: &Global, command: Command, checks: ReplicaChecks) -> anyhow::
         | Command::Init(_)
         | Command::Config(_)
         | Command::Dev(_)
-        | Command::Login(_)
-        | Command::Sso(_)
         | Command::Worker(_)
         | Command::Backup(_)
         | Command::Restore(_)

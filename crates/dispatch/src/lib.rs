@@ -13,10 +13,7 @@ mod replica;
 mod wire;
 
 pub use proofs::{SecretFiles, ticket};
-pub use remote::discovery::{
-    Application, Discovered, Enrolled, discover, discover_by_secret, refresh_authorities,
-};
-pub use remote::{Credential, Route, Tls, connect, join, join_with};
+pub use remote::{Credential, Route, Tls, connect, join, join_with, refresh_authorities};
 pub use replica::Dispatcher;
 pub use replica::enrollment::probe;
 pub use wire::Identity;

@@ -115,18 +115,12 @@ pub(crate) const REFUSAL_TTL: Duration = Duration::from_mins(15);
 /// The length limit of the version that a worker reports.
 pub(crate) const VERSION_BYTES_MAX: usize = 64;
 
-/// The timeout for fetching the authorities from one replica, which takes up to two handshakes.
-pub(crate) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// How long a new replica's advertised address may take to accept a connection. It must stay below the
 /// gateway's timeout for a response.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The pause between two connection attempts to that address.
 pub(crate) const PROBE_RETRY_DELAY: Duration = Duration::from_millis(250);
-
-/// The timeout for a new replica's enrollment, which includes a read barrier and those attempts.
-pub(crate) const ENROLL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The bounds of a worker's pause between two refreshes of the authorities. Each costs a handshake. Unless its
 /// replica announces changes, a worker trusts a replaced authority until the next one.

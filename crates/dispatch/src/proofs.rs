@@ -14,12 +14,7 @@ use tonic::Status;
 
 use crate::wire::Identity;
 
-const CHALLENGE: &str = "client challenge";
-const AUTHORITY: &str = "client authority";
 const TICKET: &str = "worker ticket";
-
-/// A fixed length keeps the nonce apart from the certificates that follow it.
-const NONCE_BYTES: usize = 32;
 
 /// A replica's files with shared secrets. They are read at each use, so a rotation needs no restart.
 #[derive(Debug, Clone, Default)]
@@ -37,13 +32,14 @@ impl SecretFiles {
         request: &pb::GetAuthorityRequest,
         authorities: &str,
     ) -> Result<Vec<u8>, Status> {
-        if request.nonce.len() != NONCE_BYTES {
+        if !stint_credentials::is_challenge(request) {
             return Ok(Vec::new());
         }
         for file in self.worker.iter().chain(&self.admin) {
             let secret = read(file.clone()).await?;
-            if secret.verify(CHALLENGE, &request.nonce, &request.proof) {
-                return Ok(secret.prove(AUTHORITY, &authority_message(request, authorities)));
+            if let Some(proof) = stint_credentials::prove_authorities(&secret, request, authorities)
+            {
+                return Ok(proof);
             }
         }
         Ok(Vec::new())
@@ -64,25 +60,6 @@ impl SecretFiles {
 pub fn ticket(secret: &SharedSecret, identity: &Identity) -> Vec<u8> {
     let token = TokenHash(Sha256::digest(&identity.token).into());
     secret.prove(TICKET, &ticket_message(identity.worker, token))
-}
-
-/// Returns a request for authorities that are proven with `secret`.
-pub(crate) fn challenge(secret: &SharedSecret) -> Result<pb::GetAuthorityRequest, Status> {
-    let mut nonce = vec![0; NONCE_BYTES];
-    getrandom::fill(&mut nonce).map_err(|error| Status::internal(error.to_string()))?;
-    Ok(pb::GetAuthorityRequest { proof: secret.prove(CHALLENGE, &nonce), nonce })
-}
-
-pub(crate) fn is_proven(
-    secret: &SharedSecret,
-    request: &pb::GetAuthorityRequest,
-    answer: &pb::Authority,
-) -> bool {
-    secret.verify(AUTHORITY, &authority_message(request, &answer.trusted), &answer.proof)
-}
-
-fn authority_message(request: &pb::GetAuthorityRequest, authorities: &str) -> Vec<u8> {
-    [request.nonce.as_slice(), authorities.as_bytes()].concat()
 }
 
 fn ticket_message(worker: WorkerId, token: TokenHash) -> Vec<u8> {

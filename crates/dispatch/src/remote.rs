@@ -1,6 +1,5 @@
 //! The remote worker's side: access to the cluster over the network.
 
-pub(crate) mod discovery;
 mod route;
 mod search;
 mod stream;
@@ -26,7 +25,7 @@ use crate::limits::{
 };
 use crate::wire::{self, Identity};
 
-pub use route::{Route, Tls};
+pub use route::{Route, Tls, refresh_authorities};
 use stream::{Connection, PendingCall};
 
 /// A worker's right to join.

@@ -80,7 +80,6 @@ pub(crate) use queues::Backlog;
 pub(crate) use run_stats::{Summary, Timeline};
 pub(crate) use selection::cursor_after;
 pub(crate) use settings::SettingsView;
-pub use sign_in::SignInReport;
 pub(crate) use sign_in::{SignIn, SignIns};
 pub use stalled::StalledSchedules;
 pub(crate) use submission::Submission;

@@ -31,7 +31,6 @@ mod stopping;
 
 pub use admission::raise_open_files;
 pub use api::BackupProblem;
-pub use api::SignInReport;
 pub use api::StalledSchedules;
 pub use config::Config;
 pub use config::origin::{BadOrigin, Origin};
@@ -40,7 +39,6 @@ pub use config::public_url::PublicUrl;
 pub use config::single_sign_on::SingleSignOn;
 pub use error::Error;
 pub use http::job_of_json;
-pub use identity::{Invitation, Secret, TerminalKey};
 pub use operation::Operation;
 pub use serve::Gateway;
 

@@ -3,11 +3,10 @@
 use stint_console::args::{Config as Command, Layered};
 use stint_console::exit::Exit;
 use stint_console::print;
+use stint_program::limits::FINISH_LIMIT_SUGGESTED;
 use stint_server::config::{self, Config, Layers, RemoteWorker};
 use stint_server::setup::init::{self, describe_replica};
-use stint_server::{
-    Certificates, ClientSecrets, FINISH_LIMIT_SUGGESTED, log_filter, remote_worker,
-};
+use stint_server::{Certificates, ClientSecrets, log_filter, remote_worker};
 
 pub(crate) mod action;
 mod addresses;

@@ -1,5 +1,5 @@
 //! The program's entry point, and the subcommands that need both the command line and the server: those that run, set
-//! up or repair a replica or worker, and those that read a replica's formats, such as backups and invitations.
+//! up or repair a replica or worker, and `stint backup`, which reads its file as a restore would.
 //!
 //! This crate is compiled last, so a subcommand that only calls a cluster belongs in `cli`, and work that needs no
 //! terminal in `server`. Start at [`main`].
@@ -9,9 +9,7 @@ mod backup;
 mod daemon;
 mod dev;
 mod inspect;
-mod invite;
 mod limits;
-mod login;
 mod readdress;
 mod setup;
 
@@ -91,37 +89,26 @@ fn run(global: &Global, command: Command) -> anyhow::Result<Exit> {
             stint_cli::warn_if_current_context();
             block_on(dev::run(args))?
         }
-        Command::Login(args) => block_on(login::run(global, args))?,
-        Command::Sso(args::context::SsoCommand::Check) => block_on(login::check::run(global))?,
         Command::Worker(worker::Command::Join(args)) => setup::join_worker::run(&args, output),
         Command::Worker(worker::Command::Run(args)) => daemon::run_worker(&args),
         Command::Worker(worker::Command::RemoveContainers { data_dir }) => {
             daemon::remove_containers(&data_dir)
-        }
-        Command::Worker(worker::Command::Call(worker::Call::Invite(args))) => {
-            call(global, async |caller| invite::run(caller, args).await)
         }
         Command::Cluster(cluster::Command::Create(args)) => setup::create::run(&args, output),
         Command::Cluster(cluster::Command::Join(args)) => setup::join::run(&args, output),
         Command::Cluster(cluster::Command::Readdress(args)) => readdress::run(&args),
         Command::Token(token::Command::ResetAdmin(args)) => setup::admin_token::reset(&args),
         Command::Backup(args) if args.check => backup::check(&args, output),
-        Command::Backup(args) => call(global, async |caller| backup::run(caller, &args).await),
+        Command::Backup(args) => {
+            let exit = block_on(backup::run(&Caller::new(global)?, &args))??;
+            stint_cli::update_context(global);
+            Ok(exit)
+        }
         Command::Restore(args) => setup::restore::run(&args),
         Command::Repair(args) => setup::repair::run(&args),
         Command::Bench(args) => stint_bench::run(global, args),
         other => stint_cli::run(global, other, REPLICA_CHECKS),
     }
-}
-
-/// Runs a subcommand that calls the cluster, and then updates the context that it has used.
-fn call(
-    global: &Global,
-    command: impl AsyncFnOnce(&Caller) -> anyhow::Result<Exit>,
-) -> anyhow::Result<Exit> {
-    let exit = block_on(command(&Caller::new(global)?))??;
-    stint_cli::update_context(global);
-    Ok(exit)
 }
 
 /// Combines the configuration file, the environment and `--set`.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::profile::Profile;
@@ -30,8 +29,7 @@ pub struct Person {
 }
 
 /// The verified claims of a sign-in, by source. A source that was not read is null.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Claims {
     /// The claims of the ID token.
     pub id_token: Value,

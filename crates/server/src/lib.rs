@@ -17,6 +17,6 @@ pub use daemon::addresses::SavedAddresses;
 pub use daemon::certificates::Certificates;
 pub use daemon::client_secrets::ClientSecrets;
 pub use daemon::logging::{AlreadyLogged, filter as log_filter};
-pub use limits::{CERTIFICATE_LIFETIME, FINISH_LIMIT_SUGGESTED, JOIN_RETRY_DELAY, SETUP_TIMEOUT};
+pub use limits::{CERTIFICATE_LIFETIME, JOIN_RETRY_DELAY, SETUP_TIMEOUT};
 pub use serve::{check_upgrade, run as serve};
 pub use upgrade::request as request_upgrade;

@@ -63,9 +63,6 @@ pub(crate) const HEALTH_PROBES_MAX: usize = 32;
 /// The delay between a remote worker's attempts to join.
 pub const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The `worker.finish_limit` of generated files. The stop timeouts in `deploy` allow for it.
-pub const FINISH_LIMIT_SUGGESTED: &str = "5m";
-
 /// The time that a stop needs after its jobs: to report results, transfer leadership and flush to disk.
 pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(90);
 

@@ -198,7 +198,7 @@ impl Host {
         if self.trace.observations().faults.contains_key(JOINED) {
             return Ok(());
         }
-        let invited = stint_gateway::Invitation::parse(&text)?;
+        let invited = stint_credentials::Invitation::parse(&text)?;
         let join_config = || JoinConfig {
             id: self.id,
             cluster: CLUSTER,

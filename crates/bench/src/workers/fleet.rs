@@ -14,7 +14,7 @@ use stint_console::connect::POLL_INTERVAL;
 use stint_console::print;
 use stint_console::usage::Usage;
 use stint_core::{Attempt, Job};
-use stint_gateway::Invitation;
+use stint_credentials::Invitation;
 use stint_server::setup::invitation::generate_identity;
 use stint_worker::{Config, RunOutput, Runner, Worker};
 use stint_worker_api::Cluster;

@@ -1,5 +1,7 @@
 //! `stint worker`.
 
+mod invite;
+
 use stint_client::{Error, v0};
 use stint_console::args::job_options::amounts;
 use stint_console::args::worker::{Call, List};
@@ -23,7 +25,7 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
             };
             caller.printer.workers(&caller.client.workers_where(request).await?)?;
         }
-        Call::Invite(_) => unreachable!("handled by the host crate, which parses invitations"),
+        Call::Invite(args) => return invite::run(caller, args).await,
         Call::Revoke { id } => {
             let worker = ids::named_worker(caller, &id).await?;
             caller.client.revoke_worker(&worker.id).await?;

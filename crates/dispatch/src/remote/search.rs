@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use stint_credentials::reason;
 use stint_worker_api::Error;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Status};
 
-use super::route::{Client, Route, reason};
+use super::route::{Client, Route};
 use crate::limits::{BACKOFF_DIVISOR, BACKOFF_MAX, BACKOFF_MIN, CALL_TIMEOUT};
 
 /// Returns the first address at which `call` succeeds, with its result. Retries until `limit`, or forever

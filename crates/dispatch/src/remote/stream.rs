@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
+use stint_credentials::reason;
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
 use stint_worker_api::{Error, Update, Want};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -16,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::metadata::MetadataValue;
 
-use super::route::{Route, reason};
+use super::route::Route;
 use super::search;
 use crate::limits::{
     BACKOFF_MIN, FIRST_HEAD_START, HEAD_START, IDLE_TIMEOUT_MAX, MISSES_MAX, UPDATES_MAX,

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use stint_core::limits::{CHECK_RUN_ID_BYTES_MAX, REPORT_OUTPUT_BYTES_MAX};
 use stint_core::{Command, DeclaredRule, Feature, Health, Report, Rule, RuleKey, State, Subject};
+use stint_credentials::Secret;
 use stint_proto::v0;
 use subtle::ConstantTimeEq as _;
 
 use super::{Api, ApiError, Caller, RequestContext, health_message};
-use crate::identity::Secret;
 use crate::limits::listed;
 use crate::parse::{or_empty, quoted, timestamp, truncate_action};
 

@@ -4,11 +4,11 @@ use stint_consensus::MemberStatus;
 use stint_core::{
     Command, Labels, MembersChange, Span, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
 };
+use stint_credentials::{Invitation, Secret};
 use stint_proto::v0;
 use stint_tls::{Keyring, Rotation};
 
 use super::{Api, ApiError, Caller};
-use crate::identity::{Invitation, Secret};
 use crate::{limits, parse};
 
 /// A new invitation. Its secret is returned only once.

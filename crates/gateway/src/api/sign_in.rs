@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use stint_consensus::Origin;
 use stint_core::limits::NAME_BYTES_MAX;
 use stint_core::{Command, Grants, NewToken, Refusal, Role, State, Timestamp, TokenHash};
+use stint_credentials::SignInReport;
 use stint_oidc::{Attempt, Person, RoleSources};
 
 use super::access::Auth;
@@ -18,7 +19,6 @@ use super::jobs::expect_done;
 use super::{Api, ApiError, Caller, RequestContext};
 use crate::config::single_sign_on::SingleSignOn;
 use crate::limits::REFUSED_SIGN_INS_PER_HOUR;
-pub use report::SignInReport;
 
 /// This replica's single sign-on.
 pub(crate) struct SignIns {

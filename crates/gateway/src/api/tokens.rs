@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use stint_core::{Command, Grants, NewToken, State, Token, TokenId};
+use stint_credentials::Secret;
 use stint_proto::v0;
 
 use super::{Api, ApiError, Caller};
-use crate::identity::Secret;
 use crate::parse;
 
 impl Api {

@@ -22,10 +22,4 @@ pub struct SingleSignOn {
 impl SingleSignOn {
     /// The path to which the provider sends the browser back.
     pub const CALLBACK_PATH: &str = "/login/callback";
-
-    /// The public path at which `stint login` finds the page for signing in a terminal.
-    pub const METHODS_PATH: &str = "/login/methods";
-
-    /// How long a person has to sign in at the provider, which may ask for a second factor.
-    pub const TIMEOUT: Duration = Duration::from_mins(10);
 }

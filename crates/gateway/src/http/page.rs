@@ -10,6 +10,7 @@ use std::fmt::Write as _;
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
+use stint_credentials::Secret;
 use stint_web::{Asset, Frame, Login, Notice, Page, VERSION as ASSETS};
 
 use super::query::Query;
@@ -17,7 +18,7 @@ use super::{answer, body};
 use crate::VERSION;
 use crate::api::{Api, ApiError, Caller, RequestContext, Resource};
 use crate::identity::session::{RequestSite, Session};
-use crate::identity::{Credentials, PresentedToken, Secret};
+use crate::identity::{Credentials, PresentedToken};
 use crate::operation::Operation;
 use single_sign_on::SignInStep;
 

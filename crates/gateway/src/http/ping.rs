@@ -8,12 +8,12 @@ use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderValue, Method, header};
 use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
+use stint_credentials::Secret;
 use stint_proto::v0;
 
 use super::query::Query;
 use super::{body, status};
 use crate::api::{Api, ApiError, Call, PING_PATH, RequestContext};
-use crate::identity::Secret;
 use crate::operation::Operation;
 use crate::parse::shown;
 

@@ -3,10 +3,9 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::{HeaderMap, HeaderValue, header};
+use stint_credentials::{Secret, run_token_hash};
 
 use stint_core::TokenHash;
-
-use crate::identity::{Secret, run_token_hash};
 
 /// The unverified credentials of a request.
 #[derive(Debug)]

@@ -5,11 +5,11 @@
 //! Writes also need a custom header, which another site cannot send without a preflight.
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, header};
+use stint_credentials::{SIGN_IN_TIMEOUT, Secret};
 use stint_oidc::Attempt;
 
 use crate::api_error::ApiError;
-use crate::config::single_sign_on::SingleSignOn;
-use crate::identity::{Credentials, PresentedToken, Secret};
+use crate::identity::{Credentials, PresentedToken};
 use crate::limits;
 
 /// The cookie name over TLS. Browsers accept this prefix only on a secure connection, and only for a cookie
@@ -182,7 +182,7 @@ impl Session<'_> {
 
     /// Returns the `Set-Cookie` value that keeps an attempt while the browser visits the provider.
     pub(crate) fn begin_attempt(self, attempt: &Attempt) -> HeaderValue {
-        self.cookie(ATTEMPT_SUFFIX, &attempt.encode(), SingleSignOn::TIMEOUT.as_secs())
+        self.cookie(ATTEMPT_SUFFIX, &attempt.encode(), SIGN_IN_TIMEOUT.as_secs())
     }
 
     /// Returns the `Set-Cookie` value that removes an attempt.

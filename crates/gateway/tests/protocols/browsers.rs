@@ -1,7 +1,7 @@
 //! The web UI: content negotiation, sign-in and cross-site request forgery.
 
 use stint_core::{Command, Role, TokenId};
-use stint_gateway::Secret;
+use stint_credentials::Secret;
 use stint_test_replicas::propose;
 
 use crate::access::{basic, bearer, create_token};

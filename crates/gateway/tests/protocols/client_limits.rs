@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use stint_core::{Command, Role, Timestamp, TokenId};
-use stint_gateway::{Config, Secret};
+use stint_credentials::Secret;
+use stint_gateway::Config;
 use stint_proto::v0;
 use stint_proto::v0::events_client::EventsClient;
 use stint_proto::v0::jobs_client::JobsClient;

@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde_json::Value;
 use stint_consensus::Replica;
 use stint_core::{Command, JobId, Registration, Span};
-use stint_gateway::{Config, Gateway, Secret};
+use stint_credentials::Secret;
+use stint_gateway::{Config, Gateway};
 use stint_storage::{Disk, Output};
 use stint_test_replicas::{
     FakeWorker, Node, RunningNode, poll_within, propose, registration, start_cluster, within,

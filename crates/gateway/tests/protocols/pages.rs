@@ -8,7 +8,7 @@ use stint_core::{
     Bulk, Command, Declare, DeclaredChange, GRANTS_MAX, Grants, JobId, NewToken, Role, Rule, State,
     Team, TeamName,
 };
-use stint_gateway::Secret;
+use stint_credentials::Secret;
 use stint_proto::v0;
 use stint_proto::v0::audit_client::AuditClient;
 use stint_proto::v0::queues_client::QueuesClient;

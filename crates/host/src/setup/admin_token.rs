@@ -11,7 +11,7 @@ use stint_console::args::token::ResetAdmin;
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_core::TokenId;
-use stint_gateway::Secret;
+use stint_credentials::Secret;
 use stint_server::config::Config;
 use stint_server::setup::init::{self, describe_replica};
 use stint_server::setup::{ownership, reset_admin};

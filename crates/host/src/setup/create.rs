@@ -16,7 +16,7 @@ use stint_console::print;
 use stint_console::runtime::block_on;
 use stint_console::usage::Usage;
 use stint_core::{Span, limits};
-use stint_gateway::{Invitation, Secret};
+use stint_credentials::{Invitation, Secret};
 use stint_server::config::{Config, GeneratedConfig};
 use stint_server::setup::bootstrap::{
     BootstrapOptions, JoinCredentials, bootstrap, generate_secret,

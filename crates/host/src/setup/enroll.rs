@@ -13,13 +13,11 @@ use stint_console::print;
 use stint_console::runtime::block_on;
 use stint_console::usage::Usage;
 use stint_core::WorkerId;
-use stint_dispatch::{Application, Discovered, Enrolled};
-use stint_gateway::Invitation;
+use stint_credentials::{Application, Discovered, Enrolled, Error, Invitation};
 use stint_server::config::Config;
 use stint_server::setup::{init, ownership};
 use stint_server::{CERTIFICATE_LIFETIME, JOIN_RETRY_DELAY, SETUP_TIMEOUT};
 use stint_tls::{Applicant, Fingerprint, Managed, PeerName};
-use stint_worker_api::Error;
 use tokio::time::Instant;
 
 use super::host::{self, SetupProgress};
@@ -119,7 +117,7 @@ pub(super) async fn discover(
     let addresses: Vec<_> = invitation.peers.iter().map(|(_, address)| address.clone()).collect();
     let end = Instant::now() + SETUP_TIMEOUT;
     let found = loop {
-        match stint_dispatch::discover(&addresses, authority).await {
+        match stint_credentials::discover(&addresses, authority).await {
             Ok(found) => break found,
             Err(Error::Unavailable(_)) if Instant::now() < end => {
                 tokio::time::sleep(JOIN_RETRY_DELAY).await;
@@ -151,8 +149,12 @@ async fn enroll(
     let end = Instant::now() + SETUP_TIMEOUT;
     loop {
         let mut found = discover(invitation, authority).await?;
-        let (replica, member) = (config.id.get(), config.member.clone());
-        let application = Application { replica, public_key: applicant.public_key()?, member };
+        let application = Application {
+            replica: config.id.get(),
+            public_key: applicant.public_key()?,
+            peer_address: config.member.peer_address.clone(),
+            client_address: config.member.client_address.clone(),
+        };
         match found.enroll(&invitation.secret.reveal(), application).await {
             Ok(enrolled) => return Ok(enrolled),
             Err(Error::Unavailable(_)) if Instant::now() < end => {}

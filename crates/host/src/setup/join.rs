@@ -11,7 +11,7 @@ use stint_console::exit::Exit;
 use stint_console::print::{self, hex};
 use stint_console::runtime;
 use stint_console::usage::Usage;
-use stint_gateway::Invitation;
+use stint_credentials::Invitation;
 use stint_server::Certificates;
 use stint_server::config::{Config, Layers};
 use stint_server::setup::init::{self, describe_replica};

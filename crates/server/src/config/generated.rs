@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use stint_program::limits::FINISH_LIMIT_SUGGESTED;
 use stint_program::usage::Usage;
 use toml::{Table, Value};
 
 use super::keys;
 use super::source::ConfigText;
 use super::{Config, Error, RemoteWorker, check};
-use crate::limits::FINISH_LIMIT_SUGGESTED;
 
 /// A configuration file that has not been written yet.
 #[derive(Debug, Clone)]

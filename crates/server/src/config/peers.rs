@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use stint_consensus::{FormationRecord, Member};
 use stint_core::{TokenHash, WorkerId};
-use stint_gateway::Secret;
+use stint_credentials::Secret;
 use stint_program::usage::Usage;
 use stint_storage::Store;
 use stint_tls::SharedSecret;

@@ -9,11 +9,11 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::bail;
+use stint_credentials::{Error, Invitation};
 use stint_dispatch::Route;
-use stint_gateway::Invitation;
 use stint_program::usage::Usage;
 use stint_tls::{Outgoing, replace_file};
-use stint_worker_api::{Cluster, Error};
+use stint_worker_api::Cluster;
 
 use crate::config::RemoteWorker;
 use crate::limits::{AUTHORITY_RETRY_DELAY, JOIN_RETRY_DELAY};
@@ -29,7 +29,7 @@ pub(super) async fn pin(config: &RemoteWorker, invitation: &Invitation) -> anyho
     let invited = invitation.peers.iter().map(|(_, address)| address);
     let addresses: Vec<_> = config.addresses.iter().chain(invited).cloned().collect();
     loop {
-        match stint_dispatch::discover(&addresses, fingerprint).await {
+        match stint_credentials::discover(&addresses, fingerprint).await {
             Ok(found) => return Ok(replace_file(&file, found.authorities.as_bytes(), 0o644)?),
             Err(Error::Unavailable(why)) => {
                 tracing::warn!(why, "still trying to reach the cluster");

@@ -10,8 +10,8 @@ use anyhow::{Context as _, bail};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
+use stint_credentials::Secret;
 use stint_dispatch::Identity;
-use stint_gateway::Secret;
 use stint_program::cluster::hex;
 use stint_program::usage::Usage;
 

@@ -6,8 +6,8 @@
 
 use anyhow::bail;
 use stint_core::TokenId;
+use stint_credentials::Invitation;
 use stint_dispatch::{Credential, Identity};
-use stint_gateway::Invitation;
 use stint_program::cluster::hex;
 use stint_program::usage::Usage;
 use stint_tls::SharedSecret;

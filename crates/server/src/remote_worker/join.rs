@@ -3,8 +3,8 @@
 use std::fs;
 
 use anyhow::{Context as _, bail};
+use stint_credentials::Invitation;
 use stint_dispatch::Identity;
-use stint_gateway::Invitation;
 use stint_program::cluster::hex;
 use stint_program::runtime::block_on;
 use stint_program::usage::Usage;

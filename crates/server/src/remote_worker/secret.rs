@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 
 use anyhow::bail;
+use stint_credentials::Error;
 use stint_program::usage::Usage;
 use stint_tls::{SharedSecret, replace_file};
-use stint_worker_api::Error;
 use tokio::sync::watch;
 
 use super::data_dir::{SavedState, Stage};
@@ -35,7 +35,7 @@ pub(super) async fn pin_authority(
     }
     let file = config.pinned_ca_file();
     loop {
-        match stint_dispatch::discover_by_secret(&config.addresses, secret).await {
+        match stint_credentials::discover_by_secret(&config.addresses, secret).await {
             Ok(found) => return Ok(replace_file(&file, found.authorities.as_bytes(), 0o644)?),
             Err(Error::Unavailable(why)) => {
                 tracing::warn!(why, "still trying to reach the cluster");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use stint_consensus::Replica;
 use stint_core::{Command, Labels, Level, MembersChange, RemoteWorkersChange, Span};
-use stint_gateway::{Invitation, Secret};
+use stint_credentials::{Invitation, Secret};
 use stint_program::runtime::block_on;
 use stint_storage::Store;
 use stint_tls::Fingerprint;

@@ -2,8 +2,8 @@
 
 use anyhow::anyhow;
 use stint_core::WorkerId;
+use stint_credentials::{Invitation, Secret};
 use stint_dispatch::Identity;
-use stint_gateway::{Invitation, Secret};
 use stint_program::usage::Usage;
 
 /// Parses an invitation, alone or inside a command that stint has printed.

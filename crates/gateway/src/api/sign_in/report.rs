@@ -3,67 +3,15 @@
 //! Claims are personal data, so a report stays in the memory of one replica until the terminal fetches it. Anyone with
 //! an account at the provider can get one, so it has only the rules that match.
 
-use std::collections::BTreeSet;
 use std::iter;
 
-use serde::{Deserialize, Serialize};
 use stint_core::{GRANTS_MAX, TokenHash};
+use stint_credentials::{MatchedRule, ReportedClaims, SignInReport};
 use stint_oidc::{Claims, Person};
 
 use super::{SignIns, highest_role, is_member, no_role, team_grants, user_name};
 use crate::api::{Api, ApiError};
 use crate::limits::SIGN_IN_REPORTS_MAX;
-
-/// The claims of a sign-in, and the roles that they give.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct SignInReport {
-    /// The reason why the sign-in would be refused.
-    pub error: Option<String>,
-    user: String,
-    groups: BTreeSet<String>,
-    rules: Vec<MatchedRule>,
-    notes: Vec<String>,
-    claims: Claims,
-}
-
-/// An entry of `groups`, under `[oidc]` or in a team.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-struct MatchedRule {
-    group: String,
-    role: String,
-    team: Option<String>,
-}
-
-impl SignInReport {
-    /// Returns the report of a sign-in that ended before the person was known.
-    pub(crate) fn failed(reason: String) -> Self {
-        Self { error: Some(reason), ..Self::default() }
-    }
-
-    /// Formats the report as lines without control characters.
-    pub fn text(&self) -> String {
-        let mut lines = vec![match &self.error {
-            Some(reason) => format!("refused: {reason}"),
-            None => format!("accepted: {}", self.user),
-        }];
-        lines.extend(self.rules.iter().map(|MatchedRule { group, role, team }| {
-            let table =
-                team.as_ref().map_or_else(|| "oidc".to_owned(), |team| format!("teams.{team}"));
-            format!("matched: {group:?} = {role:?} in [{table}]")
-        }));
-        lines.extend(self.notes.iter().map(|note| format!("note: {note}")));
-        lines.extend(self.groups.iter().map(|group| format!("group: {group}")));
-        let Claims { id_token, user_info, access_token } = &self.claims;
-        for (source, claims) in
-            [("ID token", id_token), ("UserInfo", user_info), ("access token", access_token)]
-        {
-            let claims = claims.as_object().into_iter().flatten();
-            lines.extend(claims.map(|(name, value)| format!("{source}: {name} = {value}")));
-        }
-        lines.iter().map(|line| stint_text::plain(line)).collect::<Vec<_>>().join("\n")
-    }
-}
 
 impl SignIns {
     pub(crate) fn keep_report(&self, terminal: TokenHash, report: SignInReport) {
@@ -109,6 +57,8 @@ impl Api {
                 format!("{user} has roles in {team_count} teams, and a token can have {GRANTS_MAX}")
             }),
         };
+        let Claims { id_token, user_info, access_token } = claims;
+        let claims = ReportedClaims { id_token, user_info, access_token };
         Ok(SignInReport { error, user: user.unwrap_or_default(), groups, rules, notes, claims })
     }
 }

@@ -8,16 +8,16 @@ use axum::response::Response;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use serde_json::json;
 use stint_core::{Span, Timestamp};
-use stint_oidc::{Attempt, Person};
+use stint_credentials::{SIGN_IN_METHODS_PATH, SIGN_IN_TIMEOUT, Secret, SignInReport, TerminalKey};
+use stint_oidc::{Attempt, CLOCK_SKEW_MAX, Person};
 use stint_web::{ConfirmTerminal, Message};
 
 use super::{LOGIN_PATH, encode, html, is_form, local_path, redirect};
-use crate::api::{Api, ApiError, RequestContext, SignIn, SignInReport, SignIns};
+use crate::api::{Api, ApiError, RequestContext, SignIn, SignIns};
 use crate::config::single_sign_on::SingleSignOn;
 use crate::http::query::Query;
 use crate::http::{answer, body, status};
 use crate::identity::session::{RequestSite, Session};
-use crate::identity::{Secret, TerminalKey};
 use crate::limits::SIGN_IN_NEXT_BYTES_MAX;
 use crate::parse::shown;
 
@@ -39,7 +39,7 @@ impl SignInStep {
         let is_get = *request.method() == Method::GET;
         let is_post = *request.method() == Method::POST && is_form(request.headers());
         match request.uri().path() {
-            SingleSignOn::METHODS_PATH if is_get => Some(Self::Methods),
+            SIGN_IN_METHODS_PATH if is_get => Some(Self::Methods),
             SingleSignOn::CALLBACK_PATH if is_get => Some(Self::Callback),
             START_PATH if is_get => Some(Self::Start),
             path if is_get && path.split('.').next() == Some(TERMINAL_PATH) => {
@@ -129,7 +129,10 @@ impl Flow<'_> {
     }
 
     fn has_expired(&self, key: TerminalKey) -> bool {
-        !key.is_fresh(self.api.now(), SingleSignOn::TIMEOUT)
+        let now = self.api.now();
+        key.issued_at.is_none_or(|at| {
+            at > now.plus(CLOCK_SKEW_MAX.into()) || now > at.plus(SIGN_IN_TIMEOUT.into())
+        })
     }
 
     /// Gives a terminal its token or its report, and returns the title and the text for the browser.
@@ -238,7 +241,7 @@ impl Flow<'_> {
         query: &Query<'_>,
     ) -> Result<Response, Failure> {
         let age = self.api.now().since(Timestamp::from_ms(attempt.started_at_ms()));
-        if age > Span::from(SingleSignOn::TIMEOUT) {
+        if age > Span::from(SIGN_IN_TIMEOUT) {
             return Err(Failure::new(
                 StatusCode::BAD_REQUEST,
                 "this sign-in has expired; start a new one",

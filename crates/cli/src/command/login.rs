@@ -6,7 +6,6 @@ mod single_sign_on;
 use std::io::Write as _;
 
 use anyhow::{Context as _, anyhow, bail};
-use stint_cli::{is_interactive, read_hidden_line};
 use stint_client::v0::GetClusterStatusResponse;
 use stint_client::{Client, Code, Context, Error};
 use stint_console::args::Global;
@@ -16,8 +15,10 @@ use stint_console::contexts::{self, NewContext};
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::usage::Usage;
-use stint_gateway::Secret;
+use stint_credentials::Secret;
 use tempfile::NamedTempFile;
+
+use super::{is_interactive, read_hidden_line};
 
 pub(crate) async fn run(global: &Global, mut args: Login) -> anyhow::Result<Exit> {
     let mut global = global.clone();
@@ -102,17 +103,17 @@ async fn authority(global: &Global, args: &Login) -> anyhow::Result<Option<Strin
     let addresses: Vec<_> =
         args.replicas.iter().map(|one| without_scheme(one).to_owned()).collect();
     let discovered = match (args.fingerprint, &args.secret_file) {
-        (Some(fingerprint), _) => Some(stint_dispatch::discover(&addresses, fingerprint).await),
+        (Some(fingerprint), _) => Some(stint_credentials::discover(&addresses, fingerprint).await),
         (None, Some(file)) => {
             let secret = stint_tls::SharedSecret::read(file).context("--secret-file")?;
-            Some(stint_dispatch::discover_by_secret(&addresses, &secret).await)
+            Some(stint_credentials::discover_by_secret(&addresses, &secret).await)
         }
         (None, None) => None,
     };
     if let Some(discovered) = discovered {
         return match discovered {
             Ok(found) => Ok(Some(found.authorities)),
-            Err(stint_worker_api::Error::Unavailable(why)) => {
+            Err(stint_credentials::Error::Unavailable(why)) => {
                 bail!("cannot reach the cluster: {why}")
             }
             Err(error) => bail!(Usage(format!("cannot verify the cluster: {error}"))),

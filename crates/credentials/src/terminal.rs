@@ -8,13 +8,14 @@
 //! A signature would add nothing, because any caller can ask for a new link.
 
 use std::fmt;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 use stint_core::{Timestamp, TokenHash};
-use stint_oidc::CLOCK_SKEW_MAX;
+
+/// The public path at which `stint login` finds the page for signing in a terminal.
+pub const SIGN_IN_METHODS_PATH: &str = "/login/methods";
 
 /// The letters of a code, which cannot spell words or be mistaken for digits (RFC 8628, 6.1).
 const CODE_LETTERS: &[u8] = b"BCDFGHJKLMNPQRSTVWXZ";
@@ -29,10 +30,11 @@ const CHECK_SUFFIX: &str = ".check";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TerminalKey {
     /// The hash of the token that the terminal wants activated.
-    pub(crate) hash: TokenHash,
-    issued_at: Option<Timestamp>,
+    pub hash: TokenHash,
+    /// The time at which a replica made the link.
+    pub issued_at: Option<Timestamp>,
     /// Whether the terminal wants a report instead of a token.
-    pub(crate) is_check: bool,
+    pub is_check: bool,
 }
 
 impl fmt::Display for TerminalKey {
@@ -49,22 +51,16 @@ impl TerminalKey {
     }
 
     /// Returns the part of a key that the replica chooses.
-    pub(crate) fn suffix(now: Timestamp, is_check: bool) -> String {
+    pub fn suffix(now: Timestamp, is_check: bool) -> String {
         format!(".{}{}", now.as_ms(), if is_check { CHECK_SUFFIX } else { "" })
     }
 
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    /// Parses a key from a link.
+    pub fn parse(text: &str) -> Option<Self> {
         let (hash, suffix) = text.split_once('.').unwrap_or((text, ""));
         let hash = TokenHash(BASE64_URL_SAFE_NO_PAD.decode(hash).ok()?.try_into().ok()?);
         let issued_at = suffix.trim_end_matches(CHECK_SUFFIX).parse().ok().map(Timestamp::from_ms);
         Some(Self { hash, issued_at, is_check: suffix.ends_with(CHECK_SUFFIX) })
-    }
-
-    /// Returns whether the link was issued within the last `lifetime`.
-    pub(crate) fn is_fresh(&self, now: Timestamp, lifetime: Duration) -> bool {
-        self.issued_at.is_some_and(|at| {
-            at <= now.plus(CLOCK_SKEW_MAX.into()) && now <= at.plus(lifetime.into())
-        })
     }
 
     /// Returns the confirmation code, such as `WDJB-MJHT`.
@@ -78,7 +74,7 @@ impl TerminalKey {
     }
 
     /// Compares a typed code, ignoring case, spaces and hyphens.
-    pub(crate) fn has_code(&self, typed: &str) -> bool {
+    pub fn has_code(&self, typed: &str) -> bool {
         let letters = |text: &str| text.replace([' ', '-'], "").to_ascii_uppercase();
         letters(typed) == letters(&self.code())
     }

@@ -3,7 +3,7 @@
 use stint_core::WorkerId;
 use stint_tls::Fingerprint;
 
-use crate::identity::Secret;
+use crate::token::Secret;
 
 /// An invitation for a new replica or remote worker: a secret, the cluster's id and its members' addresses.
 #[derive(Debug, Clone)]

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use stint_cli::Caller;
 use stint_client::v0;
 use stint_console::args::Output;
 use stint_console::args::worker::Invite;
@@ -12,10 +11,12 @@ use stint_console::exit::Exit;
 use stint_console::local;
 use stint_console::print::{Error, counted, json, line, note, shell_word};
 use stint_console::usage::Usage;
-use stint_gateway::Invitation;
-use stint_server::FINISH_LIMIT_SUGGESTED;
+use stint_credentials::Invitation;
+use stint_program::limits::FINISH_LIMIT_SUGGESTED;
 
-pub(crate) async fn run(caller: &Caller, args: Invite) -> anyhow::Result<Exit> {
+use crate::command::Caller;
+
+pub(super) async fn run(caller: &Caller, args: Invite) -> anyhow::Result<Exit> {
     let labels = Some(v0::StringMap { entries: labels(&args.labels)? });
     let request =
         v0::InviteWorkerRequest { labels, uses: Some(args.uses), expires_in: args.expires };

@@ -13,7 +13,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::Value;
 use stint_client::{Address, Client, Code, Error};
 use stint_console::print;
-use stint_gateway::{Secret, SingleSignOn, TerminalKey};
+use stint_credentials::{SIGN_IN_METHODS_PATH, SIGN_IN_TIMEOUT, Secret, TerminalKey};
 use stint_tls::{ClientStream, Outgoing};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
@@ -71,8 +71,7 @@ async fn ask_for_methods(
     let (mut sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
     tokio::spawn(connection);
-    let request =
-        Request::get(format!("{scheme}://{host}:{port}{prefix}{}", SingleSignOn::METHODS_PATH));
+    let request = Request::get(format!("{scheme}://{host}:{port}{prefix}{SIGN_IN_METHODS_PATH}"));
     let request = match secret {
         Some(secret) => request.header("authorization", format!("Bearer {}", secret.reveal())),
         None => request,
@@ -85,7 +84,7 @@ async fn ask_for_methods(
 
 /// Returns how long to wait for the person, which is at most as long as a link is valid.
 pub(super) fn wait_limit(wanted: Option<Duration>) -> Duration {
-    wanted.unwrap_or(Duration::MAX).min(SingleSignOn::TIMEOUT)
+    wanted.unwrap_or(Duration::MAX).min(SIGN_IN_TIMEOUT)
 }
 
 /// Asks the person to open `page`, and waits until `client`, which uses `secret`, is signed in.

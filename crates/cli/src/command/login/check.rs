@@ -4,16 +4,16 @@
 //! connection, which a load balancer may pass to another replica.
 
 use anyhow::{anyhow, bail};
-use stint_cli::Printer;
 use stint_console::args::Global;
 use stint_console::connect::client;
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_console::usage::Usage;
-use stint_gateway::{Secret, SignInReport, TerminalKey};
+use stint_credentials::{Secret, SignInReport, TerminalKey};
 use tokio::time::{Instant, sleep};
 
 use super::single_sign_on::{POLL_INTERVAL, find_field, wait_limit};
+use crate::print::Printer;
 
 pub(crate) async fn run(global: &Global) -> anyhow::Result<Exit> {
     let (addresses, ca) = (&global.address, global.ca.as_deref());

@@ -13,18 +13,28 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
 use stint_proto::work::v1 as pb;
+use stint_proto::work::v1::work_client::WorkClient;
 use stint_tls::{Fingerprint, Outgoing, SharedSecret};
-use stint_worker_api::Error;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
-use super::route::{Client, Route, reason};
-use crate::limits::{
-    AUTHORITY_REFRESH_MAX, AUTHORITY_REFRESH_MIN, DISCOVERY_TIMEOUT, ENROLL_TIMEOUT,
-};
-use crate::proofs;
+use crate::limits::{DISCOVERY_TIMEOUT, ENROLL_TIMEOUT};
+use crate::proof;
+
+type Client = WorkClient<Channel>;
+
+/// The first contact has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// No replica has answered, and a retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A server cannot be verified, or has rejected the request.
+    #[error("{0}")]
+    Refused(String),
+}
 
 /// The means by which a host recognizes its cluster.
 #[derive(Clone, Copy)]
@@ -52,8 +62,10 @@ pub struct Application {
     pub replica: u64,
     /// The result of [`stint_tls::Applicant::public_key`].
     pub public_key: Vec<u8>,
-    /// The advertised addresses, at which the new replica must be listening.
-    pub member: stint_consensus::Member,
+    /// The advertised peer address, at which the new replica must be listening.
+    pub peer_address: String,
+    /// The advertised client address, at which it must also be listening.
+    pub client_address: String,
 }
 
 /// The cluster's answer to an [`Application`].
@@ -114,7 +126,7 @@ async fn discover_at(address: &str, anchor: Anchor<'_>) -> Result<Discovered, St
     let (mut unverified, _) = open(address, Outgoing::unverified()).await?;
     let request = match anchor {
         Anchor::Fingerprint(_) => pb::GetAuthorityRequest::default(),
-        Anchor::Secret(secret) => proofs::challenge(secret)?,
+        Anchor::Secret(secret) => proof::challenge(secret)?,
     };
     let claimed = unverified.get_authority(request.clone()).await?.into_inner();
     let difference = clock_difference(&claimed);
@@ -124,7 +136,7 @@ async fn discover_at(address: &str, anchor: Anchor<'_>) -> Result<Discovered, St
              check that the text was copied completely and is for this cluster, or make a new \
              invitation",
         ),
-        Anchor::Secret(secret) => proofs::is_proven(secret, &request, &claimed).then_some(claimed.trusted).ok_or(
+        Anchor::Secret(secret) => proof::is_proven(secret, &request, &claimed).then_some(claimed.trusted).ok_or(
             "the server does not know this secret, which was not sent; compare it with the replicas' \
              cluster.worker_secret_file, or for a login with their cluster.admin_token_file",
         ),
@@ -157,8 +169,8 @@ impl Discovered {
             invitation: invitation.to_owned(),
             replica: new.replica,
             public_key: new.public_key,
-            peer_address: new.member.peer_address,
-            client_address: new.member.client_address,
+            peer_address: new.peer_address,
+            client_address: new.client_address,
         };
         let answer = match timeout(ENROLL_TIMEOUT, self.client.enroll(request)).await {
             Ok(Ok(answer)) => answer.into_inner(),
@@ -176,22 +188,6 @@ impl Discovered {
             lifetime: Duration::from_millis(answer.lifetime_ms),
         })
     }
-}
-
-/// Fetches the current authorities over a worker's verified route. Returns them in PEM with the time until the
-/// next refresh, or `None` if no replica answers.
-pub async fn refresh_authorities(route: &Route) -> Option<(String, Duration)> {
-    for address in &route.addresses {
-        let fetch = async {
-            route.open(address).await?.get_authority(pb::GetAuthorityRequest::default()).await
-        };
-        if let Ok(Ok(answer)) = timeout(DISCOVERY_TIMEOUT, Box::pin(fetch)).await {
-            let pb::Authority { trusted, refresh_ms, .. } = answer.into_inner();
-            let pause = Duration::from_millis(refresh_ms);
-            return Some((trusted, pause.clamp(AUTHORITY_REFRESH_MIN, AUTHORITY_REFRESH_MAX)));
-        }
-    }
-    None
 }
 
 /// Connects, and returns the client with this host's address on the connection.
@@ -223,7 +219,17 @@ fn connect_failure(error: &(dyn std::error::Error + 'static)) -> Status {
     let is_unverified =
         causes.filter_map(|cause| cause.downcast_ref()).any(Outgoing::is_invalid_certificate);
     let code = if is_unverified { Code::Unauthenticated } else { Code::Unavailable };
-    Status::new(code, super::route::cause(error))
+    Status::new(code, cause(error))
+}
+
+/// Returns the root cause of a failed call.
+pub fn reason(status: &Status) -> String {
+    std::error::Error::source(status).map_or_else(|| status.message().to_owned(), cause)
+}
+
+/// Returns the message of an error's innermost source.
+pub fn cause(error: &(dyn std::error::Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
 }
 
 fn clock_difference(answer: &pb::Authority) -> Duration {

@@ -51,14 +51,14 @@ impl Secret {
 
     /// Returns the SHA-256 of the text plus a newline. The cluster stores this instead if an operator hashed
     /// the token's file with `sha256sum FILE`.
-    pub(crate) fn hash_of_file(&self) -> TokenHash {
+    pub fn hash_of_file(&self) -> TokenHash {
         TokenHash(Sha256::digest(self.reveal() + "\n").into())
     }
 }
 
 /// Returns the SHA-256 of a run token, which a worker generates. Returns `None` unless the text is a run
 /// token in canonical form.
-pub(crate) fn run_token_hash(text: &str) -> Option<TokenHash> {
+pub fn run_token_hash(text: &str) -> Option<TokenHash> {
     let digits = text.strip_prefix(RUN_TOKEN_PREFIX)?.as_bytes();
     let is_valid = digits.len() == RUN_TOKEN_DIGITS
         && digits.iter().all(|digit| digit.is_ascii_digit() || (b'a'..=b'f').contains(digit));
