@@ -46,6 +46,8 @@ pub struct LogRetention {
     pub checkpoint_bytes: u64,
     /// The applied work, in events, that triggers a checkpoint of an empty state. A larger state needs more.
     pub checkpoint_work: u64,
+    /// The time after a checkpoint from which the next one needs to save only as much work as it costs.
+    pub checkpoint_interval: Duration,
     /// The number of entries retained after a checkpoint, so that a lagging follower needs no snapshot.
     pub entries: u64,
     /// The approximate size limit of the retained entries.
@@ -58,6 +60,7 @@ impl Default for LogRetention {
             checkpoint_entries: limits::CHECKPOINT_ENTRIES,
             checkpoint_bytes: limits::CHECKPOINT_BYTES,
             checkpoint_work: limits::history::CHECKPOINT_WORK,
+            checkpoint_interval: limits::history::CHECKPOINT_INTERVAL,
             entries: limits::ENTRIES_KEPT,
             bytes: limits::BYTES_KEPT,
         }

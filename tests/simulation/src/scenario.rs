@@ -48,6 +48,7 @@ const SHORT_RETENTION: LogRetention = LogRetention {
     checkpoint_entries: 60,
     checkpoint_bytes: 1 << 20,
     checkpoint_work: 40,
+    checkpoint_interval: Duration::from_mins(2),
     entries: 20,
     bytes: 1 << 20,
 };

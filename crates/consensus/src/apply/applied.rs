@@ -152,9 +152,10 @@ impl Applied {
         self.bytes().saturating_sub(checkpointed)
     }
 
-    /// Returns whether the work since the last checkpoint justifies another, given the threshold of an empty state.
-    pub(crate) fn is_checkpoint_due(&self, base: u64) -> bool {
-        self.work.pending() >= self.work.threshold(&self.read().state, base)
+    /// Returns whether the work since the last checkpoint justifies another. `base` is the threshold of an empty
+    /// state, and the checkpoint must save `payoff` times its own work.
+    pub(crate) fn is_checkpoint_due(&self, base: u64, payoff: u64) -> bool {
+        self.work.pending() >= self.work.threshold(&self.read().state, base, payoff)
     }
 
     pub(crate) fn history_buffer(&self) -> MutexGuard<'_, HistoryBuffer> {

@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use stint_core::{Event, State};
 
 use crate::limits::history::{
-    CHECKPOINT_BYTES_PER_WORK, CHECKPOINT_PAYOFF, ENTRY_BYTES_PER_WORK, ENTRY_WORK_MIN,
-    WORK_PER_RECORD,
+    CHECKPOINT_BYTES_PER_WORK, ENTRY_BYTES_PER_WORK, ENTRY_WORK_MIN, WORK_PER_RECORD,
 };
 
 /// The work of applying entries, in events.
@@ -46,11 +45,12 @@ impl ReplayWork {
         self.total().saturating_sub(self.checkpointed.load(Ordering::Relaxed))
     }
 
-    /// Returns the pending work that justifies a checkpoint of `state`, given that of an empty state.
-    pub(super) fn threshold(&self, state: &State, base: u64) -> u64 {
+    /// Returns the pending work that justifies a checkpoint of `state`, given that of an empty state. The checkpoint
+    /// must save `payoff` times its own work.
+    pub(super) fn threshold(&self, state: &State, base: u64, payoff: u64) -> u64 {
         let by_count = wide(state.jobs().len() + state.crons().len());
         let by_size = self.checkpoint_bytes.load(Ordering::Relaxed) / CHECKPOINT_BYTES_PER_WORK;
-        base.saturating_add(CHECKPOINT_PAYOFF * by_count.max(by_size))
+        base.saturating_add(payoff * by_count.max(by_size))
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::config::LogRetention;
 use crate::error::Error;
+use crate::limits::history::CHECKPOINT_PAYOFF;
 use crate::limits::{
     APPEND_TIMEOUT_FACTOR, DISK_LOW_BYTES, DISK_LOW_PERCENT, DISK_SLOW, FULL_HANDOVER_INTERVAL,
     MAINTENANCE_INTERVAL,
@@ -24,6 +25,7 @@ pub(crate) async fn run(requests: Arc<Requests>, retention: LogRetention) {
     let mut purge = Purge::new(retention);
     let mut handed_over: Option<Instant> = None;
     let mut disks = DiskComparison::default();
+    let mut checkpointed = Instant::now();
     loop {
         interval.tick().await;
         requests.node.peers.outgoing.expire();
@@ -43,12 +45,16 @@ pub(crate) async fn run(requests: Arc<Requests>, retention: LogRetention) {
         }
         // Tests force a checkpoint with this failpoint instead of writing enough data.
         let is_wanted = failpoint!("consensus::upkeep::checkpoint").is_err();
-        if (is_wanted
-            || requests.node.applied.is_checkpoint_due(retention.checkpoint_work)
-            || requests.node.applied.bytes_since_checkpoint() >= retention.checkpoint_bytes)
-            && let Err(error) = requests.node.raft.trigger().snapshot().await
+        let is_old = checkpointed.elapsed() >= retention.checkpoint_interval;
+        let payoff = if is_old { 1 } else { CHECKPOINT_PAYOFF };
+        if is_wanted
+            || requests.node.applied.is_checkpoint_due(retention.checkpoint_work, payoff)
+            || requests.node.applied.bytes_since_checkpoint() >= retention.checkpoint_bytes
         {
-            tracing::debug!(%error, "cannot trigger a checkpoint: Raft has stopped");
+            checkpointed = Instant::now();
+            if let Err(error) = requests.node.raft.trigger().snapshot().await {
+                tracing::debug!(%error, "cannot trigger a checkpoint: Raft has stopped");
+            }
         }
         purge.run_once(&requests.node).await;
     }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io};
 
 use parking_lot::Mutex;
@@ -39,6 +40,19 @@ async fn a_long_queue_postpones_the_checkpoint() {
     }
     cluster.replica(0).prepare_to_stop().await;
     assert_eq!(checkpoint(&cluster, 0), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_queue_postpones_the_checkpoint_only_for_an_interval() {
+    let checkpoint_interval = Duration::from_secs(1);
+    let retention =
+        LogRetention { checkpoint_work: 200, checkpoint_interval, ..LogRetention::default() };
+    let cluster = Cluster::start(timing(), retention).await;
+    // These entries are 400 units of work. Within the interval, their queue raises the threshold to 1,800.
+    for _ in 0..100 {
+        submit(cluster.replica(0)).await;
+    }
+    until("a checkpoint", async || checkpoint(&cluster, 0).is_some()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,6 +24,7 @@ pub(crate) const SHORT: LogRetention = LogRetention {
     checkpoint_entries: 50,
     checkpoint_bytes: 1 << 30,
     checkpoint_work: 1 << 30,
+    checkpoint_interval: Duration::MAX,
     entries: 10,
     bytes: 1 << 30,
 };

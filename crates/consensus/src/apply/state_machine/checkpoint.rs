@@ -18,7 +18,7 @@ use stint_storage::Error as StorageError;
 use crate::apply::applied::Applied;
 use crate::apply::state_machine::fatal::panic_text;
 use crate::blocking::blocking;
-use crate::limits::history::STOP_WORK_DIVISOR;
+use crate::limits::history::{CHECKPOINT_PAYOFF, STOP_WORK_DIVISOR};
 use crate::limits::{MEMORY_FULL_PERCENT, VERIFIED_JOB_BYTES};
 use crate::raft_types::{
     StoredMembership, Types, log_id_of, log_id_to_wire, stored_membership_of,
@@ -76,7 +76,8 @@ impl Applied {
     /// therefore purges nothing. `base` is as for [`Self::is_checkpoint_due`].
     pub(crate) fn checkpoint_before_stop(&self, base: u64) -> Result<(), io::Error> {
         let _exclusive = self.checkpointing.lock();
-        let threshold = self.work.threshold(&self.read().state, base) / STOP_WORK_DIVISOR;
+        let threshold =
+            self.work.threshold(&self.read().state, base, CHECKPOINT_PAYOFF) / STOP_WORK_DIVISOR;
         if self.work.pending() <= threshold || !self.store.has_free_space().unwrap_or(false) {
             return Ok(());
         }
