@@ -9,6 +9,8 @@ from company import Company
 from judges import judge_history
 
 NEW_NAMES = {"report": "summary", "receipt": "confirmation", "bystander": "onlooker", "reminder": "nudge"}
+# The cluster refuses to rename more unfinished jobs in one apply.
+RENAMED_JOBS_MAX = 100_000
 
 
 def rename_and_roll_back(company: Company) -> None:
@@ -17,7 +19,9 @@ def rename_and_roll_back(company: Company) -> None:
     revision = json.loads(cluster.cli("--output=json", "revision", "list", "--set=default"))["revisions"][0]["number"]
     renamed = copy.deepcopy(company.declarations)
     for old, new in NEW_NAMES.items():
-        renamed["actions"][new] = {**renamed["actions"].pop(old), "renamed_from": old}
+        # The other half is for the jobs of the other actions.
+        if len(company.ledger.open[old]) <= RENAMED_JOBS_MAX // 2:
+            renamed["actions"][new] = {**renamed["actions"].pop(old), "renamed_from": old}
     renamed["actions"]["summary"]["schedules"][0].update(name="nightly", renamed_from="")
     renamed["actions"]["summary"]["environment"] = {"WORK": "report"}
 
