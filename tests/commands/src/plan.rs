@@ -153,7 +153,7 @@ const SPECIAL: [(Feature, Level); 4] = [
     (Feature::Crowds, Level::FIRST),
 ];
 
-/// Pairs of a feature and another that it needs, which is drawn earlier.
+/// Pairs of a feature and another that it needs, which is chosen earlier.
 const NEEDS: [(Feature, Feature); 5] = [
     (Feature::TimeResets, Feature::Jumps),
     (Feature::BusyOutages, Feature::Jumps),
@@ -276,24 +276,24 @@ impl fmt::Display for Plan {
 }
 
 fn draw_features(rng: &mut Rng, scale: Scale) -> Vec<(Feature, Level)> {
-    let mut drawn = vec![Feature::Jobs];
+    let mut chosen = vec![Feature::Jobs];
     if rng.one_in(4) {
-        drawn.push(Feature::Upgrades);
+        chosen.push(Feature::Upgrades);
     }
     if scale == Scale::Large {
         let sizes: [&[Feature]; 3] =
             [&[Feature::Extremes], &[Feature::Crowds], &[Feature::Extremes, Feature::Crowds]];
-        drawn.extend_from_slice(sizes[rng.index(sizes.len())]);
+        chosen.extend_from_slice(sizes[rng.index(sizes.len())]);
     }
     let share = rng.between(2, 4);
     let unmodeled = if scale == Scale::Modeled { &[][..] } else { &UNMODELED };
     for (feature, _) in MODELED.iter().chain(unmodeled) {
-        let is_possible = NEEDS.iter().all(|(of, needed)| of != feature || drawn.contains(needed));
+        let is_possible = NEEDS.iter().all(|(of, needed)| of != feature || chosen.contains(needed));
         if rng.chance(share, 5) && is_possible {
-            drawn.push(*feature);
+            chosen.push(*feature);
         }
     }
-    Feature::all().filter(|(feature, _)| drawn.contains(feature)).collect()
+    Feature::all().filter(|(feature, _)| chosen.contains(feature)).collect()
 }
 
 /// Returns the plans that `cargo test` plays.
