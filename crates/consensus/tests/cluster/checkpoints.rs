@@ -48,6 +48,7 @@ async fn a_long_queue_postpones_the_checkpoint_only_for_an_interval() {
     let retention =
         LogRetention { checkpoint_work: 200, checkpoint_interval, ..LogRetention::default() };
     let cluster = Cluster::start(timing(), retention).await;
+    FakeWorker::register(cluster.replica(0), LONG).await;
     // These entries are 400 units of work. Within the interval, their queue raises the threshold to 1,800.
     for _ in 0..100 {
         submit(cluster.replica(0)).await;
