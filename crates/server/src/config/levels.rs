@@ -147,6 +147,7 @@ mod tests {
                 "stint_bench",
                 "stint_cli",
                 "stint_console",
+                "stint_credentials",
                 "stint_host",
                 "stint_program",
             ]
