@@ -50,7 +50,7 @@ pub(crate) const WORK_PER_RECORD: usize = 3;
 pub(crate) const CHECKPOINT_PAYOFF: u64 = 16;
 
 /// The time after which that multiple is 1. Otherwise 200,000 delayed jobs would postpone a checkpoint for days, and the
-/// replay would take a minute. A checkpoint of the longest queue takes about a tenth of this time.
+/// replay would take a minute.
 pub(crate) const CHECKPOINT_INTERVAL: Duration = Duration::from_mins(2);
 
 /// The divisor of the work that triggers a checkpoint, for a replica that is about to stop. Less work is replayed in a
