@@ -19,8 +19,8 @@ def rename_and_roll_back(company: Company) -> None:
     revision = json.loads(cluster.cli("--output=json", "revision", "list", "--set=default"))["revisions"][0]["number"]
     renamed = copy.deepcopy(company.declarations)
     for old, new in NEW_NAMES.items():
-        # The other half is for the jobs of the other actions.
-        if len(company.ledger.open[old]) <= RENAMED_JOBS_MAX // 2:
+        # Only the reminders can be too many. The other actions have fewer than 100 jobs here.
+        if len(company.ledger.open[old]) <= RENAMED_JOBS_MAX - 100:
             renamed["actions"][new] = {**renamed["actions"].pop(old), "renamed_from": old}
     renamed["actions"]["summary"]["schedules"][0].update(name="nightly", renamed_from="")
     renamed["actions"]["summary"]["environment"] = {"WORK": "report"}
