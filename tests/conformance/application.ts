@@ -10,6 +10,7 @@ import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import tls from "node:tls";
 import { trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
 import * as Sentry from "@sentry/node";
@@ -154,6 +155,13 @@ test("an oversized batch does not break later calls", async () => {
   const own = new commonJs.Client({ addresses: process.env.STINT_ADDRESS?.split(",")[0] });
   await assert.rejects(own.submitAll(action, Array(120).fill({ text: "x".repeat(100_000) })), { code: "TOO_LARGE" });
   await own.submit("noop");
+});
+
+test("connecting does not parse the CA certificates again", async ({ mock }) => {
+  const own = new Client();
+  const parse = mock.method(tls, "createSecureContext");
+  await own.submit("noop");
+  assert.equal(parse.mock.callCount(), 0);
 });
 
 test("an address can be an IPv6 literal", async () => {

@@ -112,12 +112,12 @@ export class Replica {
   }
 
   #add(): Connection {
-    const { ca, serverName } = this.#settings;
+    const { secureContext, serverName } = this.#settings;
     const session = new SessionManager(
       this.url,
       { pingIntervalMs: limits.KEEPALIVE_MS, pingTimeoutMs: limits.KEEPALIVE_MS },
       {
-        ca,
+        secureContext,
         maxSessionMemory: limits.SESSION_MEGABYTES_MAX,
         ...(serverName && { servername: serverName }),
         settings: { maxHeaderListSize: limits.HEADER_BYTES_MAX },

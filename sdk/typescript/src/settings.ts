@@ -2,6 +2,7 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
+import { createSecureContext, type SecureContext } from "node:tls";
 import { parse, TomlError } from "smol-toml";
 import { ConfigurationError } from "./errors.js";
 import { TIMEOUT_MS } from "./limits.js";
@@ -40,8 +41,8 @@ export interface Settings {
   token: () => string;
   /** Whether this is a job that has only the default addresses, and no credentials. */
   isUnconfiguredJob: boolean;
-  /** The CA certificates in PEM format. */
-  ca: string | undefined;
+  /** The parsed CA certificates. Parsing the system's blocks the event loop, so it must not be part of each connection. */
+  secureContext: SecureContext | undefined;
   serverName: string | undefined;
   timeoutMs: number;
 }
@@ -72,11 +73,12 @@ export function resolveSettings(options: ClientOptions): Settings {
   if (urls.length === 0) throw new ConfigurationError("a client needs at least one address, such as 127.0.0.1:7400");
   const needsSystem = !caFile && urls.some((url) => url.startsWith("https:"));
   const ca = caFile ? readAuthority(caFile) : needsSystem ? systemAuthorities() : undefined;
+  const secureContext = caFile || needsSystem ? createSecureContext({ ca }) : undefined;
   const isInJob = !!variable("STINT_JOB_ID");
   const isUnconfiguredJob = isInJob && !(given || saved.addresses || caFile || token);
   // A client can outlive a job of a warm process, and each job has its own token.
   const currentToken = () => (isInJob && options.token === undefined && variable("STINT_TOKEN")) || token;
-  return { urls, token: currentToken, isUnconfiguredJob, ca, serverName, timeoutMs };
+  return { urls, token: currentToken, isUnconfiguredJob, secureContext, serverName, timeoutMs };
 }
 
 function toUrl(text: string, hasAuthority: boolean): string {
@@ -92,7 +94,7 @@ function toUrl(text: string, hasAuthority: boolean): string {
 function systemAuthorities(): string | undefined {
   const bundle = process.env.SSL_CERT_FILE || SYSTEM_BUNDLES.find(existsSync);
   const extra = [process.env.NODE_EXTRA_CA_CERTS ?? ""].filter(existsSync);
-  return bundle && [bundle, ...extra].map(readAuthority).join("\n");
+  return bundle && [...new Set([bundle, ...extra])].map(readAuthority).join("\n");
 }
 
 function readAuthority(file: string): string {
