@@ -56,6 +56,7 @@ from_engine_errors!(
     TableError,
     redb::TransactionError,
     redb::CommitError,
+    redb::CursorError,
     redb::DatabaseError
 );
 

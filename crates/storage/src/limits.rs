@@ -246,5 +246,8 @@ pub(crate) const LOCK_WAIT_MS: u64 = 25;
 /// corruption.
 pub(crate) const FORMATS_AHEAD_MAX: u32 = 4;
 
+/// The fewest neighboring rows that are inserted with a cursor, which rebuilds their page and its parents.
+pub(crate) const CURSOR_ROWS_MIN: usize = 24;
+
 /// The name of the state file in a data directory.
 pub(crate) const STATE: &str = "state.redb";

@@ -1,6 +1,7 @@
 //! The state file: the checkpoint of the in-memory state, and the history of finished jobs.
 
 mod audit;
+mod bulk_insert;
 mod checkpoint;
 mod counts;
 mod facets;

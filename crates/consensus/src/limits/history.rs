@@ -61,8 +61,8 @@ pub(crate) const STOP_WORK_DIVISOR: u64 = 8;
 pub(crate) const STOP_CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How much larger the history buffer is for a batch with random IDs. Its jobs do not finish in the order of history,
-/// so each write copies all pages of the batch. The largest batch then needs two writes instead of ten.
-pub(crate) const SHUFFLED_BUFFER_FACTOR: usize = 5;
+/// so each write copies all pages of the batch. The largest batch then fits in one write instead of ten.
+pub(crate) const SHUFFLED_BUFFER_FACTOR: usize = 10;
 
 /// The days from which the growth of the disk is estimated. A week includes a weekend.
 pub(crate) const GROWTH_DAYS_MAX: usize = 7;

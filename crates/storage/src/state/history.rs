@@ -1,5 +1,6 @@
 //! The history tables: the records, four indexes for listing them, and two indexes by end time.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use crate::Error;
@@ -8,6 +9,7 @@ use crate::database::{
     WriteTransaction, open_if_exists,
 };
 
+use super::bulk_insert::bulk_insert;
 use super::counts::{self, Counts, Kind, KindCounter, Stamp};
 use super::facets::{FacetsOf, Indexer};
 use super::garbage::Garbage;
@@ -76,15 +78,30 @@ impl<'txn> Tables<'txn> {
             batch.sort_by_key(|record| u128::from_be_bytes(record.id));
         }
         let replaced = self.records.put(&records, orders_by_time, filter)?;
-        records.iter().zip(replaced).try_for_each(|(record, old)| self.reindex(old, record))
+        let mut new_rows: BTreeMap<Index, Vec<_>> = BTreeMap::new();
+        let mut changed = Vec::new();
+        for (record, old) in records.into_iter().zip(replaced) {
+            self.garbage.put(old.as_ref(), record);
+            self.counter.put(old.as_ref(), record);
+            self.indexer.put(old.as_ref(), record);
+            if let Some(old) = old {
+                changed.push((old, record));
+            } else {
+                for (index, key) in record.keys() {
+                    new_rows.entry(index).or_default().push((key, []));
+                }
+            }
+        }
+        for (index, rows) in new_rows {
+            bulk_insert(self.index(index), rows)?;
+        }
+        // These come last, because the record that one replaces may be among the new ones.
+        changed.iter().try_for_each(|(old, record)| self.reindex(old, record))
     }
 
-    fn reindex(&mut self, old: Option<Record>, record: &Record) -> Result<(), Fault> {
-        self.garbage.put(old.as_ref(), record);
-        self.counter.put(old.as_ref(), record);
-        self.indexer.put(old.as_ref(), record);
+    fn reindex(&mut self, old: &Record, record: &Record) -> Result<(), Fault> {
         let keys = record.keys();
-        let old_keys = old.map(|old| old.keys()).unwrap_or_default();
+        let old_keys = old.keys();
         for (index, key) in old_keys.iter().filter(|key| !keys.contains(key)) {
             self.index(*index).remove(key.as_slice())?;
         }

@@ -60,7 +60,7 @@ pub struct Ended {
 }
 
 /// The history indexes: four for list queries, and the end time order of records and of tombstones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Index {
     Time,
     Action,

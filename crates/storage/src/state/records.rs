@@ -19,6 +19,7 @@ use crate::database::{
 };
 use crate::{Error, StateStore};
 
+use super::bulk_insert::bulk_insert;
 use super::id_filter::IdFilter;
 use super::id_index::{self, Entry, ID_INDEX, IdNode, TIME_MAX};
 use super::record::{Key, Record};
@@ -104,6 +105,7 @@ impl<'txn> RecordTables<'txn> {
         let mut replaced = Vec::with_capacity(records.len());
         let mut added = Vec::new();
         let mut moved = Vec::new();
+        let mut new_rows = Vec::new();
         for record in records {
             let id = record.id;
             let sealed = seal(&id, &record.encode());
@@ -117,18 +119,26 @@ impl<'txn> RecordTables<'txn> {
                 if old_key != Some(key) {
                     added.push(entry(key));
                 }
-                if let Some(old_key) = old_key.filter(|old_key| *old_key != key) {
+                let Some(old_key) = old_key else {
+                    new_rows.push((key.encode(), sealed));
+                    replaced.push(None);
+                    continue;
+                };
+                // The old record may be one of these rows.
+                bulk_insert(&mut self.hashed, std::mem::take(&mut new_rows))?;
+                if old_key == key {
+                    self.hashed.insert(&key.encode(), sealed.as_slice())?
+                } else {
                     moved.push(entry(old_key));
                     self.hashed.insert(&key.encode(), sealed.as_slice())?;
                     self.hashed.remove(&old_key.encode())?
-                } else {
-                    self.hashed.insert(&key.encode(), sealed.as_slice())?
                 }
             } else {
                 self.by_id.insert(id, sealed.as_slice())?
             };
             replaced.push(old.map(|old| decode(id, old.value())).transpose()?);
         }
+        bulk_insert(&mut self.hashed, new_rows)?;
         if !added.is_empty() {
             filter.add(&self.index, self.hashed.len()?, &added)?;
             IdNode::ROOT.insert(&mut self.index, &added)?;
