@@ -72,7 +72,10 @@ fn a_rolled_back_replica_asks_a_leader_that_joined_later() {
     }
     cluster.wait_until_healthy();
     let job = cluster.submit(victim, r#"{"action":"say"}"#);
-    cluster.wait_for_status(victim, &job, "done");
+    // The replica that answers first then reports the same commits as the leader, but no acknowledgement of them.
+    for i in [victim, 0] {
+        cluster.wait_for_status(i, &job, "done");
+    }
 
     roll_back(&mut cluster, victim, &old_copy);
 

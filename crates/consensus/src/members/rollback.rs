@@ -22,6 +22,7 @@
 //! The same poll detects a copy that runs on another machine next to the original: no other process may
 //! answer at this replica's registered peer address, or at the one that its peers dial.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -123,7 +124,11 @@ async fn poll_voters(group: &Arc<Group>, first_peers: &BTreeMap<u64, String>) {
         others.extend(first_peers.clone());
     }
     let duplicate_check = timeout_at(end, check_for_duplicate(group));
-    let (answers, _) = join(poll_transitively(group, others, end), duplicate_check).await;
+    let (mut answers, _) = join(poll_transitively(group, others, end), duplicate_check).await;
+    // The proof of a rollback comes first. The vote or the floor that another answer sets would hide it.
+    answers.sort_by_key(|answer| {
+        Reverse(answer.record_of_us.as_ref().and_then(|record| record.confirmed.clone()))
+    });
     for answer in &answers {
         handle_status(group, answer, true).await;
     }
