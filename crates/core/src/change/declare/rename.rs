@@ -115,8 +115,21 @@ fn check_together(state: &State, names: &NewNames) -> Result<(), Refusal> {
     if let Some(name) = names.values().find(|name| !taken.insert(*name)) {
         return Err(refusal(name, "two actions cannot get this name"));
     }
-    let jobs = names.keys().flat_map(|name| state.count_by_status_of(name)).map(|(_, count)| count);
-    at_most("number of unfinished jobs to rename", jobs.sum::<usize>(), limits::RENAMED_JOBS_MAX)
+    let unfinished = |name: &ActionName| -> usize {
+        state.count_by_status_of(name).map(|(_, count)| count).sum()
+    };
+    let total: usize = names.keys().map(unfinished).sum();
+    if total > limits::RENAMED_JOBS_MAX
+        && let Some(busiest) = names.keys().max_by_key(|name| unfinished(name))
+    {
+        let problem = format!(
+            "one apply can rename {} unfinished jobs, but this one has {total}; rename fewer actions at once, \
+             or declare the new name without renamed_from and keep the old action until its jobs have finished",
+            limits::RENAMED_JOBS_MAX
+        );
+        return Err(refusal(busiest, &problem));
+    }
+    Ok(())
 }
 
 fn check_schedule(

@@ -77,6 +77,17 @@ fn a_refused_declaration_renames_nothing() {
 }
 
 #[test]
+fn the_refusal_of_a_large_rename_names_a_way_out() {
+    let mut cluster = cluster();
+    cluster.is_checked = false;
+    for _ in 0..=limits::RENAMED_JOBS_MAX {
+        cluster.start("dump");
+    }
+    let message = cluster.try_declare(vec![rename("dump", "export")]).unwrap_err().to_string();
+    assert!(message.contains("has 100001; rename fewer actions at once"), "{message}");
+}
+
+#[test]
 fn a_rename_needs_an_unused_name() {
     let mut cluster = cluster();
     for name in ["dump", "noop", WORK] {
