@@ -103,10 +103,11 @@ class Daemon:
         assert self.process, "the process has not been started"
         return self.process.wait(TIMEOUT_SECONDS)
 
-    def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
-        """Sends a signal, and waits for the process to exit."""
+    def stop(self, how: signal.Signals | None = signal.SIGTERM) -> None:
+        """Sends the signal, if any, and waits for the process to exit."""
         if self.process:
-            self.process.send_signal(how)
+            if how:
+                self.process.send_signal(how)
             try:
                 self.wait()
             finally:
@@ -316,7 +317,8 @@ class Cluster:
                 os.kill(replica.pid, signal.SIGTERM)
         with ExitStack() as stack:
             for replica in self.replicas:
-                stack.callback(replica.stop)
+                # A second signal would make the replica exit at once.
+                stack.callback(replica.stop, None)
 
     def _first_running(self) -> Replica:
         return next(replica for replica in self.replicas if replica.is_running)
