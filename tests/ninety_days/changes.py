@@ -16,12 +16,9 @@ RENAMED_JOBS_MAX = 100_000
 def rename_and_roll_back(company: Company) -> None:
     """Renames a nightly schedule and actions with waiting and running jobs for one night, and then undoes that."""
     cluster = company.cluster
-    revision = json.loads(cluster.cli("--output=json", "revision", "list", "--set=default"))["revisions"][0]["number"]
     renamed = copy.deepcopy(company.declarations)
     for old, new in NEW_NAMES.items():
-        # Only the reminders can be too many. The other actions have fewer than 100 jobs here.
-        if len(company.ledger.open[old]) <= RENAMED_JOBS_MAX - 100:
-            renamed["actions"][new] = {**renamed["actions"].pop(old), "renamed_from": old}
+        renamed["actions"][new] = {**renamed["actions"].pop(old), "renamed_from": old}
     renamed["actions"]["summary"]["schedules"][0].update(name="nightly", renamed_from="")
     renamed["actions"]["summary"]["environment"] = {"WORK": "report"}
 
@@ -29,7 +26,15 @@ def rename_and_roll_back(company: Company) -> None:
     cluster.cli("queue", "pause", "receipt")
     receipts = [company.order("receipt") for _ in range(40)]
     company.submit_keyed(receipts[:20])
-    cluster.apply(tomli_w.dumps(renamed))
+    try:
+        cluster.apply(tomli_w.dumps(renamed))
+    except RuntimeError as refusal:
+        unfinished = sum(len(company.ledger.open[name]) for name in NEW_NAMES)
+        if unfinished <= RENAMED_JOBS_MAX or "keep the old action" not in str(refusal):
+            raise
+        # Only the reminders can be too many. The company follows the refusal's advice.
+        renamed["actions"]["reminder"] = renamed["actions"]["nudge"] = company.declarations["actions"]["reminder"]
+        cluster.apply(tomli_w.dumps(renamed))
     # The application still uses the old name, and repeats its first call.
     company.submit_keyed(receipts)
     if (waiting := len(list(company.client.jobs(action="confirmation", status=["waiting"])))) != len(receipts):
@@ -39,6 +44,7 @@ def rename_and_roll_back(company: Company) -> None:
     company.pass_night()
     company.wait("ledger", lambda: list(company.ledger.open["report"]))
 
+    revision = json.loads(cluster.cli("--output=json", "revision", "list", "--set=default"))["revisions"][1]["number"]
     cluster.cli("revision", "rollback", str(revision), "--set=default", "--yes")
     cluster.cli("queue", "resume", "receipt")
     judge_history(company, company.client, 40)
