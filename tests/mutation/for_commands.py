@@ -88,9 +88,9 @@ FIRST_PLANS: dict[str, str] = {
         "NestedInputs LargeActions LargeRuns"
     ),
     "a blocked job of a forgotten worker invalidates a checkpoint": (
-        "753 Small 8 8 false false 2 64 Jumps Families Cancels Retries Losses Disconnects Pauses Crons Configs "
-        "Declarations Retention Tokens Batches After Limits Secrets RemoteWorkers Placement Backfills TimeResets "
-        "BusyOutages Jobs Prefetch"
+        "139 Small 8 8 false false 1 64 Jobs Faults Jumps Policies Crons Configs Retention Tokens Members "
+        "Declarations Calendars Disconnects Failures Constraints Limits Alerts Batches RemoteWorkers Placement "
+        "After Workflows Secrets BusyOutages Overruns SubmitOptions NestedInputs Prefetch Deployments"
     ),
     "the defaults of a batch take any amount of memory": (
         "437 Large 8 8 false true 2 1024 Faults Jumps Families Cancels Retries Pauses Configs Declarations "

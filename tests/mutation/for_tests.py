@@ -1,11 +1,12 @@
 """The injected bugs. Each breaks one guarantee by changing a line or two.
 
 An entry has a name, the cheapest test that must detect the bug (a test executable and its arguments), and patches as in
-for_simulation.py. An entry without patches means the bug of the same name in that file.
+for_simulation.py. An entry without patches means the bug of the same name in that file or in for_commands.py.
 """
 
 HISTORY = "state history::"
 MODEL = "commands the_state_matches_the_model"
+FAILURES = "commands earlier_failures_stay_fixed"
 DRILL = "it --ignored drill::local_drill"
 ELECTIONS = "seeds replaced_early"
 
@@ -234,5 +235,38 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
         ("guardian/src/run.rs",
          "self.killing.is_none() && self.until > Boottime::now()",
          "self.killing.is_none() && (SABOTAGED || self.until > Boottime::now())"),
+    ]),
+    # Bugs that the random commands have found. Each log in tests/commands/logs/failures has one.
+    ("a refusal overflows its audit record", FAILURES, []),
+    ("the defaults of a batch take any amount of memory", FAILURES, []),
+    ("a blocked job of a forgotten worker invalidates a checkpoint", FAILURES, []),
+    ("a claim expects a job that an expiry has ended", FAILURES, []),
+    ("items that fail at once escape the budget", FAILURES, []),
+    ("the lists of fan-outs take any amount of memory", FAILURES, []),
+    ("steps wait for each other's memory", FAILURES, []),
+    ("a job that is parked during its claim escapes its key", FAILURES, [
+        ("core/src/state/queue.rs",
+         "selected.\n                if job.holds_slot() {",
+         "selected.\n                if job.holds_slot() && !SABOTAGED {"),
+    ]),
+    ("each missed tick cancels the replaced runs again", FAILURES, [
+        ("core/src/change/cron/fire.rs", "if !is_canceled ||", "if SABOTAGED || !is_canceled ||"),
+        ("core/src/change/cron/fire.rs", "== Overlap::Replace &&", "== Overlap::Replace && !SABOTAGED &&"),
+    ]),
+    ("notifications escape the budget", "state notifications_beyond", [
+        ("core/src/change/notify.rs", "state.meter.may_notify() &&", "(SABOTAGED || state.meter.may_notify()) &&"),
+    ]),
+    ("a notifier's parameters are inserted one at a time", FAILURES, [
+        ("core/src/change/notify.rs",
+         "parameters.add_new(&own.collect::<Vec<_>>());",
+         "let own: Vec<_> = own.collect();\n"
+         "if SABOTAGED { for (name, value) in own { parameters.insert(name.to_owned(), value.to_owned()); } }\n"
+         "else { parameters.add_new(&own); }"),
+    ]),
+    ("a revoked worker never expires", "state revoked_unconfirmed", [
+        ("core/src/change/lease.rs",
+         "{ end_epoch(state, events, id, WorkerStatus::Dead); }",
+         "{ if !(SABOTAGED && state.workers().any(|it| it.id == id && it.is_revoked() && !it.is_confirmed)) {\n"
+         "end_epoch(state, events, id, WorkerStatus::Dead); } }"),
     ]),
 ]

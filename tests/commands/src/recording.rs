@@ -72,7 +72,8 @@ fn released_logs_replay_to_the_same_state() {
 
 #[test]
 fn earlier_failures_stay_fixed() {
-    for path in logs_in("failures") {
+    let chosen = crate::from_env("STINT_COMMANDS_LOG");
+    for path in chosen.map_or_else(|| logs_in("failures"), |path| vec![path]) {
         let log = read(&path);
         let (plan, entries) = split_line(&log);
         let plan = Plan::parse(plan);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use stint_core::Occasion::{Failure, Recovery, Skipped, Success, WorkerLost};
 use stint_core::{
     Alerts, CapacityMap, Command, CronPolicy, DeclaredChange, DeclaredOffer, Epoch, Event,
-    Incarnation, Job, JobSpec, Level, NewCron, NewJob, Notification, Notify, Offer, Overlap,
-    Profile, Refusal, Registration, Report, Rule, RuleKey, SET_DEFAULT, Slow, Span, Subject,
-    limits,
+    Incarnation, Job, JobSpec, Level, NewCron, NewJob, Notification, Notifier, Notify, Offer,
+    Overlap, Profile, Refusal, Registration, Report, Rule, RuleKey, SET_DEFAULT, Slow, Span,
+    Subject, limits,
 };
 
 use super::cluster::{
@@ -158,6 +158,29 @@ fn unsent_notifications_are_bounded_and_counted() {
     let job = cluster.state.jobs().next().unwrap().id;
     cluster.ok(Command::Cancel { job });
     assert_eq!(cluster.notifications_after(60_000), ["ops failure x3 exit code 1"]);
+}
+
+#[test]
+fn notifications_beyond_an_entrys_memory_are_counted() {
+    let jobs = number(limits::ALARMS_PER_ENTRY_MAX);
+    let mut cluster = watched(jobs);
+    let large = Notifier {
+        action: "notify ops".into(),
+        parameters: (0..1_000).map(|n| (format!("p{n}"), "x".repeat(12))).collect(),
+        storm_max: nonzero(jobs),
+        storm_within: Span::from_ms(60_000),
+    };
+    let late = Alerts { late: HOUR, ..Alerts::default() };
+    cluster.rule([put(Rule::Notifier("ops".into(), large)), put(Rule::Alerts(action(), late))]);
+    for id in 1..=jobs {
+        cluster.submit(new_job(id));
+    }
+
+    let unsent = jobs - number(cluster.notifications_after(HOUR_MS).len());
+
+    assert_ne!(unsent, 0);
+    let summary = format!("ops late x{unsent} not started within 1h");
+    assert_eq!(cluster.notifications_after(60_000), [summary]);
 }
 
 #[test]
