@@ -141,6 +141,12 @@ impl Applied {
         self.progress.subscribe()
     }
 
+    /// Returns the index of the view's last entry, if the applier is still storing its effects.
+    pub(crate) fn unpublished_index(&self) -> Option<u64> {
+        let index = self.read().applied?.index;
+        (*self.progress.borrow() < Some(index)).then_some(index)
+    }
+
     /// Returns the total size of the entries applied since startup.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)

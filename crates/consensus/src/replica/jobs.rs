@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use stint_codec::decode_timed_lines;
 use stint_core::{Job, JobId, Line, ListKey, Scan, Status, Timestamp};
+use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::limits::{GAPS_PER_READ_MAX, LINES_BYTES_MAX, LIST_LIVE_MAX};
@@ -163,6 +164,8 @@ impl Replica {
         let requests = self.requests();
         let (period, id) = (job.output_day(), job.id.to_bytes());
         let mut first = first;
+        // The job may count lines that the applier has yet to queue.
+        let mut unpublished = requests.node.applied.unpublished_index();
         for _ in 0..GAPS_PER_READ_MAX {
             if first >= job.extra().line_count || lines_max == 0 {
                 break;
@@ -180,6 +183,11 @@ impl Replica {
             let lines = lines?;
             if !lines.is_empty() {
                 return Ok(lines);
+            }
+            if let Some(index) = unpublished.take() {
+                let end = Instant::now() + requests.node.timing.request;
+                requests.node.wait_applied(index, end).await?;
+                continue;
             }
             let remote = requests.fetch_output(period, id, first).await;
             let lines = decode_batches(remote.batches, first, lines_max)?;

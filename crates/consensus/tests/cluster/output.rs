@@ -4,9 +4,10 @@ use std::sync::{Arc, mpsc};
 
 use stint_core::{Command, Job, LineBatch, OutputChunk, Stream};
 use stint_storage::{ANY_PERIOD, Removed};
-use stint_test_replicas::{FakeWorker, LONG, line, propose, read, submit};
+use stint_test_replicas::{FakeWorker, LONG, Node, line, propose, read, start_cluster, submit};
+use tokio::time::timeout;
 
-use crate::harness::{Cluster, SHORT, assert_all_lines, timing, until};
+use crate::harness::{Cluster, SHORT, TIMEOUT, assert_all_lines, timing, until};
 
 /// Runs enough jobs to exceed the retained log, and leaves one running.
 async fn run_jobs_on(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
@@ -273,4 +274,32 @@ async fn a_full_queue_delays_only_output() {
     sweep.join().expect("no panic").expect("storage works");
     output.write_queued().expect("storage works");
     fake.print_numbers(replica, (job, lease), 0..1).await;
+}
+
+/// No peer can supply the lines, and a long plain batch takes a while to queue.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_line_is_readable_as_soon_as_its_job_counts_it() {
+    const LINES: u64 = 4_000;
+    let mut nodes = Node::group([Node::new(1)]);
+    let [node] = start_cluster(&mut nodes, TIMEOUT).await;
+    let replica = &node.replica;
+    let fake = FakeWorker::register(replica, LONG).await;
+    let FakeWorker { id: worker, epoch } = fake;
+    for _ in 0..30 {
+        let job = submit(replica).await;
+        let lease = fake.claim_all(replica, job).await;
+        let lines = (0..LINES).map(line).collect::<Vec<_>>().into();
+        let append = Command::AppendLines { worker, epoch, job, lease, first: 0, lines };
+        let read_at_once = async {
+            loop {
+                let job = replica.applied_job(job).await.unwrap().unwrap();
+                if job.extra().line_count == LINES {
+                    return replica.lines(&job, LINES - 1, 1).await.unwrap();
+                }
+                tokio::task::yield_now().await;
+            }
+        };
+        let (_, last) = tokio::join!(propose(replica, append), timeout(TIMEOUT, read_at_once));
+        assert_eq!(last.unwrap(), [(LINES - 1, line(LINES - 1))]);
+    }
 }
