@@ -19,7 +19,7 @@ const ROWS: u16 = 24;
 const COLUMNS: u16 = 80;
 const ACTIONS: &str = r#"
 [actions.say]
-command = ["sh", "-c", "for i in $(seq 0 $1); do echo word $i; sleep 0.05; done", "--", "{param:N}"]
+command = ["sh", "-c", "for i in $(seq 0 300); do echo word $i; [ -e \"$1\" ] || sleep 0.05; done", "--", "{param:fast}"]
 "#;
 
 /// A terminal that runs `stint top`.
@@ -163,7 +163,10 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
         screen.lines().any(|line| line.contains(short_id(&job)) && line.contains(" cancel "))
     });
 
-    let chatty = cluster.submit(leader, r#"{"action":"say","parameters":{"N":"300"}}"#);
+    // The job prints slowly until this file exists.
+    let fast = cluster.dir().join("fast");
+    let say = serde_json::json!({ "action": "say", "parameters": { "fast": fast } });
+    let chatty = cluster.submit(leader, &say.to_string());
     terminal.wait_for_text(short_id(&chatty));
     terminal.press("l");
     terminal.wait_for_text("word 20");
@@ -174,6 +177,7 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
             && screen.contains("via ")
             && !screen.lines().next().is_some_and(|head| head.contains(dead))
     });
+    std::fs::write(fast, "").unwrap();
     // All output arrives, whichever worker finishes the job.
     terminal.wait_for_text("word 300");
     terminal.wait_for_text("lines; complete");

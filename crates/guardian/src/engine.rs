@@ -4,6 +4,7 @@
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_QUICK_TIMEOUT};
 
@@ -31,12 +32,17 @@ impl ContainerRef {
 
 /// Sends a request, given as method and path, and returns the response's status and body.
 pub fn send_request(socket: &Path, request: &str) -> io::Result<(u16, String)> {
+    send_within(socket, request, ENGINE_QUICK_TIMEOUT)
+}
+
+fn send_within(socket: &Path, request: &str, timeout: Duration) -> io::Result<(u16, String)> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(ENGINE_QUICK_TIMEOUT))?;
+    stream.set_read_timeout(Some(timeout))?;
     let head = format!("{request} HTTP/1.0\r\nHost: engine\r\nContent-Length: 0\r\n\r\n");
     stream.write_all(head.as_bytes())?;
     let mut response = Vec::new();
-    stream.take(ENGINE_QUICK_BYTES_MAX).read_to_end(&mut response).map_err(name_timeout)?;
+    let received = stream.take(ENGINE_QUICK_BYTES_MAX).read_to_end(&mut response);
+    received.map_err(|error| name_timeout(error, timeout))?;
     let response = String::from_utf8_lossy(&response);
     let read = response.split_once("\r\n\r\n").and_then(|(head, body)| {
         Some((head.split(' ').nth(1)?.parse().ok()?, body.trim().to_owned()))
@@ -45,11 +51,11 @@ pub fn send_request(socket: &Path, request: &str) -> io::Result<(u16, String)> {
 }
 
 /// Replaces the "Resource temporarily unavailable" with which a socket reports a read timeout.
-fn name_timeout(error: io::Error) -> io::Error {
+fn name_timeout(error: io::Error, timeout: Duration) -> io::Error {
     if error.kind() != io::ErrorKind::WouldBlock {
         return error;
     }
-    let seconds = ENGINE_QUICK_TIMEOUT.as_secs();
+    let seconds = timeout.as_secs();
     io::Error::new(io::ErrorKind::TimedOut, format!("no response within {seconds} s"))
 }
 
@@ -65,8 +71,8 @@ mod tests {
         let socket = dir.path().join("engine.sock");
         let _silent = UnixListener::bind(&socket).unwrap();
 
-        let error = send_request(&socket, "GET /_ping").unwrap_err();
+        let error = send_within(&socket, "GET /_ping", Duration::from_secs(1)).unwrap_err();
 
-        assert_eq!(error.to_string(), "no response within 10 s");
+        assert_eq!(error.to_string(), "no response within 1 s");
     }
 }

@@ -120,6 +120,8 @@ async fn assert_rollback_is_safe(mut cluster: Cluster, victim: usize, absent: us
     cluster.start_one(victim).await;
     until("no leader", async || cluster.replica(victim).status().outage.is_some()).await;
 
+    // Only the first catch-up had to be slow.
+    cluster.nodes[leader].timing = timing();
     cluster.start_one(leader).await;
     assert_eq!(
         cluster.leader_among(&[leader, absent]).await,
