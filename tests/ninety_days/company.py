@@ -35,6 +35,7 @@ QUIET_BYTES_MAX = 64 << 10
 # A starved process must not look like a crashed one.
 REPLICA_SETTINGS = ["raft.heartbeat=300ms", "raft.election_min=1s", "raft.election_max=2s", "raft.request_timeout=30s"]
 WORKER_SETTINGS = ["worker.lease_ttl=30s", "worker.drain_limit=1s"]
+FINISH_LIMIT = "worker.finish_limit=5m"
 
 Judgement = Literal["ledger", "cost", "alarms"]
 
@@ -48,6 +49,8 @@ class Plan:
     stride: int
     # The seconds without progress after which a wait fails.
     timeout: float
+    # The program that runs the ninety days, if it is not the one under test.
+    release: str | None
 
 
 class Company:
@@ -56,7 +59,7 @@ class Company:
         self.plan = plan
         self.directory = directory
         self.random = random.Random(plan.seed)
-        self.host = Host(plan.program, directory, day_seconds)
+        self.host = Host(plan.release or plan.program, directory, day_seconds)
         self.ledger = Ledger(directory / "ledger", lambda text: self.report("ledger", text))
         # Jobs run on remote workers, so that restarting a replica is no reason to repeat one.
         self.cluster = Cluster(str(self.host.program), local_workers=False, settings=REPLICA_SETTINGS)
@@ -80,7 +83,8 @@ class Company:
         stack.enter_context(self.client)
         # The archive's worker has the jobs that run for days, which no stop can wait for.
         self.cluster.add_remote_worker(WORKER_SETTINGS, labels=["role=archive"])
-        self.cluster.add_remote_worker([*WORKER_SETTINGS, "worker.finish_limit=5m"], labels=["role=shop"])
+        settings = WORKER_SETTINGS if self.plan.release else [*WORKER_SETTINGS, FINISH_LIMIT]
+        self.cluster.add_remote_worker(settings, labels=["role=shop"])
         self.apply()
         self.retain(RETENTION_DAYS)
 

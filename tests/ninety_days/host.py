@@ -35,7 +35,9 @@ class Host:
         self.day_seconds = day_seconds
         self.program = directory / "stint"
         self._start = (int(time.time()) // DAY_SECONDS - DAYS_MAX) * DAY_SECONDS
-        paths = {"program": program, "shared": f"{directory}/host", "library": f"{directory}/host.so"}
+        self._installed = directory / "installed"
+        self.install(program)
+        paths = {"program": str(self._installed), "shared": f"{directory}/host", "library": f"{directory}/host.so"}
         self._zones = directory / "zones"
         self._zones.mkdir()
         self.set_zone(0)
@@ -48,6 +50,11 @@ class Host:
             file.truncate(8 * (1 + len(Cost._fields)))
             self._shared = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
         self.move_to(0)
+
+    def install(self, program: str) -> None:
+        """Selects the program of later commands, starts and upgrades."""
+        self._installed.unlink(missing_ok=True)
+        self._installed.symlink_to(program)
 
     def now(self) -> float:
         """Returns the shifted Unix time."""

@@ -22,13 +22,14 @@ from host import DAY_SECONDS, DAYS_MAX
 from judges import OVERDUE_CASES, judge_alarms, judge_cost
 from operations import OPERATIONS, Operation, close
 from readme import run_first_command
+from release import age_on_release, upgrade_release
 from routines import ninety_days
 from sabotage import SABOTAGE
 
 
 def main() -> None:
     options = parse_arguments()
-    plan = Plan(options.program, options.seed, options.jobs, options.stride, options.timeout)
+    plan = Plan(options.program, options.seed, options.jobs, options.stride, options.timeout, options.release)
     print(f"--seed={plan.seed} --jobs={plan.jobs} --stride={plan.stride}", flush=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     for name in [name for name in os.environ if name.startswith("STINT_")]:
@@ -66,14 +67,20 @@ def parse_arguments() -> argparse.Namespace:
     )
     parser.add_argument("--timeout", type=float, default=120, help="the seconds for which a wait may see no progress")
     parser.add_argument("--keep", type=os.path.abspath, metavar="DIR", help="a new directory for the data and the logs")
+    parser.add_argument("--release", type=os.path.abspath, metavar="PROGRAM", help="age on this program, then upgrade")
     parser.add_argument("--sabotage", action="store_true", help="only check that each judgement detects its faults")
     return parser.parse_args()
 
 
 def run_scenario(aged: Company, control: Company) -> None:
-    measure(aged, control, "ninety_days", ninety_days)
+    if aged.plan.release:
+        # The release has a database for each day, so age adds to its cost and to that of the migration.
+        measure(aged, control, "age_on_release", age_on_release, is_cost_judged=False)
+        measure(aged, control, "upgrade_release", upgrade_release, is_cost_judged=False)
+    else:
+        measure(aged, control, "ninety_days", ninety_days)
+        assert aged.judged_alarms >= OVERDUE_CASES, f"never overdue: {OVERDUE_CASES - aged.judged_alarms}"
     assert all(aged.host.cost()), f"the preloaded library does not see the program's I/O: {aged.host.cost()}"
-    assert aged.judged_alarms >= OVERDUE_CASES, f"never overdue: {OVERDUE_CASES - aged.judged_alarms}"
     for operation in (*random.Random(aged.plan.seed).sample(OPERATIONS, len(OPERATIONS)), close):
         # Otherwise the control's short day could end during an operation, whose cost would then include a backup.
         if control.host.now() > control.host.time_of(control.host.today() + 0.4):
@@ -93,7 +100,7 @@ def run_sabotage(aged: Company, control: Company) -> None:
     print(f"passed: all {len(SABOTAGE)} deliberate faults were detected")
 
 
-def measure(aged: Company, control: Company, name: str, operation: Operation) -> None:
+def measure(aged: Company, control: Company, name: str, operation: Operation, *, is_cost_judged: bool = True) -> None:
     """Runs an operation on both companies, waits for its work, and judges it."""
 
     def operate(company: Company) -> None:
@@ -110,7 +117,8 @@ def measure(aged: Company, control: Company, name: str, operation: Operation) ->
     opens = f"{cost.opens:,} / {usual.opens:,}"
     kib = f"{cost.bytes >> 10:,} / {usual.bytes >> 10:,}"
     print(f"{name:20}{syncs:>22}{opens:>22}{kib:>28}{time.monotonic() - started:9.0f}", flush=True)
-    judge_cost(aged, name, cost, usual)
+    if is_cost_judged:
+        judge_cost(aged, name, cost, usual)
 
 
 def on_both(aged: Company, control: Company, operation: Operation) -> None:

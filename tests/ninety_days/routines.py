@@ -5,28 +5,30 @@ A routine that lasts for days is a generator: each `yield` waits for the next wo
 
 import json
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 from company import DAYS, Company, as_datetime, batches
 from judges import judge_alarms, judge_history, judge_night
 from ledger import Piece
 from outages import overlook_outage
 
+Routine = Callable[[Company], Iterator[None] | None]
 # The most nights that one routine lasts.
 ROUTINE_NIGHTS_MAX = 3
 
 
-def ninety_days(company: Company) -> None:
+def ninety_days(company: Company, routines: Sequence[Routine] = ()) -> None:
+    """Runs these routines, by default all."""
     company.submit(company.order("bystander", ready=math.inf))
     # The operation `burst` releases the reminders, so that it can come in any order.
     company.pause("queue", "reminder")
     nights = DAYS // company.plan.stride
-    starts = {routine: choose_nights(company, nights, times) for routine, times in ROUTINES.items()}
+    starts = {routine: choose_nights(company, nights, ROUTINES[routine]) for routine in routines or ROUTINES}
     unfinished: list[Iterator[None]] = []
     for night in range(nights + 1):
         if night:
             company.pass_night(company.plan.stride)
-        today = [routine for routine in ROUTINES if night in starts[routine]]
+        today = [routine for routine in starts if night in starts[routine]]
         company.random.shuffle(today)
         unfinished += filter(None, [routine(company) for routine in today])
         unfinished = [it for it in unfinished if next(it, "finished") != "finished"]
@@ -129,7 +131,7 @@ def forget_paused_schedule(company: Company) -> Iterator[None]:
 
 
 # How often each routine starts, on random days, or None for every working day.
-ROUTINES: dict[Callable[[Company], Iterator[None] | None], int | None] = {
+ROUTINES: dict[Routine, int | None] = {
     send_receipts: None,
     schedule_reminders: None,
     delay_surveys: None,

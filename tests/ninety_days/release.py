@@ -1,0 +1,35 @@
+"""Ages the cluster on the last release, and then upgrades it in place to the program under test."""
+
+from company import FINISH_LIMIT, Company
+from judges import judge_history
+from outages import overlook_outage
+from rollout import upgrade_in_place
+from routines import ROUTINES, ninety_days, snooze_for_days, snooze_until_expiry
+
+# The last release neither lists unresolved work nor reports snoozed jobs.
+NEW_ROUTINES = (overlook_outage, snooze_for_days, snooze_until_expiry)
+
+
+def age_on_release(company: Company) -> None:
+    ninety_days(company, [routine for routine in ROUTINES if routine not in NEW_ROUTINES])
+
+
+def upgrade_release(company: Company) -> None:
+    """Upgrades all processes while jobs run, and reads old output until all of it is migrated."""
+    cluster = company.cluster
+
+    def unmigrated() -> list[str]:
+        judge_history(company, company.client, 10)
+        days = (day for replica in cluster.replicas for day in replica.data_dir.glob("output/*/db"))
+        return [f"{day.parent} is not migrated" for day in days]
+
+    assert unmigrated(), "the release has stored no output in its own format"
+    company.host.install(company.plan.program)
+    upgrade_in_place(company)
+    company.wait("ledger", unmigrated)
+    company.settle()
+    # The release rejects this key, and an upgrade in place keeps the arguments.
+    worker = cluster.remote_workers[1]
+    worker.stop()
+    worker.command.append(f"--set={FINISH_LIMIT}")
+    worker.start()
