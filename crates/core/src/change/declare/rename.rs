@@ -124,7 +124,8 @@ fn check_together(state: &State, names: &NewNames) -> Result<(), Refusal> {
     {
         let problem = format!(
             "one apply can rename {} unfinished jobs, but this one has {total}; rename fewer actions at once, \
-             or declare the new name without renamed_from and keep the old action until its jobs have finished",
+             or declare the new name without renamed_from and keep the old action, without its schedules, \
+             until its jobs have finished",
             limits::RENAMED_JOBS_MAX
         );
         return Err(refusal(busiest, &problem));
