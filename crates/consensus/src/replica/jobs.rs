@@ -184,15 +184,16 @@ impl Replica {
             if !lines.is_empty() {
                 return Ok(lines);
             }
-            if let Some(index) = unpublished.take() {
-                let end = Instant::now() + requests.node.timing.request;
-                requests.node.wait_applied(index, end).await?;
-                continue;
-            }
             let remote = requests.fetch_output(period, id, first).await;
             let lines = decode_batches(remote.batches, first, lines_max)?;
             if !lines.is_empty() {
                 return Ok(lines);
+            }
+            // Peers come first, because the applier may be waiting for a full disk.
+            if let Some(index) = unpublished.take() {
+                let end = Instant::now() + requests.node.timing.request;
+                requests.node.wait_applied(index, end).await?;
+                continue;
             }
             let next = [next_local, remote.next].into_iter().flatten().min();
             let Some(next) = next.filter(|next| *next > first) else { break };
