@@ -101,12 +101,11 @@ pub(crate) const INDEX_CLEAR_ROWS: usize = 512;
 /// The most entries in an inner node of the index of hashed IDs, which then fills one page.
 pub(crate) const ID_NODE_ENTRIES_MAX: usize = 336;
 
-/// The largest filter of hashed IDs, which is 4 MiB. It excludes 99 % of new IDs among a million, and about three
-/// quarters among ten million.
-pub(crate) const ID_FILTER_WORDS_MAX: usize = MIB;
+/// The largest filter of hashed IDs, which is 16 MiB. It excludes 99 % of new IDs among ten million.
+pub(crate) const ID_FILTER_WORDS_MAX: usize = 2 * MIB;
 
-/// The smallest such filter, so that a short history does not rebuild it at every write.
-pub(crate) const ID_FILTER_WORDS_MIN: usize = KIB;
+/// The IDs that the smallest such filter is made for, so that a short history does not rebuild it at every write.
+pub(crate) const ID_FILTER_IDS_MIN: usize = KIB;
 
 /// The entries of the index that each new record adds to an incomplete filter. That costs less than one lookup.
 pub(crate) const ID_FILTER_SCAN_FACTOR: usize = 64;

@@ -1,6 +1,7 @@
 //! Checks whether a job exists, for each submission with an idempotency key.
 //!
-//! The switch to a blocking thread and the read transaction cost more than the lookup, so concurrent callers share both.
+//! A filter in memory answers for nearly every new job. For the others, the switch to a blocking thread and the read
+//! transaction cost more than the lookup, so concurrent callers share both.
 
 use std::sync::Arc;
 
@@ -17,6 +18,10 @@ impl Requests {
             if view.state.job(id).is_some() || view.leaving.contains_key(&id) {
                 return false;
             }
+        }
+        // A job leaves the view only after history has it, so the view must be checked first.
+        if self.node.applied.store().state.excludes(&id.to_bytes()) {
+            return true;
         }
         let (exists, answer) = oneshot::channel();
         self.job_lookups.send(JobLookup { id, exists }).await.is_ok() && answer.await == Ok(false)

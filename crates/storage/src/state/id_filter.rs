@@ -4,11 +4,12 @@
 //! after a start and again when removed or additional IDs have filled it. The scan of the index misses no entry,
 //! because entries move only to later rows.
 
+use std::ops::RangeInclusive;
 use std::sync::Mutex;
 
 use crate::database::{Fault, ReadableTable};
 use crate::directory::lock_mutex;
-use crate::limits::{ID_FILTER_SCAN_FACTOR, ID_FILTER_WORDS_MAX, ID_FILTER_WORDS_MIN};
+use crate::limits::{ID_FILTER_IDS_MIN, ID_FILTER_SCAN_FACTOR, ID_FILTER_WORDS_MAX};
 
 use super::id_index::{self, Entry, prefix};
 
@@ -21,9 +22,23 @@ struct Generations {
     complete: Option<Bits>,
     /// The successor, and the first row of the index that it lacks.
     building: Option<(Bits, u64)>,
+    /// A range with the IDs of all records that are not in the index.
+    unindexed: Option<RangeInclusive<[u8; 16]>>,
 }
 
 impl IdFilter {
+    /// Returns whether the ID certainly has no record, in the index or outside it.
+    pub(super) fn excludes(&self, id: &[u8; 16]) -> bool {
+        let generations = lock_mutex(&self.0);
+        generations.unindexed.as_ref().is_some_and(|span| !span.contains(id))
+            && generations.complete.as_ref().is_some_and(|bits| !bits.may_contain(prefix(id)))
+    }
+
+    /// Sets the range of the IDs outside the index. Call this before each commit that adds one.
+    pub(super) fn set_unindexed(&self, span: RangeInclusive<[u8; 16]>) {
+        lock_mutex(&self.0).unindexed = Some(span);
+    }
+
     /// Removes IDs that are certainly not in the index.
     pub(super) fn retain_possible(&self, ids: &mut Vec<[u8; 16]>) {
         if let Some(bits) = &lock_mutex(&self.0).complete {
@@ -65,16 +80,16 @@ impl IdFilter {
     }
 }
 
-/// An ID sets two bits of one word, so it costs one cache miss.
+/// An ID sets four bits of one word, so it costs one cache miss.
 struct Bits {
-    words: Vec<u32>,
+    words: Vec<u64>,
     additions_left: usize,
 }
 
 impl Bits {
     fn new(count: u64) -> Self {
-        let count = usize::try_from(count).unwrap_or(usize::MAX).max(ID_FILTER_WORDS_MIN);
-        let words = vec![0; count.min(ID_FILTER_WORDS_MAX)];
+        let count = usize::try_from(count).unwrap_or(usize::MAX).max(ID_FILTER_IDS_MIN);
+        let words = vec![0; (count / 2).min(ID_FILTER_WORDS_MAX)];
         Self { words, additions_left: count.saturating_mul(2) }
     }
 
@@ -91,10 +106,31 @@ impl Bits {
         self.words.get(at).is_none_or(|word| word & mask == mask)
     }
 
-    fn position(&self, prefix: u64) -> (usize, u32) {
+    fn position(&self, prefix: u64) -> (usize, u64) {
         // Fibonacci hashing spreads the consecutive IDs of a batch.
         let hash = prefix.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let word = usize::try_from(hash >> 32).expect("usize has at least 32 bits");
-        (word % self.words.len(), 1 << (hash >> 27 & 31) | 1 << (hash >> 22 & 31))
+        // The low bits of the product alone would be the same for the same position in every batch.
+        let mixed = hash ^ hash >> 32;
+        let mask = [8, 14, 20, 26].iter().fold(0, |mask, shift| mask | 1 << (mixed >> shift & 63));
+        (word % self.words.len(), mask)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Rng;
+
+    #[test]
+    fn few_new_ids_pass_a_filter_of_ten_million() {
+        let mut rng = Rng::xorshift(1);
+        let mut bits = Bits::new(10_000_000);
+        for _ in 0..10_000_000 {
+            let (at, mask) = bits.position(rng.next() >> 16);
+            bits.words[at] |= mask;
+        }
+        let passed = (0..100_000).filter(|_| bits.may_contain(rng.next() >> 16)).count();
+        assert!(passed < 2_000, "{passed} of 100,000 new IDs passed");
     }
 }

@@ -61,6 +61,11 @@ impl StateStore {
         self.database().read(|txn| has(txn, ids, &self.inner.id_filter))
     }
 
+    /// Returns whether the ID certainly has no record. This never reads the disk, and knows of most new hashed IDs.
+    pub fn excludes(&self, id: &[u8; 16]) -> bool {
+        self.inner.id_filter.excludes(id)
+    }
+
     /// Returns the first `limit` IDs of records and tombstones in a range.
     pub fn ids(
         &self,
@@ -139,6 +144,7 @@ impl<'txn> RecordTables<'txn> {
             replaced.push(old.map(|old| decode(id, old.value())).transpose()?);
         }
         bulk_insert(&mut self.hashed, new_rows)?;
+        filter.set_unindexed(span(&self.by_id)?);
         if !added.is_empty() {
             filter.add(&self.index, self.hashed.len()?, &added)?;
             IdNode::ROOT.insert(&mut self.index, &added)?;

@@ -40,6 +40,7 @@ fn assert_holds(state: &StateStore, expected: &Expected) {
     let ids: Vec<_> = expected.keys().copied().collect();
     assert_eq!(state.slack().unwrap().0, u64::try_from(ids.len()).unwrap());
     assert!(!state.has(&ids).unwrap().contains(&false));
+    assert_eq!(ids.iter().find(|id| state.excludes(id)), None);
     for near in ids.windows(4).step_by(397) {
         let record = &expected[&near[0]];
         assert_eq!(state.get(&record.id).unwrap().as_ref(), Some(&record.body));
@@ -88,6 +89,18 @@ fn hashed_ids_are_found_after_any_change() {
     }
     state.remove_records(&expected.into_keys().collect::<Vec<_>>()).unwrap();
     assert!(state.database().read(|txn| Ok(txn.open_table(ID_INDEX)?.is_empty()?)).unwrap());
+}
+
+#[test]
+fn most_new_ids_are_excluded_without_a_read() {
+    let mut rng = Rng::xorshift(5);
+    let (_temp, state) = fresh();
+    for at in 0..10 {
+        state.put_records(&records(&mut rng, at, 500, 0)).unwrap();
+    }
+    let new = records(&mut rng, 10, 1_000, 0);
+    let excluded = new.iter().filter(|record| state.excludes(&record.id)).count();
+    assert!(excluded > 980, "{excluded} of 1,000 new IDs were excluded");
 }
 
 #[test]
