@@ -42,9 +42,9 @@ type Cron struct {
 	CapacityMap *CapacityMap `protobuf:"bytes,5,opt,name=capacity_map,json=capacityMap,proto3,oneof" json:"capacity_map,omitempty"`
 	// The parameters of each job.
 	Parameters *StringMap `protobuf:"bytes,6,opt,name=parameters,proto3,oneof" json:"parameters,omitempty"`
-	// The run time after which a job's process gets SIGTERM. Empty means none.
+	// The run time after which a job's process gets SIGTERM. Empty selects the action's default.
 	Deadline string `protobuf:"bytes,7,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	// The time between SIGTERM and SIGKILL. Empty means none.
+	// The time between SIGTERM and SIGKILL. Empty selects the action's default.
 	StopTimeout string `protobuf:"bytes,8,opt,name=stop_timeout,json=stopTimeout,proto3" json:"stop_timeout,omitempty"`
 	// The next run, skipping days that its calendars exclude. Absent while the cron is paused and after its
 	// schedule has ended.

@@ -69,14 +69,14 @@ export type Cron = Message<"stint.v0.Cron"> & {
   parameters?: StringMap | undefined;
 
   /**
-   * The run time after which a job's process gets SIGTERM. Empty means none.
+   * The run time after which a job's process gets SIGTERM. Empty selects the action's default.
    *
    * @generated from field: string deadline = 7;
    */
   deadline: string;
 
   /**
-   * The time between SIGTERM and SIGKILL. Empty means none.
+   * The time between SIGTERM and SIGKILL. Empty selects the action's default.
    *
    * @generated from field: string stop_timeout = 8;
    */

@@ -360,8 +360,8 @@ export type Job = Message<"stint.v0.Job"> & {
   pinnedWorkerId: string;
 
   /**
-   * The text that the process wrote to the file STINT_RESULT, up to 64 KiB. For a failed job, the reason.
-   * Absent if there is none.
+   * The text that the process wrote to the file STINT_RESULT, up to 64 KiB, or 512 KiB if a `for_each` step reads it.
+   * For a failed job, the reason. Absent if there is none.
    *
    * @generated from field: optional string result = 53;
    */
