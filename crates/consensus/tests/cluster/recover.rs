@@ -26,7 +26,7 @@ async fn recovered(cluster: &Cluster, number: usize) -> Result<Recovered, Error>
         peers: initial_members.map(|(id, member)| (id, member.peer_address)).collect(),
         peer_tls: None,
     };
-    with_timeout("the recovery", recover(config)).await
+    with_timeout("the recovery", Box::pin(recover(config))).await
 }
 
 fn names(dir: &Path) -> Vec<PathBuf> {
