@@ -39,14 +39,14 @@ def update_time_zone(company: Company) -> None:
     company.pass_night()
     company.settle()
     today = company.host.today()
-    declare(company, "invoice", "shop", schedule=daily(company, 12), time_zone=ZONE)
+    declare(company, "payroll", "shop", schedule=daily(company, 12), time_zone=ZONE)
     company.host.set_zone(-company.host.day_seconds // 12)
     for replica in company.cluster.replicas:
         replica.restart()
-    expect(company, "invoice", today + 12 / 24)
-    expect(company, "invoice", today + 1 + 14 / 24)
+    expect(company, "payroll", today + 12 / 24)
+    expect(company, "payroll", today + 1 + 14 / 24)
     company.pass_night(2)
-    retire(company, "invoice")
+    retire(company, "payroll")
 
 
 def daily(company: Company, hour: int) -> str:
@@ -56,7 +56,7 @@ def daily(company: Company, hour: int) -> str:
 
 
 def declare(company: Company, action: str, role: str, **schedule: str) -> None:
-    """Declares a scheduled action in a set of its own."""
+    """Declares a scheduled action in a set of its own, which must not take over one of the company's actions."""
     model = company.declarations["actions"]["page"]
     table = {
         "command": [*model["command"][:-1], "tick"],
@@ -65,7 +65,7 @@ def declare(company: Company, action: str, role: str, **schedule: str) -> None:
         "where": f"role == {role}",
         "schedules": [{"missed": "all", **schedule}],
     }
-    company.cluster.apply(tomli_w.dumps({"set": action, "actions": {action: table}}))
+    company.cluster.apply(tomli_w.dumps({"set": action, "exclusive": True, "actions": {action: table}}))
 
 
 def expect(company: Company, action: str, day: float) -> None:
