@@ -307,7 +307,13 @@ class Cluster:
         worker = Daemon([self.program, "worker", "run", *options], directory)
         before = self._first_running().count_workers()
         self.remote_workers.append(self._stack.enter_context(worker.running()))
-        wait_until("the remote worker", lambda: self._first_running().count_workers() > before)
+
+        def has_joined() -> bool:
+            if not worker.is_running:
+                raise RuntimeError(f"the remote worker has exited:\n{worker.tail()}")
+            return self._first_running().count_workers() > before
+
+        wait_until("the remote worker", has_joined)
         return worker
 
     def stop_replicas(self) -> None:
