@@ -35,7 +35,6 @@ QUIET_BYTES_MAX = 64 << 10
 # A starved process must not look like a crashed one.
 REPLICA_SETTINGS = ["raft.heartbeat=300ms", "raft.election_min=1s", "raft.election_max=2s", "raft.request_timeout=30s"]
 WORKER_SETTINGS = ["worker.lease_ttl=30s", "worker.drain_limit=1s"]
-FINISH_LIMIT = "worker.finish_limit=5m"
 
 Judgement = Literal["ledger", "cost", "alarms"]
 
@@ -83,8 +82,7 @@ class Company:
         stack.enter_context(self.client)
         # The archive's worker has the jobs that run for days, which no stop can wait for.
         self.cluster.add_remote_worker(WORKER_SETTINGS, labels=["role=archive"])
-        settings = WORKER_SETTINGS if self.plan.release else [*WORKER_SETTINGS, FINISH_LIMIT]
-        self.cluster.add_remote_worker(settings, labels=["role=shop"])
+        self.cluster.add_remote_worker(WORKER_SETTINGS, labels=["role=shop"])
         self.apply()
         self.retain(RETENTION_DAYS)
 

@@ -69,12 +69,16 @@ def retry_everywhere(company: Company, pieces: list[Piece]) -> None:
 
 
 def miscounts(company: Company, expected: int) -> list[str]:
-    """Compares each view of the unresolved work with the ledger."""
+    """Returns the first view of the unresolved work that differs from the ledger."""
+    for view, count in count_unresolved(company):
+        if count != expected:
+            return [f"{view} has {count} of {expected} failed invoices"]
+    return []
+
+
+def count_unresolved(company: Company) -> Iterator[tuple[str, int]]:
     groups = company.cluster.call("/attention").get("unresolved", {}).get("groups", [])
+    yield "the largest group in the status", max((it["actions"].get(ACTION, 0) for it in groups), default=0)
+    yield "the metric", company.metrics().total("stint_jobs_unresolved", ACTION)
     listed = json.loads(company.cluster.cli("--output=json", "job", "failures", f"--action={ACTION}"))
-    counts = {
-        "the largest group in the status": max((it["actions"].get(ACTION, 0) for it in groups), default=0),
-        "the metric": company.metrics().total("stint_jobs_unresolved", ACTION),
-        "`job failures`": listed["total"],
-    }
-    return [f"{view} has {count} of {expected} failed invoices" for view, count in counts.items() if count != expected]
+    yield "`job failures`", listed["total"]

@@ -1,6 +1,6 @@
 """Ages the cluster on the last release, and then upgrades it in place to the program under test."""
 
-from company import FINISH_LIMIT, Company
+from company import Company
 from judges import judge_history
 from outages import overlook_outage
 from rollout import upgrade_in_place
@@ -27,9 +27,3 @@ def upgrade_release(company: Company) -> None:
     company.host.install(company.plan.program)
     upgrade_in_place(company)
     company.wait("ledger", unmigrated)
-    company.settle()
-    # The release rejects this key, and an upgrade in place keeps the arguments.
-    worker = cluster.remote_workers[1]
-    worker.stop()
-    worker.command.append(f"--set={FINISH_LIMIT}")
-    worker.start()
