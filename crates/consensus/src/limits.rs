@@ -393,6 +393,9 @@ pub(crate) const SCHEDULE_RETRY_DELAY: Duration = Duration::from_mins(1);
 /// The approximate size of the output in one backup block.
 pub(crate) const BACKUP_STEP_BYTES: usize = 256 * 1024;
 
+/// How long a backup may look for output before it sends a block anyway. Clients give up after two silent minutes.
+pub(crate) const BACKUP_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The number of backup blocks buffered ahead of the client.
 pub(crate) const BACKUP_QUEUE_MAX: usize = 2;
 

@@ -17,13 +17,14 @@ use stint_proto::log::v1 as pb;
 use stint_storage::{BackupEncoder, Batch, CheckpointHeader, LineRange, SnapshotReader, Store};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
 use crate::limits::output::BACKUP_SORTED_JOBS_MAX;
 use crate::limits::{
-    BACKUP_FETCHES_FAILED_MAX, BACKUP_QUEUE_MAX, BACKUP_SEND_TIMEOUT, BACKUP_STEP_BYTES,
-    LINES_BYTES_MAX,
+    BACKUP_FETCHES_FAILED_MAX, BACKUP_KEEPALIVE_INTERVAL, BACKUP_QUEUE_MAX, BACKUP_SEND_TIMEOUT,
+    BACKUP_STEP_BYTES, LINES_BYTES_MAX,
 };
 use crate::raft_types::{log_id_to_wire, membership_to_wire, stored_membership_to_wire};
 use crate::requests::handle::Requests;
@@ -166,7 +167,7 @@ impl Writer {
         while let Some(frame) = reader.next_frame()? {
             self.send(encoder.block(SNAPSHOT, &frame)?)?;
         }
-        let mut output = Output::default();
+        let mut output = Output::new();
         let mut ranges = live;
         let mut after = None;
         loop {
@@ -183,9 +184,12 @@ impl Writer {
             if ranges.len() >= BACKUP_SORTED_JOBS_MAX {
                 self.ranges(std::mem::take(&mut ranges), &mut output, &mut encoder)?;
             }
+            self.flush_if_due(&mut output, &mut encoder)?;
         }
         self.ranges(ranges, &mut output, &mut encoder)?;
-        self.flush(&mut output, &mut encoder)?;
+        if !output.batches.is_empty() {
+            self.flush(&mut output, &mut encoder)?;
+        }
         self.send(encoder.block(SUMMARY, &output.summary.encode_to_vec())?)?;
         self.send(encoder.end())
     }
@@ -200,7 +204,7 @@ impl Writer {
         let local = &self.requests.node.applied.store().output;
         let unread = local.read_many(ranges, |period, job, batch| {
             output.add(period, job, batch);
-            if output.bytes >= BACKUP_STEP_BYTES { self.flush(output, encoder) } else { Ok(()) }
+            self.flush_if_due(output, encoder)
         })?;
         unread.iter().try_for_each(|range| self.lines(range, output, encoder))
     }
@@ -214,7 +218,10 @@ impl Writer {
     ) -> Result<(), Abort> {
         let mut next = of.lines.start;
         while next < of.lines.end {
-            let batches = self.batches(of, next, output)?;
+            let Some(batches) = self.batches(of, next, output)? else {
+                output.summary.lines_missing += of.lines.end - next;
+                return self.flush_if_due(output, encoder);
+            };
             if batches.is_empty() {
                 let store = self.requests.node.applied.store();
                 let after_gap = store.output.next_line(of.period, &of.job, next)?;
@@ -223,38 +230,41 @@ impl Writer {
                 let after_gap = after_gap.min(of.lines.end);
                 output.summary.lines_missing += after_gap - next;
                 next = after_gap;
-                continue;
+                self.flush_if_due(output, encoder)?;
             }
             for batch in batches {
                 let Some(batch) = cut(batch, of.lines.end)? else { return Ok(()) };
                 next = batch.first_line + u64::from(batch.line_count);
                 output.add(of.period, of.job, batch);
-                if output.bytes >= BACKUP_STEP_BYTES {
-                    self.flush(output, encoder)?;
-                }
+                self.flush_if_due(output, encoder)?;
             }
         }
         Ok(())
     }
 
-    /// Reads output batches from line `next`, and fetches them from a peer if they are missing locally.
-    fn batches(&self, of: &LineRange, next: u64, output: &mut Output) -> Result<Vec<Batch>, Abort> {
+    /// Reads output batches from line `next`, and fetches them from a peer if they are missing locally. Returns
+    /// `None` if the job was deleted since the backup started, so that a lagging peer does not restore its output.
+    fn batches(
+        &self,
+        of: &LineRange,
+        next: u64,
+        output: &mut Output,
+    ) -> Result<Option<Vec<Batch>>, Abort> {
         if self.requests.node.failure.is_stopping() {
             return Err(Error::ShuttingDown.into());
         }
         let local = &self.requests.node.applied.store().output;
         let batches = local.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
         if !batches.is_empty() || output.fetches_failed >= BACKUP_FETCHES_FAILED_MAX {
-            return Ok(batches);
+            return Ok(Some(batches));
         }
-        // If the job was deleted since the backup started, do not restore its output from a lagging peer.
-        let is_removed = !self.is_known(of)?;
-        if !is_removed {
-            self.runtime.block_on(self.requests.fetch_output(of.period, of.job, next));
+        if !self.is_known(of)? {
+            return Ok(None);
         }
+        self.runtime.block_on(self.requests.fetch_output(of.period, of.job, next));
         let batches = local.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
-        output.fetches_failed += usize::from(batches.is_empty() && !is_removed);
-        Ok(batches)
+        output.fetches_failed += usize::from(batches.is_empty());
+        Ok(Some(batches))
     }
 
     fn is_known(&self, of: &LineRange) -> Result<bool, Error> {
@@ -268,13 +278,20 @@ impl Writer {
         Ok(is_live || listed.first().copied().unwrap_or_default())
     }
 
+    /// Sends a block if it is full, or if the client has waited for a while. The block may then be empty: jobs without
+    /// output, deleted jobs and slow peers all take time and add nothing.
+    fn flush_if_due(&self, output: &mut Output, encoder: &mut BackupEncoder) -> Result<(), Abort> {
+        let is_due = output.bytes >= BACKUP_STEP_BYTES
+            || output.flushed_at.elapsed() >= BACKUP_KEEPALIVE_INTERVAL;
+        if is_due { self.flush(output, encoder) } else { Ok(()) }
+    }
+
     fn flush(&self, output: &mut Output, encoder: &mut BackupEncoder) -> Result<(), Abort> {
         let batches = std::mem::take(&mut output.batches);
         output.bytes = 0;
-        if batches.is_empty() {
-            return Ok(());
-        }
-        self.send(encoder.block(OUTPUT, &pb::BackupOutput { batches }.encode_to_vec())?)
+        self.send(encoder.block(OUTPUT, &pb::BackupOutput { batches }.encode_to_vec())?)?;
+        output.flushed_at = Instant::now();
+        Ok(())
     }
 
     fn send(&self, bytes: Vec<u8>) -> Result<(), Abort> {
@@ -292,15 +309,25 @@ impl Writer {
 }
 
 /// The output buffered for the next block, and the totals so far.
-#[derive(Default)]
 struct Output {
     batches: Vec<pb::BackupLines>,
     bytes: usize,
     summary: pb::BackupSummary,
     fetches_failed: usize,
+    flushed_at: Instant,
 }
 
 impl Output {
+    fn new() -> Self {
+        Self {
+            batches: Vec::new(),
+            bytes: 0,
+            summary: pb::BackupSummary::default(),
+            fetches_failed: 0,
+            flushed_at: Instant::now(),
+        }
+    }
+
     fn add(&mut self, period: u32, job: [u8; 16], batch: Batch) {
         self.summary.lines += u64::from(batch.line_count);
         let lines = pb::BackupLines {
@@ -338,7 +365,7 @@ mod tests {
     #[test]
     fn a_block_of_empty_lines_fits_its_limit() {
         let bytes = encode_lines(&[Line { stream: Stream::Out, text: String::new() }]);
-        let mut output = Output::default();
+        let mut output = Output::new();
         while output.bytes < BACKUP_STEP_BYTES {
             output.add(
                 20_000,

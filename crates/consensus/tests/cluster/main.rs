@@ -1,6 +1,7 @@
 //! Integration tests with three real replicas, disks and connections.
 #![cfg(test)]
 
+mod backup;
 mod certificates;
 mod checkpoints;
 mod clocks;
