@@ -8,7 +8,4 @@ pub enum Error {
     /// The listener could not be set up.
     #[error("the client listener cannot be used: {0}")]
     Listener(#[from] std::io::Error),
-    /// The API's protobuf descriptors are invalid.
-    #[error("the gRPC descriptors of this build cannot be read: {0}")]
-    Descriptors(#[from] tonic_reflection::server::Error),
 }

@@ -8,6 +8,7 @@ mod fuzz;
 mod health;
 mod message;
 mod page;
+mod reflection;
 mod services;
 mod status;
 
@@ -18,7 +19,6 @@ use http::{HeaderMap, header};
 use stint_proto::v0;
 use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
-use tonic_reflection::server::Builder;
 
 pub(crate) use deadline::Deadline;
 pub(crate) use health::Health;
@@ -26,21 +26,14 @@ pub(crate) use message::forward;
 pub(crate) use status::status;
 
 use crate::api::Api;
-use crate::error::Error;
 use crate::limits;
 
 /// The path prefix of the health service. It needs no token, because load balancers have none.
 pub(crate) const HEALTH_PATH: &str = "/grpc.health.v1.Health/";
 
 /// Builds the router for all services. Unknown methods return `UNIMPLEMENTED`.
-pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
+pub(crate) fn router(api: &Arc<Api>) -> (Router, Health) {
     let (health, health_service) = Health::new(api);
-    let descriptors = || {
-        Builder::configure()
-            .register_encoded_file_descriptor_set(v0::DESCRIPTORS)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-            .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
-    };
     let max = limits::GRPC_MESSAGE_BYTES_MAX;
     // The generated servers share these methods but no trait, so this cannot be a function.
     macro_rules! server {
@@ -73,10 +66,8 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
         .add_service(server!(tokens_server::TokensServer, max))
         .add_service(server!(secrets_server::SecretsServer, max))
         .add_service(server!(audit_server::AuditServer, max))
-        .add_service(health_service)
-        .add_service(descriptors().build_v1()?)
-        .add_service(descriptors().build_v1alpha()?);
-    Ok((routes.prepare().into_axum_router(), health))
+        .add_service(health_service);
+    (reflection::add_to(routes.prepare().into_axum_router()), health)
 }
 
 /// Returns whether the content type marks a request as gRPC.

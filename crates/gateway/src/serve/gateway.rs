@@ -53,7 +53,7 @@ impl Gateway {
         let local_addr = listener.local_addr()?;
         let (stop, stopping) = watch::channel(false);
         let api = Arc::new(Api::new(replica.clone(), &config, stopping.clone()));
-        let (services, health) = grpc::router(&api)?;
+        let (services, health) = grpc::router(&api);
         let is_encrypted = tls.is_some();
         let http = http::router(&api);
         let frontend =
