@@ -9,6 +9,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use stint_core::{Budget, Command, Level};
 use zlib_rs::{DeflateConfig, InflateConfig, ReturnCode};
@@ -53,20 +54,26 @@ impl Recording {
 
 #[test]
 fn released_logs_replay_to_the_same_state() {
-    // No release had the levels 2 to 4.
-    for level in [1].into_iter().chain(5..Level::NEWEST.get()) {
-        for path in logs_in(&format!("level-{level}")) {
-            let log = read(&path);
-            let (plan, entries) = split_line(&log);
-            let plan = Plan::parse(plan);
-            assert_eq!(plan.last_level.get(), level);
-            let mut cluster = Cluster::new(&plan);
-            let expected = replay(entries, &mut cluster, |cluster, command, budget| {
-                cluster.commit(&command, budget);
-            });
-            assert_eq!(Some(cluster.short_digest()), expected);
-            cluster.finish();
+    thread::scope(|scope| {
+        // No release had the levels 2 to 4.
+        for level in [1].into_iter().chain(5..Level::NEWEST.get()) {
+            scope.spawn(move || replay_released(level));
         }
+    });
+}
+
+fn replay_released(level: u32) {
+    for path in logs_in(&format!("level-{level}")) {
+        let log = read(&path);
+        let (plan, entries) = split_line(&log);
+        let plan = Plan::parse(plan);
+        assert_eq!(plan.last_level.get(), level);
+        let mut cluster = Cluster::new(&plan);
+        let expected = replay(entries, &mut cluster, |cluster, command, budget| {
+            cluster.commit(&command, budget);
+        });
+        assert_eq!(Some(cluster.short_digest()), expected);
+        cluster.finish();
     }
 }
 

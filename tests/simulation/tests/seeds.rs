@@ -36,8 +36,8 @@ const FEATURES: &[&str] = &[
     "job prefetched",
     "secret delivered",
 ];
-/// Assumes a host with at least two cores.
-const PARALLELISM: usize = 2;
+/// The default seeds and the repeated one run at once, so that none runs alone at the end.
+const PARALLELISM: usize = 3;
 /// The wall-clock limit for a blocked seed. A seed that loops hits `CPU_SECONDS_MAX` instead.
 const TIMEOUT: Duration = Duration::from_mins(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use futures_util::{StreamExt as _, stream};
 use stint_core::{AttemptEnd, JobSpec, Status};
 use stint_worker::{Action, Confinement};
 
@@ -144,7 +145,7 @@ async fn run_hostile_jobs(private_pids: Option<bool>) {
     let worker = cluster.start_worker(config);
     let stop_timeout = timeout(STOP_TIMEOUT).expect("invalid duration").span();
     let stop_timeout = Duration::from_millis(stop_timeout.as_ms());
-    for (name, outcome, _) in HOSTILE_JOBS {
+    let check = async |(name, outcome, _): &(&str, Outcome, &str)| {
         // A guardian cannot be killed from inside its namespace.
         let is_guardian_protected = *outcome == Outcome::Unknown && private_pids == Some(true);
         let outcome = if is_guardian_protected { &Outcome::Canceled } else { outcome };
@@ -189,7 +190,9 @@ async fn run_hostile_jobs(private_pids: Option<bool>) {
             are_expected && (notes.len() == 1 || !expects_note && notes.is_empty()),
             "{name}: {notes:?}"
         );
-    }
+    };
+    // Most of these jobs wait for a timeout, so two run at a time.
+    stream::iter(HOSTILE_JOBS).for_each_concurrent(2, &check).await;
     stop(worker).await;
 }
 
