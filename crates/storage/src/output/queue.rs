@@ -4,7 +4,7 @@
 //! one place. A crash loses the queue, like all other output since the last sync.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 
 use rustix::io::Errno;
@@ -25,6 +25,9 @@ pub(super) struct WriteQueue {
     waiting: Mutex<Waiting>,
     /// Held while changes are written.
     pub(super) writing: Mutex<Destination>,
+    /// The first error other than a full disk. Every later step returns it, so that it reaches the caller that stops
+    /// the replica, even if a backup or a migration met it first.
+    failure: OnceLock<Error>,
 }
 
 /// The place to which batches are written.
@@ -102,8 +105,15 @@ impl Output {
     pub fn write_step(&self) -> Result<bool, Error> {
         let queue = &self.inner.queue;
         let destination = lock_mutex(&queue.writing);
+        if let Some(error) = queue.failure.get() {
+            return Err(error.clone());
+        }
         let (step, bytes) = lock_mutex(&queue.waiting).next_step();
-        wait_for_descriptors(|| self.write_changes(&step, *destination))?;
+        match wait_for_descriptors(|| self.write_changes(&step, *destination)) {
+            Ok(()) => {}
+            Err(full @ Error::DiskFull { .. }) => return Err(full),
+            Err(error) => return Err(queue.failure.get_or_init(|| error).clone()),
+        }
         let mut waiting = lock_mutex(&queue.waiting);
         waiting.changes.drain(..step.len());
         waiting.written += step.len();

@@ -128,6 +128,21 @@ fn a_read_stops_at_a_gap() {
     assert_eq!(output.read(DAY, &JOB, 30, 9999).unwrap(), [batch(30, 10), batch(40, 10)]);
 }
 
+/// A backup or a migration may meet the error first, and only the task that writes the queue stops the replica.
+#[test]
+fn every_caller_learns_that_the_queue_has_failed() {
+    let (temp, output) = fresh();
+    let (dir, away) = (temp.dir.path(), temp.dir.path().with_extension("away"));
+    output.enqueue(Append { layout: Layout::Pieces, ..whole(JOB, batch(0, 1)) });
+
+    fs::rename(dir, &away).unwrap();
+    let first = output.write_queued();
+    fs::rename(&away, dir).unwrap();
+
+    let first = first.unwrap_err();
+    assert_eq!(output.write_queued().unwrap_err().to_string(), first.to_string());
+}
+
 #[test]
 fn batches_up_to_the_size_limit_round_trip() {
     let (temp, output) = fresh();
