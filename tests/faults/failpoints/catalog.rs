@@ -36,6 +36,8 @@ pub(super) enum FailpointTarget {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trigger {
     Load,
+    /// A client reads from the replica. The clients of the load may all have moved to other replicas.
+    Read,
     /// A checkpoint is due.
     Checkpoint,
     /// The log is purged up to a checkpoint.
@@ -112,7 +114,7 @@ pub(super) const FAILPOINTS: &[Failpoint] = &[
     failpoint("consensus::forward::answered", Consensus, Follower, Trigger::Load, Continues),
     failpoint("consensus::forward::heard", Consensus, Leader, Trigger::Load, Continues),
     failpoint("consensus::read::index", Consensus, Leader, Trigger::Load, Continues),
-    failpoint("consensus::read::ask", Consensus, Follower, Trigger::Load, Continues),
+    failpoint("consensus::read::ask", Consensus, Follower, Trigger::Read, Continues),
     failpoint("consensus::ticker::tick", Consensus, Leader, Trigger::Load, Continues),
     failpoint("consensus::ticker::expire", Consensus, Leader, Trigger::LeaseExpiry, Continues),
     failpoint("consensus::ticker::fire", Consensus, Leader, Trigger::Load, Continues),

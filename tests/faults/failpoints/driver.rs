@@ -244,6 +244,7 @@ impl Driver {
             Trigger::Transfer => self.transfer(failpoint, target),
             Trigger::LeaseExpiry => self.toggle_pause(target, is_due),
             Trigger::Backup => self.back_up(target),
+            Trigger::Read => drop(self.cluster.get(target, "/api/v0/jobs?limit=1")),
             Trigger::Compaction if is_due => {
                 self.slow_trigger_at = Some(Instant::now());
                 self.compact((target + 1) % 3);
