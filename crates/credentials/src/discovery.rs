@@ -147,12 +147,14 @@ async fn discover_at(address: &str, anchor: Anchor<'_>) -> Result<Discovered, St
         if status.code() != Code::Unauthenticated {
             return status;
         }
-        Status::failed_precondition(format!(
-            "the server cannot be verified ({}); its clock and this host's differ by {} s, so \
-             synchronize them if that is a lot",
-            status.message(),
-            difference.as_secs()
-        ))
+        let reason = status.message();
+        let advice = if reason.contains("not valid for name") {
+            "use one of its names, or add this one to the replicas' tls.names".to_owned()
+        } else {
+            let seconds = difference.as_secs();
+            format!("its clock and this host's differ by {seconds} s, so synchronize them if that is a lot")
+        };
+        Status::failed_precondition(format!("the server cannot be verified ({reason}); {advice}"))
     })?;
     let verified = client.get_authority(pb::GetAuthorityRequest::default()).await?.into_inner();
     let clock_difference = clock_difference(&verified);

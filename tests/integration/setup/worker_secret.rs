@@ -1,6 +1,7 @@
 //! Workers that join with the worker secret, their readiness, and the other keys that the Helm chart uses.
 
-use std::fs;
+use std::net::{TcpListener, TcpStream};
+use std::{fs, io, thread};
 
 use super::site::{Site, finish};
 use crate::support::program::CommandOutput;
@@ -160,6 +161,28 @@ fn each_secret_gives_only_its_own_rights() {
     site.put_file(0, "metrics.token", SECRET);
     let run = site.run_on_worker(&["config", "check", "--config", &site.path(0, "stint.toml")]);
     assert!(run.code == Some(2) && run.err.contains("the same secret"), "{run:?}");
+}
+
+#[test]
+fn a_login_by_an_unlisted_name_says_how_to_add_it() {
+    let mut site = Site::on_loopback();
+    site.start_with_worker_secret(&[]);
+    let balancer = TcpListener::bind((site.ip(1), 0)).unwrap();
+    let (address, replica) = (balancer.local_addr().unwrap().to_string(), (site.ip(0), 7400));
+    // One connection fetches the authority, and the other verifies the replica.
+    thread::spawn(move || {
+        for client in balancer.incoming().take(2) {
+            let ends = [client.unwrap(), TcpStream::connect(&replica).unwrap()];
+            for (from, to) in [(0, 1), (1, 0)] {
+                let [mut from, mut to] = [from, to].map(|end| ends[end].try_clone().unwrap());
+                thread::spawn(move || io::copy(&mut from, &mut to));
+            }
+        }
+    });
+    let [token, secret] = ["admin.token", "worker.secret"].map(|file| site.path(0, file));
+    let run =
+        site.run_on_worker(&["login", &address, "--token-file", &token, "--secret-file", &secret]);
+    assert!(run.err.contains("tls.names") && !run.err.contains("clock"), "{run:?}");
 }
 
 #[test]
