@@ -206,13 +206,14 @@ impl Judge<'_> {
             found.ticks += 1;
             let count = jobs.get(&tick).copied().unwrap_or_default();
             let detail = format!("tick {} has {count} jobs", rfc3339(tick));
+            let unknown = || format!("tick {} has no known job", rfc3339(tick));
             match count {
                 1 => {}
                 0 if tick >= self.records.next_tick => {
-                    found.add_unknown(Kind::MissingTicks, detail);
+                    found.add_unknown(Kind::MissingTicks, unknown());
                 }
                 0 if skips_left > 0 => skips_left -= 1,
-                0 if self.records.is_compacted => found.add_unknown(Kind::MissingTicks, detail),
+                0 if self.records.is_compacted => found.add_unknown(Kind::MissingTicks, unknown()),
                 0 => found.add(Kind::MissingTicks, detail),
                 _ => found.add(Kind::DoubleTicks, detail),
             }

@@ -104,6 +104,13 @@ fn unknown_outcomes_do_not_pass() {
 }
 
 #[test]
+fn unread_tick_is_not_reported_as_missing() {
+    let found = Case { records: Records::default(), ..Case::new() }.findings();
+    let check = format!("{:?}", found.checks[&Kind::MissingTicks]);
+    assert!(check.contains("has no known job") && !check.contains("0 jobs"), "{check}");
+}
+
+#[test]
 fn canary_that_still_reports_is_not_lost() {
     check(Kind::Lost, [0, 0], Passed, |it| {
         it.job().status = "running".into();
