@@ -64,7 +64,9 @@ pub(crate) fn cron(cron: &v0::Cron) -> String {
         fields.push(("skipped", Field::text(&format!("{count} ({reason})"))));
     }
     for hole in &cron.holes {
-        fields.push(("hole", Field::text(&format!("{} to {}", hole.from, hole.to))));
+        let [after, until] = [&hole.after, &hole.until].map(|time| at(time.as_ref()));
+        let range = format!("{} to {} ({after} to {until})", hole.from, hole.to);
+        fields.push(("hole", Field::text(&range)));
     }
     let everywhere = "one job on each worker that can run the action";
     fields.extend([
@@ -204,6 +206,16 @@ mod tests {
         for text in ["0 0 3 * * *", &local::brief(&next), "UTC", "error"] {
             assert!(shown.contains(text), "{text}: {shown}");
         }
+    }
+
+    #[test]
+    fn hole_within_a_day_shows_its_times() {
+        let [after, until] =
+            ["2027-01-04T13:59:40Z", "2027-01-04T14:00:20Z"].map(|it| Some(time(it)));
+        let hole = v0::Hole { from: "2027-01-04".into(), to: "2027-01-04".into(), after, until };
+        let shown = cron(&v0::Cron { holes: vec![hole], ..Default::default() });
+        let times = format!("({} to {})", at(after.as_ref()), at(until.as_ref()));
+        assert!(shown.contains(&format!("2027-01-04 to 2027-01-04 {times}")), "{shown}");
     }
 
     #[test]
