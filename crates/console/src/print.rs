@@ -133,7 +133,8 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
         ),
         error @ Error::Unreachable { .. } => may_be_wrong_address(error).then_some(
             "is the cluster running at this address? Set the replicas with --address or \
-             STINT_ADDRESS, save them with `stint login`, or start a local cluster with `stint dev`",
+             STINT_ADDRESS, save them with `stint login`, or start a local cluster with `stint dev`\n  \
+             behind a load balancer, a majority may be down: run `stint health` on a replica",
         ),
         Error::StillWaiting { .. } => {
             Some("raise --timeout to wait longer, or see why it is waiting with `stint job get`")
@@ -160,7 +161,7 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
              with `stint token create`",
         ),
         Error::Refused { code: Code::NoSuchToken, .. } => Some("see `stint token list`"),
-        Error::Refused { code: Code::NoSuchMember, .. } => Some("see `stint cluster status`"),
+        Error::Refused { code: Code::NoSuchMember, .. } => Some("use an id from the first column of `stint cluster status`"),
         Error::Refused { .. }
         | Error::Interrupted { .. }
         | Error::OutcomeUnknown { .. }
