@@ -7,9 +7,9 @@ use stint_console::print::{counted, hex, rfc3339};
 pub(crate) fn describe_backup(info: &BackupInfo) -> String {
     let missing = match info.lines_missing {
         0 => String::new(),
-        1 => "1 line of output is missing: no reachable replica had it\n".to_owned(),
+        1 => "1 line of output is missing: its job was deleted meanwhile, or no reachable replica had it\n".to_owned(),
         lines => {
-            format!("{lines} lines of output are missing: no reachable replica had them\n")
+            format!("{lines} lines of output are missing: their jobs were deleted meanwhile, or no reachable replica had them\n")
         }
     };
     let count = counted(u64::try_from(info.secrets.len()).unwrap_or(u64::MAX), "secret");
