@@ -1,8 +1,9 @@
-// A preloaded library that shifts a process's wall clock, counts its file I/O, and adds 10 ms to each sync.
+// A preloaded library that shifts a process's wall clock, counts its file I/O, and delays each sync.
 //
-// The file that NINETY_DAYS_HOST names holds the clock and the counters, and host.py maps it too. libfaketime would
-// open a file for each reading of the clock. I/O is counted only if NINETY_DAYS_COUNTED is set, and only on that
-// file's device, which leaves out sockets, pipes and /proc. Memory maps and direct system calls are not seen.
+// The file that NINETY_DAYS_HOST names holds the clock, the delay and the counters, and host.py maps it too.
+// libfaketime would open a file for each reading of the clock. I/O is counted only if NINETY_DAYS_COUNTED is set,
+// and only on that file's device, which leaves out sockets, pipes and /proc. Memory maps and direct system calls are
+// not seen.
 
 #define _GNU_SOURCE
 #undef _FORTIFY_SOURCE
@@ -20,10 +21,8 @@
 #include <time.h>
 #include <unistd.h>
 
-static const struct timespec SYNC_DELAY = {.tv_nsec = 10 * 1000 * 1000};
-
 static struct {
-    _Atomic int64_t offset_seconds, syncs, opens, bytes;
+    _Atomic int64_t offset_seconds, sync_delay_ms, syncs, opens, bytes;
 } *host;
 static dev_t device;
 static bool counts_io;
@@ -59,7 +58,7 @@ static bool is_counted(int fd) {
 
 static int sync_slowly(long call, int fd) {
     if (is_counted(fd)) host->syncs += 1;
-    nanosleep(&SYNC_DELAY, NULL);
+    usleep(host->sync_delay_ms * 1000);
     return syscall(call, fd);
 }
 

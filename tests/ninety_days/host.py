@@ -12,6 +12,7 @@ from harness import run
 DAY_SECONDS = 86_400
 # The clock starts this many days ago, so that the data is never ahead of the real clock.
 DAYS_MAX = 120
+SYNC_DELAY_MS = 10
 ZONE = "Branch"
 WRAPPER = """#!/bin/sh
 case $1 in serve | restore) export NINETY_DAYS_COUNTED=1 ;; esac
@@ -47,9 +48,10 @@ class Host:
         self.program.write_text(WRAPPER.format_map({name: shlex.quote(path) for name, path in paths.items()}))
         self.program.chmod(0o755)
         with open(paths["shared"], "w+b") as file:
-            file.truncate(8 * (1 + len(Cost._fields)))
+            file.truncate(8 * (2 + len(Cost._fields)))
             self._shared = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
         self.move_to(0)
+        self.delay_syncs(SYNC_DELAY_MS)
 
     def install(self, program: str) -> None:
         """Selects the program of later commands, starts and upgrades."""
@@ -79,6 +81,9 @@ class Host:
         rules = struct.pack(">4s16x6LlBB4s", b"TZif", 0, 0, 0, 0, 1, 4, offset_seconds, 0, 0, b"BRA")
         (self._zones / ZONE).write_bytes(rules)
 
+    def delay_syncs(self, milliseconds: int) -> None:
+        self._shared[1] = milliseconds
+
     def cost(self) -> Cost:
         """Returns the total I/O of the replicas."""
-        return Cost(*self._shared[1:])
+        return Cost(*self._shared[2:])

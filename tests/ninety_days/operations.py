@@ -17,6 +17,7 @@ from harness import REPLICA_CONFIG, Replica, run, wait_until
 from changes import rename_and_roll_back
 from company import REPLICA_SETTINGS, Company
 from deployments import deploy
+from host import SYNC_DELAY_MS
 from judges import judge_history
 from maintenance import maintain
 from outages import repair_outage
@@ -34,7 +35,11 @@ SWEEP_SECONDS = 3
 
 def burst(company: Company) -> None:
     """Runs the reminders from all ninety days, which are due in the same minute."""
+    # Jobs that end during a sync share the next one. With short syncs, their number depends on the free CPU time.
+    company.host.delay_syncs(10 * SYNC_DELAY_MS)
     company.resume("queue", "reminder")
+    company.settle()
+    company.host.delay_syncs(SYNC_DELAY_MS)
 
 
 def restart_replicas(company: Company) -> None:
