@@ -26,8 +26,12 @@ pub(super) struct Digest {
 
 impl Digest {
     pub(super) fn add(&mut self, key: &[u8], value: &[u8]) {
+        self.add_digest(digest(key, value));
+    }
+
+    pub(super) fn add_digest(&mut self, digest: u64) {
         self.count = self.count.wrapping_add(1);
-        self.sum ^= digest(key, value);
+        self.sum ^= digest;
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -40,7 +44,8 @@ impl Digest {
     }
 }
 
-fn digest(key: &[u8], value: &[u8]) -> u64 {
+/// Returns the hash of one piece.
+pub(super) fn digest(key: &[u8], value: &[u8]) -> u64 {
     u64::from(crc(&[key, value])) << 32 | u64::from(crc(&[value, key]))
 }
 

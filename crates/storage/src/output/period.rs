@@ -9,7 +9,10 @@
 //! - Every call into sled catches panics.
 
 mod chunk_file;
+mod removals;
 mod rewrite;
+#[cfg(test)]
+mod tests;
 
 use std::fs::File;
 use std::path::Path;
@@ -22,10 +25,11 @@ use crate::limits::{
     CHUNKS_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_DELETES_MAX,
 };
 
-use super::manifest::{Digest, Manifest, Synced};
+use super::manifest::{Digest, Manifest, Synced, digest};
 use super::piece::{Assembly, Batch, Layout, Piece, cut, key, parse};
 
 use self::chunk_file::ChunkFile;
+use self::removals::Removals;
 use super::sled_file::{self, Db, catch_panic, is_unfinished_snapshot, range_lazily};
 
 pub(super) use self::chunk_file::CHUNKS;
@@ -45,6 +49,7 @@ pub(super) struct Period {
     /// A second handle to sled's file, used to sync it.
     file: File,
     chunks: ChunkFile,
+    removals: Removals,
     manifest: Manifest,
     progress: Mutex<Progress>,
     has_unsynced: AtomicBool,
@@ -127,7 +132,7 @@ impl Period {
         let opened = manifest
             .write(Synced { is_closed: false, ..synced })
             .and_then(|()| sled_file::open(dir))
-            .and_then(|db| Ok((check(&db, &chunks, synced)?, db)));
+            .and_then(|db| Ok((check(&db, &chunks, &Removals::of(dir), synced)?, db)));
         match opened {
             Ok((found, db)) => {
                 let period = Self::from_parts(number, dir, manifest, db, chunks, found)?;
@@ -157,6 +162,7 @@ impl Period {
             db: Some(db),
             file,
             chunks,
+            removals: Removals::of(dir),
             manifest,
             progress: Mutex::new(progress),
             has_unsynced: AtomicBool::new(false),
@@ -223,7 +229,7 @@ impl Period {
         mut piece: Piece,
     ) -> Result<(), PeriodError> {
         let stored = self.catch_panic(|db| Ok(db.get(key)?))?;
-        if let Some(stored) = stored.and_then(|value| parse(key, &value))
+        if let Some(stored) = stored.as_ref().and_then(|value| parse(key, value))
             && self.chunks.load(stored)?.is_some_and(|stored| stored.has_same_content(&piece))
         {
             return Ok(());
@@ -235,6 +241,9 @@ impl Period {
         let value = Piece { sync: progress.synced + 1, ..piece }.value(key);
         self.has_unsynced.store(true, Ordering::Release);
         progress.bytes += key.len() + value.len();
+        if let Some(stored) = stored {
+            self.removals.record(progress.synced, key, &stored);
+        }
         if let Some(previous) = self.catch_panic(|db| Ok(db.insert(key, value.as_slice())?))? {
             progress.contents.remove(key, &previous);
         }
@@ -309,18 +318,19 @@ impl Period {
             self.delete_one(&mut progress, job)?;
         }
         progress.mirror(|successor| successor.delete(jobs));
-        // After a crash, unsynced deletions would look like lost output.
+        // After a power cut, unsynced deletions would look like lost output.
         if progress.deletes > 0 { self.sync_all(&mut progress) } else { Ok(()) }
     }
 
     fn delete_one(&self, progress: &mut Progress, job: &[u8; 16]) -> Result<(), PeriodError> {
         loop {
             let found = self.catch_panic(|db| {
-                let keys = db.scan_prefix(job).keys().take(OUTPUT_UNSYNCED_DELETES_MAX);
-                Ok(keys.collect::<Result<Vec<_>, _>>()?)
+                let pieces = db.scan_prefix(job).take(OUTPUT_UNSYNCED_DELETES_MAX);
+                Ok(pieces.collect::<Result<Vec<_>, _>>()?)
             })?;
-            for key in &found {
+            for (key, value) in &found {
                 self.has_unsynced.store(true, Ordering::Release);
+                self.removals.record(progress.synced, key, value);
                 progress.deletes += 1;
                 if let Some(previous) = self.catch_panic(|db| Ok(db.remove(key)?))? {
                     progress.deleted.extend(parse(key, &previous).filter(Piece::is_whole));
@@ -351,6 +361,7 @@ impl Period {
         })?;
         self.file.sync_data().map_err(|error| PeriodError::Broken(format!("sync: {error}")))?;
         self.manifest.write(self.synced(progress, number, false))?;
+        self.removals.clear();
         (progress.synced, progress.bytes, progress.deletes) = (number, 0, 0);
         progress.chunk_bytes = 0;
         self.chunks.free(&std::mem::take(&mut progress.deleted));
@@ -397,9 +408,14 @@ impl Drop for Period {
     }
 }
 
-/// Verifies that a database has every piece that the last sync covered. It may also have later pieces, of which
-/// those without their chunk are removed.
-fn check(db: &Db, chunks: &ChunkFile, synced: Synced) -> Result<Synced, PeriodError> {
+/// Verifies that a database has every piece that the last sync covered, except for its `removals`. It may also have
+/// later pieces, of which those without their chunk are removed.
+fn check(
+    db: &Db,
+    chunks: &ChunkFile,
+    removals: &Removals,
+    synced: Synced,
+) -> Result<Synced, PeriodError> {
     catch_panic(|| {
         let number = db.get(SYNCED)?.and_then(|bytes| bytes.as_ref().try_into().ok());
         let mut number = number.map_or(0, u64::from_le_bytes);
@@ -413,6 +429,7 @@ fn check(db: &Db, chunks: &ChunkFile, synced: Synced) -> Result<Synced, PeriodEr
             return Ok(synced);
         }
         let (mut covered, mut contents) = (Digest::default(), Digest::default());
+        let mut removed = removals.since(synced.number);
         let mut last = Vec::new();
         for entry in db.iter() {
             let (key, value) = entry?;
@@ -430,12 +447,16 @@ fn check(db: &Db, chunks: &ChunkFile, synced: Synced) -> Result<Synced, PeriodEr
                     return Err(PeriodError::Damaged("its chunk file is truncated".into()));
                 }
                 covered.add(&key, &value);
+                removed.remove(&digest(&key, &value));
             } else if chunks.load(piece)?.is_none() {
                 db.remove(&key)?;
                 continue;
             }
             number = number.max(sync);
             contents.add(&key, &value);
+        }
+        for digest in removed {
+            covered.add_digest(digest);
         }
         if covered != synced.contents {
             let (found, expected) = (covered, synced.contents);

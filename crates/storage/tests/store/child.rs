@@ -200,6 +200,10 @@ fn write_output(output: &Output, mut rng: Rng) -> Result<(), Error> {
             output.write_queued()?;
         }
         output.write(&[append(transient_job(line), 0, 300)])?;
+        if rng.below(10) == 0 {
+            // The manifest of the period may cover this job's pieces.
+            output.delete(period(line), &transient_job(line.saturating_sub(30)))?;
+        }
         let is_kept = |jobs: &[[u8; 16]]| Ok(Some(jobs.iter().map(|job| *job == JOB).collect()));
         if rng.below(150) == 0 {
             for period in output.periods()? {
