@@ -1,7 +1,7 @@
 """Measures calls of a function that adds two numbers: one at a time, and many with four at a time.
 
-The old program submits and waits in two requests, and has no `prefetch`. Celery and BullMQ use one Redis server that
-syncs every write. BullMQ runs its jobs inside the worker's process.
+Both programs must be 0.2.0 or later. Celery and BullMQ use one Redis server that syncs every write. BullMQ runs its
+jobs inside the worker's process.
 """
 
 import gc
@@ -25,8 +25,9 @@ from stint_functions import add
 from timing import call_rate, latency_ms
 
 ONE, MANY, REMOTE = "one call, ms", "many calls, 1/s", "many calls from a remote worker, 1/s"
+TWO_REQUESTS = "one call in two requests, ms"
 ROUND_TRIP_MS = 20
-# A distant client, or a remote worker without `prefetch`, gets this fraction of the calls to keep a round short.
+# A distant client gets this fraction of the calls to keep a round short.
 SLOW_DIVISOR = 5
 
 
@@ -49,24 +50,22 @@ def warm_rate(call_many: Callable[[int], list[int]], count: int) -> float:
 
 
 def measure_stint(options: Namespace, program: str) -> Figures:
-    is_new, figures = program == options.new, {}
+    figures = {}
     with Cluster(program) as cluster, stint.Client(cluster.address, token="", ca="") as client:
         function = add.options(client)
         deploy(cluster, 1)
-        figures[MANY] = figures["many calls without prefetch, 1/s"] = stint_rate(client, options.many)
-        figures[ONE] = latency_ms(lambda number: function.submit(number, 1).result(), options.single)
-        figures["one call in two requests, ms"] = figures[ONE]
-        if is_new:
-            figures[ONE] = latency_ms(lambda number: function.submit_and_wait(number, 1), options.single)
-            deploy(cluster, options.prefetch)
-            figures[MANY] = stint_rate(client, options.many)
+        figures["many calls without prefetch, 1/s"] = stint_rate(client, options.many)
+        figures[TWO_REQUESTS] = latency_ms(lambda number: function.submit(number, 1).result(), options.single)
+        figures[ONE] = latency_ms(lambda number: function.submit_and_wait(number, 1), options.single)
+        deploy(cluster, options.prefetch)
+        figures[MANY] = stint_rate(client, options.many)
     with (
         Cluster(program, local_workers=False, round_trip_ms=ROUND_TRIP_MS) as cluster,
         stint.Client(cluster.address, token="", ca="") as client,
     ):
         cluster.add_remote_worker()
-        deploy(cluster, options.prefetch if is_new else 1)
-        figures[REMOTE] = stint_rate(client, options.many if is_new else max(1, options.many // SLOW_DIVISOR))
+        deploy(cluster, options.prefetch)
+        figures[REMOTE] = stint_rate(client, options.many)
     return figures | {"one call from a distant client, ms": distant_call_ms(options, program)}
 
 
@@ -77,9 +76,7 @@ def distant_call_ms(options: Namespace, program: str) -> float:
     ):
         deploy(cluster, 1)
         function, count = add.options(client), max(1, options.single // SLOW_DIVISOR)
-        if program == options.new:
-            return latency_ms(lambda number: function.submit_and_wait(number, 1), count)
-        return latency_ms(lambda number: function.submit(number, 1).result(), count)
+        return latency_ms(lambda number: function.submit_and_wait(number, 1), count)
 
 
 def celery_many(count: int) -> list[int]:
