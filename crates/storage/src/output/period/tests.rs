@@ -1,3 +1,5 @@
+//! Tests of a kill between a change to sled and the next manifest.
+
 use std::fs;
 use std::path::Path;
 
