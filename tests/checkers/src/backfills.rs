@@ -22,6 +22,8 @@ pub(crate) const BACKFILL_PERIOD_MS: u64 = 6 * 60 * 60 * 1_000;
 struct Backfills {
     /// The latest backfilled job of each tick.
     latest: BTreeMap<Timestamp, Arc<Job>>,
+    /// The latest finished one.
+    finished: BTreeMap<Timestamp, Arc<Job>>,
     running: Option<Progress>,
 }
 
@@ -64,7 +66,7 @@ impl Backfills {
                 Event::Ended(_) => self.running.iter_mut().for_each(|it| it.count_end(job)),
                 _ => {}
             }
-            self.latest.insert(tick, Arc::clone(job));
+            self.record(tick, job);
         }
         if let Some(backfill) = current.filter(|backfill| !backfill.is_running())
             && let Some(progress) = self.running.take()
@@ -72,6 +74,17 @@ impl Backfills {
         {
             progress.check_done(backfill, report);
         }
+    }
+
+    /// Makes a job the latest of its tick. A success stands if the job that would repeat it is canceled before it starts.
+    fn record(&mut self, tick: Timestamp, job: &Arc<Job>) {
+        let never_ran = job.status == Status::Cancel && job.extra().attempt_count == 0;
+        let success = self.finished.get(&tick).filter(|it| never_ran && it.status == Status::Done);
+        let latest = Arc::clone(success.unwrap_or(job));
+        if latest.is_finished() {
+            self.finished.insert(tick, Arc::clone(&latest));
+        }
+        self.latest.insert(tick, latest);
     }
 
     fn start(&self, request: &NewBackfill) -> Progress {

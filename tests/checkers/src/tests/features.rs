@@ -30,6 +30,7 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("a backfill repeats a tick", BACKFILLS, submit_tick_twice, "is repeated"),
     ("a backfill reruns a finished tick", BACKFILLS, repeat_log, "breaks the rerun policy"),
     ("a backfill misses its ticks", BACKFILLS, drop_backfill_jobs, "done without ticks"),
+    ("a backfill skips an interrupted rerun", BACKFILLS, start_canceled_jobs, "done without ticks"),
     (
         "a backfill runs too many jobs",
         BACKFILLS,
@@ -136,6 +137,20 @@ fn repeat_log(history: &mut History) {
 fn drop_backfill_jobs(history: &mut History) {
     edit_events(history, |events| {
         events.retain(|event| event.job().is_none_or(|job| !job.is_backfill()));
+    });
+}
+
+/// Gives an attempt to each job of a backfill that was canceled.
+fn start_canceled_jobs(history: &mut History) {
+    edit_events(history, |events| {
+        for event in events {
+            if let Event::Ended(job) = event
+                && job.is_backfill()
+                && job.status == Status::Cancel
+            {
+                *job = modified(job, |job| job.extra_mut().attempt_count = 1);
+            }
+        }
     });
 }
 

@@ -29,12 +29,17 @@ pub(super) fn run(scenario: &mut Scenario) {
         scenario.history.secret_writes.push(write);
         scenario.apply(Command::Tick);
     }
-    start_backfill(scenario);
+    put_cron(scenario);
+    start_backfill(scenario, 11, Rerun::None);
     for job in [scenario.start_run(1), scenario.start_run(1)] {
         let (lease, value) = (job.lease().unwrap_or_default(), Some("new".to_owned()));
         scenario.history.secret_reads.push(SecretRead { lease, at: scenario.now, value });
         succeed(scenario, &job);
     }
+    // These jobs never start, so both successes stand and the last backfill has nothing to do.
+    start_backfill(scenario, 12, Rerun::All);
+    scenario.apply(Command::Backfill(Box::new(BackfillChange::Cancel(TEAM_ACTION.into()))));
+    start_backfill(scenario, 13, Rerun::None);
     scenario.apply(Command::DeleteCron { cron: TEAM_ACTION.into(), undecided: None });
 }
 
@@ -65,11 +70,13 @@ fn run_batch(scenario: &mut Scenario) {
     }
 }
 
-/// Backfills the two ticks of the current day, both at once.
-fn start_backfill(scenario: &mut Scenario) {
-    let last = EPOCH_MS / BACKFILL_PERIOD_MS;
-    let tick = |number: u64| Timestamp::from_ms(number * BACKFILL_PERIOD_MS);
-    let (after, until, cron) = (tick(last - 2), scenario.time(), CronKey::from(TEAM_ACTION));
+const LAST_TICK: u64 = EPOCH_MS / BACKFILL_PERIOD_MS;
+
+fn tick(number: u64) -> Timestamp {
+    Timestamp::from_ms(number * BACKFILL_PERIOD_MS)
+}
+
+fn put_cron(scenario: &mut Scenario) {
     scenario.apply(Command::PutCron(Box::new(NewCron {
         id: CronId::from_bytes([10; 16]),
         name: None,
@@ -80,11 +87,16 @@ fn start_backfill(scenario: &mut Scenario) {
         schedule: BACKFILL_SCHEDULE.to_owned(),
         time_zone: None,
         policy: CronPolicy::default(),
-        anchor: until,
-        next_run: tick(last + 1),
+        anchor: scenario.time(),
+        next_run: tick(LAST_TICK + 1),
         undecided: None,
     })));
-    let id = BackfillId::from_bytes([11; 16]);
+}
+
+/// Backfills the two ticks of the current day, both at once.
+fn start_backfill(scenario: &mut Scenario, number: u8, rerun: Rerun) {
+    let (after, until, cron) = (tick(LAST_TICK - 2), scenario.time(), CronKey::from(TEAM_ACTION));
+    let id = BackfillId::from_bytes([number; 16]);
     let start = BackfillChange::Start(NewBackfill {
         id,
         cron: cron.clone(),
@@ -94,10 +106,14 @@ fn start_backfill(scenario: &mut Scenario) {
         after,
         until,
         total: 2,
-        rerun: Rerun::None,
+        rerun,
         max_running: 2,
     });
-    let ticks = [last - 1, last].map(|number| ScheduledTime::utc(tick(number))).into();
+    let period = |number: u64| ScheduledTime {
+        previous: Some(tick(number - 1)),
+        ..ScheduledTime::utc(tick(number))
+    };
+    let ticks = [LAST_TICK - 1, LAST_TICK].map(period).into();
     let extend =
         BackfillChange::Extend(BackfillTicks { id, cron, after, until, ticks, skipped: 0 });
     for change in [start, extend] {
