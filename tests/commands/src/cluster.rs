@@ -239,7 +239,11 @@ impl Cluster {
             self.digest.update(bytes);
             self.load += 50_000 + bytes.len();
         });
-        assert!(restored == self.state, "the state that was loaded differs from the original");
+        assert!(
+            restored == self.state,
+            "the state that was loaded differs from the original: {}",
+            first_difference(&restored, &self.state)
+        );
         self.oracles.set_twin(restored, &self.state);
     }
 
@@ -251,6 +255,16 @@ impl Cluster {
         self.checkpoint();
         self.oracles.finish(&self.history, &mut self.coverage);
     }
+}
+
+/// Returns the text around the first place where two states are printed differently.
+fn first_difference(one: &State, other: &State) -> String {
+    const CONTEXT: usize = 600;
+    let texts = [one, other].map(|state| format!("{state:?}"));
+    let same = texts[0].chars().zip(texts[1].chars()).take_while(|(a, b)| a == b).count();
+    let [one, other]: [String; 2] = texts
+        .map(|text| text.chars().skip(same.saturating_sub(CONTEXT)).take(2 * CONTEXT).collect());
+    format!("\n{one}\ninstead of\n{other}")
 }
 
 /// Estimates the memory of a job's record.

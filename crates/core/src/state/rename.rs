@@ -122,6 +122,7 @@ impl State {
             (awaited, id)
         });
         self.flows.waits = waits.collect();
+        self.consequences.memory_waiters.rename(names);
         Ok(())
     }
 

@@ -9,6 +9,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use crate::record::bounds::count;
 use crate::record::{ActionName, Consequence, JobId, Quota, limits};
 use crate::state::State;
+use crate::state::rename::NewNames;
 
 /// The runs that share one step from the reserve.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +30,16 @@ impl MemoryWaiters {
     pub(super) fn remove(&mut self, job: JobId) {
         if let Some(group) = self.group_of.remove(&job) {
             self.by_group.remove(&(group, job));
+        }
+    }
+
+    pub(super) fn rename(&mut self, names: &NewNames) {
+        for (job, group) in &mut self.group_of {
+            if let Some(name) = names.get(&group.workflow) {
+                self.by_group.remove(&(group.clone(), *job));
+                group.workflow.clone_from(name);
+                self.by_group.insert((group.clone(), *job));
+            }
         }
     }
 

@@ -8,6 +8,7 @@ use stint_core::{
 };
 
 use super::cluster::{Cluster, FLOW, WORK, fan_out, put, put_workflow, reading, step};
+use super::renames::rename;
 
 /// Allows 8,000 bytes of lists, and as many of steps.
 const LITTLE_MEMORY: Budget = Budget { bytes: 1_000, ..Budget::DEFAULT };
@@ -128,6 +129,20 @@ fn a_run_that_waits_for_memory_can_be_canceled() {
         cluster.ok(Command::Cancel { job: last });
         cluster.drain();
         assert_eq!(cluster.job(last).status, Status::Cancel);
+    }
+}
+
+#[test]
+fn runs_that_wait_for_memory_continue_after_a_rename() {
+    for step in large_steps() {
+        let (mut cluster, _) = four_large_runs(step);
+        let runs = [(); 4].map(|()| cluster.start(FLOW));
+        cluster.drain();
+        cluster.declare(vec![rename(FLOW, "load")]);
+        cluster.drain();
+        assert_eq!(cluster.state.due_count_of(WORK), 3, "the new name gets no second reserve");
+        work(&mut cluster);
+        assert_eq!(runs.map(|run| cluster.job(run).status), [Status::Done; 4]);
     }
 }
 

@@ -7,7 +7,7 @@ use stint_core::{
 
 use super::cluster::{Cluster, FLOW, WORK, max_running, put_script, step};
 
-fn rename(from: &str, to: &str) -> DeclaredChange {
+pub(super) fn rename(from: &str, to: &str) -> DeclaredChange {
     DeclaredChange::Rename { from: Subject::Action(from.into()), to: Subject::Action(to.into()) }
 }
 
