@@ -54,9 +54,12 @@ impl Recording {
 
 #[test]
 fn released_logs_replay_to_the_same_state() {
+    // The newest level has logs from its release on.
+    let newest = Level::NEWEST.get();
+    let released = path_of(&format!("level-{newest}")).exists().then_some(newest);
     thread::scope(|scope| {
         // No release had the levels 2 to 4.
-        for level in [1].into_iter().chain(5..Level::NEWEST.get()) {
+        for level in [1].into_iter().chain(5..newest).chain(released) {
             scope.spawn(move || replay_released(level));
         }
     });
@@ -132,8 +135,12 @@ fn replay(
     None
 }
 
+fn path_of(directory: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("logs").join(directory)
+}
+
 fn logs_in(directory: &str) -> Vec<PathBuf> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("logs").join(directory);
+    let directory = path_of(directory);
     let files = fs::read_dir(&directory).into_iter().flatten();
     let mut paths: Vec<_> = files.map(|file| file.expect("I/O error").path()).collect();
     assert!(paths.len() >= 10, "{} has only {} logs", directory.display(), paths.len());

@@ -7,7 +7,7 @@
 //! higher level. The level never decreases.
 //!
 //! A new level is needed for a new command, for a new field in the log or in a checkpoint, and for any change
-//! to what a command does. Add a [`Feature`] at the unreleased level. Then require it in
+//! to what a command does. Add a [`Feature`] at an unreleased level. Then require it in
 //! [`crate::Command::needs_level`], or check [`Level::supports`] where behaviour differs.
 
 use derive_more::Display;
@@ -245,7 +245,7 @@ impl Level {
     pub const SEVENTH: Self = Self(7);
     pub const EIGHTH: Self = Self(8);
 
-    /// The newest level that this version supports. It is unreleased, so it can still gain features.
+    /// The newest level that this version supports. It can gain features only until a release has it.
     pub const NEWEST: Self = Self::EIGHTH;
 
     /// Returns the lowest level that supports every feature that is paired with `true`.
