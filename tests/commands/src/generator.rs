@@ -30,6 +30,7 @@ use stint_test_rng::Rng;
 pub(crate) use self::actions::PROCESSES;
 use crate::cluster::Cluster;
 use crate::plan::{Feature, Plan};
+use crate::work;
 
 /// The [`Cluster::load`] after which a history makes no further moves, so that a seed takes seconds.
 const LOAD_MAX: usize = 100 << 20;
@@ -153,6 +154,13 @@ impl<'a> Generator<'a> {
         if self.has(Feature::Alerts) {
             self.use_notifiers();
         }
+    }
+
+    /// Finishes the work that is due. Returns `false` if there is too much for one seed, which then makes no further move.
+    fn settle(&mut self) -> bool {
+        self.propose(Command::Tick);
+        self.cluster.finish_pending_work(2 * LOAD_MAX);
+        !work::is_pending(self.state())
     }
 
     fn step(&mut self, number: u64) {

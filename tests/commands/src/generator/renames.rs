@@ -1,8 +1,7 @@
 //! Generates renames of actions and schedules, with their revisions and rollbacks.
 
 use stint_core::{
-    Command, CronKey, DeclaredChange, NewRevision, RevisionNote, Rule, RuleKey, SetName, Subject,
-    limits,
+    CronKey, DeclaredChange, NewRevision, RevisionNote, Rule, RuleKey, SetName, Subject, limits,
 };
 
 use super::Generator;
@@ -41,9 +40,8 @@ impl Generator<'_> {
 
     fn declare_rename(&mut self, set: SetName, changes: Vec<DeclaredChange>) {
         // The oracle of notifications reads the rules after each entry, so no job may fail in one that moves them.
-        if self.has(Feature::Alerts) && !self.has(Feature::ChangingAlerts) {
-            self.propose(Command::Tick);
-            self.cluster.finish_pending_work(usize::MAX);
+        if self.has(Feature::Alerts) && !self.has(Feature::ChangingAlerts) && !self.settle() {
+            return;
         }
         self.declare_in(set, changes);
     }

@@ -98,8 +98,9 @@ impl Generator<'_> {
             return self.propose(Command::TestNotifier { notifier, job, id_sequence });
         }
         // The oracle reads the rules after each entry, so no job may fail in the entry that declares them.
-        self.propose(Command::Tick);
-        self.cluster.finish_pending_work(usize::MAX);
+        if !self.settle() {
+            return;
+        }
         let (names, mut changes) = self.put_notifiers();
         let processes = PROCESSES.iter().map(|name| self.named(name));
         for action in processes.chain((0..2).map(workflow_name)) {
