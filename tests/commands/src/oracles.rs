@@ -11,7 +11,7 @@ mod wording;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{Budget, Command, Event, Job, JobId, Level, Outcome, Reply, State};
+use stint_core::{Budget, Command, Event, Job, JobId, Level, Outcome, Reply, State, UniqueUntil};
 
 use self::comparison::Comparison;
 use self::model::Model;
@@ -151,11 +151,14 @@ fn expect(checked: Result<(), String>) {
     }
 }
 
-/// Checks whether a submission found its unique key held by a job that ended in the same entry. It has created nothing,
-/// so its repetition creates the job.
+/// Checks whether a submission found its unique key held by a job that released it in the same entry. It has created
+/// nothing, so its repetition creates the job.
 fn is_key_freed(command: &Command, outcome: &Outcome, after: &State) -> bool {
+    let is_freed_by_start = |job: &Arc<Job>| {
+        job.policy.unique_until == UniqueUntil::Started && job.started_at().is_some()
+    };
     matches!((command, &outcome.reply), (Command::Submit(new), Ok(Reply::Submitted(holder)))
-        if holder.id != new.id && after.job(holder.id).is_none())
+        if holder.id != new.id && after.job(holder.id).is_none_or(is_freed_by_start))
 }
 
 /// Checks whether a gateway or leader may propose the command again after a lost reply.
