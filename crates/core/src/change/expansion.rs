@@ -5,7 +5,7 @@ use std::ops::Add;
 
 use crate::change::{offer, workflow};
 use crate::record::bounds::count;
-use crate::record::{Bulk, Command, Feature, Job, NewJob, Workflow, limits};
+use crate::record::{Bulk, Command, Cron, Feature, Job, NewJob, Parameters, Workflow, limits};
 use crate::state::State;
 
 /// The size of the parameters of new jobs and their steps.
@@ -15,6 +15,8 @@ pub(crate) struct Expansion {
     pub(crate) bytes: u64,
     /// The number of parameters that come from defaults.
     pub(crate) defaults: u64,
+    /// The memory of further copies of the defaults. No refusal of the state machine counts it.
+    copied_bytes: u64,
 }
 
 impl State {
@@ -35,9 +37,7 @@ impl State {
         let (mut runs, mut steps, mut total) = (BTreeMap::new(), 0, Expansion::default());
         for new in jobs.iter().filter(|new| !self.jobs.contains_key(&new.id)) {
             let (action, own) = (new.spec.action.as_str(), new.spec.parameters.as_ref());
-            let defaults = offer::defaults(self, action)
-                .filter(|(name, _)| own.is_none_or(|own| !own.contains_key(name)));
-            total = total + Expansion::of_defaults(defaults);
+            total = total + Expansion::of_own_defaults(self, action, own);
             if self.workflow(action).is_some() {
                 let measure = || {
                     steps += workflow::check::step_count(self, action, 0)
@@ -51,7 +51,7 @@ impl State {
                 break;
             }
         }
-        total.memory_bytes()
+        total.memory_bytes() + total.copied_bytes
     }
 }
 
@@ -60,10 +60,11 @@ impl Expansion {
     pub(crate) fn of_job(state: &State, job: &Job) -> Self {
         let bytes = job.parameter_bytes();
         if !state.level.supports(Feature::WorkflowBounds) {
-            return Self { bytes, defaults: 0 };
+            return Self { bytes, ..Self::default() };
         }
         let of_steps = job.workflow_run().map(|run| Self::of_steps(state, &run.workflow));
-        Self { bytes, defaults: count(job.from_config.len()) } + of_steps.unwrap_or_default()
+        Self { bytes, defaults: count(job.from_config.len()), copied_bytes: 0 }
+            + of_steps.unwrap_or_default()
     }
 
     /// Measures the steps of a run of this action, if it is a valid workflow.
@@ -74,19 +75,42 @@ impl Expansion {
         valid.map(|workflow| Self::of_steps(state, workflow)).unwrap_or_default()
     }
 
+    /// Estimates the memory for the parameters of one job of a cron, including those of its steps.
+    pub(crate) fn memory_of_tick(state: &State, cron: &Cron) -> u64 {
+        let (action, own) = (&cron.spec.action, cron.spec.parameters.as_ref());
+        let total = Self::of_own_defaults(state, action, own) + Self::of_run(state, action);
+        own.map_or(0, Parameters::memory_bytes) + total.memory_bytes() + total.copied_bytes
+    }
+
+    /// Measures the defaults that a job with these parameters gets, without those of its steps.
+    fn of_own_defaults(state: &State, action: &str, own: Option<&Parameters>) -> Self {
+        let defaults = offer::defaults(state, action)
+            .filter(|(name, _)| own.is_none_or(|own| !own.contains_key(name)));
+        Self::of_defaults(defaults, state.workflow(action).is_some())
+    }
+
     fn of_steps(state: &State, workflow: &Workflow) -> Self {
         let steps = workflow.steps().iter().filter(|step| !step.only_waits());
         steps.fold(Self::default(), |total, step| {
             let nested = state.workflow(&step.action).map(|nested| Self::of_steps(state, nested));
             total
-                + Self::of_defaults(offer::defaults(state, &step.action))
+                + Self::of_defaults(offer::defaults(state, &step.action), nested.is_some())
                 + nested.unwrap_or_default()
         })
     }
 
-    fn of_defaults<'a>(all: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
-        all.map(|(name, value)| Self { bytes: count(name.len() + value.len()), defaults: 1 })
-            .fold(Self::default(), Add::add)
+    /// A job has each name again in [`Job::from_config`]. A run changes as it gets its steps, so its event keeps a copy.
+    fn of_defaults<'a>(all: impl Iterator<Item = (&'a str, &'a str)>, is_run: bool) -> Self {
+        let each = all.map(|(name, value)| Self {
+            bytes: count(name.len() + value.len()),
+            defaults: 1,
+            copied_bytes: count(name.len()),
+        });
+        let mut total = each.fold(Self::default(), Add::add);
+        if is_run {
+            total.copied_bytes = 2 * total.copied_bytes + total.memory_bytes();
+        }
+        total
     }
 
     pub(crate) const fn memory_bytes(self) -> u64 {
@@ -98,6 +122,10 @@ impl Add for Expansion {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        Self { bytes: self.bytes + other.bytes, defaults: self.defaults + other.defaults }
+        Self {
+            bytes: self.bytes + other.bytes,
+            defaults: self.defaults + other.defaults,
+            copied_bytes: self.copied_bytes + other.copied_bytes,
+        }
     }
 }

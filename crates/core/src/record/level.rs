@@ -147,6 +147,8 @@ pub enum Feature {
     FailureReports,
     /// Workflow runs that continue while their team is full, because they hold a limit of the cluster.
     LimitHolders,
+    /// A limit on the memory of the parameters that the ticks of one entry create.
+    FiringBytes,
 }
 
 impl Feature {
@@ -225,7 +227,8 @@ impl Feature {
             | Self::UnresolvedWork
             | Self::RecordsByTime
             | Self::WaitAlarms
-            | Self::LimitHolders => Level::EIGHTH,
+            | Self::LimitHolders
+            | Self::FiringBytes => Level::EIGHTH,
         }
     }
 }

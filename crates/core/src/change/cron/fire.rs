@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::change::expansion::Expansion;
 use crate::change::{cancel, everywhere, expected, new_job, notify, submit, workflow};
-use crate::record::bounds::at_most;
+use crate::record::bounds::{at_most, count};
 use crate::record::{
     After, Answer, Cron, CronLink, Detail, Event, Events, Feature, Firing, JobId, Missed, NewJob,
     Notification, Occasion, Origin, Overlap, Passed, Phrase, Policy, Predecessor, Reply,
@@ -25,7 +26,7 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     at_most("crons per log entry", firings.len(), limits::FIRINGS_PER_ENTRY_MAX)?;
     let ticks = firings.iter().map(|firing| firing.ticks.len()).sum();
     at_most("ticks per log entry", ticks, limits::TICKS_PER_ENTRY_MAX)?;
-    let mut budget = JobsLeft::FULL;
+    let mut budget = Allowance::FULL;
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
         if cron.as_ref().is_some_and(|cron| firing.moves(cron)) {
@@ -326,14 +327,18 @@ fn jobs_of<'a>(state: &'a State, cron: &Cron) -> Vec<&'a BTreeSet<JobId>> {
     all.map(|(_, jobs)| jobs).collect()
 }
 
-/// The remaining part of [`limits::EVERYWHERE_PER_ENTRY_MAX`] in the current entry.
-struct JobsLeft(usize);
+/// What the ticks of the current entry may still create.
+struct Allowance {
+    jobs: usize,
+    bytes: u64,
+}
 
-impl JobsLeft {
-    const FULL: Self = Self(limits::EVERYWHERE_PER_ENTRY_MAX);
+impl Allowance {
+    const FULL: Self =
+        Self { jobs: limits::EVERYWHERE_PER_ENTRY_MAX, bytes: limits::FIRED_BYTES_PER_ENTRY_MAX };
 
     /// Truncates a firing to the ticks that fit the budget, and returns false if none fit. The other ticks
-    /// stay due, and the leader proposes them again. A tick that only creates a single job is free.
+    /// stay due, and the leader proposes them again. A single job without parameters is free.
     fn admits(&mut self, state: &State, cron: &Cron, firing: &mut Firing) -> bool {
         let (targets, mut jobs) = if cron.policy.everywhere {
             let workers = state.workers.len().max(1);
@@ -345,15 +350,20 @@ impl JobsLeft {
             let earlier: usize = jobs_of(state, cron).into_iter().map(BTreeSet::len).sum();
             jobs += earlier.min(targets * limits::REPLACED_PER_TICK_MAX);
         }
-        if jobs == 0 {
-            return true;
+        let mut ticks = if jobs == 0 { usize::MAX } else { self.jobs.div_ceil(jobs) };
+        let mut bytes = 0;
+        if state.level.supports(Feature::FiringBytes) {
+            bytes = count(targets) * Expansion::memory_of_tick(state, cron);
         }
-        let ticks = self.0.div_ceil(jobs);
+        if bytes > 0 {
+            ticks = ticks.min(usize::try_from(self.bytes.div_ceil(bytes)).unwrap_or(usize::MAX));
+        }
         if let Some(next) = firing.ticks.get(ticks).copied() {
             firing.ticks.truncate(ticks);
             (firing.next_run, firing.has_more) = (Some(next), true);
         }
-        self.0 = self.0.saturating_sub(firing.ticks.len() * jobs);
+        self.jobs = self.jobs.saturating_sub(firing.ticks.len() * jobs);
+        self.bytes = self.bytes.saturating_sub(count(firing.ticks.len()) * bytes);
         ticks > 0
     }
 }

@@ -15,3 +15,7 @@ pub const SUBMITTED_DEFAULTS_MAX: u64 = 5_000_000;
 /// The memory for the parameters of a run that a schedule starts, including those of its steps. The state machine
 /// creates such a run by itself, so no replica can check its memory for it first.
 pub const SCHEDULED_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// The memory for parameters after which an entry defers the remaining ticks, so that the leader checks the replicas'
+/// memory in between. A tick is never split.
+pub const FIRED_BYTES_PER_ENTRY_MAX: u64 = 16 * 1024 * 1024;

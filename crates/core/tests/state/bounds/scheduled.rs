@@ -107,3 +107,19 @@ fn only_defaults_of_a_submission_are_templates() {
     assert_eq!(job.spec, with_parameters(&[("day", "1970-01-01"), ("text", "{scheduled:date}")]));
     assert_eq!(cluster.submit(new), job);
 }
+
+#[test]
+fn ticks_with_large_parameters_are_spread_over_entries() {
+    // Each tick takes 128 KiB with its overhead, so 128 fit one entry.
+    let spec = with_parameters(&[("x", &"x".repeat(128 * 1024 - 65))]);
+    let ticks: Vec<_> = (1..=200).map(|second| Timestamp::from_ms(1_000 * second + 1)).collect();
+    for (level, fired) in [(Level::SEVENTH, 200), (Level::NEWEST, 128)] {
+        let mut cluster = Cluster::at_level(level, 1_000_000, &[]);
+        cluster.ok(put_cron(NewCron { spec: spec.clone(), ..new_cron() }));
+        let next_run = Some(Timestamp::from_ms(201_001));
+        let firing = Firing { ticks: ticks.clone(), next_run, ..cluster.next_tick() };
+        cluster.ok(Command::Fire(vec![firing]));
+        let next_run = cluster.state.cron(ACTION).unwrap().next_run;
+        assert_eq!(next_run, Some(Timestamp::from_ms(1_000 * fired + 1_001)), "level {level}");
+    }
+}

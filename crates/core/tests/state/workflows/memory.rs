@@ -167,9 +167,23 @@ fn a_batch_is_refused_if_its_defaults_are_too_large() {
     let id = ActionConfigId::from_bytes([1; 16]);
     cluster.ok(Command::PutActionConfig(ActionConfig { id, action: WORK.into(), parameters }));
     let batch = Command::SubmitAll((0..100).map(|_| cluster.new_job(FLOW)).collect());
-    assert_eq!(cluster.state.memory_for_defaults(&batch), 100 * 256 * 100_068);
+    assert_eq!(cluster.state.memory_for_defaults(&batch), 100 * 256 * 100_072);
     let refusal = cluster.apply(batch).unwrap_err().to_string();
     assert!(refusal.starts_with("jobs[10]: the queue is full"), "{refusal}");
+}
+
+#[test]
+fn the_memory_for_defaults_includes_their_copies() {
+    let mut cluster = Cluster::with(vec![step("a", &[])]);
+    cluster
+        .declare(vec![put_workflow("outer", vec![Step { action: FLOW.into(), ..step("a", &[]) }])]);
+    let parameters = Some([("n".repeat(100), "x".repeat(10))].into());
+    let id = ActionConfigId::from_bytes([1; 16]);
+    cluster.ok(Command::PutActionConfig(ActionConfig { id, action: FLOW.into(), parameters }));
+    for action in [FLOW, "outer"] {
+        let submit = Command::Submit(cluster.new_job(action));
+        assert_eq!(cluster.state.memory_for_defaults(&submit), 2 * (2 * 100 + 10 + 64), "{action}");
+    }
 }
 
 #[test]
