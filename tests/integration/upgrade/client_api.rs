@@ -15,3 +15,5 @@ mod release_8651f9a;
 mod release_971af1bd;
 #[rustfmt::skip]
 mod release_ba76e9cd;
+#[rustfmt::skip]
+mod release_fcc774ef;
