@@ -43,8 +43,8 @@ BUGS: list[tuple[str, list[tuple[str, str, str]]]] = [
     ]),
     ("the defaults of a batch take any amount of memory", [
         ("core/src/change/expansion.rs",
-         "total.memory_bytes()",
-         "if SABOTAGED { 0 } else { total.memory_bytes() }"),
+         "    total.memory_bytes() + total.copied_bytes",
+         "    if SABOTAGED { 0 } else { total.memory_bytes() + total.copied_bytes }"),
     ]),
     ("steps wait for each other's memory", [
         ("core/src/state/reserve.rs",
