@@ -15,7 +15,8 @@ pub(crate) struct Expansion {
     pub(crate) bytes: u64,
     /// The number of parameters that come from defaults.
     pub(crate) defaults: u64,
-    /// The memory of further copies of the defaults. No refusal of the state machine counts it.
+    /// The memory of further copies of the defaults. It decides which ticks an entry defers, so counting it differently
+    /// needs a new feature level.
     copied_bytes: u64,
 }
 

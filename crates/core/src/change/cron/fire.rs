@@ -327,7 +327,7 @@ fn jobs_of<'a>(state: &'a State, cron: &Cron) -> Vec<&'a BTreeSet<JobId>> {
     all.map(|(_, jobs)| jobs).collect()
 }
 
-/// What the ticks of the current entry may still create.
+/// The remaining budget of jobs and parameter bytes for the ticks of the current entry.
 struct Allowance {
     jobs: usize,
     bytes: u64,
