@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Builds the manual as a searchable site that needs no server or network: docs/tools/book.py OUTPUT
+"""Builds the manual as a searchable site that needs no server or network: docs/tools/book.py OUTPUT [SOURCES]
 
 The site has the repository's layout, so that the same relative links work in both. It holds the pages in
-docs/SUMMARY.md and the files that they link to. The build fails if the summary lacks a page.
+docs/SUMMARY.md and the files that they link to. The build fails if the summary lacks a page. The directory
+SOURCES gets a copy of the same files, with the pages as Markdown.
 """
 
 import re
@@ -19,7 +20,7 @@ LINK = re.compile(r"(?<=\]\()[^\s:#)]+(?=[#)])")
 
 
 def main() -> None:
-    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
+    if len(sys.argv) not in (2, 3) or any(argument.startswith("-") for argument in sys.argv[1:]):
         sys.exit(__doc__)
     output = Path(sys.argv[1]).resolve()
     # mdBook empties the directory.
@@ -31,11 +32,14 @@ def main() -> None:
     check_summary(pages)
     with tempfile.TemporaryDirectory() as work:
         gather(pages, Path(work, "src"))
+        Path(work, "src/SUMMARY.md").write_text(summary_at_root())
         shutil.copy(ROOT / "docs/book.toml", work)
         build = subprocess.run(["mdbook", "build", "--dest-dir", output, work], stderr=subprocess.PIPE, text=True)
     # mdBook only warns of text such as <NAME>, which browsers hide.
     if build.returncode != 0 or "WARN" in build.stderr:
         sys.exit(build.stderr)
+    if len(sys.argv) == 3:
+        gather(pages | {SUMMARY}, Path(sys.argv[2]))
 
 
 def link_targets(page: Path) -> set[Path]:
@@ -62,8 +66,10 @@ def gather(pages: set[Path], source: Path) -> None:
         copy = source / file.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(file, copy)
-    summary = LINK.sub(lambda link: str((SUMMARY.parent / link[0]).resolve().relative_to(ROOT)), SUMMARY.read_text())
-    (source / "SUMMARY.md").write_text(summary)
+
+
+def summary_at_root() -> str:
+    return LINK.sub(lambda link: str((SUMMARY.parent / link[0]).resolve().relative_to(ROOT)), SUMMARY.read_text())
 
 
 if __name__ == "__main__":
