@@ -104,8 +104,12 @@ def measure(aged: Company, control: Company, name: str, operation: Operation, *,
     """Runs an operation on both companies, waits for its work, and judges it."""
 
     def operate(company: Company) -> None:
+        day = company.host.today()
         operation(company)
         company.settle()
+        # The jobs that expired during an operation count for its cost, even if the nightly compaction has left them.
+        if company.host.today() > day:
+            company.compact()
         judge_alarms(company)
         company.wait_for_quiet_disk()
 

@@ -37,10 +37,9 @@ def ninety_days(company: Company, routines: Sequence[Routine] = ()) -> None:
         if night:
             judge_night(company)
     assert not unfinished, "a routine lasts longer than ROUTINE_NIGHTS_MAX"
-    # The nightly compactions alone may be two nights behind. Both companies then get the same history.
+    # The nightly compactions alone may be two nights behind.
     company.removed_before = company.host.time_of(DAYS - company.retention_days - 2 * company.plan.stride - 0.25)
     judge_history(company, company.client, 20)
-    company.compact()
 
 
 def choose_nights(company: Company, nights: int, times: int | None) -> set[int]:
