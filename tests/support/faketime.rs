@@ -1,7 +1,10 @@
 //! Gives a process a wall clock that follows the offset in a file. Needs libfaketime.
 
 use std::fs;
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use super::Cluster;
 
 /// Paths of libfaketime on Debian and other distributions.
 const FAKETIME: &[&str] = &[
@@ -21,6 +24,19 @@ pub(crate) fn variables(clock: &Path) -> [String; 4] {
         "FAKETIME_NO_CACHE=1".to_owned(),
         "FAKETIME_DONT_FAKE_MONOTONIC=1".to_owned(),
     ]
+}
+
+/// Makes a cluster's replicas share one clock from their next start, and returns its file.
+pub(crate) fn install(cluster: &mut Cluster) -> PathBuf {
+    let clock = cluster.dir().join("clock");
+    let program = cluster.dir().join("shifted");
+    let variables = variables(&clock).join(" ");
+    let stint = cluster.replicas[0].program.display();
+    fs::write(&program, format!("#!/bin/sh\nexec env {variables} {stint} \"$@\"\n"))
+        .expect("I/O error");
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("I/O error");
+    cluster.replicas.iter_mut().for_each(|replica| replica.program.clone_from(&program));
+    clock
 }
 
 /// Sets a clock to this offset from the real time.

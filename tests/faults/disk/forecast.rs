@@ -1,7 +1,6 @@
 //! `stint status` announces a disk that fills steadily.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 
 use super::DiskCluster;
 use crate::support::{faketime, wait_for};
@@ -14,14 +13,7 @@ const DAILY_BYTES: usize = 12 << 20;
 fn a_filling_disk_is_announced_across_restarts() {
     let mut setup = DiskCluster::prepare(1, "10s");
     let DiskCluster { cluster, disks } = &mut setup;
-    let clock = cluster.dir().join("clock");
-    let program = cluster.dir().join("shifted");
-    let variables = faketime::variables(&clock).join(" ");
-    let stint = cluster.replicas[0].program.display();
-    fs::write(&program, format!("#!/bin/sh\nexec env {variables} {stint} \"$@\"\n"))
-        .expect("I/O error");
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("I/O error");
-    cluster.replicas.iter_mut().for_each(|replica| replica.program.clone_from(&program));
+    let clock = faketime::install(cluster);
 
     for day in 0..4 {
         faketime::set(&clock, day * DAY_SECONDS);

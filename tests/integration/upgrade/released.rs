@@ -4,12 +4,13 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use chrono::{DateTime, TimeDelta, Utc};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use stint_core::Level;
 
 use crate::support::cluster::path;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, faketime, wait_for};
 
 /// The admin token of all fixtures.
 const TOKEN: &str = "stint_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
@@ -20,24 +21,52 @@ const HOST: &str = "127.15.0.1";
 #[test]
 fn data_and_configuration_of_each_release_open() {
     for release in releases() {
-        let mut cluster = Cluster::prepare(&one_replica());
-        cluster.replicas[0].data_dir = cluster.dir().join("data");
-        let replica = &cluster.replicas[0];
-        let host = replica.address.strip_suffix(":7400").expect("no port");
-        let config = fs::read_to_string(release.join("stint.toml")).expect("I/O error");
-        fs::write(&replica.config, config.replace(HOST, host)).expect("I/O error");
-        let data = GzDecoder::new(File::open(release.join("data.tar.gz")).expect("I/O error"));
-        tar::Archive::new(data).unpack(cluster.dir().join("data")).expect("I/O error");
-        assert_compatible(cluster, &release);
+        assert_compatible(with_data(&release), &release, &lasting_responses(&release));
     }
 }
 
 #[test]
 fn backup_of_each_release_restores() {
     for release in releases() {
-        let options = Options { backup: Some(release.join("backup")), ..one_replica() };
-        assert_compatible(Cluster::prepare(&options), &release);
+        assert_compatible(with_backup(&release), &release, &lasting_responses(&release));
     }
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn data_and_backups_keep_a_maintenance_until_it_ends() {
+    let mut checked = 0;
+    for release in releases() {
+        let recorded = responses(&release);
+        let mut crons = recorded["crons?all=true"]["crons"].as_array().into_iter().flatten();
+        let Some(until) = crons.find_map(|cron| cron["maintenance"]["until"].as_str()) else {
+            continue;
+        };
+        let until: DateTime<Utc> = until.parse().expect("invalid time");
+        for mut cluster in [with_data(&release), with_backup(&release)] {
+            let offset = until - TimeDelta::minutes(30) - Utc::now();
+            faketime::set(&faketime::install(&mut cluster), offset.num_seconds());
+            assert_compatible(cluster, &release, &recorded);
+        }
+        checked += 1;
+    }
+    assert!(checked > 0, "no release has recorded a maintenance");
+}
+
+fn with_data(release: &Path) -> Cluster {
+    let mut cluster = Cluster::prepare(&one_replica());
+    cluster.replicas[0].data_dir = cluster.dir().join("data");
+    let replica = &cluster.replicas[0];
+    let host = replica.address.strip_suffix(":7400").expect("no port");
+    let config = fs::read_to_string(release.join("stint.toml")).expect("I/O error");
+    fs::write(&replica.config, config.replace(HOST, host)).expect("I/O error");
+    let data = GzDecoder::new(File::open(release.join("data.tar.gz")).expect("I/O error"));
+    tar::Archive::new(data).unpack(cluster.dir().join("data")).expect("I/O error");
+    cluster
+}
+
+fn with_backup(release: &Path) -> Cluster {
+    Cluster::prepare(&Options { backup: Some(release.join("backup")), ..one_replica() })
 }
 
 fn one_replica() -> Options {
@@ -49,10 +78,24 @@ fn releases() -> Vec<PathBuf> {
     fs::read_dir(dir).expect("I/O error").map(|entry| entry.expect("I/O error").path()).collect()
 }
 
-/// Asserts that the cluster returns the recorded responses, also after a restart, and runs the waiting job.
-fn assert_compatible(mut cluster: Cluster, release: &Path) {
+/// Returns the recorded responses by route.
+fn responses(release: &Path) -> Value {
     let recorded = fs::read(release.join("said.json")).expect("I/O error");
-    let recorded: Value = serde_json::from_slice(&recorded).expect("invalid JSON");
+    serde_json::from_slice(&recorded).expect("invalid JSON")
+}
+
+/// Returns the recorded responses without the maintenance, which ends an hour after the recording.
+fn lasting_responses(release: &Path) -> Value {
+    let mut recorded = responses(release);
+    let crons = recorded.pointer_mut("/crons?all=true/crons").and_then(Value::as_array_mut);
+    for cron in crons.into_iter().flatten() {
+        cron.as_object_mut().expect("not an object").remove("maintenance");
+    }
+    recorded
+}
+
+/// Asserts that the cluster returns the recorded responses, also after a restart, and runs the waiting job.
+fn assert_compatible(mut cluster: Cluster, release: &Path, recorded: &Value) {
     cluster.admin = Some(TOKEN.to_owned());
     for is_restart in [false, true] {
         if is_restart {
