@@ -1,7 +1,7 @@
 """Ages the cluster on the last release, and then upgrades it in place to the program under test."""
 
 from company import Company
-from judges import judge_history
+from judges import judge_history, unmigrated_days
 from outages import overlook_outage
 from rollout import upgrade_in_place
 from routines import ROUTINES, ninety_days, snooze_for_days, snooze_until_expiry
@@ -20,8 +20,7 @@ def upgrade_release(company: Company) -> None:
 
     def unmigrated() -> list[str]:
         judge_history(company, company.client, 10)
-        days = (day for replica in cluster.replicas for day in replica.data_dir.glob("output/*/db"))
-        return [f"{day.parent} is not migrated" for day in days]
+        return [day for replica in cluster.replicas for day in unmigrated_days(replica)]
 
     assert unmigrated(), "the release has stored no output in its own format"
     company.host.install(company.plan.program)
