@@ -278,7 +278,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
             fill(&mut chunk, &mut bytes);
         }
         encoded.extend(chunk.encode_to_vec());
-        (bytes > 0).then_some(encoded)
+        (!encoded.is_empty()).then_some(encoded)
     });
     chunks.flat_map(fragments)
 }
@@ -368,6 +368,13 @@ mod tests {
     #[test]
     fn a_record_larger_than_a_chunk_round_trips() {
         let parts = with_large_team();
+        assert!(decoded(&parts).parts == parts);
+    }
+
+    #[test]
+    fn a_record_that_has_only_defaults_round_trips() {
+        let secret = from_wire(pb::StoredSecret::default()).unwrap();
+        let parts = Parts { secrets: vec![Arc::new(secret)], ..Parts::default() };
         assert!(decoded(&parts).parts == parts);
     }
 
