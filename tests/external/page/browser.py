@@ -119,6 +119,8 @@ class Browser:
     def sign_in(self, url, secret, place=None):
         """Sets the session cookie directly and opens a page, by default the job list. The sign-in form has its own test."""
         cookie = {"name": "__Host-stint", "value": secret, "url": url, "path": "/", "secure": True, "httpOnly": True, "sameSite": "Lax"}
+        # Otherwise a request of the previous user's page could be sent with this user's cookie.
+        self.driver.get("about:blank")
         assert self.driver.execute_cdp_cmd("Network.setCookie", cookie)["success"]
         if place:
             return self.go(url + place)
