@@ -4,6 +4,7 @@ import { dialog, fill, h, toast } from "./dom.js";
 import { isSigningOut, me } from "./api.js";
 import { bus, status } from "./watch.js";
 import { counted, roles } from "./format.js";
+import "./session.js";
 import { go } from "./site.js";
 import { isUTC, switchZone } from "./zone.js";
 

@@ -63,6 +63,7 @@ const ALL: &[Asset] = assets![
     "revisions.js",
     "run.js",
     "series.js",
+    "session.js",
     "settings.js",
     "site.js",
     "steps.js",

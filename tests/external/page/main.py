@@ -23,12 +23,13 @@ import remote_workers
 import roles_and_layout
 import performance
 import single_sign_on
+import tabs
 import teams
 import workflows
 from browser import Browser, Chromium
 from cluster import Cluster, until
 
-TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *teams.TESTS, *outage.TESTS, *operations.LAST]
+TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *maintenance.TESTS, *workflows.TESTS, *history.TESTS, *forgery.TESTS, *operations.CHARTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *single_sign_on.TESTS, *proxy.TESTS, *tabs.TESTS, *teams.TESTS, *outage.TESTS, *operations.LAST]
 
 
 def main():
