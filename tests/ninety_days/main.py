@@ -77,7 +77,8 @@ def run_scenario(aged: Company, control: Company) -> None:
     if aged.plan.release:
         # The release has a database for each day, so age adds to its cost and to that of the migration.
         measure(aged, control, "age_on_release", age_on_release, allowance=None)
-        migration = measure(aged, control, "upgrade_release", upgrade_release, allowance=None)
+        upgrade = measure(aged, control, "upgrade_release", upgrade_release, allowance=None)
+        migration = Cost(*(total // len(aged.cluster.replicas) for total in upgrade))
     else:
         measure(aged, control, "ninety_days", ninety_days)
         assert aged.judged_alarms >= OVERDUE_CASES, f"never overdue: {OVERDUE_CASES - aged.judged_alarms}"
