@@ -281,27 +281,6 @@ def an_unset_field_keeps_the_callers_default(cluster: Cluster, client: Client) -
 def update(patch: Patch, options: Renamed) -> None: ...
 
 
-def the_key_of_an_older_client_can_be_repeated(cluster: Cluster, client: Client) -> None:
-    released = {"patch": '{"name":"b","eMail":null,"tags":[]}', "options": '{"dryRun":false}'}
-    call: dict[str, Any] = {"patch": Patch(name="b"), "options": Renamed(dry_run=False)}
-    keyed = update.options(client, idempotency_key="upgrade")
-    equal(client.submit("noop", released, idempotency_key="upgrade").id, keyed.submit(**call).id)
-    equal(client.submit_all("noop", [released], idempotency_key="upgrade"), [keyed.submit_all([call])[0].id])
-    keyed.submit_and_wait(**call)
-    raises(errors.Conflict, "submitted differently", keyed.submit, Patch(name="c"), Renamed())
-
-
-def an_older_client_can_repeat_a_key(cluster: Cluster, client: Client) -> None:
-    released = {"patch": '{"name":"b","eMail":null,"tags":[]}', "options": '{"dryRun":true}'}
-    call: dict[str, Any] = {"patch": Patch(name="b"), "options": Renamed(dry_run=True)}
-    keyed = update.options(client, idempotency_key="rollback")
-    equal(keyed.submit(**call).id, (job := client.submit("noop", released, idempotency_key="rollback")).id)
-    equal([keyed.submit_all([call])[0].id], client.submit_all("noop", [released], idempotency_key="rollback"))
-    equal(Converter("", Patch).from_parameter(job.parameters.entries["patch"]).model_fields_set, {"name"})
-    with raises(errors.Conflict, "submitted differently"):
-        client.submit("noop", released | {"options": '{"dryRun":false}'}, idempotency_key="rollback")
-
-
 TESTS = [
     random_arguments_arrive_or_are_refused,
     documented_conversions_apply,
@@ -312,6 +291,4 @@ TESTS = [
     an_iterable_supports_next_and_two_passes,
     an_iterator_stays_an_iterator,
     an_unset_field_keeps_the_callers_default,
-    the_key_of_an_older_client_can_be_repeated,
-    an_older_client_can_repeat_a_key,
 ]

@@ -16,7 +16,7 @@ from ._frameworks import trace_context
 from ._handle import AsyncHandle, Handle
 from ._project import DJANGO_QUEUES, Project, current_project, project_of
 from ._refusals import check_submission
-from ._signature import Parameters, Signature
+from ._signature import Signature
 from ._submission import Submission, submission
 
 P = ParamSpec("P")
@@ -115,13 +115,13 @@ class Function(Generic[P, R, C]):
         """Atomically submits one job for each mapping of arguments, up to 10,000."""
         parameters = [self.signature.parameters(**call) for call in calls]
         client, decode = self._blocking_client(), self.signature.result.decode
-        ids = run(self._send(client, parameters, lambda calls: client.submit_all(self.name, calls, **self._options)))
+        ids = run(self._once_deployed(client, lambda: client.submit_all(self.name, parameters, **self._options)))
         return [Handle(AsyncHandle(id, client, decode)) for id in ids]
 
     async def submit_all_async(self, calls: Iterable[Mapping[str, object]]) -> list[AsyncHandle[R]]:
         parameters = [self.signature.parameters(**call) for call in calls]
         client, decode = self._async_client(), self.signature.result.decode
-        ids = await self._send(client, parameters, lambda calls: client.submit_all(self.name, calls, **self._options))
+        ids = await self._once_deployed(client, lambda: client.submit_all(self.name, parameters, **self._options))
         return [AsyncHandle(id, client, decode) for id in ids]
 
     def handle(self, id: str) -> Handle[R]:
@@ -130,20 +130,6 @@ class Function(Generic[P, R, C]):
 
     def handle_async(self, id: str) -> AsyncHandle[R]:
         return AsyncHandle(id, self._async_client(), self.signature.result.decode)
-
-    async def _send(
-        self, client: AsyncClient, calls: list[Parameters], send: Callable[[list[dict[str, str]]], Awaitable[T]]
-    ) -> T:
-        """Submits calls. If an older client has used the idempotency key, only its text counts as a repetition."""
-        has_key = bool(self._options.get("idempotency_key"))
-        texts = [self.signature.repeatable(call) if has_key else call for call in calls]
-        try:
-            return await self._once_deployed(client, lambda: send(texts))
-        except errors.Conflict:
-            legacy = [call.legacy for call in calls]
-            if not has_key or legacy == calls:
-                raise
-        return await send(legacy)
 
     async def _once_deployed(self, client: AsyncClient, send: Callable[[], Awaitable[T]]) -> T:
         """Lets a job wait if its worker has the code of this function before the cluster has its declaration."""
@@ -158,10 +144,10 @@ class Function(Generic[P, R, C]):
             await client._transport.sleep(limits.DEPLOYMENT_POLL_INTERVAL)
         return await send()
 
-    async def _submit(self, client: AsyncClient, parameters: Parameters, options: Submission) -> str:
-        return (await self._send(client, [parameters], lambda calls: client.submit(self.name, calls[0], **options))).id
+    async def _submit(self, client: AsyncClient, parameters: dict[str, str], options: Submission) -> str:
+        return (await self._once_deployed(client, lambda: client.submit(self.name, parameters, **options))).id
 
-    async def _submit_and_wait(self, client: AsyncClient, parameters: Parameters) -> R:
+    async def _submit_and_wait(self, client: AsyncClient, parameters: dict[str, str]) -> R:
         job = await self._send(
             client,
             [parameters],

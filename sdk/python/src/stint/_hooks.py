@@ -25,7 +25,7 @@ class Run:
     action: str
     attempt: int
     retries_left: int | None
-    """0 if a failure of this attempt is final. `None` on a worker of an older release."""
+    """0 if a failure of this attempt is final."""
     parameters: Mapping[str, str]
     """The arguments as they were sent, before validation."""
     trace: Mapping[str, str]

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Generator, Iterable, Iterator,
 from contextlib import contextmanager, suppress
 from functools import cached_property, partial
 from types import UnionType
-from typing import Any, Literal, NamedTuple, Union, get_args, get_origin, get_type_hints
+from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 from pydantic import BaseModel, PydanticUserError, TypeAdapter, ValidationError
 
@@ -40,20 +40,6 @@ DEPLOYED_AT = "PYTHON_CODE_ARGUMENTS_SINCE"
 # Ends the JSON of an `Iterable` argument that the caller has passed as an iterator. Older workers ignore it.
 ITERATOR_END = "]\t"
 ENDS_ITERATOR = re.compile(r"]\t([ \t]{32})?\Z")
-
-
-class Encoded(NamedTuple):
-    text: str
-    # The text that clients up to 0.2.0 send for the same value.
-    legacy_text: str
-
-
-class Parameters(dict[str, str]):
-    """The parameters of one call. `legacy` has them as clients up to 0.2.0 send them."""
-
-    def __init__(self, arguments: Mapping[str, Encoded]) -> None:
-        super().__init__({name: each.text for name, each in arguments.items()})
-        self.legacy = {name: each.legacy_text for name, each in arguments.items()}
 
 
 class Signature:
@@ -98,19 +84,10 @@ class Signature:
         """Returns the types, fields and enum values of the arguments. Code that lacks one could lose a value."""
         return sorted({f"{name}.{trait}" for name, each in self._arguments.items() for trait in traits(each.schema)})
 
-    def repeatable(self, call: Parameters) -> dict[str, str]:
-        """Appends the digest by which the cluster recognizes an older client's repetition of a call."""
-        differing = (name for name in call if call[name] != call.legacy[name] and name not in self._key_names)
-        fitting = (name for name in differing if len(call[name].encode()) <= limits.MARKED_ARGUMENT_BYTES_MAX)
-        return call | {name: call[name] + blank_digest(call.legacy[name]) for name in fitting}
-
-    def parameters(self, /, *args: object, **kwargs: object) -> Parameters:
-        return Parameters({name: self._encode(name, value) for name, value in self._bind(args, kwargs).items()})
+    def parameters(self, /, *args: object, **kwargs: object) -> dict[str, str]:
+        return {name: self.parameter(name, value) for name, value in self._bind(args, kwargs).items()}
 
     def parameter(self, name: str, value: object) -> str:
-        return self._encode(name, value).text
-
-    def _encode(self, name: str, value: object) -> Encoded:
         return self._arguments[name].to_parameter(value, is_key=name in self._key_names)
 
     def check_names(self, arguments: Mapping[str, object]) -> None:
@@ -188,13 +165,13 @@ class Converter:
             data = self._adapter.dump_json(value, warnings="error", round_trip=True, by_alias=True)
         return data, self._receive(value, data)
 
-    def _encode_plain(self, given: object) -> Encoded:
+    def _encode_plain(self, given: object) -> str:
         data, received = self._round_trip(given)
         if not is_equal(given, received):
             self._report(documented(find_changes(given, received, self._types)))
-        return Encoded(text := data.decode(), text)
+        return data.decode()
 
-    def _encode_argument(self, given: object, *, is_key: bool) -> Encoded:
+    def _encode_argument(self, given: object, *, is_key: bool) -> str:
         """Returns the JSON that arrives with the least change, and reports any change that remains."""
         with self._validation_errors():
             validated = self._adapter.validate_python(given, strict=True)
@@ -214,7 +191,7 @@ class Converter:
         is_iterator = isinstance(given, Iterator) and not isinstance(given, Items)
         if self._has_iterables and is_iterator and text.endswith("]") and not is_key:
             text = text.removesuffix("]") + ITERATOR_END
-        return Encoded(text, encodings[0].decode())
+        return text
 
     def _report(self, changes: list[Change]) -> None:
         if not changes:
@@ -306,15 +283,15 @@ class Converter:
         with self._validation_errors():
             return self._adapter.validate_json(data, strict=True)
 
-    def to_parameter(self, value: object, *, is_key: bool = False) -> Encoded:
+    def to_parameter(self, value: object, *, is_key: bool = False) -> str:
         """Encodes a parameter. Strings are not quoted, matching how users write them in commands and schedules."""
         is_plain = self._types <= JSON_TYPES
         encoded = self._encode_plain(value) if is_plain else self._encode_argument(value, is_key=is_key)
         # Other types, such as `str | None`, quote their strings. A key must match what other clients send instead.
-        if self._is_text or (is_key and encoded.text.startswith('"')):
-            text = str(json.loads(encoded.text))
+        if self._is_text or (is_key and encoded.startswith('"')):
+            text = str(json.loads(encoded))
             if self._is_text or self.from_parameter(text) == value:
-                return Encoded(text, text)
+                return text
         return encoded
 
     def from_parameter(self, text: str) -> Any:
