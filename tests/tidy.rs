@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 mod tidy {
     mod halves;
     mod imports;
+    mod levels;
 }
 
 /// A crate's directory, the workspace crates that it may depend on, and the external crates that only it may
@@ -32,7 +33,8 @@ const CRATES: &[Crate] = &[
         internal: &["core", "outbound", "tls"],
         exclusive: &["opentelemetry", "opentelemetry_sdk", "opentelemetry-proto"],
     },
-    Crate { dir: "text", internal: &[], exclusive: &["encoding_rs"] },
+    Crate { dir: "pause", internal: &[], exclusive: &[] },
+    Crate { dir: "text", internal: &[], exclusive: &["encoding_rs", "pem"] },
     Crate {
         dir: "import",
         internal: &["core", "declare", "schedule", "text"],
@@ -45,10 +47,10 @@ const CRATES: &[Crate] = &[
     Crate { dir: "codec", internal: &["core", "proto"], exclusive: &["zlib-rs"] },
     Crate {
         dir: "consensus",
-        internal: &["codec", "core", "failpoint", "proto", "schedule", "storage", "tls"],
+        internal: &["codec", "core", "failpoint", "pause", "proto", "schedule", "storage", "tls"],
         exclusive: &["openraft"],
     },
-    Crate { dir: "guardian", internal: &[], exclusive: &["fork", "landlock"] },
+    Crate { dir: "guardian", internal: &["pause"], exclusive: &["fork", "landlock"] },
     Crate { dir: "worker-api", internal: &["core"], exclusive: &[] },
     Crate {
         dir: "dispatch",
@@ -63,6 +65,7 @@ const CRATES: &[Crate] = &[
             "failpoint",
             "guardian",
             "outbound",
+            "pause",
             "text",
             "tls",
             "worker-api",
@@ -88,8 +91,8 @@ const CRATES: &[Crate] = &[
         exclusive: &["axum", "prometheus-client"],
     },
     Crate { dir: "web", internal: &[], exclusive: &["askama"] },
-    Crate { dir: "client", internal: &["proto", "text", "tls"], exclusive: &[] },
-    Crate { dir: "drill", internal: &["client", "text", "tls"], exclusive: &[] },
+    Crate { dir: "client", internal: &["pause", "proto", "text", "tls"], exclusive: &[] },
+    Crate { dir: "drill", internal: &["client", "outbound", "text", "tls"], exclusive: &[] },
     Crate { dir: "top", internal: &["client", "text"], exclusive: &["ratatui", "crossterm"] },
     Crate { dir: "program", internal: &[], exclusive: &[] },
     Crate {
@@ -109,13 +112,14 @@ const CRATES: &[Crate] = &[
             "gateway",
             "oidc",
             "outbound",
+            "pause",
             "program",
             "storage",
             "text",
             "tls",
             "trace",
-            "worker-api",
             "worker",
+            "worker-api",
         ],
         exclusive: &["sd-notify"],
     },
@@ -146,6 +150,7 @@ const CRATES: &[Crate] = &[
             "declare",
             "drill",
             "import",
+            "outbound",
             "program",
             "schedule",
             "text",
@@ -191,7 +196,7 @@ const PROGRAM_DEPENDENCIES: &[(&str, &[&str])] = &[
 
 /// The allowed dependencies of `core`. It has no runtime, clock, randomness or files, and no time zone rules,
 /// which differ between machines. `serde_json` only splits the results of steps into fields and items.
-const CORE_DEPENDENCIES: &[&str] = &["derive_more", "serde_json", "thiserror", "uuid"];
+const CORE_DEPENDENCIES: &[&str] = &["derive_more", "hex", "serde_json", "thiserror", "uuid"];
 
 /// The layered modules of a crate, from the top. Each may import those below it. Unlisted modules only
 /// have to be free of cycles, as in every crate.
@@ -334,23 +339,6 @@ fn sled_is_confined_to_one_file() {
         .collect();
     assert!(sled.len() <= 1, "sled is used in {sled:?}");
     assert!(!sled.is_empty(), "sled is not used at all");
-}
-
-#[test]
-fn product_code_names_features_instead_of_levels() {
-    let levels = ["SECOND", "THIRD", "FOURTH", "FIFTH", "SIXTH", "SEVENTH", "EIGHTH", "NINTH"];
-    let exempt = ["record/level.rs", "/tests", "/samples", "/golden"];
-    for krate in CRATES {
-        let dir = source_dir(krate.dir);
-        for path in sources(&dir) {
-            let name = format!("/{}", path.strip_prefix(&dir).expect("a source file").display());
-            let text = read(&path);
-            let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-            let has_level = levels.iter().any(|level| code.contains(&format!("Level::{level}")));
-            let is_exempt = exempt.iter().any(|part| name.contains(part));
-            assert!(is_exempt || !has_level, "{}: use a `Feature`", path.display());
-        }
-    }
 }
 
 #[test]

@@ -41,7 +41,7 @@ impl DiskCluster {
     }
 
     /// Starts only the first two replicas; the second leads. The first has a disk of its own, and has yet to
-    /// write the third replica's disk ID and the feature level.
+    /// write the third replica's disk ID.
     fn without_third() -> Self {
         let mut setup = Self::prepare(1, "10s");
         setup.cluster.spawn(0);

@@ -15,7 +15,7 @@ where = "zone == eu"
 prefer = "spread"
 "#;
 
-/// Waits until all workers have reported their labels, which needs a feature level that supports them.
+/// Waits until all workers have reported their labels.
 pub(crate) fn wait_for_labels(cluster: &Cluster) {
     wait_for("the labels of all workers", || {
         let list = cluster.get(0, "/api/v0/workers?where=os&limit=1")?.json();

@@ -3,6 +3,7 @@
 mod callers;
 mod client_api;
 mod clusters;
+mod floor;
 mod formats;
 mod history;
 mod in_place;
@@ -49,10 +50,14 @@ fn leader_last(cluster: &Cluster) -> Vec<usize> {
     others.chain([leader]).collect()
 }
 
-/// Returns the programs that `STINT_RELEASED` names, separated by colons.
+/// Returns the programs that `STINT_RELEASED` names, separated by colons and oldest first.
 fn released_programs() -> Vec<PathBuf> {
     let paths = std::env::var_os("STINT_RELEASED");
     std::env::split_paths(&paths.expect("STINT_RELEASED is not set")).collect()
+}
+
+fn last_release() -> PathBuf {
+    released_programs().pop().expect("STINT_RELEASED is empty")
 }
 
 /// Prepares three initial members, of which the first `count` run the released program.

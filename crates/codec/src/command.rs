@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use stint_core::{Command, Level, Timestamp};
+use stint_core::{Command, Feature, Level, Timestamp};
 use stint_proto::log::v1 as pb;
 
 use crate::audited::Origin;
@@ -29,9 +29,13 @@ pub const fn bytes_max(command: &Command) -> usize {
     }
 }
 
-/// Returns the feature level that a replica must support to store this command in its log.
+/// Returns the feature level that a replica must support to store this command in its log. Every data directory
+/// records the floor, so an entry does not repeat it.
 fn level_to_store(command: &Command) -> Level {
-    if let Command::RaiseLevel { to } = command { *to } else { command.needs_level() }
+    if let Command::RaiseLevel { to } = command {
+        return *to;
+    }
+    command.newer_feature().map_or(Level::FIRST, Feature::level)
 }
 
 /// Returns the feature level that an encoded proposal requires, without decoding the command.

@@ -33,14 +33,6 @@ const HOLES: &str = include_str!("../tests/golden/holes.hex");
 const JOB: &str = include_str!("../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../tests/golden/checkpoint.hex");
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]).map(digit).collect()
-}
-
-fn digit(number: u8) -> char {
-    char::from_digit(u32::from(number), 16).expect("below 16")
-}
-
 /// Parses a golden file, which has a name and hex bytes on each line.
 fn golden(file: &str) -> BTreeMap<&str, &str> {
     file.lines().filter_map(|line| line.split_once(' ')).collect()
@@ -48,8 +40,9 @@ fn golden(file: &str) -> BTreeMap<&str, &str> {
 
 /// Compares encodings with a golden file. On failure, prints the file's would-be contents.
 fn assert_golden(file: &str, encoded: &[(&str, Vec<u8>)]) {
-    let lines = encoded.iter().map(|(name, bytes)| format!("{name} {}\n", hex(bytes)));
-    let found: BTreeMap<_, _> = encoded.iter().map(|(name, bytes)| (*name, hex(bytes))).collect();
+    let lines = encoded.iter().map(|(name, bytes)| format!("{name} {}\n", hex::encode(bytes)));
+    let found: BTreeMap<_, _> =
+        encoded.iter().map(|(name, bytes)| (*name, hex::encode(bytes))).collect();
     let is_same = golden(file).into_iter().eq(found.iter().map(|(n, bytes)| (*n, bytes.as_str())));
     assert!(is_same, "the format is now\n{}", lines.collect::<String>());
 }
@@ -85,7 +78,7 @@ fn delete_cron_without_ticks_keeps_its_old_encoding() {
     let at = Timestamp::from_ms(1_700_000_000_000);
     let delete = Command::DeleteCron { cron: "encode".into(), undecided: None };
     let bytes = stamp(at, &encode_command(&delete)).to_vec();
-    assert_eq!(hex(&bytes), "0880d095ffbc318201080a06656e636f6465");
+    assert_eq!(hex::encode(&bytes), "0880d095ffbc318201080a06656e636f6465");
     assert_eq!(decode_proposal(&bytes), Ok((at, delete)));
 }
 
@@ -96,7 +89,10 @@ fn level_two_features_use_new_fields() {
     job.extra_mut().retry_chain = previous;
     let encoded = encode_job(&job);
     let added = encoded.strip_prefix(encode_job(&samples::job()).as_slice());
-    assert_eq!(added.map(hex).as_deref(), Some("aa10140a10303132333435363738396162636465661007"));
+    assert_eq!(
+        added.map(hex::encode).as_deref(),
+        Some("aa10140a10303132333435363738396162636465661007")
+    );
     assert_eq!(decode_job(&encoded), Ok(job));
     for command in samples::commands() {
         let newer = if let Command::Submit(new) = command {
@@ -106,7 +102,6 @@ fn level_two_features_use_new_fields() {
         } else {
             continue;
         };
-        assert_eq!(level_of(&encode_command(&newer)), Ok(Level::SECOND));
         let at = Timestamp::from_ms(5);
         assert_eq!(decode_proposal(&stamp(at, &encode_command(&newer))), Ok((at, newer)));
     }
@@ -139,7 +134,6 @@ fn level_three_features_use_new_fields() {
     }
     assert_eq!(newer.len(), 10);
     for newer in newer {
-        assert_eq!(level_of(&encode_command(&newer)), Ok(Level::THIRD), "{newer:?}");
         let at = Timestamp::from_ms(5);
         assert_eq!(decode_proposal(&stamp(at, &encode_command(&newer))), Ok((at, newer)));
     }
@@ -149,14 +143,14 @@ fn level_three_features_use_new_fields() {
 fn level_four_matches_the_golden_file() {
     assert_golden(
         RULES,
-        &of_level(Level::FOURTH, samples::rules::commands(), &samples::rules::parts()),
+        &of_level(Level::new(4), samples::rules::commands(), &samples::rules::parts()),
     );
 }
 
 #[test]
 fn level_five_matches_the_golden_file() {
     let parts = samples::machines::parts();
-    let mut encoded = of_level(Level::FIFTH, samples::machines::commands(), &parts);
+    let mut encoded = of_level(Level::new(5), samples::machines::commands(), &parts);
     let header = encode_header(&parts, None, pb::StoredMembership::default());
     assert_eq!(decode_header(&header).unwrap().0.parts().workers, [], "machines are in chunks");
     encoded.push(("header", header));
@@ -166,40 +160,40 @@ fn level_five_matches_the_golden_file() {
 #[test]
 fn disconnected_runs_need_level_six_and_round_trip() {
     let (commands, parts) = (samples::disconnect::commands(), samples::disconnect::parts());
-    of_level(Level::SIXTH, commands, &parts);
+    of_level(Level::new(6), commands, &parts);
 }
 
 #[test]
 fn workflows_match_the_golden_file() {
     let (commands, parts) = (samples::workflows::commands(), samples::workflows::parts());
-    assert_golden(WORKFLOWS, &of_level(Level::SIXTH, commands, &parts));
+    assert_golden(WORKFLOWS, &of_level(Level::new(6), commands, &parts));
 }
 
 #[test]
 fn backfills_match_the_golden_file() {
     let (commands, parts) = (samples::backfills::commands(), samples::backfills::parts());
-    assert_golden(BACKFILLS, &of_level(Level::SIXTH, commands, &parts));
+    assert_golden(BACKFILLS, &of_level(Level::new(6), commands, &parts));
 }
 
 #[test]
 fn secrets_match_the_golden_file() {
     let (commands, parts) = (samples::secrets::commands(), samples::secrets::parts());
-    assert_golden(SECRETS, &of_level(Level::SIXTH, commands, &parts));
+    assert_golden(SECRETS, &of_level(Level::new(6), commands, &parts));
 }
 
 #[test]
 fn retired_credentials_match_the_golden_file() {
     let (command, parts) = samples::secrets::retired();
-    assert_golden(RETIRED, &of_level(Level::NINTH, vec![("report_lines", command)], &parts));
+    assert_golden(RETIRED, &of_level(Level::new(9), vec![("report_lines", command)], &parts));
 }
 
 #[test]
 fn ephemeral_workers_keep_their_numbers() {
     let (command, parts) = samples::machines::ephemeral();
-    let encoded = of_level(Level::EIGHTH, vec![("enroll", command)], &parts);
+    let encoded = of_level(Level::new(8), vec![("enroll", command)], &parts);
     let hashes = format!("0a20{}1220{}18", "08".repeat(32), "09".repeat(32));
-    assert!(hex(&encoded[0].1).contains(&hashes));
-    assert!(hex(&encoded[1].1).contains("20013001"));
+    assert!(hex::encode(&encoded[0].1).contains(&hashes));
+    assert!(hex::encode(&encoded[1].1).contains("20013001"));
 }
 
 #[test]
@@ -208,33 +202,33 @@ fn fencing_results_keep_their_numbers() {
         [(Fencing::Namespace, "f03f01"), (Fencing::Guardian, "f03f02"), (Fencing::Failed, "f03f03")]
     {
         let commands = vec![("register", samples::machines::registration_with(fencing))];
-        let encoded = of_level(Level::EIGHTH, commands, &samples::series::parts());
-        assert!(hex(&encoded[0].1).contains(field), "{fencing}");
+        let encoded = of_level(Level::new(8), commands, &samples::series::parts());
+        assert!(hex::encode(&encoded[0].1).contains(field), "{fencing}");
     }
 }
 
 #[test]
 fn failures_match_the_golden_file() {
     let parts = samples::failures::parts();
-    assert_golden(FAILURES, &of_level(Level::EIGHTH, samples::failures::commands(), &parts));
+    assert_golden(FAILURES, &of_level(Level::new(8), samples::failures::commands(), &parts));
 }
 
 #[test]
 fn series_match_the_golden_file() {
     let (commands, parts) = (samples::series::commands(), samples::series::parts());
-    assert_golden(SERIES, &of_level(Level::SEVENTH, commands, &parts));
+    assert_golden(SERIES, &of_level(Level::new(7), commands, &parts));
 }
 
 #[test]
 fn maintenance_matches_the_golden_file() {
     let commands = samples::maintenance::commands();
-    assert_golden(MAINTENANCE, &of_level(Level::EIGHTH, commands, &samples::maintenance::parts()));
+    assert_golden(MAINTENANCE, &of_level(Level::new(8), commands, &samples::maintenance::parts()));
 }
 
 #[test]
 fn signatures_match_the_golden_file() {
     let commands = vec![("signatures", samples::declared::offer_with_signatures())];
-    let mut encoded = of_level(Level::EIGHTH, commands, &samples::renames::parts());
+    let mut encoded = of_level(Level::new(8), commands, &samples::renames::parts());
     encoded.truncate(1);
     assert_golden(SIGNATURES, &encoded);
 }
@@ -242,36 +236,36 @@ fn signatures_match_the_golden_file() {
 #[test]
 fn renames_match_the_golden_file() {
     let commands = samples::renames::commands();
-    assert_golden(RENAMES, &of_level(Level::EIGHTH, commands, &samples::renames::parts()));
+    assert_golden(RENAMES, &of_level(Level::new(8), commands, &samples::renames::parts()));
 }
 
 #[test]
 fn resets_of_log_time_match_the_golden_file() {
     let (commands, parts) = (samples::time::commands(), samples::time::parts());
-    assert_golden(TIME, &of_level(Level::SEVENTH, commands, &parts));
+    assert_golden(TIME, &of_level(Level::new(7), commands, &parts));
 }
 
 #[test]
 fn retry_control_matches_the_golden_file() {
     let (commands, parts) = (samples::retries::commands(), samples::retries::parts());
-    assert_golden(RETRIES, &of_level(Level::SEVENTH, commands, &parts));
+    assert_golden(RETRIES, &of_level(Level::new(7), commands, &parts));
 }
 
 #[test]
 fn holes_match_the_golden_file() {
     assert_golden(
         HOLES,
-        &of_level(Level::EIGHTH, samples::holes::commands(), &samples::holes::parts()),
+        &of_level(Level::new(8), samples::holes::commands(), &samples::holes::parts()),
     );
 }
 
 #[test]
 fn periods_match_the_golden_file() {
     let (commands, parts) = (samples::periods::commands(), samples::periods::parts());
-    assert_golden(PERIODS, &of_level(Level::SEVENTH, commands, &parts));
+    assert_golden(PERIODS, &of_level(Level::new(7), commands, &parts));
 }
 
-/// Encodes commands that need `level` and the first chunk of `parts`, and checks that all round-trip.
+/// Encodes commands that `level` added and the first chunk of `parts`, and checks that all round-trip.
 fn of_level(
     level: Level,
     commands: Vec<(&'static str, Command)>,
@@ -280,9 +274,17 @@ fn of_level(
     let (at, mut encoded) = (Timestamp::from_ms(5), Vec::new());
     for (name, command) in commands {
         let bytes = stamp(at, &encode_command(&command));
-        assert_eq!(level_of(&bytes), Ok(level), "{name}");
-        assert_eq!(decode_proposal(&bytes), Ok((at, command)));
-        encoded.push((name, bytes.to_vec()));
+        let declared = if level > Level::FLOOR { level } else { Level::FIRST };
+        assert_eq!(level_of(&bytes), Ok(declared), "{name}");
+        // The releases up to the floor also wrote their own levels.
+        let released = pb::Proposal {
+            level: level.get(),
+            ..pb::Proposal::decode(&*bytes).expect("a proposal")
+        };
+        let released = released.encode_to_vec();
+        assert_eq!(decode_proposal(&bytes), Ok((at, command.clone())));
+        assert_eq!(decode_proposal(&released), Ok((at, command)));
+        encoded.push((name, released));
     }
     let header = encode_header(parts, None, pb::StoredMembership::default());
     let (mut restored, ..) = decode_header(&header).expect("a header");
@@ -323,7 +325,6 @@ fn an_entry_of_a_newer_level_is_reported_as_too_new() {
     // The base samples need only the first level.
     for command in samples::commands() {
         assert_eq!(level_of(&encode_command(&command)), Ok(Level::FIRST));
-        assert_eq!(command.needs_level(), Level::FIRST);
     }
 }
 

@@ -88,16 +88,19 @@ pub enum Error {
     /// This replica's disk or Raft task has failed, and the replica stops.
     #[error("this replica has failed: {0}; see its log for details")]
     Failed(String),
+    /// An operation has failed on this replica, which keeps running.
+    #[error("{0}")]
+    Aborted(String),
 }
 
 impl Error {
     pub(crate) fn failed(cause: impl Display) -> Self {
-        Self::Failed(cause.to_string())
+        Self::Aborted(cause.to_string())
     }
 
     /// Returns the failure to read or write a value that is stored with the log.
     pub(crate) fn log_failed(cause: impl Display) -> Self {
-        Self::Failed(format!("the log: {cause}"))
+        Self::Aborted(format!("the log: {cause}"))
     }
 }
 

@@ -86,6 +86,7 @@ impl Failure {
 
     /// Records a fatal error. Only the first is kept, because later ones are its consequences.
     pub(crate) fn record(&self, error: Error) {
+        let error = if let Error::Aborted(reason) = error { Error::Failed(reason) } else { error };
         self.0.error.send_if_modified(|current| {
             let is_first = current.is_none();
             if is_first {

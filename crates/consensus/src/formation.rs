@@ -13,3 +13,4 @@ mod messages;
 pub(crate) mod reconcile;
 pub(crate) mod startup;
 pub(crate) mod transport;
+mod wait;

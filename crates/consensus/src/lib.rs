@@ -48,6 +48,7 @@ pub use peers::condition::Condition;
 pub use peers::warning::{Warning, WarningKind};
 pub use raft::leader_contact::LeaderOutage;
 pub use recovery::join::{JoinConfig, join, join_managed, join_via};
+pub use recovery::new_cluster::NewCluster;
 pub use recovery::recover::{RecoverConfig, Recovered, recover};
 pub use recovery::repair::{SurvivorInfo, examine, repair};
 pub use recovery::restore::{BackupFile, BackupInfo, restore};

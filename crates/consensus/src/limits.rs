@@ -366,17 +366,8 @@ pub(crate) const REDATE_PAUSE: Duration = Duration::from_millis(20);
 /// How often the leader checks whether all members support a higher feature level.
 pub(crate) const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The feature level check interval during bootstrap, when the first requests wait for the result.
-pub(crate) const BOOTSTRAP_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// How long after its first election a new cluster waits for an absent initial member before it serves at
-/// feature level 1. This exceeds the spread of replicas that start together, and is shorter than the request
-/// timeout.
-pub(crate) const ABSENT_MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// How long a new cluster waits for its first feature level if all initial members respond to this replica.
-/// The leader may still be unable to reach one of them.
-pub(crate) const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(20);
+/// The feature level check interval below the floor, where all requests wait for the result.
+pub(crate) const FLOOR_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The length limit of a peer's version string, which is shown to users.
 pub(crate) const VERSION_BYTES_MAX: usize = 64;

@@ -1,7 +1,6 @@
 //! Lazily created connections to the other replicas.
 
 pub(crate) mod build;
-mod compat;
 pub(crate) mod condition;
 pub(crate) mod failures;
 pub(crate) mod inbound;

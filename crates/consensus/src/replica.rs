@@ -25,7 +25,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use openraft::Raft;
 use parking_lot::Mutex;
 use stint_codec::Origin;
-use stint_core::{Command, Refusal, Reply, State, TimeReset, Timestamp, WorkerId};
+use stint_core::{Command, Level, Refusal, Reply, State, TimeReset, Timestamp, WorkerId};
 use stint_proto::peer::v1::peer_server::PeerServer;
 use stint_storage::{Counter, Store};
 use stint_tls::{BoundListener, Listener, Managed};
@@ -115,6 +115,8 @@ impl Replica {
         let failure = Failure::new(config.id);
         let lineage = store.lineage().map_err(Error::failed)?;
         let cluster = Bytes::copy_from_slice(&lineage.unwrap_or(config.cluster));
+        // This version stores output and history as only the releases from the floor on can read them.
+        store.level().raise(Level::FLOOR.get()).map_err(Error::failed)?;
         let log = LogStore::open(&store, failure.clone())?;
         let store_log = store.log.clone();
         let store = Arc::new(store);
@@ -166,7 +168,7 @@ impl Replica {
             notices: Mutex::default(),
             failure,
         });
-        let (requests, forward_queue, read_queues) = Requests::new(node, config.memory, bootstraps);
+        let (requests, forward_queue, read_queues) = Requests::new(node, config.memory);
         let group = Arc::new(Group::new(requests, config.cluster, addresses, &store_log)?);
         let (listener, tls) = (listen(config.peer_listener)?, config.peer_tls);
         let mut running =

@@ -9,7 +9,7 @@ pub(crate) mod outgoing;
 pub(crate) mod retention;
 
 use stint_codec::{DecodeError, level_of_header};
-use stint_core::{Feature, Level};
+use stint_core::Level;
 use stint_storage::{Received, StateStore};
 
 /// The snapshot handle that openraft passes around. Neither variant holds the data in memory.
@@ -25,6 +25,5 @@ mod tests;
 
 /// Returns the feature level that a data directory needs for a snapshot, whose history can be ahead of its checkpoint.
 pub(crate) fn level_of(received: &Received) -> Result<Level, DecodeError> {
-    let of_history = Level::needed_for(&[(Feature::RecordsByTime, received.orders_by_time())]);
-    Ok(level_of_header(&received.checkpoint().header)?.max(of_history))
+    Ok(level_of_header(&received.checkpoint().header)?.max(Level::FLOOR))
 }

@@ -464,8 +464,7 @@ pub fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Validates a duration and returns its text. Days and weeks are converted to hours, which older replicas
-/// also accept.
+/// Validates a duration and returns its text. Days and weeks are converted to hours.
 pub fn duration_text(text: &str) -> Result<String, String> {
     stint_declare::duration(text).map(|duration| duration.text().to_owned())
 }

@@ -10,7 +10,6 @@ use tokio::io::unix::AsyncFd;
 pub mod table;
 mod terminal;
 
-pub use stint_program::cluster::hex;
 pub use stint_text::{counted, plain};
 
 /// A failure to write to standard output.

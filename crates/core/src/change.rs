@@ -4,7 +4,7 @@
 //! follows for other jobs, with the handlers in `cancellation` and `workflow`. All of them end jobs through `ending` and
 //! `completion`, which only queue further consequences.
 
-use crate::record::{Answer, Budget, Command, Events, Feature, Outcome, Reply, Timestamp};
+use crate::record::{Answer, Budget, Command, Events, OldRule, Outcome, Reply, Timestamp};
 use crate::state::{Meter, State};
 
 mod action_config;
@@ -73,7 +73,7 @@ impl State {
 
     /// Like [`Self::apply`], with another budget. Tests use a small one to split the consequences of every command.
     pub fn apply_within(&mut self, at: Timestamp, command: Command, budget: Budget) -> Outcome {
-        self.meter = Meter::new((self.level.supports(Feature::Budgets)).then_some(budget));
+        self.meter = Meter::new((!self.level.replays(OldRule::NoBudget)).then_some(budget));
         let mut events = Events::new();
         let before = self.now;
         self.sequence += 1;

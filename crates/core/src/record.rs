@@ -47,6 +47,7 @@ mod placement;
 mod policy;
 mod quota;
 mod remote;
+pub(crate) mod replay;
 mod result;
 mod revision;
 mod rewind;
@@ -138,6 +139,7 @@ pub use quota::{Quota, QuotaUse, ReserveUse, TeamReserve, TeamWait};
 pub use remote::{
     RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WorkerInvitation,
 };
+pub use replay::OldRule;
 pub use result::JobResult;
 pub use revision::{LastRevision, NewRevision, Revision, RevisionNote};
 pub(crate) use rewind::Rewind;

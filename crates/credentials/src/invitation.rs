@@ -24,9 +24,9 @@ impl Invitation {
     /// accident.
     pub fn reveal(&self) -> String {
         let peers: Vec<_> = self.peers.iter().map(|(id, at)| format!("{id}={at}")).collect();
-        let cluster = u128::from_be_bytes(self.cluster);
+        let cluster = hex::encode(self.cluster);
         let authority = self.authority.map(|it| format!("/{it}")).unwrap_or_default();
-        format!("{}/{cluster:032x}/{}{authority}", self.secret.reveal(), peers.join(","))
+        format!("{}/{cluster}/{}{authority}", self.secret.reveal(), peers.join(","))
     }
 
     /// Parses an invitation. The error describes what is malformed.
@@ -38,9 +38,8 @@ impl Invitation {
             );
         };
         let secret = Secret::parse(secret).ok_or("the first part is not a valid secret")?;
-        let is_id = cluster.len() == 32 && cluster.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let cluster = u128::from_str_radix(cluster, 16).ok().filter(|_| is_id);
-        let cluster = cluster.ok_or("the second part is not a cluster id")?.to_be_bytes();
+        let cluster =
+            hex::FromHex::from_hex(cluster).map_err(|_| "the second part is not a cluster id")?;
         let peer = |peer: &str| {
             let (id, address) = peer.split_once('=')?;
             Some((id.parse().ok()?, address.to_owned()))

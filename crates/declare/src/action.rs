@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, Feature, JobOptions, Level,
-    Placement, ScheduledTime, Step, StepContext, StepKind, Workflow, limits as core_limits,
+    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, JobOptions, Placement,
+    Step, StepKind, Workflow, limits as core_limits,
 };
 
 use crate::error::KeyError;
@@ -144,32 +144,6 @@ impl Action {
     /// Returns its steps. There are none unless it is a workflow.
     pub fn steps(&self) -> &[Step] {
         self.workflow.as_deref().map_or(&[], Workflow::steps)
-    }
-
-    pub(crate) fn needs_level(&self) -> Level {
-        let mut defaults =
-            self.declarations.parameters.values().filter_map(|it| it.default.as_deref());
-        let script = self.command.as_script().map_or("", |(_, script)| script);
-        let of_workflow = self.workflow.as_deref().map_or(Level::FIRST, Workflow::needs_level);
-        of_workflow.max(Level::needed_for(&[
-            (Feature::Applications, self.application.name.is_some()),
-            (Feature::Pipelines, self.dir_in_workspace().is_some()),
-            (Feature::BackgroundProcesses, self.leaves_background),
-            (Feature::Tags, !self.tags.is_empty()),
-            (Feature::FollowUps, !self.submits.is_empty()),
-            (Feature::RetryControl, !self.no_retry_exit_codes.is_empty()),
-            (Feature::TimeFormats, defaults.any(ScheduledTime::has_format)),
-            (Feature::Preload, self.preloads),
-            (Feature::StepControl, StepContext::VARIABLES.iter().any(|name| script.contains(name))),
-            (Feature::BackgroundWaits, self.waits_for_background),
-            (Feature::Disconnects, self.traits.disconnect_timeout.is_some()),
-            (Feature::Placement, self.placement.is_some()),
-            (
-                Feature::ContainerResources,
-                self.container.as_ref().is_some_and(Container::has_resources_or_labels),
-            ),
-            (Feature::Executors, self.reuse > 0 || self.container.is_some()),
-        ]))
     }
 
     /// Checks whether `action` holds the own command of one of its steps.

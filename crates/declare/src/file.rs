@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::NaiveDate;
 use stint_core::{
-    ActionName, CronKey, CronPolicy, Feature, JobOptions, Level, Overlap, Parameters, Rule,
-    RuleKey, SET_DEFAULT, ScheduleName, ScheduledTime, SetName, Slow, TeamName,
+    ActionName, CronKey, CronPolicy, JobOptions, Parameters, Rule, RuleKey, SET_DEFAULT,
+    ScheduleName, SetName, TeamName,
 };
 
-use crate::{APPLICATION_LIMIT_PREFIX, Action, Sender};
+use crate::{Action, Sender};
 
 pub(crate) mod backup;
 mod calendar;
@@ -114,43 +114,6 @@ impl File {
     /// Returns whether the file says `team = ""`.
     pub fn is_given_to_cluster(&self) -> bool {
         self.team.as_ref().is_some_and(|team| team.is_empty())
-    }
-
-    /// Returns the feature level that the cluster needs for these declarations.
-    pub fn needs_level(&self) -> Level {
-        let given =
-            self.schedules.iter().map(|it| &it.parameters).chain(self.action_configs.values());
-        let rules = || self.rules.values();
-        let policies = || self.schedules.iter().map(|schedule| &schedule.policy);
-        let has_prefetch =
-            |rule: &Rule| matches!(rule, Rule::Limits(_, it) if it.prefetch.is_some());
-        let is_application = |rule: &Rule| matches!(rule, Rule::Pool(name, _) if name.starts_with(APPLICATION_LIMIT_PREFIX));
-        let has_quotas = |rule: &Rule| matches!(rule, Rule::Team(_, it) if !it.quotas.is_empty());
-        let has_auto_slow =
-            |rule: &Rule| matches!(rule, Rule::Alerts(_, it) if it.slow == Some(Slow::Auto));
-        let own = Level::needed_for(&[
-            (Feature::ScheduledBackups, self.has_backup()),
-            (Feature::Renames, rules().any(|rule| matches!(rule, Rule::RenamedFrom(..)))),
-            (Feature::Prefetch, rules().any(has_prefetch)),
-            (Feature::Applications, rules().any(is_application)),
-            (Feature::Quotas, rules().any(has_quotas)),
-            (Feature::FailureStreaks, rules().any(Rule::has_notify_after)),
-            (Feature::TimeFormats, given.flatten().any(|(_, it)| ScheduledTime::has_format(it))),
-            (
-                Feature::TickPolicies,
-                policies().any(|it| it.expires.is_some() || it.shift.is_some()),
-            ),
-            (Feature::WaitingTicks, policies().any(|policy| policy.overlap == Overlap::Wait)),
-            (Feature::ClusterAlerts, self.rules.contains_key(&RuleKey::Cluster)),
-            (Feature::Teams, self.rules.keys().any(|key| matches!(key, RuleKey::Team(_)))),
-            (Feature::Teams, self.team.as_ref().is_some_and(|team| !team.is_empty())),
-            (Feature::Statistics, rules().any(has_auto_slow)),
-            (Feature::HostNames, self.senders.values().any(Sender::refers_to_hosts)),
-            (Feature::Placement, policies().any(|policy| policy.everywhere)),
-            (Feature::Rules, !self.rules.is_empty()),
-            (Feature::Declarations, true),
-        ]);
-        self.actions.values().map(Action::needs_level).fold(own, Level::max)
     }
 
     /// Returns the workflow in this file that has `action` as the own command of a step.

@@ -169,13 +169,6 @@ impl Sender {
         self.deadline.span()
     }
 
-    /// Returns whether it uses `where` or `{host}`.
-    pub(crate) fn refers_to_hosts(&self) -> bool {
-        self.selector.is_some()
-            || matches!(&self.destination, Destination::Webhook(Webhook { form: Form::Template(template), .. })
-                if template.text().contains("{host}"))
-    }
-
     /// Parses a sender from the TOML that [`definition`](Self::definition) produces.
     ///
     /// # Errors

@@ -73,9 +73,9 @@ impl SourceFile {
             stint_text::Error::Malformed { line, column, reason } => {
                 Problem { file: name.to_owned(), line, column, message: reason }
             }
-            error @ (stint_text::Error::Unreadable(_) | stint_text::Error::TooLarge) => {
-                Problem::of_file(name, error.to_string())
-            }
+            error @ (stint_text::Error::Unreadable(_)
+            | stint_text::Error::TooLarge
+            | stint_text::Error::Pem(_)) => Problem::of_file(name, error.to_string()),
         })?;
         let text = stint_text::normalize_spaces(Cow::Owned(text)).into_owned();
         Ok(Self { name: name.to_owned(), text, dir: Some(dir.to_owned()) })

@@ -5,7 +5,6 @@
 //! which runs in every replica, then read [`connect`], the remote worker's side.
 #![deny(missing_docs)]
 
-mod compat;
 mod limits;
 mod proofs;
 mod remote;

@@ -33,9 +33,6 @@ pub(crate) const SHARE_MIN: usize = 8;
 /// warnings.
 pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How often a replica checks the feature level while it is too low for worker profiles.
-pub(crate) const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
 /// The maximum number of lease renewals in one entry.
 pub(crate) const RENEWALS_MAX: usize = 1_024;
 
@@ -126,3 +123,6 @@ pub(crate) const PROBE_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// replica announces changes, a worker trusts a replaced authority until the next one.
 pub(crate) const AUTHORITY_REFRESH_MIN: Duration = Duration::from_secs(10);
 pub(crate) const AUTHORITY_REFRESH_MAX: Duration = Duration::from_mins(10);
+
+/// The major and minor version of the first release that supports the lowest feature level at which a cluster serves.
+pub(crate) const WORKER_VERSION_MIN: (u32, u32) = (0, 3);

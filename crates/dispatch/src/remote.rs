@@ -6,7 +6,6 @@ mod stream;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use stint_codec::compress_lines;
 use stint_codec::wire::{decode_answer, encode_command};
@@ -82,7 +81,6 @@ pub fn connect(route: Route, identity: Identity) -> Link {
     let (wants, wanted) = watch::channel(Want::Jobs);
     let (addresses_tx, addresses) = watch::channel(route.addresses.clone());
     let me = identity.worker;
-    let accepts_chunks = Arc::<AtomicBool>::default();
     let connection = Connection {
         route,
         identity,
@@ -90,22 +88,13 @@ pub fn connect(route: Route, identity: Identity) -> Link {
         wanted,
         updates_tx,
         addresses_tx,
-        accepts_chunks: Arc::clone(&accepts_chunks),
         clock_ahead: 0,
         misses: 0,
     };
     let connection = AbortOnDropHandle::new(tokio::spawn(connection.run()));
     let output = Semaphore::new(OUTPUT_BYTES_PER_WORKER_MAX);
     Link {
-        cluster: Arc::new(Remote {
-            me,
-            calls,
-            wants,
-            addresses,
-            output,
-            accepts_chunks,
-            _connection: connection,
-        }),
+        cluster: Arc::new(Remote { me, calls, wants, addresses, output, _connection: connection }),
         updates,
     }
 }
@@ -116,7 +105,6 @@ struct Remote {
     wants: watch::Sender<Want>,
     addresses: watch::Receiver<Vec<String>>,
     output: Semaphore,
-    accepts_chunks: Arc<AtomicBool>,
     _connection: AbortOnDropHandle<()>,
 }
 
@@ -161,12 +149,8 @@ impl ClusterClient for Remote {
         })
     }
 
-    fn accepts_chunks(&self) -> bool {
-        self.accepts_chunks.load(Ordering::Relaxed)
-    }
-
     fn compress(&self, lines: &[Line]) -> LineBatch {
-        if self.accepts_chunks() { compress_lines(lines) } else { lines.to_vec().into() }
+        compress_lines(lines)
     }
 
     fn want(&self, want: Want) {

@@ -3,7 +3,6 @@
 mod admission;
 mod authorization;
 mod compaction;
-mod downgrade;
 pub(crate) mod enrollment;
 mod local;
 mod offers;
@@ -18,14 +17,14 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stint_consensus::{EntryEvents, Events, Replica};
-use stint_core::{Feature, Level, State, WorkerId};
+use stint_core::WorkerId;
 use stint_worker_api::{Error, Link, Update, Want};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tonic::service::Routes;
 
-use crate::limits::{LEVEL_POLL_INTERVAL, MAINTENANCE_INTERVAL, OUTPUT_BYTES_MAX, UPDATES_MAX};
+use crate::limits::{MAINTENANCE_INTERVAL, OUTPUT_BYTES_MAX, UPDATES_MAX};
 use crate::proofs::SecretFiles;
 
 use admission::Refusals;
@@ -106,17 +105,10 @@ impl Dispatcher {
 impl Hub {
     async fn follow(self: Arc<Self>, mut events: Events) {
         let _closing = Closing(&self);
-        let (mut maintain_at, mut known_level) = (Instant::now(), Level::FIRST);
+        let mut maintain_at = Instant::now();
         let mut received = Ok(Vec::new());
         loop {
             let now = Instant::now();
-            // Announce the level before its first offer, because a worker's labels must be registered by
-            // then.
-            let level = self.replica.with_state(State::level);
-            if level > known_level && level.supports(Feature::Placement) {
-                known_level = level;
-                self.sessions.lock().notify_all(&Update::Upgraded);
-            }
             if maintain_at <= now {
                 self.maintain(now);
                 maintain_at = now + MAINTENANCE_INTERVAL;
@@ -126,16 +118,11 @@ impl Hub {
                 Err(stint_consensus::Error::Compacted { .. }) => self.dispatch(None, now),
                 Err(_) => return,
             };
-            let check_at = if known_level.supports(Feature::Disconnects) {
-                maintain_at
-            } else {
-                now + LEVEL_POLL_INTERVAL
-            };
             received = tokio::select! {
                 biased;
                 received = events.next() => received,
                 () = self.changed.notified() => Ok(Vec::new()),
-                () = sleep_until(expires_at.map_or(check_at, |at| at.min(check_at))) => Ok(Vec::new()),
+                () = sleep_until(expires_at.map_or(maintain_at, |at| at.min(maintain_at))) => Ok(Vec::new()),
             };
         }
     }

@@ -13,10 +13,9 @@ use stint_worker_api::{
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
-use crate::compat;
 use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX, VERSION_BYTES_MAX};
 
-/// A metadata key that marks a rejection as final for the whole cluster. A proxy or an older replica may
+/// A metadata key that marks a rejection as final for the whole cluster. A proxy may
 /// return the same status code, and a worker must not kill its jobs for that.
 pub(crate) const VERDICT: &str = "stint-verdict";
 
@@ -40,7 +39,7 @@ impl Identity {
         let mut request = Request::new(message);
         for (name, value) in [
             ("stint-worker", self.worker.to_string()),
-            ("stint-cluster", format!("{:032x}", u128::from_be_bytes(self.cluster))),
+            ("stint-cluster", hex::encode(self.cluster)),
             ("stint-version", VERSION.to_owned()),
             ("authorization", format!("Bearer {}", self.token)),
         ] {
@@ -57,7 +56,7 @@ impl Identity {
         let text = |name: &str| metadata.get(name)?.to_str().ok();
         let identity = Self {
             worker: text("stint-worker")?.parse().ok()?,
-            cluster: u128::from_str_radix(text("stint-cluster")?, 16).ok()?.to_be_bytes(),
+            cluster: hex::FromHex::from_hex(text("stint-cluster")?).ok()?,
             token: text("authorization")?.strip_prefix("Bearer ")?.to_owned(),
         };
         Some((identity, text("stint-version").filter(|text| text.len() <= VERSION_BYTES_MAX)?))
@@ -79,7 +78,7 @@ pub(crate) fn answer(call: u64, outcome: Result<Kind, Error>) -> pb::ToWorker {
     let (kind, is_disk_full) = match outcome {
         Ok(kind) => (kind, None),
         Err(Error::Refused(reason)) => (Kind::Refused(reason), None),
-        Err(Error::DiskFull(detail)) => (Kind::Unavailable(compat::disk_full(&detail)), Some(true)),
+        Err(Error::DiskFull(detail)) => (Kind::Unavailable(detail), Some(true)),
         Err(error) => (Kind::Unavailable(error.to_string()), Some(false)),
     };
     pb::ToWorker { call, kind: Some(kind), is_disk_full }
@@ -87,14 +86,10 @@ pub(crate) fn answer(call: u64, outcome: Result<Kind, Error>) -> pb::ToWorker {
 
 /// Decodes the outcome of a call. Returns `None` for a kind of answer that this version does not know.
 pub(crate) fn answer_of(message: pb::ToWorker) -> Option<Result<Kind, Error>> {
+    let is_disk_full = message.is_disk_full();
     let kind = message.kind?;
     Some(if let Kind::Unavailable(reason) = kind {
-        let detail = compat::disk_full_detail(&reason);
-        if message.is_disk_full.unwrap_or(detail.is_some()) {
-            Err(Error::DiskFull(detail.unwrap_or(&reason).to_owned()))
-        } else {
-            Err(Error::Unavailable(reason))
-        }
+        Err(if is_disk_full { Error::DiskFull(reason) } else { Error::Unavailable(reason) })
     } else if let Kind::Refused(reason) = kind {
         Err(Error::Refused(reason))
     } else {
@@ -126,7 +121,6 @@ pub(crate) fn update(update: Update) -> Option<Kind> {
         Update::Lost(lease) => Kind::Lost(lease.0),
         Update::Declared => Kind::Declared(true),
         Update::Stopped(Error::Revoked) => Kind::Revoked(true),
-        Update::Upgraded => Kind::Upgraded(true),
         Update::Stopped(_) | Update::ClockAhead(_) => return None,
     })
 }
@@ -161,7 +155,6 @@ pub(crate) fn update_of(kind: Kind) -> Option<Update> {
         Kind::Canceled(lease) => Update::Canceled(LeaseId(lease)),
         Kind::Lost(lease) => Update::Lost(LeaseId(lease)),
         Kind::Declared(_) => Update::Declared,
-        Kind::Upgraded(_) => Update::Upgraded,
         Kind::Revoked(_) => Update::Stopped(Error::Revoked),
         Kind::Answer(_)
         | Kind::Catalog(_)
@@ -239,14 +232,5 @@ mod tests {
         }
         let flagged = answer_of(unavailable("no space", Some(true)));
         assert_eq!(flagged, Some(Err(Error::DiskFull("no space".to_owned()))));
-    }
-
-    #[test]
-    fn released_versions_exchange_a_full_disk_as_text() {
-        let (error, text) = (Error::DiskFull("no space".to_owned()), "the disk is full: no space");
-        assert_eq!(answer(1, Err(error.clone())), unavailable(text, Some(true)));
-        assert_eq!(answer_of(unavailable(text, None)), Some(Err(error)));
-        let other = answer_of(unavailable("no leader", None));
-        assert_eq!(other, Some(Err(Error::Unavailable("no leader".to_owned()))));
     }
 }

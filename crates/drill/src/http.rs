@@ -2,13 +2,11 @@
 //! passes gRPC supports that.
 
 use http_body_util::{BodyExt as _, Limited};
-use hyper::client::conn::http2::{self, SendRequest};
 use hyper::{Request, StatusCode};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
 use stint_client::{Address, Code, v0};
-use stint_tls::{ClientStream, Outgoing};
-use tokio::net::TcpStream;
+use stint_outbound::{HttpConnection, HttpVersion, Origin};
+use stint_tls::Outgoing;
 use tokio::time::timeout;
 
 use crate::limits::{ATTEMPT_TIMEOUT, RESPONSE_BYTES_MAX};
@@ -18,7 +16,7 @@ pub(crate) struct Http<'a> {
     target: &'a Target,
     tls: &'a Outgoing,
     failures: usize,
-    connection: Option<SendRequest<String>>,
+    connection: Option<HttpConnection>,
 }
 
 impl<'a> Http<'a> {
@@ -61,24 +59,14 @@ impl<'a> Http<'a> {
     ) -> Result<Option<v0::Job>, Box<dyn std::error::Error + Send + Sync>> {
         let Address { is_tls, host, port, prefix, .. } =
             Address::parse(address).ok_or("invalid address")?;
-        let is_tls = is_tls.unwrap_or(self.target.ca.is_some());
-        if self.connection.as_ref().is_none_or(SendRequest::is_closed) {
-            let name = host.trim_matches(['[', ']']);
-            let stream = TcpStream::connect((name, port)).await?;
-            stream.set_nodelay(true)?;
-            let stream = if is_tls {
-                self.tls.connect(stream, name).await?
-            } else {
-                ClientStream::Left(stream)
-            };
-            let (sender, connection) =
-                http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
-            // The task ends when the sender is dropped.
-            tokio::spawn(connection);
-            self.connection = Some(sender);
+        let scheme = if is_tls.unwrap_or(self.target.ca.is_some()) { "https" } else { "http" };
+        let url = format!("{scheme}://{host}:{port}{prefix}/api/v0/{path}").parse()?;
+        if self.connection.as_ref().is_none_or(HttpConnection::is_closed) {
+            let origin = Origin::of(&url);
+            let stream = origin.secure(origin.dial().await?, self.tls).await?;
+            self.connection = Some(HttpConnection::open(stream, HttpVersion::Two).await?);
         }
-        let scheme = if is_tls { "https" } else { "http" };
-        let mut request = Request::get(format!("{scheme}://{host}:{port}{prefix}/api/v0/{path}"));
+        let mut request = Request::get(url);
         if let Some(token) = &self.target.token {
             request = request.header("authorization", format!("Bearer {}", token.trim()));
         }
@@ -90,7 +78,7 @@ impl<'a> Http<'a> {
             body = json!({ "action": job.action, "parameters": parameters }).to_string();
         }
         let sender = self.connection.as_mut().expect("connected above");
-        let (head, body) = sender.send_request(request.body(body)?).await?.into_parts();
+        let (head, body) = sender.send(request.body(body)?).await?.into_parts();
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await?.to_bytes();
         Ok(decode(head.status, &serde_json::from_slice(&body).unwrap_or_default())?)
     }

@@ -31,6 +31,7 @@ mod notifiers;
 mod overview;
 mod page_rights;
 mod patterns;
+mod problems;
 mod queues;
 mod quotas;
 mod retries;
@@ -48,7 +49,6 @@ mod time;
 mod tokens;
 mod wait;
 mod waiters;
-mod warnings;
 mod workers;
 mod workflows;
 
@@ -56,7 +56,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use stint_consensus::{ClusterStatus, Replica};
-use stint_core::{Command, Feature, Refusal, Reply, State};
+use stint_core::{Command, Refusal, Reply, State};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 pub(crate) use access::{Caller, CallerInfo, RequestContext};
@@ -65,7 +65,6 @@ pub(crate) use attention::health_message;
 pub(crate) use audit::result;
 pub(crate) use authorize::{Call, Resource};
 pub(crate) use backup::BackupReader;
-pub use backup::scheduled::BackupProblem;
 pub(crate) use batch::Batch;
 pub(crate) use checks::PING_PATH;
 pub(crate) use crons::CronRuns;
@@ -76,6 +75,7 @@ pub(crate) use logs::{LogQuery, LogReader, Page, source};
 pub(crate) use maintenance::hold;
 pub(crate) use members::Invited;
 pub(crate) use names::Hosts;
+pub use problems::{Problem, ProblemKind};
 pub(crate) use queues::Backlog;
 pub(crate) use run_stats::{Summary, Timeline};
 pub(crate) use selection::cursor_after;
@@ -104,8 +104,7 @@ type StreamPermits = (QuotaPermit, OwnedSemaphorePermit);
 /// The cluster as this replica sees it.
 pub(crate) struct ClusterView {
     pub(crate) status: ClusterStatus,
-    /// The warnings about the cluster.
-    pub(crate) warnings: Vec<stint_proto::v0::WarningDetail>,
+    pub(crate) problems: Vec<Problem>,
 }
 
 /// The implementation of all API operations on this replica.
@@ -223,10 +222,10 @@ impl Api {
     /// Returns this replica's view of the cluster. Works without a leader.
     pub(crate) fn cluster_status(&self) -> ClusterView {
         let status = self.replica.status();
-        let warnings = self
-            .replica
-            .with_state(|state| warnings::collect(&status, state, &self.metrics.offers));
-        ClusterView { status, warnings }
+        ClusterView {
+            problems: problems::find(&self.replica, &status, &self.metrics.offers),
+            status,
+        }
     }
 
     /// Runs a linearizable read of many records in a page slot.
@@ -277,7 +276,6 @@ impl Api {
         // A job that another job submits names that job instead.
         if let Some(user) = caller.user()
             && caller.parent().is_none()
-            && self.replica.with_state(State::level).supports(Feature::Submitters)
         {
             command.set_submitter(user);
         }

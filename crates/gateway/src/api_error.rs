@@ -283,7 +283,7 @@ impl From<Error> for ApiError {
             Error::DiskFull(_) => Self::InsufficientStorage(message),
             Error::MemoryFull(_) => Self::TooManyRequests(message),
             // Another replica can serve the request.
-            Error::Failed(_) => {
+            Error::Failed(_) | Error::Aborted(_) => {
                 tracing::error!("{message}");
                 Self::NoLeader(message)
             }

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use hex::FromHex;
 use prost_types::Timestamp as ProtoTimestamp;
 use stint_core::limits::{CRON_NAME_BYTES_MAX, NAME_BYTES_MAX, TIMEOUT_BYTES_MAX};
 use stint_core::{
@@ -81,12 +82,8 @@ pub(crate) fn uuid(text: &str) -> Option<[u8; 16]> {
 fn within(text: &str) -> Option<RangeInclusive<JobId>> {
     const DIGITS: usize = 32;
     let digits: String = text.chars().filter(|sign| *sign != '-').take(DIGITS + 1).collect();
-    let is_beginning = (limits::ID_DIGITS_MIN..=DIGITS).contains(&digits.len())
-        && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    let filled = |digits: &str| {
-        let number = u128::from_str_radix(digits, 16).ok()?;
-        Some(JobId::from_bytes(number.to_be_bytes()))
-    };
+    let is_beginning = (limits::ID_DIGITS_MIN..=DIGITS).contains(&digits.len());
+    let filled = |digits: &str| FromHex::from_hex(digits).ok().map(JobId::from_bytes);
     let ends = is_beginning.then(|| (format!("{digits:0<DIGITS$}"), format!("{digits:f<DIGITS$}")));
     let (first, last) = ends?;
     Some(filled(&first)?..=filled(&last)?)

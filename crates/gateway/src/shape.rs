@@ -221,7 +221,7 @@ fn job_result(result: Option<&JobResult>) -> (Option<String>, Option<v0::ResultR
         None => (None, None),
         Some(JobResult::Inline(text)) => (Some(text.to_string()), None),
         Some(JobResult::Reference { location, bytes, sha256 }) => {
-            let sha256 = sha256.map(|byte| format!("{byte:02x}")).concat();
+            let sha256 = hex::encode(sha256);
             (None, Some(v0::ResultReference { location: location.clone(), bytes: *bytes, sha256 }))
         }
     }

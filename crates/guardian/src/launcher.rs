@@ -4,7 +4,6 @@
 //! the worker copies this executable into the container, and sends the real command and environment as input.
 //! The launcher then replaces itself with that command.
 
-use std::fmt::Write as _;
 use std::io::{self, ErrorKind};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode, Stdio};
@@ -21,17 +20,11 @@ const NOT_EXECUTABLE: u8 = 126;
 /// Encodes the launcher's input, of which it uses the name, arguments and environment. The result is one line of
 /// hexadecimal digits, because an engine may treat control characters as a request to detach.
 pub fn encode(launch: &Launch) -> String {
-    let mut line = String::new();
-    for byte in launch.encode() {
-        write!(line, "{byte:02x}").expect("writing to a string cannot fail");
-    }
-    line + "\n"
+    hex::encode(launch.encode()) + "\n"
 }
 
 fn decode(line: &str) -> Option<Launch> {
-    let pairs = line.strip_suffix('\n')?.as_bytes().chunks(2);
-    let bytes = pairs.map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok());
-    Launch::decode(&bytes.collect::<Option<Vec<_>>>()?)
+    Launch::decode(&hex::decode(line.strip_suffix('\n')?).ok()?)
 }
 
 /// Executes the command from standard input. Returns only on failure.

@@ -9,6 +9,7 @@ use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, Signal, kill_process_group, setpgid};
 use rustix::time::Timespec;
+use stint_pause::RetryPause;
 
 use crate::clock::Boottime;
 use crate::launch::Launch;
@@ -91,7 +92,7 @@ struct GuardedRun {
 
 struct Killing {
     next: Instant,
-    pause: Duration,
+    pause: RetryPause,
 }
 
 impl GuardedRun {
@@ -346,8 +347,8 @@ impl GuardedRun {
     /// Starts killing all processes of the run.
     fn start_kill(&mut self) {
         if self.killing.is_none() {
-            let pause = KILL_PAUSE_MIN;
-            self.killing = Some(Killing { next: Instant::now() + pause, pause });
+            let mut pause = RetryPause::new(KILL_PAUSE_MIN, KILL_PAUSE_MAX);
+            self.killing = Some(Killing { next: Instant::now() + pause.take(), pause });
             if self.has_pid_namespace() {
                 return pids::kill_all();
             }
@@ -369,7 +370,6 @@ impl GuardedRun {
         let Some(killing) = self.killing.as_mut().filter(|killing| killing.next <= now) else {
             return;
         };
-        killing.pause = (killing.pause * 2).min(KILL_PAUSE_MAX);
         if has_pid_namespace {
             pids::kill_all();
         } else {
@@ -377,7 +377,7 @@ impl GuardedRun {
             descendants::kill_descendants().ok();
             self.launch.cgroup.kill();
         }
-        killing.next = Instant::now() + killing.pause;
+        killing.next = Instant::now() + killing.pause.take();
     }
 
     /// Waits for a signal, an order, the lease deadline or the next kill pass.

@@ -133,7 +133,7 @@ fn print_summary(info: &BackupInfo, output: Output) -> Result<(), print::Error> 
     match output {
         Output::Table => print::text(&summary::describe_backup(info)),
         Output::Json => print::json(&Summary {
-            cluster_id: print::hex(info.cluster),
+            cluster_id: hex::encode(info.cluster),
             replica_id: format!("{:012x}", info.replica),
             version: &info.version,
             at: print::rfc3339(info.at),
@@ -146,7 +146,7 @@ fn print_summary(info: &BackupInfo, output: Output) -> Result<(), print::Error> 
             bytes: info.bytes,
             secrets: info.secrets.len(),
             has_authority: info.has_authority() == Some(true),
-            recovery_key_id: info.recovery_key_id().map(print::hex),
+            recovery_key_id: info.recovery_key_id().map(hex::encode),
         }),
     }
 }

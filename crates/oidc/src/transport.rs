@@ -4,12 +4,9 @@ use std::io;
 use std::pin::Pin;
 
 use http::{HeaderValue, Uri, header};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Bytes;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt as _, Limited};
 use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse};
-use stint_outbound::{Connection, Origin, Outbound};
+use stint_outbound::{Connection, HttpConnection, HttpVersion, Origin, Outbound};
 use stint_tls::Outgoing;
 
 use crate::limits::RESPONSE_BYTES_MAX;
@@ -43,21 +40,10 @@ impl Transport {
         head.headers.insert(header::HOST, host);
         head.headers.insert(header::USER_AGENT, HeaderValue::from_static("stint"));
         head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
-        let request = http::Request::from_parts(head, Full::new(Bytes::from(body)));
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        let response = sender.send_request(request);
-        let response = async {
-            let (head, body) = response.await.map_err(io::Error::other)?.into_parts();
-            let body = read_body(body).await?;
-            Ok::<_, io::Error>(HttpResponse::from_parts(head, body))
-        };
-        tokio::pin!(response);
-        tokio::select! {
-            outcome = &mut response => outcome,
-            // The server may close right after responding, so finish reading what has arrived.
-            _ = connection => response.await,
-        }
+        let mut connection = HttpConnection::open(stream, HttpVersion::One).await?;
+        let (head, body) =
+            connection.send(http::Request::from_parts(head, body)).await?.into_parts();
+        Ok(HttpResponse::from_parts(head, read_body(body).await?))
     }
 
     async fn connect(&self, uri: &Uri) -> io::Result<Connection> {

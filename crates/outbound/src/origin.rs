@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use http::Uri;
 use stint_tls::{Outgoing, Trust};
+use tokio::net::TcpStream;
 
 use crate::Connection;
 
@@ -37,6 +38,13 @@ impl Origin {
     pub fn authority(&self) -> String {
         let Self { host, port, .. } = self;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
+    /// Connects without a proxy, and without TLS.
+    pub async fn dial(&self) -> io::Result<Connection> {
+        let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
+        stream.set_nodelay(true)?;
+        Ok(Box::new(stream))
     }
 
     /// Performs the TLS handshake, if the scheme requires one.

@@ -7,14 +7,10 @@ use std::io;
 
 use http::header::{HOST, PROXY_AUTHORIZATION};
 use http::{HeaderValue, Request, StatusCode};
-use http_body_util::Empty;
-use hyper::body::Bytes;
-use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 
-use crate::Connection;
 use crate::origin::Origin;
+use crate::{Connection, HttpConnection, HttpVersion};
 
 /// The proxy for one destination.
 #[derive(Debug)]
@@ -34,30 +30,23 @@ impl Proxy {
         let absolute = format!("http://{}{}", to.authority(), request.uri());
         *request.uri_mut() = absolute.parse().map_err(io::Error::other)?;
         self.authorize(request);
-        Ok(Box::new(self.connect().await?))
+        self.connect().await
     }
 
     /// Opens a tunnel with `CONNECT`.
     pub(crate) async fn tunnel(&self, to: &Origin) -> io::Result<Connection> {
         let target = to.authority();
-        let request = Request::connect(&target).header(HOST, &target).body(Empty::<Bytes>::new());
+        let request = Request::connect(&target).header(HOST, &target).body(String::new());
         let mut request = request.map_err(io::Error::other)?;
         self.authorize(&mut request);
-        let broken = |error: hyper::Error| self.error(&format!("sent no valid response: {error}"));
-        let stream = TokioIo::new(self.connect().await?);
-        let (mut sender, connection) = http1::handshake(stream).await.map_err(broken)?;
-        let upgrading = async {
-            let response = sender.send_request(request).await.map_err(broken)?;
-            if !response.status().is_success() {
-                return Err(self.refusal(to, response.status()));
-            }
-            hyper::upgrade::on(response).await.map_err(broken)
-        };
-        tokio::pin!(upgrading);
-        let upgraded = tokio::select! {
-            upgraded = &mut upgrading => upgraded,
-            _ = connection.with_upgrades() => upgrading.await,
-        };
+        let broken = |error: io::Error| self.error(&format!("sent no valid response: {error}"));
+        let opening = HttpConnection::open(self.connect().await?, HttpVersion::One);
+        let mut connection = opening.await.map_err(broken)?;
+        let response = connection.send(request).await.map_err(broken)?;
+        if !response.status().is_success() {
+            return Err(self.refusal(to, response.status()));
+        }
+        let upgraded = hyper::upgrade::on(response).await.map_err(io::Error::other).map_err(broken);
         Ok(Box::new(TokioIo::new(upgraded?)))
     }
 
@@ -77,11 +66,8 @@ impl Proxy {
         }
     }
 
-    async fn connect(&self) -> io::Result<TcpStream> {
-        let stream = TcpStream::connect((self.server.host.as_str(), self.server.port)).await;
-        let stream = stream.map_err(|error| self.error(&format!("is unreachable: {error}")))?;
-        stream.set_nodelay(true)?;
-        Ok(stream)
+    async fn connect(&self) -> io::Result<Connection> {
+        self.server.dial().await.map_err(|error| self.error(&format!("is unreachable: {error}")))
     }
 
     fn error(&self, problem: &str) -> io::Error {

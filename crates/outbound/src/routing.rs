@@ -9,7 +9,6 @@ use std::{env, io};
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 use stint_tls::Outgoing;
-use tokio::net::TcpStream;
 
 use crate::Connection;
 use crate::origin::Origin;
@@ -60,10 +59,7 @@ impl Outbound {
         let connection: Connection = if let Some(proxy) = self.proxy_for(to) {
             proxy.tunnel(to).await?
         } else {
-            let explain = |error| io::Error::other(format!("{error}{}", self.hint()));
-            let stream = TcpStream::connect((to.host.as_str(), to.port)).await.map_err(explain)?;
-            stream.set_nodelay(true)?;
-            Box::new(stream)
+            to.dial().await.map_err(|error| io::Error::other(format!("{error}{}", self.hint())))?
         };
         to.secure(connection, tls).await
     }

@@ -1,11 +1,6 @@
-//! The text forms of a cluster's ID and addresses.
+//! The text form of a cluster's addresses.
 
 use std::net::SocketAddr;
-
-/// Formats a cluster ID.
-pub fn hex(id: [u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(id))
-}
 
 /// Returns whether a host and port refer to this machine's loopback interface.
 pub fn is_loopback(address: &str) -> bool {

@@ -21,16 +21,6 @@ pub mod v0 {
 
     /// This package's descriptors, including comments, for reflection and `docs.json`.
     pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.bin"));
-
-    // Released versions had both traits, which prost does not derive for a message with a float. `cpu_seconds` is
-    // never NaN.
-    impl Eq for Attempt {}
-
-    impl std::hash::Hash for Attempt {
-        fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-            (self.number, self.lease).hash(state);
-        }
-    }
 }
 
 /// The format of the log, checkpoints and history.

@@ -18,7 +18,6 @@ pub(crate) struct Calendar {
     /// The hours, minutes and seconds, which all branches share.
     time_fields: Box<[Values; 3]>,
     is_interval: bool,
-    needs_newer_level: bool,
     shifted: Option<Box<shift::ShiftedDays>>,
 }
 
@@ -51,9 +50,6 @@ impl Calendar {
         let days = Values::parse(Field::DayOfMonth, day_of_month, dialect)?;
         let months = Values::parse(Field::Month, month, dialect)?;
         let weekdays = Values::parse(Field::DayOfWeek, day_of_week, dialect)?;
-        let needs_newer_level = [&seconds, &minutes, &hours, &days, &months, &weekdays]
-            .into_iter()
-            .any(|values| values.needs_newer_level);
         let is_interval = [&seconds, &minutes, &hours]
             .into_iter()
             .any(|values| values.is_starred && values.count() > 1);
@@ -82,18 +78,13 @@ impl Calendar {
             return Err(ScheduleError::NeverFires { days, months });
         }
         let time_fields = Box::new([hours, minutes, seconds]);
-        Ok(Self { branches, time_fields, is_interval, needs_newer_level, shifted: None })
+        Ok(Self { branches, time_fields, is_interval, shifted: None })
     }
 
     /// Checks whether the expression is an interval and not a fixed time: its seconds, minutes or hours start
     /// with `*` and allow more than one value.
     pub(crate) const fn is_interval(&self) -> bool {
         self.is_interval
-    }
-
-    /// Checks whether it uses syntax that the first release does not support.
-    pub(crate) const fn needs_newer_level(&self) -> bool {
-        self.needs_newer_level
     }
 
     /// Returns the first matching time after `after`, or `None` if there is none before the calendar ends.

@@ -54,7 +54,7 @@
 
 use chrono::{DateTime, Utc};
 use stint_core::limits::{EVERY_MAX, EVERY_MIN, SCHEDULE_BYTES_MAX, SCHEDULE_END};
-use stint_core::{Feature, Level, Span, Timeout, Timestamp};
+use stint_core::{Span, Timeout, Timestamp};
 
 use crate::calendar::Calendar;
 use crate::error::{ScheduleError, truncated};
@@ -82,7 +82,6 @@ pub struct Schedule {
     time_zone: Option<String>,
     zone: Zone,
     ticks: Ticks,
-    needs: Level,
     stand_ins: Vec<stored::StandIn>,
 }
 
@@ -118,24 +117,14 @@ impl Schedule {
         let (time_zone, zone) =
             resolve_zone(within, beside.filter(|name| !name.trim().is_empty()))?;
         let words: Vec<_> = text.split_whitespace().collect();
-        // Set if earlier versions cannot parse the text, even though it fits into their log format.
-        let mut needs_newer_level =
-            text.contains(|c: char| c.is_whitespace() && !c.is_ascii_whitespace());
         let calendar = match words.as_slice() {
             [every, rest @ ..] if every.eq_ignore_ascii_case("@every") => {
                 let every = parse_every(rest)?;
-                needs_newer_level |= rest.concat().contains(['d', 'w']);
-                let needs = if needs_newer_level {
-                    Feature::ExtendedCronSyntax.level()
-                } else {
-                    Level::FIRST
-                };
                 return Ok(Self {
                     text: text.to_owned(),
                     time_zone,
                     zone,
                     ticks: Ticks::Every(every),
-                    needs,
                     stand_ins: Vec::new(),
                 });
             }
@@ -152,16 +141,12 @@ impl Schedule {
                 if !["*", "?"].contains(&year) {
                     return Err(ScheduleError::Year(truncated(year)));
                 }
-                needs_newer_level = true;
                 Calendar::parse([second, minute, hour, day, month, weekday], Dialect::Quartz)?
             }
             other => return Err(ScheduleError::FieldCount(other.len())),
         };
-        needs_newer_level |= calendar.needs_newer_level();
-        let needs =
-            if needs_newer_level { Feature::ExtendedCronSyntax.level() } else { Level::FIRST };
         let ticks = Ticks::Calendar(calendar);
-        Ok(Self { text: text.to_owned(), time_zone, zone, ticks, needs, stand_ins: Vec::new() })
+        Ok(Self { text: text.to_owned(), time_zone, zone, ticks, stand_ins: Vec::new() })
     }
 
     /// Returns the first tick of a cron that is created at `anchor`, which the proposer needs for
@@ -179,12 +164,6 @@ impl Schedule {
     /// Returns the canonical IANA name of the time zone. `None` means UTC.
     pub fn time_zone(&self) -> Option<&str> {
         self.time_zone.as_deref()
-    }
-
-    /// Returns the feature level that this schedule needs. A leader that could not parse it would never fire
-    /// it.
-    pub fn needs_level(&self) -> Level {
-        self.needs
     }
 
     /// Returns the first tick strictly after `after`, or `None` after [`SCHEDULE_END`]. The earliest tick is

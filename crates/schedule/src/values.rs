@@ -1,7 +1,7 @@
 //! Parses one field of a cron expression into a set of values.
 
 use crate::error::{FieldProblem, ScheduleError, truncated};
-use crate::field::{Dialect, Field, SUNDAY_AS_SEVEN};
+use crate::field::{Dialect, Field};
 
 pub(crate) mod month_day;
 
@@ -16,8 +16,6 @@ pub(crate) struct Values {
     pub(crate) is_starred: bool,
     /// The month-relative days, such as `L` or `MON#1`.
     pub(crate) month_days: Vec<MonthDay>,
-    /// Whether it uses syntax that the first release does not support.
-    pub(crate) needs_newer_level: bool,
 }
 
 impl Values {
@@ -37,7 +35,6 @@ impl Values {
     fn add(&mut self, field: Field, item: &str, dialect: Dialect) -> Result<(), FieldProblem> {
         if let Some(month_day) = MonthDay::parse(field, item, dialect) {
             self.month_days.push(month_day?);
-            self.needs_newer_level |= !item.eq_ignore_ascii_case("L");
             return Ok(());
         }
         let hashed = item.strip_prefix(['H', 'h']);
@@ -45,9 +42,7 @@ impl Values {
         if is_hashed || item.contains('~') {
             return Err(FieldProblem::RandomValue { item: truncated(item) });
         }
-        let (bits, wraps) = item_bits(field, item, dialect)?;
-        self.bits |= bits;
-        self.needs_newer_level |= wraps;
+        self.bits |= item_bits(field, item, dialect)?;
         Ok(())
     }
 
@@ -71,9 +66,8 @@ impl Values {
     }
 }
 
-/// Parses a value, a range or `*` with an optional step. Returns its bits, and whether the range wraps
-/// around.
-fn item_bits(field: Field, item: &str, dialect: Dialect) -> Result<(u64, bool), FieldProblem> {
+/// Parses a value, a range or `*` with an optional step. Returns its bits.
+fn item_bits(field: Field, item: &str, dialect: Dialect) -> Result<u64, FieldProblem> {
     if item.is_empty() {
         return Err(FieldProblem::Empty);
     }
@@ -87,15 +81,11 @@ fn item_bits(field: Field, item: &str, dialect: Dialect) -> Result<(u64, bool), 
     }
     let (min, max) = field.bounds();
     let count = field.count();
-    let mut wraps = false;
     let (start, end) = if range == "*" || range == "?" {
         (min, max)
     } else if let Some((first, last)) = range.split_once('-') {
         let (start, end) = (value(field, first, dialect)?, value(field, last, dialect)?);
         // Sunday can be either end of a week, so such a range does not count as wrapping.
-        let is_a_week = field == Field::DayOfWeek
-            && (start == SUNDAY_AS_SEVEN || last.eq_ignore_ascii_case("SUN"));
-        wraps = start > end && !is_a_week;
         (start, end)
     } else {
         let start = value(field, range, dialect)?;
@@ -105,7 +95,7 @@ fn item_bits(field: Field, item: &str, dialect: Dialect) -> Result<(u64, bool), 
     let length = if end < start { end + count - start } else { end - start };
     let bit = |steps: u8| 1_u64 << (min + (start - min + steps) % count);
     let bits = (0..=length).step_by(step.unwrap_or(1)).map(bit).fold(0, |bits, bit| bits | bit);
-    Ok((bits, wraps))
+    Ok(bits)
 }
 
 /// Parses a number or a name.

@@ -190,7 +190,7 @@ fn read(path: &Path) -> Result<String, Error> {
             Error::Invalid { file: file(), line, column, message: reason }
         }
         stint_text::Error::Unreadable(error) => unreadable(error.to_string()),
-        stint_text::Error::TooLarge => unreadable(error.to_string()),
+        stint_text::Error::TooLarge | stint_text::Error::Pem(_) => unreadable(error.to_string()),
     })?;
     Ok(stint_text::normalize_spaces(Cow::Owned(text)).into_owned())
 }

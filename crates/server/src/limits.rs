@@ -118,6 +118,8 @@ pub(crate) const ALERTS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// commits.
 pub(crate) const ALERTS_REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
+/// Initial backoff between attempts to deliver an outage alert.
+pub(crate) const ALERTS_BACKOFF_MIN: Duration = Duration::from_secs(2);
 /// Maximum backoff between attempts to deliver an outage alert.
 pub(crate) const ALERTS_BACKOFF_MAX: Duration = Duration::from_mins(1);
 

@@ -31,7 +31,7 @@ pub enum Error {
     /// The directory has this replica's ID, but belongs to another cluster.
     #[error(
         "{}: the data directory belongs to cluster {}, not to {}",
-        dir.display(), hex(found), hex(expected)
+        dir.display(), hex::encode(found), hex::encode(expected)
     )]
     OtherCluster {
         /// The data directory.
@@ -220,8 +220,4 @@ pub(crate) fn fits(what: &'static str, value: &[u8], bytes_max: usize) -> Result
         return Err(Error::TooLarge { what, bytes: value.len(), bytes_max });
     }
     Ok(())
-}
-
-pub(crate) fn hex(bytes: &[u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(*bytes))
 }

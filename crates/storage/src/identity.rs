@@ -7,7 +7,6 @@ use std::{fs, io};
 
 use crate::Error;
 use crate::directory::{io_error, write_file};
-use crate::error::hex;
 
 /// The format of the directory that this version writes, and the newest that it reads.
 pub(crate) const FORMAT: u32 = 2;
@@ -83,12 +82,12 @@ impl Identity {
         level: u32,
     ) -> Result<(), Error> {
         let level = if level == 0 { String::new() } else { format!("level = {level}\n") };
-        let lineage = lineage.map(|id| format!("lineage = \"{}\"\n", hex(&id)));
+        let lineage = lineage.map(|id| format!("lineage = \"{}\"\n", hex::encode(id)));
         let text = format!(
             "# Whose data this directory holds. Do not edit.\n\
              format = {format}\nreplica = \"{:012x}\"\ncluster = \"{}\"\n{}{level}",
             self.replica,
-            hex(&self.cluster),
+            hex::encode(self.cluster),
             lineage.unwrap_or_default(),
         );
         write_file(&dir.join(NAME), text.as_bytes())
@@ -146,13 +145,6 @@ fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 }
 
 fn hex_field<const N: usize>(text: &str, name: &str) -> Option<[u8; N]> {
-    let digits = field(text, name)?.as_bytes();
-    if digits.len() != 2 * N {
-        return None;
-    }
     let mut bytes = [0; N];
-    for (byte, pair) in bytes.iter_mut().zip(digits.chunks(2)) {
-        *byte = u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()?;
-    }
-    Some(bytes)
+    hex::decode_to_slice(field(text, name)?, &mut bytes).ok().map(|()| bytes)
 }

@@ -48,7 +48,7 @@ pub use limits::{
 };
 pub use log::{Durable, Log, Scheduler, WritePermit};
 pub use metrics::{Counter, Distribution, LatencyHistogram};
-pub use output::{ANY_PERIOD, Append, Batch, Layout, LineRange, Loss, Output, Swept};
+pub use output::{ANY_PERIOD, Append, Batch, LineRange, Loss, Output};
 pub use state::snapshot::{
     Received, SnapshotDecoder, SnapshotItem, SnapshotReader, SnapshotWriter,
 };

@@ -156,16 +156,6 @@ pub(crate) const AMPLE_FREE_BYTES: u64 = 1 << 30;
 /// See [`AMPLE_FREE_BYTES`].
 pub(crate) const AMPLE_FREE_TTL: Duration = Duration::from_millis(100);
 
-/// The size limit of a stored piece of output. sled keeps up to 16 pieces in a page, and caches thousands of
-/// pages beyond its configured size (see `range_lazily`). After 768 MiB of output a replica used 240 MiB of
-/// memory with 32 KiB pieces, and 115 MiB with this size. sled also moves values above 32 KiB to separate
-/// files, which it syncs even less than its log.
-pub(crate) const PIECE_BYTES_MAX: usize = 2 * KIB;
-
-/// The most bytes written to sled between two syncs. Disk images cut with more than about twice this amount
-/// unsynced came back corrupt.
-pub(crate) const OUTPUT_UNSYNCED_BYTES_MAX: usize = 128 * KIB;
-
 /// The most bytes written to an output file between two syncs. A longer sync would delay those of the log.
 pub(crate) const CHUNKS_UNSYNCED_BYTES_MAX: usize = 512 * KIB;
 
@@ -210,23 +200,10 @@ pub(crate) const OUTPUT_SORTED_BATCHES_MAX: usize = 128 * 1_024;
 /// The free space that a migration or a merge of index files leaves, so that it never makes a replica reject new work.
 pub(crate) const UPKEEP_FREE_BYTES: u64 = 2 * NEW_WORK_FREE_BYTES;
 
-/// The most keys deleted from sled between two syncs, for the same reason.
-pub(crate) const OUTPUT_UNSYNCED_DELETES_MAX: usize = 500;
-
-/// The number and size of the pieces copied per step while rewriting a period. An append waits no longer for
-/// a step than for a sync.
-pub(crate) const OUTPUT_COPY_PIECES: usize = 64;
-/// See [`OUTPUT_COPY_PIECES`].
-pub(crate) const OUTPUT_COPY_BYTES: usize = 64 * KIB;
-
 /// The number of jobs that a sweep checks per step.
 pub(crate) const SWEEP_JOBS: usize = 256;
 
-/// A period is rewritten once its removed jobs reach one part in this many of its remaining jobs. Until then
-/// they are deleted in place, and their bytes stay in the file for a while.
-pub(crate) const SWEEP_REWRITE_DIVISOR: u64 = 4;
-
-/// The maximum number of open periods: the one being written, and one more. Each uses about 20 MiB of memory
+/// The maximum number of open periods: the one being migrated, and one for reads. Each uses about 20 MiB of memory
 /// in addition to its cache.
 pub(crate) const PERIODS_OPEN_MAX: usize = 2;
 

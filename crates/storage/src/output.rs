@@ -24,8 +24,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::directory::{DirLock, create_dir, lock_mutex, names};
-use crate::{Error, Removed};
+use crate::Error;
+use crate::directory::{DirLock, create_dir, names};
 
 use self::ledger::Ledger;
 use self::periods::{Periods, bytes_below};
@@ -33,8 +33,7 @@ use self::queue::{WriteQueue, wait_for_descriptors};
 use self::segments::Segments;
 
 pub use self::ledger::{ANY_PERIOD, Loss};
-pub use self::periods::Swept;
-pub use self::piece::{Append, Batch, Layout};
+pub use self::piece::{Append, Batch};
 pub use self::segments::LineRange;
 
 /// The directory of the segments and databases.
@@ -54,7 +53,7 @@ struct Inner {
     queue: WriteQueue,
     segments: Segments,
     periods: Periods,
-    /// Held while a period's database is swept or migrated.
+    /// Held while a period's database is migrated.
     replacing: Mutex<()>,
     /// The total file size at the last measurement.
     bytes: AtomicU64,
@@ -120,7 +119,7 @@ impl Output {
         batch: &[u8],
     ) -> Result<(), Error> {
         let batch = Batch { first_line, line_count, bytes: batch.to_vec() };
-        self.write(&[Append { period, job: *job, batch, layout: Layout::Segment, is_new: false }])
+        self.write(&[Append { period, job: *job, batch, is_new: false }])
     }
 
     /// Reads a job's consecutive batches, starting with the one that contains `from_line`. Returns those that
@@ -206,22 +205,20 @@ impl Output {
         self.write_queued()
     }
 
-    /// Deletes the output of all jobs that `filter` rejects: from the database of the period of `counts`, or from the
-    /// segments if that is [`ANY_PERIOD`]. An empty database is removed if `may_drop` is set, which means that no new
-    /// job will write to it. Stops early if `filter` returns `None`.
+    /// Deletes the output of all jobs that `filter` rejects: from the segments if `period` is [`ANY_PERIOD`], or else by
+    /// migrating the period's database. Returns `false` if `filter` stopped the sweep by returning `None`.
     pub fn sweep(
         &self,
-        counts: Removed,
-        may_drop: bool,
+        period: u32,
         filter: impl Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error>,
-    ) -> Result<Swept, Error> {
+    ) -> Result<bool, Error> {
         // A removed job may still have queued output.
         self.write_queued_if_space()?;
-        if counts.period == ANY_PERIOD {
-            return self.inner.segments.sweep(&filter);
+        if period == ANY_PERIOD {
+            self.inner.segments.sweep(&filter)
+        } else {
+            self.migrate(period, filter)
         }
-        let _replacing = lock_mutex(&self.inner.replacing);
-        self.inner.periods.sweep(counts, may_drop, &filter)
     }
 
     /// Returns whether [`Output::compact`] has work to do. This does not touch the disk.
@@ -235,18 +232,16 @@ impl Output {
     }
 
     /// Returns the periods that have a database, oldest first.
-    pub fn periods(&self) -> Result<Vec<u32>, Error> {
-        self.inner.ledger.periods()
+    pub fn periods(&self) -> Vec<u32> {
+        self.inner.periods.numbers()
     }
 
     /// Makes all earlier appends and deletions durable, including the queued ones.
     ///
     /// # Errors
-    /// [`Error::DiskFull`] if they could not be written. The unsynced output of a period's database is then reported
-    /// as a loss.
+    /// [`Error::DiskFull`] if they could not be written.
     pub fn sync(&self) -> Result<(), Error> {
         self.write_queued()?;
-        self.inner.periods.sync()?;
         wait_for_descriptors(|| self.inner.segments.sync())
     }
 

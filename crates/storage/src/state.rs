@@ -261,10 +261,9 @@ impl StateStore {
         self.change(0, [], |txn| garbage::mark_for_sweep(txn, periods))
     }
 
-    /// Records that the removed jobs in `counts` were swept, either in place or by rewriting the
-    /// period.
-    pub fn swept(&self, counts: Removed, was_rewritten: bool) -> Result<(), Error> {
-        self.change(0, [], |txn| garbage::swept(txn, counts, was_rewritten))
+    /// Records that the removed jobs in `counts` were swept.
+    pub fn swept(&self, counts: Removed) -> Result<(), Error> {
+        self.change(0, [], |txn| garbage::swept(txn, counts))
     }
 
     /// Returns the number of records, without tombstones.

@@ -2,52 +2,23 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, UTF_8};
+use encoding_rs::UTF_8;
 
 use crate::error::Error;
-
-/// The error for a NUL byte, which indicates binary data or UTF-16 without a byte-order mark.
-const NUL: &str =
-    "unexpected NUL byte; if the file was saved as UTF-16 or \"Unicode\", save it as UTF-8";
 
 /// Decodes UTF-8, or the encoding that a leading byte-order mark indicates. Removes the mark, and converts
 /// all line endings to `\n`.
 ///
 /// # Errors
-/// Returns [`Error::Malformed`] if the bytes are not valid in that encoding.
+/// Returns [`Error::Malformed`] if the bytes are not valid in that encoding, or have a NUL, which no text does.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
-    let (encoding, length) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
-    let bytes = bytes.get(length..).unwrap_or_default();
-    let text = if encoding == UTF_8 {
-        // Check for NUL first, because it gives a more helpful message than a later UTF-8 error.
-        if let Some(at) = bytes.iter().position(|byte| *byte == 0) {
-            let before = String::from_utf8_lossy(bytes.get(..at).unwrap_or_default());
-            return Err(Error::after(&before, NUL));
-        }
-        Cow::Borrowed(utf8(bytes)?)
-    } else {
-        let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
-        let reason = || {
-            format!(
-                "the file has a {} byte-order mark, but is not valid in that encoding",
-                encoding.name()
-            )
-        };
-        text.ok_or_else(|| Error::after("", reason()))?
-    };
+    let (text, encoding, has_errors) = UTF_8.decode(bytes);
+    let is_invalid = |c| c == '\0' || has_errors && c == char::REPLACEMENT_CHARACTER;
+    if let Some((before, _)) = text.split_once(is_invalid) {
+        let reason = format!("not {} text; save the file as UTF-8", encoding.name());
+        return Err(Error::after(before, reason));
+    }
     Ok(normalize_newlines(text))
-}
-
-fn utf8(bytes: &[u8]) -> Result<&str, Error> {
-    std::str::from_utf8(bytes).map_err(|error| {
-        let before = bytes.get(..error.valid_up_to()).unwrap_or_default();
-        let byte = bytes.get(error.valid_up_to()).copied().unwrap_or_default();
-        let reason = format!(
-            "not UTF-8 (byte {byte:#04x}): save the file as UTF-8, or convert it from a legacy Windows \
-             encoding with `iconv -f WINDOWS-1252 -t UTF-8`"
-        );
-        Error::after(&String::from_utf8_lossy(before), reason)
-    })
 }
 
 fn normalize_newlines(text: Cow<'_, str>) -> Cow<'_, str> {
@@ -91,7 +62,7 @@ mod tests {
         let unmarked = utf16(MEANT, u16::to_le_bytes);
         for (bytes, place, words) in [
             (&b"a = 1\nb = \"Pr\xfcft\"\n"[..], (2, 8), "save the file as UTF-8"),
-            (&unmarked, (1, 2), "UTF-16"),
+            (&unmarked, (1, 2), "not UTF-8 text"),
             (b"\xff\xfea", (1, 1), "UTF-16LE"),
             (b"\xff\xfe\x00\xd8a\x00", (1, 1), "UTF-16LE"),
         ] {

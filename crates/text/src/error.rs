@@ -14,6 +14,8 @@ pub enum Error {
     /// The input exceeds the size limit.
     #[error("larger than the limit of {} MiB for a text file", TEXT_BYTES_MAX >> 20)]
     TooLarge,
+    #[error("invalid PEM: {0}")]
+    Pem(String),
     /// The content is invalid at this position.
     #[error("line {line}: {reason}")]
     Malformed {

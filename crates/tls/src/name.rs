@@ -1,6 +1,7 @@
 //! The DNS name that identifies a replica in its certificate.
 
 use derive_more::Display;
+use hex::FromHex;
 use rustls::pki_types::{CertificateDer, ServerName};
 use thiserror::Error;
 use webpki::EndEntityCert;
@@ -14,7 +15,7 @@ pub(crate) const KEYRING_HOLDER: &str = "keyring-holder.stint";
 /// A replica's certificate name, `<replica>.<cluster>.stint`, with both IDs in their usual hex form. It
 /// includes the cluster because one CA may sign for several clusters, whose replica IDs can collide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
-#[display("{replica:012x}.{:032x}.{SUFFIX}", u128::from_be_bytes(*cluster))]
+#[display("{replica:012x}.{}.{SUFFIX}", hex::encode(cluster))]
 pub struct PeerName {
     /// The 48-bit replica ID.
     pub replica: u64,
@@ -38,19 +39,11 @@ impl PeerName {
     fn parse(text: &str) -> Option<Self> {
         let mut labels = text.split('.');
         let (replica, cluster, suffix) = (labels.next()?, labels.next()?, labels.next()?);
-        let is_hex = |text: &str, len: usize| {
-            text.len() == len && text.bytes().all(|byte| byte.is_ascii_hexdigit())
-        };
-        let is_name = is_hex(replica, 12)
-            && is_hex(cluster, 32)
-            && suffix.eq_ignore_ascii_case(SUFFIX)
-            && labels.next().is_none();
-        if !is_name {
+        if !suffix.eq_ignore_ascii_case(SUFFIX) || labels.next().is_some() {
             return None;
         }
-        let replica = u64::from_str_radix(replica, 16).ok()?;
-        let cluster = u128::from_str_radix(cluster, 16).ok()?.to_be_bytes();
-        Some(Self { replica, cluster })
+        let replica = u64::from_be_bytes(FromHex::from_hex(format!("0000{replica}")).ok()?);
+        Some(Self { replica, cluster: FromHex::from_hex(cluster).ok()? })
     }
 
     /// Returns the one replica name in a certificate. Unrelated names are allowed, and wildcards never match.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_client::{Client, Code, Error};
+use stint_client::{Client, Error};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -30,12 +30,8 @@ const VIEWER: &str = "viewer";
 /// If the request fails.
 pub(crate) async fn whoami(options: &Options) -> Result<(String, bool), Error> {
     let client = (options.connect)(&options.addresses, options.timeout)?;
-    match client.caller().await {
-        Ok(caller) => Ok((caller.user, caller.role != VIEWER)),
-        // Older replicas lack this call, so offer every operation and show any refusal.
-        Err(Error::Refused { code: Code::Other(_), .. }) => Ok((String::new(), true)),
-        Err(error) => Err(error),
-    }
+    let caller = client.caller().await?;
+    Ok((caller.user, caller.role != VIEWER))
 }
 
 /// Owns the background tasks.

@@ -88,8 +88,7 @@ pub static VERSION: LazyLock<String> = LazyLock::new(|| {
             hash.update(text);
         }
     }
-    let digest = hash.finalize();
-    digest.iter().take(8).fold(String::new(), |text, byte| text + &format!("{byte:02x}"))
+    hex::encode(hash.finalize().split_at(8).0)
 });
 
 impl Asset {

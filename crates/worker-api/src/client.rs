@@ -19,10 +19,7 @@ pub trait ClusterClient: Send + Sync {
     /// Proposes a command as this worker, and returns its answer.
     fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>>;
 
-    /// Returns whether the cluster is known to accept compressed output, and a run's last lines with its result.
-    fn accepts_chunks(&self) -> bool;
-
-    /// Compresses lines if the cluster accepts that, and they are large enough.
+    /// Compresses lines if they are large enough.
     fn compress(&self, lines: &[Line]) -> LineBatch;
 
     /// Requests one [`Update::Offered`](crate::Update::Offered) as soon as a job is available.
@@ -77,7 +74,7 @@ pub trait Host: Send + Sync {
 pub enum Want {
     /// Any job.
     Jobs,
-    /// The jobs that a busy worker does not hold back. Below feature level 7, those are only notifications.
+    /// The jobs that a busy worker does not hold back.
     Exempt {
         /// Whether this includes the first run of any action, and not only short jobs.
         has_first_runs: bool,
@@ -124,7 +121,7 @@ pub struct NotificationContext {
     pub is_failing: Option<bool>,
     /// The last output lines of the job that the notification is about, or `None` if they cannot be read now.
     pub output: Option<String>,
-    /// The cluster ID in hexadecimal. `None` below feature level 6, where older workers may still send notifications.
+    /// The cluster ID in hexadecimal.
     pub cluster: Option<String>,
     /// Whether the job that the notification is about is a run of a workflow.
     pub is_run: bool,

@@ -34,7 +34,7 @@ pub enum Update {
         job: Arc<Job>,
         /// Whether the job's parameters are a notification.
         is_notification: bool,
-        /// Whether more jobs of its action are due. A hint, which older replicas do not send.
+        /// Whether more jobs of its action are due. This is only a hint.
         has_backlog: bool,
     },
     /// The run under this lease must be canceled.
@@ -43,9 +43,6 @@ pub enum Update {
     Lost(LeaseId),
     /// The declared actions, or the stored secrets that they can use, have changed.
     Declared,
-    /// The cluster's feature level was raised. The worker should send its offer again, because the cluster
-    /// can now store more of its fields.
-    Upgraded,
     /// The number of minutes that the worker's clock is ahead of cluster time.
     ClockAhead(i64),
     /// The worker cannot continue.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use stint_core::{Epoch, Exit, LeaseId, WorkerId};
 use stint_declare::Action;
+use stint_pause::RetryPause;
 use stint_worker_api::{Cluster, Error, Update, Want};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::{Id, JoinError, JoinSet};
@@ -94,7 +95,7 @@ pub(crate) struct Agent {
     in_flight: InFlight,
     /// After a failed proposal, only renewals are proposed until this time.
     paused_until: Option<Instant>,
-    backoff: Duration,
+    backoff: RetryPause,
 
     /// Finished runs that may have left processes behind.
     runs_to_sweep: BTreeSet<RunId>,
@@ -102,7 +103,7 @@ pub(crate) struct Agent {
     searches: JoinSet<SearchResult>,
     search_at: Instant,
     /// The backoff to apply if the next search finds processes.
-    search_pause: Duration,
+    search_pause: RetryPause,
     /// When leftover processes were last logged. A search that finds none resets it.
     leftovers_logged_at: Option<Instant>,
 
@@ -207,11 +208,11 @@ impl Agent {
             proposals: JoinSet::new(),
             in_flight: InFlight::default(),
             paused_until: None,
-            backoff: BACKOFF_MIN,
+            backoff: RetryPause::new(BACKOFF_MIN, crate::limits::BACKOFF_MAX),
             runs_to_sweep: BTreeSet::new(),
             searches: JoinSet::new(),
             search_at: Instant::now(),
-            search_pause: LEFTOVER_PAUSE,
+            search_pause: RetryPause::new(LEFTOVER_PAUSE, crate::limits::LEFTOVER_PAUSE_MAX),
             leftovers_logged_at: None,
             upgrade: Upgrade::new(),
             finishing: Finishing::new(),

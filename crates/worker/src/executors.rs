@@ -172,7 +172,8 @@ pub(crate) async fn adopt(
             }
             format::Work::Container { guarded, container } => {
                 let running = restore(guarded)?;
-                container::adopt(&context, running, container, files, stop, &mut orders).await?
+                Box::pin(container::adopt(&context, running, container, files, stop, &mut orders))
+                    .await?
             }
         })
     };

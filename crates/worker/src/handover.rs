@@ -29,13 +29,8 @@ pub struct Handover {
 }
 
 impl Handover {
-    /// The version of the handover that this build writes.
+    /// The version of the handover that this build writes and reads.
     pub const FORMAT: u32 = 3;
-
-    /// Returns whether this build can take over from a build that writes `format`.
-    pub fn is_readable(format: u32) -> bool {
-        (1..=Self::FORMAT).contains(&format)
-    }
 
     /// Reads the section that [`Worker::hand_over`](crate::Worker::hand_over) added to `queue`.
     pub fn take(queue: &HandoverQueue) -> Result<Self, Error> {

@@ -46,7 +46,7 @@ type ClusterClient interface {
 	// Starts to replace the authority of a cluster that manages its own certificates.
 	// POST /api/v0/meta/authority/rotate
 	RotateAuthority(ctx context.Context, in *RotateAuthorityRequest, opts ...grpc.CallOption) (*Authority, error)
-	// Moves log time back to the clocks, after they were ahead and have been corrected. Needs feature level 7.
+	// Moves log time back to the clocks, after they were ahead and have been corrected.
 	// POST /api/v0/meta/time/reset
 	ResetTime(ctx context.Context, in *ResetTimeRequest, opts ...grpc.CallOption) (*ResetTimeResponse, error)
 	// Removes a replica from the cluster, alive or dead. Its id is never reused.
@@ -229,7 +229,7 @@ type ClusterServer interface {
 	// Starts to replace the authority of a cluster that manages its own certificates.
 	// POST /api/v0/meta/authority/rotate
 	RotateAuthority(context.Context, *RotateAuthorityRequest) (*Authority, error)
-	// Moves log time back to the clocks, after they were ahead and have been corrected. Needs feature level 7.
+	// Moves log time back to the clocks, after they were ahead and have been corrected.
 	// POST /api/v0/meta/time/reset
 	ResetTime(context.Context, *ResetTimeRequest) (*ResetTimeResponse, error)
 	// Removes a replica from the cluster, alive or dead. Its id is never reused.

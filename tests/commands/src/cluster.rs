@@ -104,8 +104,8 @@ impl Cluster {
     pub(crate) fn propose_within(&mut self, command: &Command, budget: Budget) {
         // Choosing a command may have scanned the state.
         self.load += 8 * self.records();
-        if command.needs_level() <= self.state.level() {
-            let fits = self.state.level() < Level::SEVENTH
+        if command.newer_feature().is_none_or(|it| self.state.level().supports(it)) {
+            let fits = self.state.level() < Level::new(7)
                 || self.state.memory_for_defaults(command) <= DEFAULTS_BYTES_MAX;
             // Time also passes while a replica rejects a submission.
             self.commit(if fits { command } else { &Command::Tick }, budget);
@@ -145,7 +145,7 @@ impl Cluster {
         let (outcome, cost) = work::measure(&mut self.state, input);
         self.costliest.add(&cost, self.plan.seed, command);
         // Earlier levels have no budget, and their entries must keep their meaning.
-        if level >= Level::SEVENTH {
+        if level >= Level::new(7) {
             cost.check(input);
         }
         self.check_invariants(1 + outcome.events.len());
@@ -164,6 +164,7 @@ impl Cluster {
     fn check_invariants(&mut self, changes: usize) {
         let (state, records) = (&self.state, self.records());
         self.unchecked += changes;
+        let records = records + state.crons().len();
         if records < 200 || self.unchecked > records {
             self.unchecked = 0;
             invariant::check(state).unwrap_or_else(|violation| panic!("invariant: {violation}"));

@@ -226,7 +226,7 @@ impl<'a> Generator<'a> {
     }
 
     fn has(&self, feature: Feature) -> bool {
-        self.plan.has_at(feature, self.state().level())
+        self.plan.has(feature)
     }
 
     fn is_at(&self, level: Level) -> bool {

@@ -17,6 +17,8 @@ mod coverage;
 mod disk;
 mod generator;
 mod kinds;
+#[cfg(debug_assertions)]
+mod old_rules;
 mod oracles;
 mod plan;
 mod recording;
@@ -71,7 +73,7 @@ fn chosen_seeds() {
     let end = Instant::now() + Duration::from_secs(seconds.unwrap_or(1_800));
     let level = from_env("STINT_COMMANDS_LEVEL").map_or(Level::NEWEST, Level::new);
     let names: String = from_env("STINT_COMMANDS_FEATURES").unwrap_or_default();
-    let wanted: Vec<_> = names.split_terminator(',').map(|name| Feature::parse(name).0).collect();
+    let wanted: Vec<_> = names.split_terminator(',').map(Feature::parse).collect();
     println!("starting at seed {first}");
     let plans = (first..).take_while(|_| Instant::now() < end).map(|seed| Plan::new(seed, level));
     let found = search(plans.filter(|plan| wanted.iter().all(|one| plan.has(*one))).take(count));

@@ -47,11 +47,11 @@ impl Oracles {
             steps: Steps::new(plan),
             wording: (plan.scale == Scale::Small
                 && !plan.is_aged
-                && plan.first_level >= Level::SEVENTH)
-                .then(Wording::default),
+                && plan.first_level >= Level::new(7))
+            .then(Wording::default),
             twin: None,
             is_copied: plan.scale != Scale::Large && !plan.is_aged,
-            budget: (plan.first_level >= Level::SEVENTH).then_some(plan.budget),
+            budget: (plan.first_level >= Level::new(7)).then_some(plan.budget),
         }
     }
 

@@ -32,7 +32,7 @@ pub(crate) enum Feature {
     SubmitOptions,
     /// Exits that forbid or delay a retry, and snoozes.
     RetryControl,
-    /// A start at an older feature level.
+    /// A start at the lowest feature level at which a cluster serves.
     Upgrades,
     Families,
     /// Priorities, unique keys, delays and expiry.
@@ -93,65 +93,61 @@ pub(crate) enum Feature {
     Crowds,
 }
 
-/// The features that the naive model describes, each with the level that it needs.
-const MODELED: [(Feature, Level); 19] = [
-    (Feature::Faults, Level::FIRST),
-    (Feature::Jumps, Level::FIRST),
-    (Feature::Families, Level::FIRST),
-    (Feature::Policies, Level::FIRST),
-    (Feature::Cancels, Level::FIRST),
-    (Feature::Retries, Level::FIRST),
-    (Feature::Losses, Level::FIRST),
-    (Feature::Pauses, Level::FIRST),
-    (Feature::Output, Level::FIRST),
-    (Feature::Crons, Level::FIRST),
-    (Feature::Configs, Level::FIRST),
-    (Feature::Retention, Level::FIRST),
-    (Feature::Tokens, Level::FIRST),
-    (Feature::Members, Level::FIRST),
-    (Feature::Declarations, Level::THIRD),
-    (Feature::Calendars, Level::THIRD),
-    (Feature::Disconnects, Level::SIXTH),
-    (Feature::RetryControl, Level::SEVENTH),
-    (Feature::Failures, Level::EIGHTH),
+/// The features that the naive model describes.
+const MODELED: [Feature; 19] = [
+    Feature::Faults,
+    Feature::Jumps,
+    Feature::Families,
+    Feature::Policies,
+    Feature::Cancels,
+    Feature::Retries,
+    Feature::Losses,
+    Feature::Pauses,
+    Feature::Output,
+    Feature::Crons,
+    Feature::Configs,
+    Feature::Retention,
+    Feature::Tokens,
+    Feature::Members,
+    Feature::Declarations,
+    Feature::Calendars,
+    Feature::Disconnects,
+    Feature::RetryControl,
+    Feature::Failures,
 ];
 
-const UNMODELED: [(Feature, Level); 26] = [
-    (Feature::Constraints, Level::FIRST),
-    (Feature::Limits, Level::FOURTH),
-    (Feature::Alerts, Level::FOURTH),
-    (Feature::ChangingAlerts, Level::FOURTH),
-    (Feature::Batches, Level::FIFTH),
-    (Feature::RemoteWorkers, Level::FIFTH),
-    (Feature::Placement, Level::FIFTH),
-    (Feature::After, Level::SIXTH),
-    (Feature::Workflows, Level::SIXTH),
-    (Feature::Teams, Level::SIXTH),
-    (Feature::Secrets, Level::SIXTH),
-    (Feature::Reports, Level::SIXTH),
-    (Feature::Backfills, Level::SIXTH),
-    (Feature::TimeResets, Level::SEVENTH),
-    (Feature::BusyOutages, Level::SEVENTH),
-    (Feature::Overruns, Level::SEVENTH),
-    (Feature::Repairs, Level::SEVENTH),
-    (Feature::SubmitOptions, Level::SEVENTH),
-    (Feature::NestedInputs, Level::SEVENTH),
-    (Feature::Prefetch, Level::SEVENTH),
-    (Feature::LargeRuns, Level::SEVENTH),
-    (Feature::LargeActions, Level::SEVENTH),
-    (Feature::Maintenance, Level::EIGHTH),
-    (Feature::Holes, Level::EIGHTH),
-    (Feature::Deployments, Level::EIGHTH),
-    (Feature::Renames, Level::EIGHTH),
+const UNMODELED: [Feature; 26] = [
+    Feature::Constraints,
+    Feature::Limits,
+    Feature::Alerts,
+    Feature::ChangingAlerts,
+    Feature::Batches,
+    Feature::RemoteWorkers,
+    Feature::Placement,
+    Feature::After,
+    Feature::Workflows,
+    Feature::Teams,
+    Feature::Secrets,
+    Feature::Reports,
+    Feature::Backfills,
+    Feature::TimeResets,
+    Feature::BusyOutages,
+    Feature::Overruns,
+    Feature::Repairs,
+    Feature::SubmitOptions,
+    Feature::NestedInputs,
+    Feature::Prefetch,
+    Feature::LargeRuns,
+    Feature::LargeActions,
+    Feature::Maintenance,
+    Feature::Holes,
+    Feature::Deployments,
+    Feature::Renames,
 ];
 
 /// The features that have their own odds.
-const SPECIAL: [(Feature, Level); 4] = [
-    (Feature::Jobs, Level::FIRST),
-    (Feature::Upgrades, Level::FIRST),
-    (Feature::Extremes, Level::FIRST),
-    (Feature::Crowds, Level::FIRST),
-];
+const SPECIAL: [Feature; 4] =
+    [Feature::Jobs, Feature::Upgrades, Feature::Extremes, Feature::Crowds];
 
 /// Pairs of a feature and another that it needs, which is chosen earlier.
 const NEEDS: [(Feature, Feature); 5] = [
@@ -176,8 +172,7 @@ pub(crate) enum Scale {
 pub(crate) struct Plan {
     pub(crate) seed: u64,
     pub(crate) scale: Scale,
-    /// The enabled features, each with the level from which it is used.
-    features: Vec<(Feature, Level)>,
+    features: Vec<Feature>,
     pub(crate) first_level: Level,
     pub(crate) last_level: Level,
     /// Whether the list of recently ended jobs starts nearly full, as after a day of work.
@@ -188,13 +183,12 @@ pub(crate) struct Plan {
 }
 
 impl Feature {
-    /// Returns every feature with the level that it needs.
-    fn all() -> impl Iterator<Item = (Self, Level)> {
+    fn all() -> impl Iterator<Item = Self> {
         SPECIAL.into_iter().chain(MODELED).chain(UNMODELED)
     }
 
-    pub(crate) fn parse(name: &str) -> (Self, Level) {
-        let found = Self::all().find(|(feature, _)| format!("{feature:?}") == name);
+    pub(crate) fn parse(name: &str) -> Self {
+        let found = Self::all().find(|feature| format!("{feature:?}") == name);
         found.unwrap_or_else(|| panic!("{name} is not a feature in plan.rs"))
     }
 }
@@ -216,9 +210,7 @@ impl Plan {
         };
         plan.has_long_names = plan.has(Feature::Extremes) && rng.one_in(2);
         if plan.has(Feature::Upgrades) {
-            let previous = newest.get() - 1;
-            let steps_back = if rng.one_in(2) { 0 } else { rng.below(previous.into()) };
-            plan.first_level = Level::new(previous - u32::try_from(steps_back).expect("a level"));
+            plan.first_level = Level::FLOOR;
         }
         // The model does all the work of a command in one entry.
         if scale != Scale::Modeled && !rng.one_in(5) {
@@ -251,16 +243,12 @@ impl Plan {
     }
 
     pub(crate) fn has(&self, feature: Feature) -> bool {
-        self.has_at(feature, self.last_level)
-    }
-
-    pub(crate) fn has_at(&self, feature: Feature, level: Level) -> bool {
-        self.features.iter().any(|(enabled, from)| *enabled == feature && *from <= level)
+        self.features.contains(&feature)
     }
 
     /// Returns its pairs of features. After an upgrade, a history may be too short for two others to meet.
     fn pairs(&self) -> BTreeSet<(Feature, Feature)> {
-        let all = || self.features.iter().map(|(feature, _)| *feature);
+        let all = || self.features.iter().copied();
         let firsts = all().filter(|one| *one == Feature::Upgrades || !self.has(Feature::Upgrades));
         firsts.flat_map(|one| all().map(move |other| (one.min(other), one.max(other)))).collect()
     }
@@ -271,11 +259,11 @@ impl fmt::Display for Plan {
         let Self { seed, scale, first_level, last_level, is_aged, has_long_names, .. } = self;
         write!(f, "{seed} {scale:?} {first_level} {last_level} {is_aged} {has_long_names}")?;
         write!(f, " {} {}", self.budget.jobs, self.budget.bytes)?;
-        self.features.iter().try_for_each(|(feature, _)| write!(f, " {feature:?}"))
+        self.features.iter().try_for_each(|feature| write!(f, " {feature:?}"))
     }
 }
 
-fn draw_features(rng: &mut Rng, scale: Scale) -> Vec<(Feature, Level)> {
+fn draw_features(rng: &mut Rng, scale: Scale) -> Vec<Feature> {
     let mut chosen = vec![Feature::Jobs];
     if rng.one_in(4) {
         chosen.push(Feature::Upgrades);
@@ -287,13 +275,13 @@ fn draw_features(rng: &mut Rng, scale: Scale) -> Vec<(Feature, Level)> {
     }
     let share = rng.between(2, 4);
     let unmodeled = if scale == Scale::Modeled { &[][..] } else { &UNMODELED };
-    for (feature, _) in MODELED.iter().chain(unmodeled) {
+    for feature in MODELED.iter().chain(unmodeled) {
         let is_possible = NEEDS.iter().all(|(of, needed)| of != feature || chosen.contains(needed));
         if rng.chance(share, 5) && is_possible {
             chosen.push(*feature);
         }
     }
-    Feature::all().filter(|(feature, _)| chosen.contains(feature)).collect()
+    Feature::all().filter(|feature| chosen.contains(feature)).collect()
 }
 
 /// Returns the plans that `cargo test` plays.
@@ -323,7 +311,7 @@ fn most_varied(mut candidates: Vec<Plan>, count: usize) -> Vec<Plan> {
 fn every_pair_of_features_occurs() {
     let plans = [Scale::Small, Scale::Large].into_iter().flat_map(usual_plans);
     let seen: BTreeSet<_> = plans.flat_map(|plan| plan.pairs()).collect();
-    let all = || Feature::all().map(|(feature, _)| feature);
+    let all = Feature::all;
     let pairs = all().flat_map(|one| all().map(move |other| (one, other)));
     let missing: Vec<_> = pairs.filter(|pair| pair.0 < pair.1 && !seen.contains(pair)).collect();
     assert_eq!(missing, [], "no seed has both features");

@@ -67,17 +67,23 @@ fn released_logs_replay_to_the_same_state() {
 
 fn replay_released(level: u32) {
     for path in logs_in(&format!("level-{level}")) {
-        let log = read(&path);
-        let (plan, entries) = split_line(&log);
-        let plan = Plan::parse(plan);
+        let (plan, mut cluster) = replay_to_digest(&path);
         assert_eq!(plan.last_level.get(), level);
-        let mut cluster = Cluster::new(&plan);
-        let expected = replay(entries, &mut cluster, |cluster, command, budget| {
-            cluster.commit(&command, budget);
-        });
-        assert_eq!(Some(cluster.short_digest()), expected);
         cluster.finish();
     }
+}
+
+/// Replays a log, and panics unless it has its digest.
+pub(crate) fn replay_to_digest(path: &Path) -> (Plan, Cluster) {
+    let log = read(path);
+    let (plan, entries) = split_line(&log);
+    let plan = Plan::parse(plan);
+    let mut cluster = Cluster::new(&plan);
+    let expected = replay(entries, &mut cluster, |cluster, command, budget| {
+        cluster.commit(&command, budget);
+    });
+    assert_eq!(Some(cluster.short_digest()), expected);
+    (plan, cluster)
 }
 
 #[test]
@@ -106,6 +112,8 @@ fn replay_failure(recorded: &Plan, entries: &[u8], level: Level) {
         // The fix may be that the leader rejects the command.
         cluster.propose_within(&command, budget);
     });
+    plan.last_level = level.max(Level::FLOOR);
+    cluster.propose(&Command::RaiseLevel { to: plan.last_level });
     generator::finish(&plan, &mut cluster);
 }
 
@@ -135,7 +143,7 @@ fn replay(
     None
 }
 
-fn path_of(directory: &str) -> PathBuf {
+pub(crate) fn path_of(directory: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("logs").join(directory)
 }
 

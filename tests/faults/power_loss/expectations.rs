@@ -1,8 +1,5 @@
 //! The invariants after a power cut: accepted jobs exist, and finished jobs are unchanged.
 
-use std::time::SystemTime;
-
-use chrono::{DateTime, Utc};
 use serde_json::Value;
 use stint_checkers::{Call, DURABILITY, FinalJob, History, check_history};
 use stint_test_rng::Rng;
@@ -31,8 +28,6 @@ pub(super) struct Expectations {
     resubmissions: Vec<Call>,
     /// The response to each cron's creation.
     crons: Vec<Value>,
-    /// When the new cluster was first seen to store the host of each attempt.
-    stores_hosts_since: Option<DateTime<Utc>>,
 }
 
 impl Expectations {
@@ -61,18 +56,12 @@ impl Expectations {
         rng: &mut Rng,
         is_last: bool,
     ) {
-        let stores_hosts_since = *self.stores_hosts_since.get_or_insert_with(|| {
-            cluster.wait_for_newest_level();
-            wait_for_host_labels(cluster);
-            SystemTime::now().into()
-        });
         let jobs = load.accepted().clone();
         let old = if is_last { 0 } else { self.checked.min(jobs.len()) };
         let older = if old > 0 { SAMPLE } else { 0 };
         let older: Vec<_> = (0..older).map(|_| &jobs[rng.index(old)]).collect();
         for accepted in jobs[old..].iter().chain(older) {
-            let mut job = cluster.job(rng.index(3), &accepted.id);
-            remove_derived_hosts(&mut job, stores_hosts_since);
+            let job = cluster.job(rng.index(3), &accepted.id);
             self.final_jobs.push(final_job("some replica", &job));
         }
         for _ in 0..RESUBMISSIONS {
@@ -106,27 +95,4 @@ fn resubmit(cluster: &Cluster, accepted: &Accepted, via: usize) -> String {
     });
     assert_eq!(response.status, 202, "{response:?}");
     response.json()["id"].as_str().expect("no ID").to_owned()
-}
-
-/// A claim that was sent at a low feature level can commit after the level has risen, and before the worker's labels.
-fn wait_for_host_labels(cluster: &Cluster) {
-    wait_for("the labels of all workers", || {
-        let answer = cluster.get_with_retry(0, "/api/v0/workers");
-        let workers = answer["workers"].as_array().into_iter().flatten();
-        let labeled = workers.filter(|worker| worker["labels"]["host"].is_string()).count();
-        if labeled >= cluster.replicas.len() { Ok(()) } else { Err(answer) }
-    });
-}
-
-/// Below feature level 6, or before its worker has reported its labels, a job does not store its host. It shows that of
-/// its worker, which may be replaced.
-fn remove_derived_hosts(job: &mut Value, stores_hosts_since: DateTime<Utc>) {
-    let Some(started) = job["attempts"][0]["startedAt"].as_str() else { return };
-    let started: DateTime<Utc> = started.parse().expect("invalid time");
-    if started <= stores_hosts_since {
-        job["workerHost"] = Value::Null;
-        for attempt in job["attempts"].as_array_mut().into_iter().flatten() {
-            attempt["workerHost"] = Value::Null;
-        }
-    }
 }

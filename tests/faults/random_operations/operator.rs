@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::plan::FOUNDER;
 use crate::integration::setup::site::{Site, finish};
-use crate::support::program::{CommandOutput, run_program};
+use crate::support::program::CommandOutput;
 use crate::support::{TIMEOUT, number, print};
 
 /// The operator's own host, which has the token, the authority and the backups.
@@ -70,7 +70,7 @@ impl Operator {
             via: FOUNDER,
             accepted: Vec::new(),
             backed_up: Vec::new(),
-            released: released_program(seed).map(with_program).unwrap_or_default(),
+            released: released_program().map(with_program).unwrap_or_default(),
             passed: 0,
             jump: 0,
             config: String::new(),
@@ -201,14 +201,9 @@ pub(super) fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("not JSON ({error}): {text}"))
 }
 
-/// Returns one of the programs in `STINT_RELEASED` that can manage its certificates.
-fn released_program(seed: u64) -> Option<PathBuf> {
-    let paths = std::env::var_os("STINT_RELEASED")?;
-    let can_create =
-        |program: &PathBuf| run_program(program, &["cluster", "create", "--help"]).code == Some(0);
-    let programs: Vec<_> = std::env::split_paths(&paths).filter(can_create).collect();
-    assert!(!programs.is_empty(), "no program in STINT_RELEASED has `cluster create`");
-    let program = stint_test_rng::Rng::new(seed).one_of(&programs);
+/// Returns the last of the programs in `STINT_RELEASED`.
+fn released_program() -> Option<PathBuf> {
+    let program = std::env::split_paths(&std::env::var_os("STINT_RELEASED")?).last()?;
     Some(program.canonicalize().expect("invalid path"))
 }
 

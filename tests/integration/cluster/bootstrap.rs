@@ -1,8 +1,7 @@
-//! A new cluster starts at the newest feature level that all its initial members support.
+//! A new cluster starts at the newest feature level that its running members support.
 
 use crate::support::{Cluster, Options};
 
-/// A batch needs feature level 5.
 fn assert_accepts_batch(cluster: &Cluster, i: usize) {
     let batch = r#"{"jobs":[{"action":"noop"},{"action":"noop"}]}"#;
     cluster.assert_post(i, "/api/v0/jobs/batch", batch, 202);
@@ -23,13 +22,13 @@ fn a_new_cluster_accepts_a_batch_once_it_is_ready() {
 }
 
 #[test]
-fn absent_initial_member_holds_back_the_feature_level() {
+fn a_new_cluster_does_not_wait_for_an_absent_member() {
     let mut cluster = Cluster::prepare(&Options::default());
     cluster.spawn(0);
     cluster.spawn(1);
     cluster.wait_until_ready(0);
     cluster.wait_for_status(0, &cluster.submit(0, r#"{"action":"noop"}"#), "done");
-    assert_eq!(cluster.status(0)["featureLevel"], 1, "the third may run an old version");
+    assert_eq!(cluster.status(0)["featureLevel"], stint_core::Level::NEWEST.get());
 
     cluster.spawn(2);
     cluster.wait_until_ready(2);

@@ -130,7 +130,7 @@ fn concatenated_ca_bundles_are_read_completely() {
         .expect("I/O error");
     let set = format!("tls.peer_ca={}", bundle.display());
     let run = stint(&["config", "check", "--config", config, "--set", &set]);
-    assert!(run.code == Some(2) && run.err.contains("must have -----"), "{run:?}");
+    assert!(run.code == Some(2) && run.err.contains("lacks its BEGIN or END"), "{run:?}");
 }
 
 #[test]

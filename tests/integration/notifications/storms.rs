@@ -8,10 +8,9 @@ use super::{apply, cluster, write_secret};
 use crate::support::cluster::path;
 use crate::support::{text, wait_for};
 
-/// Replays the received events as the paging service would, and returns the keys of the open incidents. The
-/// incident `before` starts out open.
-fn open_incidents(pager: &Receiver, before: &str) -> BTreeSet<String> {
-    let mut open = BTreeSet::from([before.to_owned()]);
+/// Replays the received events as the paging service would, and returns the keys of the open incidents.
+fn open_incidents(pager: &Receiver) -> BTreeSet<String> {
+    let mut open = BTreeSet::new();
     for request in pager.requests(0) {
         let key = text(&request.body["dedup_key"]).to_owned();
         if request.body["event_action"] == "trigger" {
@@ -40,19 +39,17 @@ fn every_schedule_in_a_storm_opens_and_resolves_its_incident() {
         schedules.join(", ")
     );
     apply(&cluster, &file);
-    // The key of an incident that an earlier release opened. It has no cluster ID.
-    let old = "stint failure schedule backup a";
     let run_all_until = |count: usize| {
         for name in names {
             cluster.stint(&["cron", "run", "backup", "--name", name]).assert_code(0);
         }
         wait_for(&format!("{count} open incidents"), || {
-            let open = open_incidents(&pager, old);
+            let open = open_incidents(&pager);
             if open.len() == count { Ok(()) } else { Err(format!("{open:?}")) }
         });
     };
     fs::write(&broken, "").expect("I/O error");
-    run_all_until(names.len() + 1);
+    run_all_until(names.len());
     fs::remove_file(&broken).expect("I/O error");
     run_all_until(0);
 }

@@ -1,8 +1,8 @@
-//! The command lines and remote workers of the released programs, with a cluster at the newest feature level.
+//! The command line and the remote worker of the last release, with a cluster at the newest feature level.
 
 use std::path::Path;
 
-use super::released_programs;
+use super::last_release;
 use crate::support::program::run_program;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options};
@@ -15,16 +15,11 @@ fn released_workers_run_the_jobs_of_released_clients() {
     let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
     cluster.wait_for_newest_level();
     cluster.apply(JOBS);
-    for program in released_programs() {
-        let mut worker = RemoteWorker::new(&cluster, "worker.declared_actions = true");
-        // The first release has no remote workers.
-        if run_program(&program, &["worker", "run", "--help"]).code == Some(0) {
-            worker.program.clone_from(&program);
-        }
-        let mut worker = worker.start(&cluster);
-        call_with(&program, &cluster, &worker.id());
-        worker.stop();
-    }
+    let mut worker = RemoteWorker::new(&cluster, "worker.declared_actions = true");
+    worker.program = last_release();
+    let mut worker = worker.start(&cluster);
+    call_with(&last_release(), &cluster, &worker.id());
+    worker.stop();
 }
 
 fn call_with(program: &Path, cluster: &Cluster, worker: &str) {

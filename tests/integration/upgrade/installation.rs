@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -40,6 +40,12 @@ impl Installation {
     pub(crate) fn shell_wait(&self, name: &str) -> String {
         let dir = self.0.path().display();
         format!("while [ -d {dir} ] && [ ! -e {dir}/{name} ]; do sleep 0.05; done")
+    }
+
+    /// Replaces the program with a link to another.
+    pub(crate) fn link_to(&self, program: &Path) {
+        symlink(program.canonicalize().expect("no program"), self.file("new")).expect("I/O error");
+        fs::rename(self.file("new"), self.program()).expect("I/O error");
     }
 
     /// Replaces the program with a shell script, in which `$REAL` is the program under test.

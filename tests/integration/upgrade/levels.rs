@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use stint_core::Level;
 
 use crate::support::cluster::path;
@@ -14,7 +14,7 @@ use crate::support::program::{STINT, run_program, stint};
 use crate::support::{Cluster, Options, print, wait_for};
 
 use super::load::Load;
-use super::{ACTIONS, leader_last, mixed_cluster, released_programs, restart_as, wait_until_ready};
+use super::{ACTIONS, last_release, leader_last, mixed_cluster, restart_as, wait_until_ready};
 
 const NEWEST: u32 = Level::NEWEST.get();
 
@@ -31,38 +31,27 @@ struct Release {
 #[test]
 #[ignore = "needs the released programs that STINT_RELEASED names"]
 fn feature_level_rises_once_all_replicas_support_it() {
-    let mut oldest = NEWEST;
-    for program in released_programs() {
-        let mut cluster = mixed_cluster(&program, 3);
-        cluster.spawn_all();
-        cluster.wait_for_newest_level();
-        let level = status(&cluster, 0)["featureLevel"].clone();
-        let old = Release { program, level: serde_json::from_value(level).expect("invalid level") };
-        if old.level == NEWEST {
-            continue;
-        }
-        oldest = oldest.min(old.level);
-        // `after` needs level 6.
-        let predecessor = cluster.run_job(0, r#"{"action":"talk"}"#);
-        let submission = json!({"action": "talk", "after": [predecessor]}).to_string();
+    let mut cluster = mixed_cluster(&last_release(), 3);
+    cluster.spawn_all();
+    cluster.wait_for_newest_level();
+    let level = serde_json::from_value(status(&cluster, 0)["featureLevel"].clone());
+    let old = Release { program: last_release(), level: level.expect("invalid level") };
+    assert!(old.level < NEWEST, "the last release has the newest level");
+    let load = Load::start(&cluster);
+    upgrade(&mut cluster, &old);
+    print(&format!("upgrade from level {}: {:?}", old.level, load.stop()));
+    let jobs = [0, 1, 2].map(|i| cluster.run_job(i, r#"{"action":"talk"}"#));
 
-        let load = Load::start(&cluster);
-        upgrade(&mut cluster, &old, &submission);
-        print(&format!("upgrade from level {}: {:?}", old.level, load.stop()));
-        let jobs = [0, 1, 2].map(|i| cluster.run_job(i, &submission));
-
-        assert_downgrade_rejected(&mut cluster, 2, &old);
-        assert_old_replica_cannot_join(&mut cluster, 0, &old);
-        assert_old_version_cannot_restore(&cluster, &old);
-        assert_upgraded(&cluster, &jobs);
-        cluster.restart_all();
-        assert_upgraded(&cluster, &jobs);
-    }
-    assert!(oldest < Level::SIXTH.get(), "STINT_RELEASED needs a program below feature level 6");
+    assert_downgrade_rejected(&mut cluster, 2, &old);
+    assert_old_replica_cannot_join(&mut cluster, 0, &old);
+    assert_old_version_cannot_restore(&cluster, &old);
+    assert_upgraded(&cluster, &jobs);
+    cluster.restart_all();
+    assert_upgraded(&cluster, &jobs);
 }
 
 /// Upgrades one replica at a time, and asserts that the level rises only after the last.
-fn upgrade(cluster: &mut Cluster, old: &Release, submission: &str) {
+fn upgrade(cluster: &mut Cluster, old: &Release) {
     let [first, second, last] = leader_last(cluster)[..] else { panic!("three replicas") };
     restart_as(cluster, first, Path::new(STINT));
     let blocker = format!("replica {} runs version", cluster.replicas[last].id);
@@ -70,7 +59,7 @@ fn upgrade(cluster: &mut Cluster, old: &Release, submission: &str) {
     let stays = format!("the feature level stays at {} although {NEWEST} is available", old.level);
     assert!(warnings(&report).contains(&stays), "{report}");
     assert_eq!(report["newestFeatureLevel"], NEWEST);
-    assert_held_back(cluster, first, old, submission);
+    wait_for_level(cluster, first, old.level);
 
     // The newer version leads while an older replica remains, so the level must not rise.
     restart_as(cluster, second, Path::new(STINT));
@@ -78,8 +67,8 @@ fn upgrade(cluster: &mut Cluster, old: &Release, submission: &str) {
     cluster.assert_post(last, &transfer, "", 204);
     std::thread::sleep(VERSION_CHECK_WAIT);
     wait_for_level(cluster, last, old.level);
-    assert_held_back(cluster, first, old, submission);
-    assert_held_back(cluster, second, old, submission);
+    wait_for_level(cluster, first, old.level);
+    wait_for_level(cluster, second, old.level);
 
     // A stopped replica is still a member, and still holds the level back.
     assert_eq!(cluster.stop(last), Some(0));
@@ -97,16 +86,6 @@ fn upgrade(cluster: &mut Cluster, old: &Release, submission: &str) {
     }
 }
 
-/// Asserts that replica `i` is at the old level, and rejects the submission if that needs a higher one.
-fn assert_held_back(cluster: &Cluster, i: usize, old: &Release, submission: &str) {
-    wait_for_level(cluster, i, old.level);
-    if old.level < Level::SIXTH.get() {
-        let response = cluster.assert_post(i, "/api/v0/jobs", submission, 503);
-        let reason = format!("needs feature level 6, but the cluster has {}", old.level);
-        assert!(response.body.contains(&reason), "{response:?}");
-    }
-}
-
 /// Asserts that the older version refuses a data directory of the newer one.
 fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, old: &Release) {
     assert_eq!(cluster.stop(i), Some(0));
@@ -117,12 +96,7 @@ fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, old: &Release) {
     let code = cluster.wait_for_exit(i);
     let log = cluster.log_tail(i);
     assert_ne!(code, Some(0), "{log}");
-    if old.level == Level::FIRST.get() {
-        // The first release stops at the format of the directory, before it reads the level.
-        assert!(log.contains("format 2"), "{log}");
-    } else {
-        assert_too_new(&log, old);
-    }
+    assert_too_new(&log, old);
     assert_eq!(files(&dir), before, "the data directory was modified");
     start_upgraded(cluster, i);
 }

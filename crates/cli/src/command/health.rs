@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use http_body_util::{BodyExt as _, Limited};
-use hyper::client::conn::http1;
 use hyper::{Request, StatusCode};
-use hyper_util::rt::TokioIo;
 use stint_console::args::Health;
 use stint_console::exit::Exit;
+use stint_outbound::{HttpConnection, HttpVersion};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
@@ -50,11 +49,10 @@ async fn probe(address: &str) -> anyhow::Result<(StatusCode, String)> {
 async fn get_readiness(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
 ) -> anyhow::Result<(StatusCode, String)> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
+    let mut connection = HttpConnection::open(stream, HttpVersion::One).await?;
     let request =
         Request::get("/readyz").header("host", "localhost").header("user-agent", "stint-health");
-    let (head, body) = sender.send_request(request.body(String::new())?).await?.into_parts();
+    let (head, body) = connection.send(request.body(String::new())?).await?.into_parts();
     let body =
         Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| anyhow!(error))?;
     Ok((head.status, String::from_utf8_lossy(&body.to_bytes()).into_owned()))

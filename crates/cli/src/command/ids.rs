@@ -57,16 +57,10 @@ pub(super) async fn named_worker(caller: &Caller, text: &str) -> anyhow::Result<
     let name = worker(text);
     let request =
         v0::ListWorkersRequest { id: name.clone(), limit: CANDIDATES_SHOWN, ..Default::default() };
-    let mut found = caller.client.workers_where(request).await?.workers;
+    let found = caller.client.workers_where(request).await?.workers;
     if let Some(one) = found.iter().find(|one| one.id == name) {
         return Ok(one.into());
     }
-    // Older replicas ignore the filter and return all workers.
-    found.retain(|one| {
-        let host = worker_host(one).to_ascii_lowercase();
-        let id_end = name.strip_prefix(&host).and_then(|rest| rest.strip_prefix('/'));
-        !host.is_empty() && (name == host || id_end.is_some_and(|end| one.id.ends_with(end)))
-    });
     match found.as_slice() {
         [one] => Ok(one.into()),
         // The cluster decides what an operation on an unlisted worker means.

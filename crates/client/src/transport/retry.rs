@@ -7,6 +7,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 use std::{error, fmt};
 
+use stint_pause::RetryPause;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use tonic::{Code as Grpc, ConnectError, Status};
@@ -43,7 +44,7 @@ impl GeneratedKey {
 
 impl fmt::Display for GeneratedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", u128::from_be_bytes(self.0))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -171,7 +172,7 @@ pub(crate) struct Failover {
     began: Instant,
     timeouts: Timeouts,
     in_this_round: usize,
-    pause: Duration,
+    pause: RetryPause,
     /// The most informative failure of each endpoint, by index. The latest wins a tie.
     failures: Vec<Option<Reason>>,
 }
@@ -185,7 +186,7 @@ impl Failover {
             began: Instant::now(),
             timeouts,
             in_this_round: 0,
-            pause: limits::BACKOFF_MIN,
+            pause: RetryPause::new(limits::BACKOFF_MIN, limits::BACKOFF_MAX),
             failures: vec![None; endpoints.len()],
         }
     }
@@ -215,7 +216,7 @@ impl Failover {
     pub(crate) fn reset(&mut self) {
         self.began = Instant::now();
         self.in_this_round = 0;
-        self.pause = limits::BACKOFF_MIN;
+        self.pause.reset();
         self.failures.fill(None);
     }
 
@@ -268,9 +269,7 @@ impl Failover {
             Duration::ZERO
         } else {
             self.in_this_round = 0;
-            let longest = self.pause;
-            self.pause = (longest * 2).min(limits::BACKOFF_MAX);
-            jittered(longest)
+            jittered(self.pause.take())
         };
         if pause >= self.left() {
             return Err(self.unreachable(endpoints));

@@ -68,10 +68,10 @@ convert! {
 
 #[cfg(test)]
 mod tests {
-    use stint_core::{ClusterAlerts, Command, Level, Occasion, Rule, Span, Subject};
+    use stint_core::{ClusterAlerts, Command, Occasion, Rule, Span, Subject};
 
     use super::*;
-    use crate::{at, decode_proposal, encode_command, level_of, round_trip, stamp};
+    use crate::{at, decode_proposal, encode_command, round_trip, stamp};
 
     #[test]
     fn level_six_alerts_round_trip() {
@@ -79,7 +79,6 @@ mod tests {
             Command::Report { check: "a".into(), report: Report::Start, run: Some("b".into()) };
         for command in [report, Command::ReportConditions([("a".into(), "b".into())].into())] {
             let bytes = stamp(at(5), &encode_command(&command));
-            assert_eq!(level_of(&bytes), Ok(Level::SIXTH));
             assert_eq!(decode_proposal(&bytes), Ok((at(5), command)));
         }
         let subject = Subject::Condition("a".into());

@@ -50,11 +50,10 @@ mod tests {
     use crate::round_trip;
 
     #[test]
-    fn revocations_and_rotations_need_level_six() {
+    fn revocations_and_rotations_round_trip() {
         let revoke = MembersChange::RevokeInvitation { hash: TokenHash([5; 32]) };
         for change in [revoke, MembersChange::RotateAuthority] {
             round_trip::<_, pb::MembersChange>(&change);
-            assert_eq!(stint_core::Command::Members(Box::new(change)).needs_level(), Level::SIXTH);
         }
     }
 

@@ -71,12 +71,10 @@ convert! {
 
 #[cfg(test)]
 mod tests {
-    use stint_core::{
-        Alerts, Command, Epoch, Health, LeaseId, Level, Rule, Status, Subject, WorkerId,
-    };
+    use stint_core::{Alerts, Command, Epoch, Health, LeaseId, Rule, Status, Subject, WorkerId};
 
     use super::*;
-    use crate::{at, decode_proposal, encode_command, level_of, round_trip, samples, stamp};
+    use crate::{at, decode_proposal, encode_command, round_trip, samples, stamp};
 
     const USAGE: Usage = Usage { cpu_us: 1, peak_memory_bytes: 2, read_bytes: 3, written_bytes: 4 };
 
@@ -100,7 +98,6 @@ mod tests {
         }
         for command in [report, finish] {
             let bytes = stamp(at(5), &encode_command(&command));
-            assert_eq!(level_of(&bytes), Ok(Level::SIXTH));
             assert_eq!(decode_proposal(&bytes), Ok((at(5), command)));
         }
     }

@@ -111,10 +111,10 @@ convert! {
 
 #[cfg(test)]
 mod tests {
-    use stint_core::{Command, Level, Timestamp};
+    use stint_core::{Command, Timestamp};
 
     use super::*;
-    use crate::{decode_proposal, encode_command, level_of, round_trip, stamp};
+    use crate::{decode_proposal, encode_command, round_trip, stamp};
 
     #[test]
     fn saturation_survives_the_log_and_a_checkpoint() {
@@ -125,7 +125,6 @@ mod tests {
         for report in reports.iter().cloned().map(Some).chain([None]) {
             let command = Command::ReportSaturation { worker, epoch: Epoch(2), report };
             let bytes = stamp(now, &encode_command(&command));
-            assert_eq!(level_of(&bytes), Ok(Level::SIXTH));
             assert_eq!(decode_proposal(&bytes), Ok((now, command)));
         }
         for report in reports {

@@ -84,7 +84,7 @@ pub(crate) fn parts() -> Parts {
         })
     });
     Parts {
-        level: Level::SIXTH,
+        level: Level::new(6),
         jobs: vec![Arc::new(job)],
         backfills: backfills.collect(),
         ..Parts::default()

@@ -40,7 +40,7 @@ pub(crate) fn parts() -> Parts {
     };
     let jobs = [FailedJob { at: at(1), job: JOB, first: JOB, parent: Some(JOB) }].into();
     Parts {
-        level: Level::EIGHTH,
+        level: Level::new(8),
         jobs: vec![Arc::new(job)],
         failures: vec![FailureGroup { key, error, since: at(2), latest: at(3), jobs }],
         removed_work: [("receipt".into(), RemovedWork { count: 5, at: at(4) })].into(),

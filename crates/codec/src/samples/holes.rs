@@ -23,7 +23,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
 }
 
 pub(crate) fn parts() -> Parts {
-    let mut parts = Parts { level: Level::EIGHTH, ..super::periods::parts() };
+    let mut parts = Parts { level: Level::new(8), ..super::periods::parts() };
     for cron in parts.crons.iter_mut().map(Arc::make_mut) {
         cron.policy.shift = Some(Shift::Previous);
         cron.policy.expires = Timeout::parse("30m").expect("a duration");

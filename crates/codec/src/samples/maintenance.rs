@@ -57,7 +57,7 @@ pub(crate) fn parts() -> Parts {
         actions: ["encode".into()].into(),
     };
     Parts {
-        level: Level::EIGHTH,
+        level: Level::new(8),
         jobs: vec![Arc::new(job)],
         crons: vec![Arc::new(cron)],
         rules: rules.map(|rule| Arc::new(DeclaredRule { set: "studio".into(), rule })).into(),

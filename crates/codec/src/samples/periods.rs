@@ -97,5 +97,5 @@ pub(crate) fn parts() -> Parts {
     });
     let mut cron = super::machines::cron();
     cron.history.periods = Periods { all: all.collect(), end: Some(at(9)), ..Periods::default() };
-    Parts { level: Level::SEVENTH, jobs, crons: vec![Arc::new(cron)], ..Parts::default() }
+    Parts { level: Level::new(7), jobs, crons: vec![Arc::new(cron)], ..Parts::default() }
 }

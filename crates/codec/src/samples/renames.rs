@@ -43,7 +43,7 @@ pub(crate) fn parts() -> Parts {
     job.extra_mut().attempts.truncate(1);
     job.extra_mut().revision = 4;
     Parts {
-        level: Level::EIGHTH,
+        level: Level::new(8),
         jobs: vec![Arc::new(job)],
         former_names: vec![names()],
         last_revisions: [("shop".into(), LastRevision { number: 4, sequence: 9 })].into(),

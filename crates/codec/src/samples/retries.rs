@@ -48,7 +48,7 @@ pub(crate) fn parts() -> Parts {
     for (attempt, end) in extra.attempts.iter_mut().zip(ends) {
         attempt.end = Some((at(8), end));
     }
-    Parts { level: Level::SEVENTH, jobs: vec![Arc::new(job)], ..Parts::default() }
+    Parts { level: Level::new(7), jobs: vec![Arc::new(job)], ..Parts::default() }
 }
 
 fn submits() -> BTreeSet<String> {

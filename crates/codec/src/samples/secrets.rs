@@ -40,7 +40,7 @@ pub(crate) fn parts() -> Parts {
         secrets: vec![Arc::new(secret)],
         secret_key: Some(key()),
         secrets_revision: 5,
-        level: Level::SIXTH,
+        level: Level::new(6),
         ..Parts::default()
     }
 }
@@ -53,7 +53,7 @@ pub(crate) fn retired() -> (Command, Parts) {
     let parts = Parts {
         retired_credentials: vec![[3; 16], [2; 16]],
         shared_secrets: vec![lines(SharedSecretKind::Worker)],
-        level: Level::NINTH,
+        level: Level::new(9),
         ..Parts::default()
     };
     (Command::Secrets(Box::new(report)), parts)

@@ -28,5 +28,5 @@ pub(crate) fn parts() -> Parts {
     job.extra_mut().attempts.truncate(1);
     job.extra_mut().series =
         Some(SeriesPlace { first: LeaseId(5), has_slot: true, is_prefetched: true });
-    Parts { level: Level::SEVENTH, jobs: vec![Arc::new(job)], ..Parts::default() }
+    Parts { level: Level::new(7), jobs: vec![Arc::new(job)], ..Parts::default() }
 }

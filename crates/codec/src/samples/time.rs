@@ -32,7 +32,7 @@ pub(crate) fn parts() -> Parts {
     cron.history.fired_early = vec![EARLY];
     cron.history.counts.skipped.insert(SkipReason::FiredEarly, 3);
     Parts {
-        level: Level::SEVENTH,
+        level: Level::new(7),
         time_jump: Some(TimeJump { from: TO, to: FROM }),
         jobs: vec![Arc::new(job)],
         crons: vec![Arc::new(cron)],

@@ -167,7 +167,7 @@ pub(crate) fn parts() -> Parts {
         job.extra_mut().flow = Some(Box::new(flow));
         Arc::new(job)
     });
-    Parts { jobs: jobs.collect(), level: Level::SIXTH, ..Parts::default() }
+    Parts { jobs: jobs.collect(), level: Level::new(6), ..Parts::default() }
 }
 
 pub(super) fn refusals() -> [Refusal; 5] {

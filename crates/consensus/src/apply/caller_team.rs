@@ -1,7 +1,7 @@
 //! Finds the team that a request counts towards.
 
 use stint_codec::Origin;
-use stint_core::{Feature, Role, State, Subject, TeamName, Token};
+use stint_core::{OldRule, Role, State, Subject, TeamName, Token};
 
 /// Returns the team that a token's requests count towards: the first in which it has its highest role. An operator of
 /// the whole cluster has none.
@@ -12,7 +12,7 @@ pub fn team_of_token(token: &Token) -> Option<&TeamName> {
 
 /// Returns the team whose share of the audit log a request uses.
 pub(crate) fn team_of_origin<'a>(state: &'a State, origin: &Origin) -> Option<&'a TeamName> {
-    if !state.level().supports(Feature::Quotas) {
+    if state.level().replays(OldRule::NoQuotas) {
         return None;
     }
     let Some(id) = origin.token else {

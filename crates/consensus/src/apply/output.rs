@@ -7,9 +7,9 @@
 use std::io;
 use std::sync::Arc;
 
-use stint_codec::{add_batch_time, encode_batch, encode_lines, is_chunk};
-use stint_core::{Feature, Job, Level, LineBatch, Timestamp};
-use stint_storage::{Append, Batch, Error as StorageError, Layout, Store};
+use stint_codec::{add_batch_time, encode_batch, encode_lines};
+use stint_core::{Job, LineBatch, Timestamp};
+use stint_storage::{Append, Batch, Error as StorageError};
 use tokio::time::sleep;
 
 use crate::apply::applied::Applied;
@@ -28,13 +28,11 @@ impl Applied {
     ) -> Result<(), io::Error> {
         let is_new = !self.is_replaying();
         let mut enqueue = |count: usize, mut bytes: Vec<u8>| {
-            if has_segments(self.store()) {
-                add_batch_time(&mut bytes, at);
-            }
+            add_batch_time(&mut bytes, at);
             let line_count = u32::try_from(count).unwrap_or(u32::MAX);
             let batch = Batch { first_line: first, line_count, bytes };
-            let append = append_to(self.store(), job.output_day(), job.id.to_bytes(), batch);
-            self.store().output.enqueue(Append { is_new, ..append });
+            let (period, job) = (job.output_day(), job.id.to_bytes());
+            self.store().output.enqueue(Append { period, job, batch, is_new });
             first += u64::from(line_count);
         };
         if let LineBatch::Plain(lines) = lines {
@@ -85,22 +83,4 @@ pub(crate) async fn run(applied: Arc<Applied>) {
             Err(_) => return,
         }
     }
-}
-
-/// Returns whether output goes to segments. The directory's level then keeps out all versions that cannot read them.
-pub(crate) fn has_segments(store: &Store) -> bool {
-    Level::new(store.level().get()).supports(Feature::OutputSegments)
-}
-
-/// Chooses the layout for an encoded batch that may be stored already. Chunks need feature level 7, and so no version
-/// that lacks their layout opens their directory.
-pub(crate) fn append_to(store: &Store, period: u32, job: [u8; 16], batch: Batch) -> Append {
-    let layout = if has_segments(store) {
-        Layout::Segment
-    } else if is_chunk(&batch.bytes) {
-        Layout::Whole
-    } else {
-        Layout::Pieces
-    };
-    Append { period, job, batch, layout, is_new: false }
 }

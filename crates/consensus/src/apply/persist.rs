@@ -8,7 +8,7 @@ use std::io;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_job, encode_job, shorten};
-use stint_core::{ActionName, Event, Feature, Job, JobExtra, JobId, JobSpec, Status, Timestamp};
+use stint_core::{ActionName, Event, Job, JobExtra, JobId, JobSpec, Status, Timestamp};
 use stint_storage::{ACTION_BYTES_MAX, RECORD_BYTES_MAX, Record};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -186,9 +186,7 @@ impl Applied {
     fn try_put(&self, buffer: &mut HistoryBuffer) -> Result<(), stint_storage::Error> {
         let view = self.read();
         if !buffer.records.is_empty() || !view.audited.is_empty() {
-            if view.state.level().supports(Feature::RecordsByTime) {
-                self.store().state.order_by_time();
-            }
+            self.store().state.order_by_time();
             self.store().state.put_batch(&buffer.records, &view.audited)?;
             buffer.clear();
         }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_stats, encode_stats};
-use stint_core::{CronKey, Feature, FinishedRun, Job, State, Stats, Subject, Timestamp};
+use stint_core::{CronKey, FinishedRun, Job, State, Stats, Subject, Timestamp};
 use stint_storage::{Error, RECORD_BYTES_MAX, StatsRow};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -34,10 +34,6 @@ pub(crate) struct StatsBuffer {
 impl StatsBuffer {
     /// Adds a job that ended in the entry `index`, for its action and for its schedule if it has one.
     pub(super) fn add(&mut self, index: u64, state: &State, job: &Job) {
-        // Older replicas would reject a snapshot that contains statistics.
-        if !state.level().supports(Feature::Statistics) {
-            return;
-        }
         let Some(run) = FinishedRun::of(job) else { return };
         let subject = state.subject_of(job);
         if matches!(subject, Subject::Schedule(_)) {

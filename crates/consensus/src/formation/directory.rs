@@ -9,13 +9,14 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use stint_core::WorkerId;
 use stint_storage::{Identity, PEERS_FILE, Store};
-use stint_tls::{Keyring, Managed};
+use stint_tls::Managed;
 
 use super::messages::{Grant, Place, members_of};
 use crate::config::Member;
 use crate::error::Error;
 use crate::members::disks;
-use crate::recovery::restore::{BackupFile, invalid, restore};
+use crate::recovery::new_cluster::NewCluster;
+use crate::recovery::restore::{BackupFile, invalid};
 use crate::secret_keys::cipher::{RecoveryKey, random};
 
 /// The facts that a replica with a list of peers has found out about itself.
@@ -132,43 +133,48 @@ impl FormationRecord {
             let inviters: Vec<_> = members.map(|(id, member)| (id, member.peer_address)).collect();
             disks::mark_joined(&store.log, &inviters)?;
         }
-        record.finish_creating(grant.keyring.as_ref())
+        if let Some(keyring) = &grant.keyring {
+            Managed::save(&record.dir, keyring).map_err(|error| invalid(error.to_string()))?;
+        }
+        record.save(Stage::Member)
     }
 
-    /// Creates the data of a new cluster from a backup. The other `members` get it as a snapshot, before which
-    /// nothing can be committed.
-    pub(super) fn restore(
+    /// Creates the data of a new cluster. The other `members` get a backup as a snapshot, before which nothing can be
+    /// committed.
+    pub(super) fn found(
         self,
-        file: &Path,
-        key: Option<&RecoveryKey>,
-        members: &[Place],
+        members: Vec<Place>,
+        backup: Option<&Path>,
+        recovery_key: Option<&RecoveryKey>,
+        has_tls: bool,
     ) -> Result<Self, Error> {
-        let backup = BackupFile::open(file)?;
-        let record = self.begin_creating()?;
-        let identity = Identity { replica: record.replica, cluster: random()? };
-        let info = restore(&backup, &record.dir, identity, &members_of(members), key)?;
-        let previous = key.map(|key| info.authority(key)).transpose()?.flatten();
-        if previous.is_none() {
-            tracing::warn!("the certificate authority is new, so users must log in again");
+        let backup = backup.map(BackupFile::open).transpose()?;
+        let mut record = self.begin_creating()?;
+        let new = NewCluster {
+            dir: &record.dir,
+            identity: Identity { replica: record.replica, cluster: random()? },
+            members: &members_of(&members),
+            backup: backup.as_ref(),
+            recovery_key,
+        };
+        let info = new.create()?;
+        let keeps_authority = has_tls && new.save_authority(info.as_ref(), None)?;
+        if let Some(info) = info {
+            if !keeps_authority {
+                tracing::warn!("the certificate authority is new, so users must log in again");
+            }
+            if recovery_key.is_none() && !info.secrets.is_empty() {
+                tracing::warn!(secrets = ?info.secrets, "restored without cluster.recovery_key_file; set these secrets again");
+            }
+        } else {
+            record.initial_members = members;
         }
-        if key.is_none() && !info.secrets.is_empty() {
-            tracing::warn!(secrets = ?info.secrets, "restored without cluster.recovery_key_file; set these secrets again");
-        }
-        let keyring =
-            previous.as_ref().map_or_else(Keyring::generate, Keyring::for_restored_cluster);
-        record.finish_creating(Some(&keyring.map_err(Error::failed)?))
+        record.save(Stage::Member)
     }
 
     fn begin_creating(self) -> Result<Self, Error> {
         Store::check_empty(&self.dir)?;
         self.save(Stage::Creating)
-    }
-
-    fn finish_creating(self, keyring: Option<&Keyring>) -> Result<Self, Error> {
-        if let Some(keyring) = keyring {
-            Managed::save(&self.dir, keyring).map_err(|error| invalid(error.to_string()))?;
-        }
-        self.save(Stage::Member)
     }
 
     fn save(mut self, stage: Stage) -> Result<Self, Error> {

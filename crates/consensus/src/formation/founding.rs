@@ -11,32 +11,29 @@
 use std::collections::BTreeSet;
 
 use super::messages::{Backups, Founder, Phase, Survey, answers};
+use super::wait::{FormationWait, Obstacle, Obstacles};
 
 /// Checks that every peer answers, is empty and has the same list. The error describes those that do not.
-pub(super) fn check_all_empty(survey: &Survey) -> Result<(), String> {
+pub(super) fn check_all_empty(survey: &Survey) -> Result<(), FormationWait> {
     let mut ids = BTreeSet::new();
-    let mut problems = Vec::new();
+    let mut obstacles = Vec::new();
     for (address, status) in survey {
-        let problem = match status {
-            Err(error) => error.to_string(),
-            Ok(status) if !matches!(status.phase, Phase::Empty { .. }) => "it has data".to_owned(),
+        let obstacle = match status {
+            Err(error) => error.into(),
+            Ok(status) if !matches!(status.phase, Phase::Empty { .. }) => Obstacle::HasData,
             Ok(status) if !status.peers.iter().eq(survey.keys()) => {
-                format!("its cluster.peers differs: {:?}", status.peers)
+                Obstacle::OtherList(status.peers.clone())
             }
-            Ok(status) if !ids.insert(status.replica) => {
-                "another entry leads to the same replica, or to a copy of its disk".to_owned()
-            }
+            Ok(status) if !ids.insert(status.replica) => Obstacle::Duplicate,
             Ok(_) => continue,
         };
-        problems.push(format!("{address}: {problem}"));
+        obstacles.push((address.clone(), obstacle));
     }
-    if problems.is_empty() {
-        return Ok(());
+    if obstacles.is_empty() {
+        Ok(())
+    } else {
+        Err(FormationWait::NotAllEmpty(Obstacles(obstacles)))
     }
-    Err(format!(
-        "no member of a cluster answers, and a new cluster needs all peers to answer and be empty. {}",
-        problems.join("; ")
-    ))
 }
 
 /// Returns the descriptions of all peers, or none if one is missing.
@@ -49,7 +46,10 @@ pub(super) fn view_of(survey: &Survey) -> Vec<Founder> {
 }
 
 /// Returns the replica that creates the cluster, or the reason to wait. `view` is that of `survey`.
-pub(super) fn choose<'a>(survey: &Survey, view: &'a [Founder]) -> Result<&'a Founder, String> {
+pub(super) fn choose<'a>(
+    survey: &Survey,
+    view: &'a [Founder],
+) -> Result<&'a Founder, FormationWait> {
     let agrees =
         |phase: &Phase| matches!(phase, Phase::Empty { view: theirs, .. } if theirs == view);
     let is_agreed = answers(survey).all(|(_, status)| agrees(&status.phase));
@@ -58,21 +58,23 @@ pub(super) fn choose<'a>(survey: &Survey, view: &'a [Founder]) -> Result<&'a Fou
         Backups::None | Backups::Absent(_) | Backups::Unreadable(_) => None,
     };
     let (true, Some(chosen)) = (is_agreed, view.iter().max_by_key(|one| position(one))) else {
-        return Err("all peers are empty, but not all have reached each other yet".to_owned());
+        return Err(FormationWait::DifferentViews);
     };
     let restores = position(chosen).is_some();
     for Founder { place, backups, .. } in view {
-        let problem = match backups {
-            Backups::Unreadable(problem) => format!("{problem}; fix it or move it away"),
-            Backups::Absent(problem) if !restores => format!(
-                "{problem}; put a backup there, or make it an empty directory to start without data"
-            ),
+        let address = place.peer_address.clone();
+        return Err(match backups {
+            Backups::Unreadable(problem) => {
+                FormationWait::UnreadableBackup(address, problem.clone())
+            }
+            Backups::Absent(problem) if !restores => {
+                FormationWait::NoBackup(address, problem.clone())
+            }
             Backups::None | Backups::Absent(_) | Backups::Newest { .. } => continue,
-        };
-        return Err(format!("cluster.restore_from of {}: {problem}", place.peer_address));
+        });
     }
     if !restores && !view.iter().any(|one| one.grants_access) {
-        return Err("a new cluster needs cluster.admin_token_file; set it, and restart".to_owned());
+        return Err(FormationWait::NoToken);
     }
     Ok(chosen)
 }

@@ -21,6 +21,7 @@ use crate::config::InitialMembers;
 use crate::error::Error;
 use crate::limits::formation::{CALLERS_MAX, COMPARE_INTERVAL, REMINDER_INTERVAL};
 use crate::members::group::Group;
+use crate::peers::warning::WarningKind;
 
 /// Admits and removes replicas according to the list.
 pub(crate) fn run(
@@ -93,7 +94,7 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
                 "replica {id} at {address} is not in cluster.peers, but is still a member: {reason}"
             ));
         }
-        node.notices.lock().insert("peers", warnings.clone());
+        node.notices.lock().insert_as("peers", WarningKind::PeerList, warnings.clone());
     }
 }
 

@@ -10,15 +10,15 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use stint_codec::VERSION;
 use stint_core::Level;
-use stint_tls::{BoundListener, Keyring, Listener};
+use stint_tls::{BoundListener, Listener};
 use tokio::time::{Instant, sleep};
 
 use super::directory::FormationRecord;
 use super::messages::{
-    Admission, Backups, Founder, Grant, Phase, Place, Request, Status, Survey, answers,
-    reports_removal,
+    Admission, Backups, Founder, Phase, Place, Request, Status, Survey, answers, reports_removal,
 };
 use super::transport::{PeerList, Transport, reply};
+use super::wait::{FormationWait, Obstacle, Obstacles, Remark};
 use super::{backups, founding};
 use crate::blocking::blocking;
 use crate::error::Error;
@@ -86,13 +86,13 @@ struct Startup<'a> {
 /// The reason why an attempt has not made this replica a member.
 #[derive(derive_more::From)]
 enum Setback {
-    Wait(String),
+    Wait(FormationWait),
     Fatal(Error),
 }
 
 impl Startup<'_> {
     async fn run(&self) -> Result<(), Error> {
-        let mut reported = String::new();
+        let mut reported = None;
         let mut reported_at = Instant::now();
         loop {
             let survey = self.survey().await;
@@ -104,11 +104,9 @@ impl Startup<'_> {
                 Err(Setback::Fatal(error)) => return Err(error),
                 Err(Setback::Wait(reason)) => reason,
             };
-            // A reason may contain a duration, which changes with every attempt.
-            let words = reason.replace(|c: char| c.is_ascii_digit(), "");
-            if words != reported || reported_at.elapsed() > REMINDER_INTERVAL {
-                (self.config.on_wait)(&reason);
-                reported = words;
+            if reported.as_ref() != Some(&reason) || reported_at.elapsed() > REMINDER_INTERVAL {
+                (self.config.on_wait)(&reason.to_string());
+                reported = Some(reason);
                 reported_at = Instant::now();
             }
             sleep(SURVEY_PAUSE).await;
@@ -126,17 +124,17 @@ impl Startup<'_> {
     }
 
     /// Returns this replica's entry in the list.
-    fn locate(&self, survey: &Survey) -> Result<String, String> {
+    fn locate(&self, survey: &Survey) -> Result<String, FormationWait> {
         if let Some(address) = &self.config.advertised {
-            let unlisted = || format!("replica.advertise_peer, {address}, is not in cluster.peers");
+            let unlisted = || FormationWait::Unlisted(address.clone());
             return survey.contains_key(address).then(|| address.clone()).ok_or_else(unlisted);
         }
         let own = answers(survey).find(|(_, status)| status.process == self.process);
         own.map(|(address, _)| address.clone()).ok_or_else(|| {
             let silent = survey.iter().filter_map(|(address, status)| {
-                Some(format!("; {address}: {}", status.as_ref().err()?))
+                Some((address.clone(), status.as_ref().err()?.into()))
             });
-            format!("no entry of cluster.peers leads to this replica{}", silent.collect::<String>())
+            FormationWait::NotFound(Obstacles(silent.collect()))
         })
     }
 
@@ -148,9 +146,7 @@ impl Startup<'_> {
         let own = blocking(move || record.lineage()).await.map_err(Error::failed)??;
         if own.is_some_and(|lineage| reports_removal(survey, lineage)) {
             self.change(FormationRecord::set_aside).await?;
-            return Err("this replica was removed, and starts again as an empty one"
-                .to_owned()
-                .into());
+            return Err(FormationWait::Removed.into());
         }
         let address = self.locate(survey).or_else(|reason| known.ok_or(reason))?;
         Ok(self.change(|record| record.with_address(address)).await?)
@@ -186,9 +182,7 @@ impl Startup<'_> {
             }
         }
         if working.len() > 1 {
-            let reason =
-                "the peers belong to different clusters; empty the replicas of the wrong one";
-            return Err(reason.to_owned().into());
+            return Err(FormationWait::DifferentClusters.into());
         }
         members.sort();
         let request = Request::Join {
@@ -205,19 +199,15 @@ impl Startup<'_> {
                 }
                 Ok(Admission::NeedsNewId) => {
                     self.change(FormationRecord::with_new_id).await?;
-                    return Err("the cluster has used this replica's id; trying a new one"
-                        .to_owned()
-                        .into());
+                    return Err(FormationWait::UsedId.into());
                 }
-                Ok(Admission::Refused(reason)) => reason,
-                Err(error) => error.to_string(),
+                Ok(Admission::Refused(reason)) => Obstacle::Refuses(Remark(reason)),
+                Err(error) => (&error).into(),
             };
-            refusal.get_or_insert(format!(
-                "a cluster exists, but {address} cannot admit this replica: {reason}"
-            ));
+            refusal.get_or_insert(FormationWait::NotAdmitted(address.clone(), reason));
         }
         sleep(COMPARE_INTERVAL).await;
-        Err(refusal.unwrap_or_default().into())
+        Err(refusal.expect("a member has answered the survey").into())
     }
 
     async fn found(&self, survey: &Survey, place: Place) -> Result<(), Setback> {
@@ -229,14 +219,16 @@ impl Startup<'_> {
         self.published.replace((Some(own.clone()), view.clone()));
         let founder = founding::choose(survey, &view)?;
         if *founder != own {
-            return Err(format!("{} is creating the cluster", founder.place.peer_address).into());
+            return Err(FormationWait::OtherFounder(founder.place.peer_address.clone()).into());
         }
         let members: Vec<_> = view.into_iter().map(|one| one.place).collect();
+        let has_tls = self.transport.network.is_none();
         if let Backups::Newest { file, .. } = own.backups {
             tracing::warn!(file, "all peers are empty; restoring the newest backup");
             let key = (self.config.recovery_key)().map_err(invalid)?;
             let path = PathBuf::from(&file);
-            let restored = self.change(move |record| record.restore(&path, key.as_ref(), &members));
+            let restored = self
+                .change(move |record| record.found(members, Some(&path), key.as_ref(), has_tls));
             return restored.await.map_err(|error| {
                 invalid(format!(
                     "cannot restore {file}: {error}. To use an older backup, move this one away"
@@ -247,11 +239,7 @@ impl Startup<'_> {
         tracing::warn!(
             "all peers are empty, and none has a backup to restore; creating a new cluster"
         );
-        let keyring = self.transport.network.is_none().then(Keyring::generate);
-        let keyring = keyring.transpose().map_err(Error::failed)?;
-        let cluster = random()?;
-        let grant = Grant { cluster, lineage: cluster, members, bootstraps: true, keyring };
-        Ok(self.change(|record| record.install(grant)).await?)
+        Ok(self.change(move |record| record.found(members, None, None, has_tls)).await?)
     }
 
     /// Changes the data directory on a thread that may block.

@@ -166,7 +166,7 @@ fn is_removed(node: &Node, managed: &Managed) -> bool {
     if mismatches.values().any(|mismatch| *mismatch == KeyringMismatch::Removed) {
         return true;
     }
-    // Older releases announce no removals.
+    // A peer that has not applied the removal yet does not announce it.
     let others = node.other_nodes();
     let is_rejected =
         !others.is_empty() && others.iter().all(|(id, _)| mismatches.contains_key(id));

@@ -80,6 +80,7 @@ impl Group {
             }
             Err(
                 error @ (Error::Failed(_)
+                | Error::Aborted(_)
                 | Error::Removed(_)
                 | Error::TooOld { .. }
                 | Error::ShuttingDown),

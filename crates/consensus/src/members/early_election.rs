@@ -5,8 +5,7 @@
 //!
 //! A follower that finds the leader gone asks for a pre-vote. Each voter checks the leader itself, and only then
 //! ignores its lease. Logs and vote floors are compared as in any pre-vote. With a majority, the follower campaigns as
-//! if the leader had transferred leadership to it. Without one, nothing has changed, not even a lease. Older releases
-//! see an ordinary pre-vote, and reject it.
+//! if the leader had transferred leadership to it. Without one, nothing has changed, not even a lease.
 //!
 //! A firewall can make a live leader look gone to a majority. That costs an election, but not safety, because the
 //! leader's lease only prevents needless elections: every read confirms a quorum (`requests/read.rs`), and a new
@@ -18,6 +17,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
+use stint_pause::RetryPause;
 use stint_proto::peer::v1 as pb;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -39,7 +39,8 @@ pub(crate) async fn run(group: Arc<Group>) {
 /// Tries to succeed a leader, until its lease expires and Raft's own election is near.
 async fn replace_if_gone(group: &Group, leader: Vote) {
     let node = group.node();
-    let (started, mut delay) = (Instant::now(), EARLY_ELECTION_RETRY_DELAY);
+    let started = Instant::now();
+    let mut pause = RetryPause::new(EARLY_ELECTION_RETRY_DELAY, node.timing.election_max);
     while started.elapsed() < node.timing.election_max
         && node.vote().await == Some(leader)
         && is_disconnected(node, leader)
@@ -52,8 +53,7 @@ async fn replace_if_gone(group: &Group, leader: Vote) {
         {
             return campaign(node, leader).await;
         }
-        sleep(delay).await;
-        delay *= 2;
+        sleep(pause.take()).await;
     }
 }
 

@@ -4,13 +4,11 @@
 //! polls every member again before proposing a higher level, so a member that is down or was downgraded
 //! blocks the raise.
 //!
-//! An empty log has level 1. The initial members of a new cluster hold back reads and proposals until their
-//! common level is committed. Clients therefore see level 1 only if an initial member is absent, since that
-//! member might support only level 1.
+//! An empty log has level 1, and a log of an earlier release may also be below the floor. Such a cluster serves nothing,
+//! so its leader raises the level at once, and does not wait for members that are down.
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
 use stint_core::{Command, Joiner, Level, MembersChange, WorkerId};
@@ -19,9 +17,7 @@ use stint_storage::Store;
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::limits::{
-    ABSENT_MEMBER_TIMEOUT, BOOTSTRAP_POLL_INTERVAL, BOOTSTRAP_TIMEOUT, LEVEL_CHECK_INTERVAL,
-};
+use crate::limits::{FLOOR_CHECK_INTERVAL, LEVEL_CHECK_INTERVAL};
 use crate::members::group::Group;
 use crate::members::poll;
 use crate::peers::build::Build;
@@ -85,15 +81,26 @@ fn blocker(member: &MemberVersion, level: Level, newest: Level) -> Option<String
 }
 
 impl Group {
-    /// Polls every member and returns the highest level that all support, or `None` if one does not answer.
+    /// Polls every member and returns the highest level that all support, or `None` if one must answer and does not.
     async fn shared_level(self: &Arc<Self>) -> Option<Level> {
         let others = self.node().other_nodes();
         let polls = others.iter().map(|(id, address)| poll::poll_peer(self, *id, address));
-        let mut all = Level::NEWEST;
-        for answer in join_all(polls).await {
-            all = all.min(answer?.build.newest_level);
+        let answers = join_all(polls).await;
+        if answers.iter().any(Option::is_none) && !self.is_surely_below_floor().await {
+            return None;
         }
-        Some(all)
+        Some(answers.iter().flatten().fold(Level::NEWEST, |all, it| all.min(it.build.newest_level)))
+    }
+
+    /// Checks on the leader that the cluster is below the floor. A new leader may not have applied a raise yet.
+    async fn is_surely_below_floor(&self) -> bool {
+        let end = Instant::now() + self.node().timing.request;
+        self.requests.level() < Level::FLOOR
+            && match tokio::time::timeout_at(end, self.requests.read_index_as_leader()).await {
+                Ok(Ok(index)) => self.node().wait_applied(index, end).await.is_ok(),
+                Ok(Err(_)) | Err(_) => false,
+            }
+            && self.requests.level() < Level::FLOOR
     }
 
     /// Records that the members that joined with an older version now support level `to`. A joiner normally stops
@@ -149,10 +156,10 @@ impl Group {
 
 /// Raises the cluster's feature level whenever this replica is the leader and all members allow it.
 pub(crate) async fn run(group: Arc<Group>) {
-    agree_on_first_level(&group).await;
-    group.requests.awaits_level.store(false, Ordering::Relaxed);
     loop {
-        tokio::time::sleep(LEVEL_CHECK_INTERVAL).await;
+        let is_serving = group.requests.level() >= Level::FLOOR;
+        tokio::time::sleep(if is_serving { LEVEL_CHECK_INTERVAL } else { FLOOR_CHECK_INTERVAL })
+            .await;
         if group.node().is_leader()
             && group.requests.level() < Level::NEWEST
             && let Some(to) = group.shared_level().await
@@ -160,30 +167,6 @@ pub(crate) async fn run(group: Arc<Group>) {
             group.refresh_joiners(to).await;
             group.raise_level(to).await;
         }
-    }
-}
-
-/// Waits until a new cluster has the level common to its initial members, or gives up after a timeout.
-async fn agree_on_first_level(group: &Arc<Group>) {
-    let mut elected = None;
-    while group.requests.is_bootstrapping() {
-        if group.node().leader().is_some() {
-            let elected = *elected.get_or_insert_with(Instant::now);
-            let timeout = match group.shared_level().await {
-                Some(Level::FIRST) => return,
-                Some(to) => {
-                    group.raise_level(to).await;
-                    BOOTSTRAP_TIMEOUT
-                }
-                None => ABSENT_MEMBER_TIMEOUT,
-            };
-            if elected.elapsed() >= timeout && group.requests.is_bootstrapping() {
-                return tracing::warn!(
-                    "some initial members are unreachable; staying at feature level 1 until they respond"
-                );
-            }
-        }
-        tokio::time::sleep(BOOTSTRAP_POLL_INTERVAL).await;
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stint_codec::VERSION;
 use stint_core::{Level, Timestamp};
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
@@ -119,6 +120,12 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
             format!("the cluster, according to replica {peer:012x} (version {})", build.version);
         node.failure.record(Error::TooOld { what, level: cluster_level });
     }
+    if build.newest_level < Level::FLOOR && is_below_floor(group) {
+        node.failure.record(Error::Failed(format!(
+            "replica {peer:012x} runs a release before 0.3.0, from which a cluster cannot upgrade while it runs: stop \
+             all replicas, start version {VERSION} on each, and then upgrade the workers"
+        )));
+    }
     Some(PeerStatus {
         peer,
         build,
@@ -134,4 +141,14 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
         membership_index: answer.membership_index,
         routes: answer.routes,
     })
+}
+
+/// Checks whether this replica has applied its whole log without reaching the floor. If the cluster has reached it,
+/// a peer that is too old stops by itself.
+fn is_below_floor(group: &Group) -> bool {
+    let has_applied_log = {
+        let metrics = group.node().metrics();
+        metrics.last_log_index == metrics.last_applied.map(|id| id.index)
+    };
+    has_applied_log && group.requests.level() < Level::FLOOR
 }

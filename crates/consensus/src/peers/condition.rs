@@ -7,7 +7,6 @@ use stint_storage::Usage;
 
 use crate::limits::{RULES_BYTES_MAX, WARNING_BYTES_MAX, WARNINGS_MAX};
 use crate::memory::MemoryUsage;
-use crate::peers::compat;
 use crate::peers::warning::{Warning, WarningKind};
 
 /// The self-reported health of a replica.
@@ -46,11 +45,11 @@ impl Condition {
         }
     }
 
-    /// Decodes and sanitizes a peer's condition. Returns `None` for an older version that reports none.
+    /// Decodes and sanitizes a peer's condition. Returns `None` if its log is empty.
     pub(crate) fn of_wire(answer: &pb::ClockResponse) -> Option<Self> {
         let warning = |(position, text): (usize, &String)| {
             let kind = answer.warning_kinds.get(position).copied();
-            let kind = kind.map_or_else(|| compat::warning_kind(text), WarningKind::of_wire);
+            let kind = kind.map_or(WarningKind::Other, WarningKind::of_wire);
             let printable = text.chars().filter(|c| !c.is_control());
             kind.with(printable.take(WARNING_BYTES_MAX / 4).collect())
         };
@@ -117,18 +116,6 @@ mod tests {
         let sent = KINDS.map(WarningKind::to_wire).into();
         assert_eq!(kinds_read(&["the disk is full"; 5], sent), KINDS);
         assert_eq!(kinds_read(&["the disk is full"], vec![99]), [WarningKind::Other]);
-    }
-
-    #[test]
-    fn warnings_of_a_released_replica_get_their_kinds() {
-        let texts = [
-            "the heartbeat URL could not be called: timeout",
-            "/data: the disk is nearly full: 90 MiB of 900 MiB are free",
-            "this replica uses 200 MiB of its 256 MiB of memory",
-            "peer.pem: a certificate expires in 3 days; replace it",
-            "a worker was refused: 00000000002a its disk was copied",
-        ];
-        assert_eq!(kinds_read(&texts, Vec::new()), KINDS);
     }
 
     #[test]

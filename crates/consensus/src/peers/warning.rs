@@ -24,6 +24,8 @@ pub enum WarningKind {
     Certificate,
     /// A remote worker was rejected. This is not the replica's fault, and any unauthenticated client can cause it.
     RefusedWorker,
+    /// `cluster.peers` differs from the members. That is no fault of the replica, and all with that list report it.
+    PeerList,
     /// Any other problem.
     Other,
 }
@@ -40,6 +42,7 @@ impl WarningKind {
             Self::Memory => pb::WarningKind::Memory,
             Self::Certificate => pb::WarningKind::Certificate,
             Self::RefusedWorker => pb::WarningKind::RefusedWorker,
+            Self::PeerList => pb::WarningKind::PeerList,
             Self::Other => pb::WarningKind::Other,
         })
     }
@@ -51,6 +54,7 @@ impl WarningKind {
             Ok(pb::WarningKind::Memory) => Self::Memory,
             Ok(pb::WarningKind::Certificate) => Self::Certificate,
             Ok(pb::WarningKind::RefusedWorker) => Self::RefusedWorker,
+            Ok(pb::WarningKind::PeerList) => Self::PeerList,
             Ok(pb::WarningKind::Other) | Err(_) => Self::Other,
         }
     }

@@ -15,7 +15,7 @@ use crate::peers::Client;
 use crate::raft::node::Node;
 use crate::raft_types::Types;
 
-/// The header that marks a stream of heartbeats. Older releases neither send nor read it.
+/// The header that marks a stream of heartbeats.
 const HEADER: &str = "stint-heartbeats";
 
 /// Returns whether the leader has marked this call as a stream of heartbeats.

@@ -195,7 +195,7 @@ impl Node {
     /// that the client tries a replica with intact data.
     fn unreadable(&self, error: &stint_storage::Error) -> Error {
         if !error.is_damage() {
-            return Error::Failed(error.to_string());
+            return Error::Aborted(error.to_string());
         }
         let message = crate::failure::damage::describe(error, self.id);
         tracing::error!("{message}");

@@ -16,8 +16,7 @@ use openraft::vote::RaftLeaderId as _;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use stint_codec::{
-    Origin, decode_header, encode_command, rebase_header, secret_key_of, stamp, wire_level,
-    with_origin,
+    Origin, decode_header, encode_command, rebase_header, secret_key_of, stamp, with_origin,
 };
 use stint_core::{Ciphertext, Command, Level, SecretKey, SecretsChange, Timestamp, WorkerId};
 use stint_failpoint::failpoint;
@@ -29,7 +28,6 @@ use stint_storage::{
 use stint_tls::Keyring;
 
 use crate::apply::applied::classify_jobs;
-use crate::apply::output::append_to;
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::{INDEXES_SKIPPED, RESTORED_OUTPUT_BYTES_MAX};
@@ -179,12 +177,11 @@ impl BackupInfo {
         if key.is_some() || self.secrets.is_empty() && self.has_authority() != Some(true) {
             return Ok(key);
         }
-        let hex = |id| format!("{:032x}", u128::from_be_bytes(id));
         let problem = match self.recovery_key_id() {
             Some(id) => format!(
                 "this is the recovery key with id {}, but the backup needs the one with id {}",
-                hex(recovery.id()),
-                hex(id)
+                hex::encode(recovery.id()),
+                hex::encode(id)
             ),
             None => "the cluster had no recovery key when the backup was made".to_owned(),
         };
@@ -284,7 +281,7 @@ pub fn restore(
     let lost_key = info.secret_key.as_ref().filter(|_| key.is_none()).map(|record| record.id);
     let lineage = lineage(&info, identity, initial_members, lost_key);
     Store::create_filled(dir, identity, |store| {
-        store.level().raise(wire_level(info.level))?;
+        store.level().raise(info.level.max(Level::FLOOR).get())?;
         let now = fill(store, file, initial_members)?;
         begin_log(store, &info, now, lost_key)?;
         if let Some((record, key)) = info.secret_key.as_ref().zip(key) {
@@ -348,7 +345,7 @@ fn fill(
                     job.try_into().map_err(|_| invalid("the backup has an invalid job id"))?;
                 let batch = Batch { first_line: first, line_count: count, bytes: batch };
                 buffered += size_of::<Append>() + batch.bytes.len();
-                appends.push(Append { is_new: true, ..append_to(store, period, job, batch) });
+                appends.push(Append { period, job, batch, is_new: true });
             }
         }
         if buffered >= RESTORED_OUTPUT_BYTES_MAX || kind == SUMMARY {

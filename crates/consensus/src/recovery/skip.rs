@@ -9,8 +9,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
-use stint_codec::{DecodeError, decode_audited, describe_proposal, wire_level};
-use stint_core::{Command, Feature, LeaseId, State, WorkerId};
+use stint_codec::{DecodeError, decode_audited, describe_proposal};
+use stint_core::{Command, LeaseId, Level, State, WorkerId};
 use stint_storage::Store;
 
 use crate::apply::applied::restore_view;
@@ -57,8 +57,8 @@ pub fn skip_entry(dir: &Path, index: u64) -> Result<(), Error> {
     if entry == EntryToSkip::Skipped {
         return Ok(());
     }
-    // An older version would apply the entry, so it must refuse the directory.
-    store.level().raise(wire_level(Feature::SkippedEntries.level()))?;
+    // An older version might apply the entry, so it must refuse the directory.
+    store.level().raise(Level::FLOOR.get())?;
     Skipped::read(&store)?.add(&store, index, leader)
 }
 

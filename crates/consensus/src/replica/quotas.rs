@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stint_core::{ActionName, Feature, Quota, QuotaUse, Retention, State, TeamName};
+use stint_core::{ActionName, Quota, QuotaUse, Retention, State, TeamName};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
@@ -24,12 +24,9 @@ impl Replica {
         self.read_local(move |applied| Ok(applied.store().state.audit_count(&team)?)).await
     }
 
-    /// Returns a team's use of every quota, as this replica has applied the log. There are none below feature level 7.
+    /// Returns a team's use of every quota, as this replica has applied the log.
     pub async fn quotas_of(&self, team: &TeamName) -> Result<Vec<QuotaUse>, Error> {
         let requests = self.requests();
-        if !requests.level().supports(Feature::Quotas) {
-            return Ok(Vec::new());
-        }
         let mut all = vec![requests.memory_use(team), requests.storage_use(team).await?];
         let team = team.clone();
         let read = self.read_local(move |applied| {
@@ -48,10 +45,7 @@ impl Replica {
     ) -> Vec<(TeamName, String)> {
         let teams: Vec<_> = self.with_state(|state| {
             let names = state.teams().map(|(name, _)| name);
-            names
-                .filter(|it| state.level().supports(Feature::Quotas) && is_selected(it))
-                .cloned()
-                .collect()
+            names.filter(|it| is_selected(it)).cloned().collect()
         });
         let mut warnings = Vec::new();
         for team in teams {

@@ -169,7 +169,7 @@ impl Replica {
         let wrapped = recovery.map(|recovery| recovery.wrap(&key)).transpose()?;
         let record = SecretKey { id: key.id(), revision, wrapped };
         let command = Command::Secrets(Box::new(SecretsChange::ReplaceKey { key: record, values }));
-        // Check the feature level first, because older replicas cannot store a key.
+        // Check first, so that a refused command leaves no key on the disks.
         if let Err(refusal) = self.check_proposal(origin, &command).await? {
             return Ok(Err(refusal));
         }

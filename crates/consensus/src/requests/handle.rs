@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stint_core::{JobId, Level, Refusal, Reply, TeamName};
+use stint_core::{JobId, Refusal, Reply, TeamName};
 use stint_storage::{Counter, Ended, LatencyHistogram};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -27,8 +26,6 @@ pub(crate) struct Requests {
     pub(crate) barriers: mpsc::Sender<Waiting>,
     /// Lookups that share one read of history.
     pub(super) job_lookups: mpsc::Sender<JobLookup>,
-    /// Whether this process bootstraps the cluster and is still waiting for its first feature level.
-    pub(crate) awaits_level: AtomicBool,
     /// The memory usage of this process.
     pub(crate) memory: Gauge,
     /// The bytes that each team stores, and when they were measured.
@@ -92,11 +89,7 @@ pub(crate) struct ReadQueues {
 
 impl Requests {
     /// Creates the handle, and the receivers that `forward`, `answer_barriers` and `answer_job_lookups` serve.
-    pub(crate) fn new(
-        node: Arc<Node>,
-        memory: Memory,
-        bootstraps: bool,
-    ) -> (Self, ForwardQueues, ReadQueues) {
+    pub(crate) fn new(node: Arc<Node>, memory: Memory) -> (Self, ForwardQueues, ReadQueues) {
         let (output_forwards, output) = mpsc::channel(FORWARD_QUEUE_MAX);
         let (forwards, others) = mpsc::channel(FORWARD_QUEUE_MAX);
         let (barriers, barrier_queue) = mpsc::channel(FORWARD_QUEUE_MAX);
@@ -107,7 +100,6 @@ impl Requests {
             output_forwards,
             barriers,
             job_lookups,
-            awaits_level: bootstraps.into(),
             memory: Gauge::new(memory),
             storage: Mutex::default(),
             reserved_prefix: Arc::default(),
@@ -119,26 +111,5 @@ impl Requests {
             ForwardQueues { output, others },
             ReadQueues { barriers: barrier_queue, job_lookups: lookup_queue },
         )
-    }
-
-    /// Returns whether this replica is bootstrapping the cluster, and requests must wait for its first level.
-    pub(crate) fn is_bootstrapping(&self) -> bool {
-        self.awaits_level.load(Ordering::Relaxed) && self.level() == Level::FIRST
-    }
-
-    /// Explains what a request waits for while [`Self::is_bootstrapping`] holds.
-    pub(crate) fn bootstrap_status(&self) -> String {
-        match self.node.leader() {
-            Some(_) => {
-                "the initial members of this new cluster have not agreed on a feature level yet"
-            }
-            None => "none is known",
-        }
-        .to_owned()
-    }
-
-    /// Returns the locally applied feature level.
-    pub(crate) fn level(&self) -> Level {
-        self.node.applied.read().state.level()
     }
 }

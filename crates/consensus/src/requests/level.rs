@@ -1,17 +1,20 @@
-//! Rejects commands that need a higher feature level than the cluster has.
+//! Holds requests back while the cluster is below the floor, and rejects commands that need a higher level than it has.
 
-use stint_core::{Command, Level};
+use stint_core::{Command, Level, MembersChange};
 
 use crate::error::Error;
 use crate::requests::handle::Requests;
 
 impl Requests {
+    /// Returns the locally applied feature level.
+    pub(crate) fn level(&self) -> Level {
+        self.node.applied.read().state.level()
+    }
+
     /// Rejects a command that needs a higher feature level than the cluster has. This replica may not have
-    /// applied a recent raise, so it runs a read barrier before rejecting.
+    /// applied a recent raise, so it runs a read barrier before rejecting. The barrier also waits for the floor.
     pub(crate) async fn require_level(&self, command: &Command) -> Result<(), Error> {
-        // The barrier also waits for the first level of a new cluster.
-        let must_wait = self.is_bootstrapping() && !matches!(command, Command::RaiseLevel { .. });
-        if !must_wait && self.check_level_for(command).is_ok() {
+        if self.check_level_for(command).is_ok() {
             return Ok(());
         }
         Box::pin(self.barrier()).await?;
@@ -21,11 +24,21 @@ impl Requests {
     /// Checks a command against the locally applied feature level. A stale rejection is safe to retry, and an
     /// acceptance stays valid because the level never falls.
     pub(crate) fn check_level_for(&self, command: &Command) -> Result<(), Error> {
-        let needs = command.needs_level();
-        if needs == Level::FIRST {
+        let has = self.level();
+        let needs = command.newer_feature().map_or(Level::FLOOR, stint_core::Feature::level);
+        let is_for_raise = matches!(command, Command::RaiseLevel { .. })
+            || matches!(command, Command::Members(it) if matches!(**it, MembersChange::Join { .. }));
+        if needs <= has || is_for_raise { Ok(()) } else { Err(Error::LevelTooLow { needs, has }) }
+    }
+
+    /// Fails with the reason while this replica has not applied the floor.
+    pub(crate) fn check_floor(&self) -> Result<(), String> {
+        if self.level() >= Level::FLOOR {
             return Ok(());
         }
-        let has = self.level();
-        if needs <= has { Ok(()) } else { Err(Error::LevelTooLow { needs, has }) }
+        Err(match self.node.leader() {
+            Some(_) => format!("the cluster has not reached feature level {} yet", Level::FLOOR),
+            None => "none is known".to_owned(),
+        })
     }
 }

@@ -222,7 +222,7 @@ fn failed(error: &StorageError) -> Error {
     if error.is_damage() {
         return Error::Unavailable(format!("{error}; ask another replica"));
     }
-    Error::Failed(error.to_string())
+    Error::Aborted(error.to_string())
 }
 
 #[cfg(test)]

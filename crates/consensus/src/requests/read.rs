@@ -8,11 +8,10 @@ use stint_codec::decode_job;
 use stint_core::Job;
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
-use stint_storage::Batch;
+use stint_storage::{Append, Batch};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::apply::output::append_to;
 use crate::error::Error;
 use crate::limits::LEADER_RETRY_DELAY;
 use crate::peers::Lane;
@@ -74,9 +73,7 @@ impl Requests {
     }
 
     async fn read_index_once(&self) -> Result<u64, String> {
-        if self.is_bootstrapping() {
-            return Err(self.bootstrap_status());
-        }
+        self.check_floor()?;
         if self.node.is_leader() {
             return self.read_index_as_leader().await;
         }
@@ -137,7 +134,7 @@ impl Requests {
             let append = |fetched: &pb::OutputBatch| {
                 let bytes = fetched.batch.to_vec();
                 let batch = Batch { first_line: fetched.first, line_count: fetched.count, bytes };
-                append_to(store, period, job, batch)
+                Append { period, job, batch, is_new: false }
             };
             let appends: Vec<_> = answer.batches.iter().map(append).collect();
             let output = store.output.clone();

@@ -39,13 +39,8 @@ impl Key {
     }
 
     pub(crate) fn from_hex(text: &str) -> Option<Self> {
-        if text.len() != 2 * KEY_BYTES || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return None;
-        }
         let mut bytes = Zeroizing::new([0; KEY_BYTES]);
-        for (byte, digits) in bytes.iter_mut().zip(text.as_bytes().chunks(2)) {
-            *byte = u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?;
-        }
+        hex::decode_to_slice(text, &mut *bytes).ok()?;
         Some(Self(bytes))
     }
 
@@ -54,11 +49,7 @@ impl Key {
     }
 
     pub(crate) fn to_hex(&self) -> Zeroizing<String> {
-        let mut text = Zeroizing::new(String::with_capacity(2 * KEY_BYTES));
-        for byte in self.reveal() {
-            write!(text, "{byte:02x}").expect("a string can always grow");
-        }
-        text
+        Zeroizing::new(hex::encode(self.reveal()))
     }
 
     pub(crate) fn id(&self) -> KeyId {

@@ -72,5 +72,5 @@ async fn extend(requests: &Requests, backfill: &Backfill) -> Result<(), Error> {
     let (id, cron) = (request.id, request.cron.clone());
     let change = BackfillChange::Extend(BackfillTicks { id, cron, after, until, ticks, skipped });
     let answer = requests.propose(Command::Backfill(Box::new(change)), None).await?;
-    answer.map(drop).map_err(|refusal| Error::Failed(refusal.to_string()))
+    answer.map(drop).map_err(|refusal| Error::Aborted(refusal.to_string()))
 }

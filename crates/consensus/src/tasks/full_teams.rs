@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stint_core::{Command, Feature, Quota};
+use stint_core::{Command, Quota};
 
 use crate::error::Error;
 use crate::limits::{IDLE_TEAM_SAMPLE_ROUNDS, STORAGE_SAMPLE_INTERVAL};
@@ -17,7 +17,7 @@ pub(crate) async fn run(requests: Arc<Requests>) {
         let is_leader = role.borrow_and_update().is_leader;
         progress.borrow_and_update();
         let has_teams = requests.node.applied.read().state.has_teams();
-        let is_active = is_leader && has_teams && requests.level().supports(Feature::Quotas);
+        let is_active = is_leader && has_teams;
         if is_active && let Err(error) = report(&requests, round == 0).await {
             tracing::debug!(%error, "cannot report the teams that are at their storage quota");
         }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use stint_core::limits::COMPACTED_PER_ENTRY_MAX;
-use stint_core::{Command, Feature, JobId, ScheduledTime, TimeJump};
+use stint_core::{Command, JobId, ScheduledTime, TimeJump};
 use stint_storage::Ended;
 
 use crate::error::Error;
@@ -68,7 +68,7 @@ impl Logged {
 /// `previous` is the last batch. It comes up again only if its records are damaged, and is then left alone.
 async fn redate_history(requests: &Requests, previous: &mut Vec<JobId>) -> Result<bool, Error> {
     let node = &requests.node;
-    if !node.is_leader() || !requests.level().supports(Feature::TimeResets) {
+    if !node.is_leader() {
         return Ok(false);
     }
     let after = Ended { at: node.applied.read().state.now().as_ms(), id: [0xff; 16] };
@@ -88,5 +88,5 @@ async fn redate_history(requests: &Requests, previous: &mut Vec<JobId>) -> Resul
     }
     let answer = requests.propose(Command::RedateJobs(jobs.clone()), None).await?;
     *previous = jobs;
-    answer.map(|_| true).map_err(|refusal| Error::Failed(refusal.to_string()))
+    answer.map(|_| true).map_err(|refusal| Error::Aborted(refusal.to_string()))
 }

@@ -1,12 +1,12 @@
-//! Compacts this replica's output, and migrates that of earlier releases once they can no longer return.
+//! Compacts this replica's output, and migrates that of earlier releases.
 
 use std::sync::Arc;
 
+use stint_pause::RetryPause;
 use stint_storage::Error as StorageError;
 use tokio::time::sleep;
 
 use crate::apply::applied::Applied;
-use crate::apply::output::has_segments;
 use crate::limits::output::{OUTPUT_UPKEEP_INTERVAL, OUTPUT_UPKEEP_INTERVAL_MAX};
 use crate::raft::node::Node;
 use crate::tasks::sweep::are_kept;
@@ -17,9 +17,9 @@ pub(crate) async fn run(node: Arc<Node>) {
 }
 
 async fn compact(node: &Node) {
-    let mut pause = OUTPUT_UPKEEP_INTERVAL;
+    let mut pause = RetryPause::new(OUTPUT_UPKEEP_INTERVAL, OUTPUT_UPKEEP_INTERVAL_MAX);
     loop {
-        sleep(pause).await;
+        sleep(pause.peek()).await;
         if !node.applied.store().output.needs_compaction() {
             continue;
         }
@@ -27,24 +27,21 @@ async fn compact(node: &Node) {
         let work = move || applied.store().output.compact(|| !applied.failure.is_stopping());
         if let Err(error) = node.blocking(work).await {
             tracing::warn!(%error, "cannot compact job output");
-            pause = OUTPUT_UPKEEP_INTERVAL_MAX.min(2 * pause);
+            pause.take();
         } else {
-            pause = OUTPUT_UPKEEP_INTERVAL;
+            pause.reset();
         }
     }
 }
 
 async fn migrate(node: &Node) {
-    let mut pause = OUTPUT_UPKEEP_INTERVAL;
-    while !has_segments(node.applied.store()) {
-        sleep(pause).await;
-    }
+    let mut pause = RetryPause::new(OUTPUT_UPKEEP_INTERVAL, OUTPUT_UPKEEP_INTERVAL_MAX);
     loop {
-        sleep(pause).await;
+        sleep(pause.peek()).await;
         let applied = Arc::clone(&node.applied);
         let Err(error) = node.blocking(move || migrate_all(&applied)).await else { return };
         tracing::warn!(%error, "cannot migrate all job output yet; it stays readable");
-        pause = OUTPUT_UPKEEP_INTERVAL_MAX.min(2 * pause);
+        pause.take();
     }
 }
 
@@ -53,7 +50,7 @@ fn migrate_all(applied: &Applied) -> Result<(), StorageError> {
     let output = &applied.store().output;
     output.write_queued()?;
     let mut outcome = Ok(());
-    for day in output.periods()? {
+    for day in output.periods() {
         match output.migrate(day, |jobs| are_kept(applied, jobs)) {
             Ok(true) => tracing::info!(day, "migrated job output to segments"),
             Ok(false) => break,

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stint_core::Job;
+use stint_pause::RetryPause;
 use stint_storage::{ANY_PERIOD, Ended, StateStore};
 
 use crate::apply::missing_output;
@@ -45,19 +46,19 @@ pub(crate) async fn run(requests: Arc<Requests>) {
             true
         }
     };
-    let mut pause = REFILL_INTERVAL;
+    let mut pause = RetryPause::new(REFILL_INTERVAL, REFILL_INTERVAL_MAX);
     loop {
         tokio::select! {
             () = requests.node.applied.snapshot_installed.notified() => {
                 needs_full_scan = true;
-                pause = REFILL_INTERVAL;
+                pause.reset();
             }
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(pause.peek()) => {}
         }
         let lost: BTreeSet<u32> =
             requests.node.applied.store().output.losses().iter().map(|loss| loss.period).collect();
         if !needs_full_scan && lost.is_empty() {
-            pause = REFILL_INTERVAL;
+            pause.reset();
             continue;
         }
         if needs_full_scan && let Err(error) = requests.mark_all_for_sweep().await {
@@ -77,7 +78,7 @@ pub(crate) async fn run(requests: Arc<Requests>) {
             }
             Err(error) => tracing::warn!(%error, "cannot scan for missing output"),
         }
-        pause = (2 * pause).min(REFILL_INTERVAL_MAX);
+        pause.take();
     }
 }
 
@@ -108,7 +109,7 @@ impl Requests {
     async fn mark_all_for_sweep(&self) -> Result<(), Error> {
         let store = self.node.applied.store();
         let (state, output) = (store.state.clone(), store.output.clone());
-        let mark = move || state.mark_for_sweep(&[output.periods()?, vec![ANY_PERIOD]].concat());
+        let mark = move || state.mark_for_sweep(&[output.periods(), vec![ANY_PERIOD]].concat());
         self.node.blocking(mark).await?;
         self.node.applied.compacted.notify_one();
         Ok(())

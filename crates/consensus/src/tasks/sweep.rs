@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stint_core::JobId;
 use stint_failpoint::failpoint;
-use stint_storage::{Error as StorageError, Removed, Swept};
+use stint_storage::{Error as StorageError, Removed};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::apply::applied::Applied;
@@ -40,7 +40,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     }
 }
 
-/// Waits for compaction to go idle, so that a period is rewritten once and not after every step.
+/// Waits for compaction to go idle, so that the sweep runs once and not after every step.
 async fn wait_until_quiet(applied: &Applied) {
     let end = Instant::now() + SWEEP_DELAY_MAX;
     loop {
@@ -55,10 +55,8 @@ impl Node {
     async fn sweep(&self) -> Result<(), Error> {
         let state = self.applied.store().state.clone();
         for removed in self.blocking(move || state.removed_by_period()).await? {
-            if removed.unswept > 0 {
-                let applied = Arc::clone(&self.applied);
-                self.blocking(move || sweep_period(&applied, removed)).await?;
-            }
+            let applied = Arc::clone(&self.applied);
+            self.blocking(move || sweep_period(&applied, removed)).await?;
         }
         let applied = Arc::clone(&self.applied);
         self.blocking(move || shrink(&applied)).await
@@ -67,16 +65,12 @@ impl Node {
 
 fn sweep_period(applied: &Applied, removed: Removed) -> Result<(), StorageError> {
     failpoint!("consensus::sweep::period")?;
-    let today = applied.read().state.cleanup_time().day();
-    let filter = |jobs: &[[u8; 16]]| are_kept(applied, jobs);
-    let swept = applied.store().output.sweep(removed, removed.period < today, filter)?;
-    tracing::debug!(period = removed.period, ?swept, "swept the output of removed jobs");
-    let was_rewritten = match swept {
-        Swept::Deleted(_) => false,
-        Swept::Rewritten(_) | Swept::Removed => true,
-        Swept::Interrupted => return Ok(()),
-    };
-    applied.store().state.swept(removed, was_rewritten)
+    match applied.store().output.sweep(removed.period, |jobs| are_kept(applied, jobs)) {
+        Ok(true) => applied.store().state.swept(removed),
+        // A later period may have no jobs left, and free the space.
+        Ok(false) | Err(StorageError::DiskFull { .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Returns which jobs still exist. Checks the state and the write buffer before history, so that a job that

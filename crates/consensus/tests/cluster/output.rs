@@ -3,7 +3,7 @@
 use std::sync::{Arc, mpsc};
 
 use stint_core::{Command, Job, LineBatch, OutputChunk, Stream};
-use stint_storage::{ANY_PERIOD, Removed};
+use stint_storage::ANY_PERIOD;
 use stint_test_replicas::{FakeWorker, LONG, Node, line, propose, read, start_cluster, submit};
 use tokio::time::timeout;
 
@@ -248,7 +248,7 @@ async fn a_full_queue_delays_only_output() {
     let (stall, resume) = mpsc::sync_channel(0);
     let output = cluster.node(leader).output.clone();
     let sweep = std::thread::spawn(move || {
-        output.sweep(Removed { period: ANY_PERIOD, unswept: 1, swept: 0 }, false, |_| {
+        output.sweep(ANY_PERIOD, |_| {
             resume.iter().for_each(drop);
             Ok(None)
         })

@@ -6,7 +6,7 @@
 use crate::change::new_job::{alarms_of, due_at, late_from};
 use crate::change::{expected, notify};
 use crate::record::{
-    Alarm, Events, Feature, FinishedRun, Job, JobId, LongRun, Notification, Occasion, Phrase, Slow,
+    Alarm, Events, FinishedRun, Job, JobId, LongRun, Notification, Occasion, OldRule, Phrase, Slow,
     Status, Subject, Timestamp, limits,
 };
 use crate::state::State;
@@ -20,7 +20,7 @@ pub(crate) fn record_duration(state: &mut State, job: &Job) {
     if state.alert_setting(&subject, |alerts| alerts.slow) == Some(Slow::Auto)
         && let Some(duration) = FinishedRun::of(job).and_then(|run| run.duration)
     {
-        let run = (state.level.supports(Feature::LongRuns))
+        let run = (!state.level.replays(OldRule::NoLongRuns))
             .then(|| LongRun { due_at: due_at(job), duration });
         state.healths.change(&subject, |health| {
             health.long_runs.extend(run.filter(|run| run.exceeds(&health.durations)));
@@ -37,7 +37,7 @@ pub(crate) fn record_duration(state: &mut State, job: &Job) {
 
 /// Returns the `late` alarm of a job that waits again, because it has snoozed or lost its worker.
 pub(crate) fn after_attempt(state: &State, job: &Job) -> Alarm {
-    if !state.level.supports(Feature::WaitAlarms) {
+    if state.level.replays(OldRule::NoWaitAlarms) {
         return Alarm::Off;
     }
     let late = alarms_of(state, job).map_or(Alarm::Off, |(late, _)| late);

@@ -9,7 +9,7 @@ use crate::change::{cancel, new_job, submit};
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Backfill, BackfillChange, BackfillCounts, BackfillStatus, BackfillTicks, Cron, CronKey,
-    CronLink, CronPeriod, Event, Events, Feature, JobId, NewBackfill, NewJob, Origin, Policy,
+    CronLink, CronPeriod, Event, Events, JobId, NewBackfill, NewJob, OldRule, Origin, Policy,
     Priority, Quota, Refusal, Reply, ScheduledTime, SkipReason, TimeRange, limits,
 };
 use crate::state::State;
@@ -154,10 +154,10 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
     } else if let Some(tick) = backfill.startable() {
         // A job may have covered the tick since the leader selected it.
         let (periods, rerun) = (&cron.history.periods, backfill.request.rerun);
-        let time = if state.level.supports(Feature::Periods) {
-            periods.next_to_run(tick, rerun)
-        } else {
+        let time = if state.level.replays(OldRule::NoPeriods) {
             Some(tick)
+        } else {
+            periods.next_to_run(tick, rerun)
         };
         let Some(time) = time else {
             state.backfills.change(key, |backfill| {
@@ -193,7 +193,7 @@ fn job_for_tick(state: &State, cron: &Cron, backfill: &Backfill, time: Scheduled
     let link = CronLink { id: cron.id, tick: Some(time.at) };
     let time = ScheduledTime {
         is_backfill: true,
-        is_period: state.level.supports(Feature::Periods),
+        is_period: !state.level.replays(OldRule::NoPeriods),
         ..time
     };
     NewJob {

@@ -7,7 +7,7 @@ use crate::change::expansion::Expansion;
 use crate::change::{new_job, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
-    Accepted, ActionName, Answer, Events, Feature, Job, JobId, NewJob, Quota, Refusal, Reply,
+    Accepted, ActionName, Answer, Events, Job, JobId, NewJob, OldRule, Quota, Refusal, Reply,
     TeamName, limits,
 };
 use crate::state::{Shape, State};
@@ -113,7 +113,9 @@ impl Batch {
             added.dependencies += job.dependency_count();
             state.check_team_quota(team, Quota::Dependencies, added.dependencies)?;
         }
-        if let Some(after) = job.after().filter(|_| state.level.supports(Feature::WorkflowBounds)) {
+        if let Some(after) =
+            job.after().filter(|_| !state.level.replays(OldRule::UnboundedWorkflows))
+        {
             self.dependencies += after.unfinished().count();
             let all = state.flows.dependencies.len() + self.dependencies;
             at_most("number of dependencies on unfinished jobs", all, limits::DEPENDENCIES_MAX)?;

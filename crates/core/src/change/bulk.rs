@@ -3,7 +3,7 @@
 use crate::change::expansion::Expansion;
 use crate::change::{cancel, failures, submit};
 use crate::record::bounds::{at_most, count};
-use crate::record::{Answer, Bulk, Events, Feature, JobId, NewJob, Refusal, Reply, limits};
+use crate::record::{Answer, Bulk, Events, JobId, NewJob, OldRule, Refusal, Reply, limits};
 use crate::state::State;
 
 /// Applies the single-job command to each job in order.
@@ -46,7 +46,7 @@ fn retry(
     new: NewJob,
     earlier: &mut Retried,
 ) -> Result<JobId, Refusal> {
-    if state.level.supports(Feature::WorkflowBounds) {
+    if !state.level.replays(OldRule::UnboundedWorkflows) {
         let what = "number of jobs and steps that are retried at once";
         at_most(what, state.last_job - earlier.last_job, count(limits::BULK_CREATED_MAX))?;
         submit::fits_one_entry(earlier.size)?;

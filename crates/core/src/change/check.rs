@@ -3,7 +3,7 @@
 use crate::change::{health, notify};
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    Alarm, Answer, CheckRun, Events, Feature, Health, LastRun, Notification, Phrase, Refusal,
+    Alarm, Answer, CheckRun, Events, Health, LastRun, Notification, OldRule, Phrase, Refusal,
     Reply, Report, RuleKey, Span, Status, Subject, Timestamp, TokenHash, limits,
 };
 use crate::state::State;
@@ -22,7 +22,7 @@ pub(crate) fn report(
     let id_bytes = run.as_ref().map_or(0, String::len);
     at_most("id of a run", id_bytes, limits::CHECK_RUN_ID_BYTES_MAX)?;
     let slow = state.slow_after(&subject);
-    let tracked = slow.filter(|_| state.level.supports(Feature::ExpectedRuns));
+    let tracked = slow.filter(|_| !state.level.replays(OldRule::NoExpectedRuns));
     state.healths.change(&subject, |health| {
         if let Some(slow) = tracked {
             return track_run(health, report == Report::Start, run, now, slow);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::change::{consequence, disconnect, ending, tick_expiry, workflow};
 use crate::record::{
-    Alarm, Answer, Attempt, Epoch, Event, Events, Exemption, Feature, Job, JobId, LeaseId, Refusal,
+    Alarm, Answer, Attempt, Epoch, Event, Events, Exemption, Job, JobId, LeaseId, OldRule, Refusal,
     Reply, SeriesPlace, Status, Worker, WorkerId, limits,
 };
 use crate::state::State;
@@ -58,7 +58,7 @@ fn lease(
         .collect();
     let host = worker
         .host()
-        .filter(|_| state.level.supports(Feature::HostNames))
+        .filter(|_| !state.level.replays(OldRule::NoHostNames))
         .unwrap_or_default()
         .to_owned();
     let has_timeout = picked.iter().any(|(_, traits)| traits.disconnect_timeout.is_some());
@@ -150,7 +150,8 @@ fn prefetch(state: &mut State, events: &mut Events, worker: WorkerId, firsts: &[
 /// claim may have canceled it.
 fn may_start(state: &mut State, events: &mut Events, id: JobId, worker: WorkerId) -> bool {
     let Some(job) = state.jobs.get(&id) else { return false };
-    if job.has_expired(state.now) && (job.is_claimable() || !state.level.supports(Feature::Budgets))
+    if job.has_expired(state.now)
+        && (job.is_claimable() || state.level.replays(OldRule::ClaimExpiresAnyJob))
     {
         ending::expire(state, events, id);
         consequence::follow(state, events);

@@ -6,7 +6,7 @@ use crate::change::calendar;
 use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
-    Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, NewCron, Refusal, Reply,
+    Answer, Cron, CronKey, CronPolicy, Event, Events, Firing, NewCron, OldRule, Refusal, Reply,
     ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
 };
 use crate::state::State;
@@ -20,11 +20,9 @@ pub(crate) use fire::fire;
 
 /// Creates a cron, or updates the one with the same action and name. An update keeps the id, pause state and
 /// history. Putting an identical cron does nothing, so a repeated deployment does not reset the schedule.
-///
-/// Without [`Feature::CronUpdates`] the new cron keeps nothing from the previous one, to match the first release.
 pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> Answer {
     let previous = state.crons.get(&new.key()).cloned();
-    let keeps = state.level.supports(Feature::CronUpdates);
+    let keeps = !state.level.replays(OldRule::PutResetsCron);
     let is_put = |previous: &Arc<Cron>| {
         previous.was_created_by(&new) || keeps && previous.is_up_to_date(&new)
     };
@@ -36,7 +34,11 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     if let (None, Some(team)) = (&new.set, state.team_of_action(&new.spec.action)) {
         super::team::check_calendars(state, team, &new.policy)?;
     }
-    let limit = limits::crons_max(state.level());
+    let limit = if state.level.replays(OldRule::FewerCrons) {
+        OldRule::CRONS_MAX
+    } else {
+        limits::CRONS_MAX
+    };
     if previous.is_none() && state.crons.len() >= limit {
         return Err(Refusal::TooManyCrons { limit });
     }
@@ -63,12 +65,12 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
             }
             let periods = &mut cron.history.periods;
             if let Some((record, last)) = lost.zip(periods.all.last())
-                && state.level.supports(Feature::Holes)
+                && !state.level.replays(OldRule::NoHoles)
             {
                 let after = periods.end.unwrap_or_else(|| last.until.max(previous.anchor));
                 periods.skip(TimeRange { after, until: record.last });
             }
-            if state.level.supports(Feature::Periods)
+            if !state.level.replays(OldRule::NoPeriods)
                 && (lost.is_some() || cron.history.periods.end.is_none())
             {
                 cron.history.periods.end = cron.last_tick;
@@ -125,7 +127,7 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     // Check that the cron's jobs would be accepted. The defaults are applied to a copy and not stored.
     let mut spec = new.spec.clone();
     let (_, given) = offer::complete(state, &mut spec, new.retries);
-    let is_expanded = state.level.supports(Feature::ScheduledTimes)
+    let is_expanded = !state.level.replays(OldRule::NoScheduledTimes)
         && ScheduledTime::EXAMPLE.expand_parameters(state.level, &mut spec, |_| true);
     if is_expanded || !given.parameters.is_empty() {
         completed_within_limits(spec.parameters.as_ref())?;

@@ -9,7 +9,7 @@ use crate::change::{action_config, calendar, cron, rule, team, workflow};
 use crate::record::bounds::{at_most, declared_within_limits, truncated};
 use crate::record::{
     Answer, BUILT_IN_ACTIONS, Calendar, Declare, DeclaredAction, DeclaredChange, DeclaredRule,
-    Event, Events, Feature, Refusal, Reply, SetName, limits,
+    Event, Events, OldRule, Refusal, Reply, SetName, limits,
 };
 use crate::state::State;
 
@@ -56,7 +56,7 @@ fn apply_changes(state: &mut State, events: &mut Events, new: Declare) -> Answer
         rule::take_effect(state, events, undo_log.iter().filter_map(Undo::rule));
     }
     let has_moved = (has_rules || has_actions) && team::take_effect(state, number);
-    if has_actions && !has_rules && state.has_teams() && state.level.supports(Feature::Quotas) {
+    if has_actions && !has_rules && state.has_teams() && !state.level.replays(OldRule::NoQuotas) {
         // A team may have stopped using a capacity that the others had to share with it.
         events.push(Event::LimitFreed);
     }

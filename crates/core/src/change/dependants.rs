@@ -6,7 +6,7 @@
 use crate::change::health;
 use crate::record::bounds::count;
 use crate::record::{
-    Conclusion, ConsequenceKind, EndKind, Feature, Item, Job, JobResult, Level, Phrase, Quota,
+    Conclusion, ConsequenceKind, EndKind, Item, Job, JobResult, Level, OldRule, Phrase, Quota,
     Status, StepFailure, StepLink, limits,
 };
 use crate::state::State;
@@ -72,8 +72,9 @@ fn predecessor_ended(state: &mut State, ended: &Job) {
 fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
     let (now, level) = (state.now, state.level);
     let result = job.extra().result.as_deref();
-    let normalized =
-        result.filter(|_| state.level.supports(Feature::WorkflowBounds)).map(JobResult::for_steps);
+    let normalized = result
+        .filter(|_| !state.level.replays(OldRule::UnboundedWorkflows))
+        .map(JobResult::for_steps);
     let bytes = result.map_or(0, JobResult::text_bytes);
     let has_space = state.shared_parameter_bytes() <= limits::LIVE_PARAMETER_BYTES_MAX
         && state.check_quota(&job.spec.action, Quota::ParameterBytes, 1).is_ok()
@@ -95,11 +96,11 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
         if record.state.is_failure() && !step.may_fail && !is_canceled && run.failure.is_none() {
             run.failure = Some(failure_of(level, job, link.name.clone()));
         }
-        if record.state.is_failure() && level.supports(Feature::StepControl) {
+        if record.state.is_failure() && !level.replays(OldRule::NoStepContext) {
             let mut failure = failure_of(level, job, link.name.clone());
             if run.is_past_deadline
                 && job.status == Status::Cancel
-                && level.supports(Feature::FailureReports)
+                && !level.replays(OldRule::NoFailureReports)
             {
                 failure.detail = Phrase::run_past_deadline().store(level);
             }

@@ -12,7 +12,7 @@
 use crate::change::attempt::{self, Loss};
 use crate::change::remote_workers;
 use crate::record::{
-    Answer, Attempt, Disconnect, Epoch, Events, Feature, Job, JobId, Level, Refusal, Registration,
+    Answer, Attempt, Disconnect, Epoch, Events, Job, JobId, Level, OldRule, Refusal, Registration,
     Reply, Span, Worker, WorkerId, WorkerStatus,
 };
 use crate::state::State;
@@ -108,7 +108,7 @@ pub(crate) fn must_wait(level: Level, previous: &Worker, new: &Registration) -> 
         new.previous.epoch.0 == 0 && new.profile.as_ref().is_some_and(|it| it.keeps_runs);
     let is_idle = previous.runs.values().all(|lease| *lease <= previous.inherited_up_to);
     let may_replace = new.previous.epoch == previous.epoch || is_new_process && is_idle;
-    level.supports(Feature::Disconnects)
+    !level.replays(OldRule::RegistrationsReplace)
         && previous.remote.is_some()
         && previous.status == WorkerStatus::Running
         && !may_replace

@@ -5,7 +5,7 @@ use std::ops::Add;
 
 use crate::change::{offer, workflow};
 use crate::record::bounds::count;
-use crate::record::{Bulk, Command, Cron, Feature, Job, NewJob, Parameters, Workflow, limits};
+use crate::record::{Bulk, Command, Cron, Job, NewJob, OldRule, Parameters, Workflow, limits};
 use crate::state::State;
 
 /// The size of the parameters of new jobs and their steps.
@@ -60,7 +60,7 @@ impl Expansion {
     /// Measures a validated job. Its steps count from level 7.
     pub(crate) fn of_job(state: &State, job: &Job) -> Self {
         let bytes = job.parameter_bytes();
-        if !state.level.supports(Feature::WorkflowBounds) {
+        if state.level.replays(OldRule::UnboundedWorkflows) {
             return Self { bytes, ..Self::default() };
         }
         let of_steps = job.workflow_run().map(|run| Self::of_steps(state, &run.workflow));

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::change::{everywhere, notify};
-use crate::record::{Alarm, Feature, Job, Phrase, Span, Subject, Timestamp, WorkerId, limits};
+use crate::record::{Alarm, Job, OldRule, Phrase, Span, Subject, Timestamp, WorkerId, limits};
 use crate::state::State;
 
 /// Updates which workers are expected to succeed, for a schedule or an action.
@@ -70,7 +70,7 @@ pub(crate) fn raise(state: &mut State, subject: &Subject, at: Timestamp) -> Opti
 }
 
 fn every(state: &State, subject: &Subject) -> Option<Span> {
-    state.alerts(subject)?.expect_every.filter(|_| state.level.supports(Feature::ExpectedRuns))
+    state.alerts(subject)?.expect_every.filter(|_| !state.level.replays(OldRule::NoExpectedRuns))
 }
 
 fn is_everywhere(state: &State, subject: &Subject) -> bool {

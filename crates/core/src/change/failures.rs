@@ -11,16 +11,16 @@ use std::sync::Arc;
 
 use crate::change::health;
 use crate::record::{
-    AttemptEnd, CauseId, EndKind, Event, Events, Exit, FailedJob, FailureGroup, FailureKey,
-    Feature, Job, JobId, JobResult, LastError, Level, NewJob, Refusal, Span, Status, Subject,
-    Timestamp, limits,
+    AttemptEnd, CauseId, EndKind, Event, Events, Exit, FailedJob, FailureGroup, FailureKey, Job,
+    JobId, JobResult, LastError, Level, NewJob, OldRule, Refusal, Span, Status, Subject, Timestamp,
+    limits,
 };
 use crate::state::State;
 
 /// Replaces the error of a job whose run is about to end with the line that its worker reports, or else with the
 /// last line of its result.
 pub(crate) fn note_error_line(state: &mut State, id: JobId, exit: &Exit, line: Option<&str>) {
-    if state.level.supports(Feature::UnresolvedWork) && exit.is_own_failure() {
+    if !state.level.replays(OldRule::NoUnresolvedWork) && exit.is_own_failure() {
         state.change(id, |job| {
             let of_result = || match job.extra().result.as_deref()? {
                 JobResult::Inline(text) => text.trim_end().lines().next_back(),
@@ -36,7 +36,7 @@ pub(crate) fn note_error_line(state: &mut State, id: JobId, exit: &Exit, line: O
 /// Gives a job its final error, just before it ends with `status`.
 pub(crate) fn conclude_error(state: &mut State, id: JobId, status: Status) {
     let Some(job) = state.jobs.get(&id) else { return };
-    if !state.level.supports(Feature::UnresolvedWork) {
+    if state.level.replays(OldRule::NoUnresolvedWork) {
         return;
     }
     let mut error = final_error(state.level, job, status);
@@ -86,7 +86,7 @@ fn final_error(level: Level, job: &Job, status: Status) -> Option<Arc<LastError>
 
 /// Updates the unresolved work for a job that has left the state.
 pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
-    if !state.level.supports(Feature::UnresolvedWork) {
+    if state.level.replays(OldRule::NoUnresolvedWork) {
         return;
     }
     let is_last =
@@ -177,7 +177,7 @@ pub(crate) fn check_only_retry(state: &State, new: &NewJob) -> Result<(), Refusa
 
 /// Passes failed work on to its manual retry, which is about to be inserted.
 pub(crate) fn retried(state: &mut State, events: &mut Events, retry: &mut Job) {
-    if !state.level.supports(Feature::UnresolvedWork) {
+    if state.level.replays(OldRule::NoUnresolvedWork) {
         return;
     }
     let unresolved = state.failures.job_of_work(retry.first()).unwrap_or(retry.retry_from);

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use crate::change::{expected, notify};
 use crate::record::{
-    Alarm, AttemptEnd, BUILT_IN_ACTIONS, Event, Events, Failing, Feature, Job, JobId, LastRun,
-    Level, Notification, Occasion, Periods, Phrase, Status, Subject, limits,
+    Alarm, AttemptEnd, BUILT_IN_ACTIONS, Event, Events, Failing, Job, JobId, LastRun, Level,
+    Notification, Occasion, OldRule, Periods, Phrase, Status, Subject, limits,
 };
 use crate::state::State;
 
 /// Records the outcome of a finished job that has no retry.
 pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
-    if !state.level.supports(Feature::Health)
+    if state.level.replays(OldRule::NoHealth)
         || job.status == Status::Deleted
         || job.only_step().is_some()
         || job.is_trial()
@@ -196,7 +196,7 @@ pub(crate) fn notify_success(
 /// Returns the notifiers that get one message for a schedule and its action, because both have recovered.
 fn shared_recovery_notifiers(state: &State, recovered: &[Subject]) -> BTreeSet<String> {
     match recovered {
-        [schedule, action] if state.level.supports(Feature::FailureStreaks) => {
+        [schedule, action] if !state.level.replays(OldRule::SeparateRecoveries) => {
             let mut names = &state.notifiers_of(schedule, Occasion::Recovery)
                 & &state.notifiers_of(action, Occasion::Recovery);
             names.retain(|name| !has_older_sender(state, name));
@@ -211,7 +211,9 @@ fn has_older_sender(state: &State, name: &str) -> bool {
     let Some(notifier) = state.notifier_in_force(name) else { return false };
     state.workers_of_action(&notifier.action).any(|worker| {
         !worker.is_revoked()
-            && worker.level().is_some_and(|level| !level.supports(Feature::FailureStreaks))
+            && worker
+                .level()
+                .is_some_and(|level| level.replays(OldRule::WorkerLacksJointRecoveries))
     })
 }
 

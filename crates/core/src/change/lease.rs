@@ -13,8 +13,8 @@ use crate::change::attempt::{self, Loss};
 use crate::change::{consequence, disconnect, ending, remote_workers};
 use crate::record::bounds::{at_most, capacity_within_limits, truncate_profile};
 use crate::record::{
-    Answer, Attempt, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId, LeaseId, Refusal,
-    Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
+    Answer, Attempt, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId, LeaseId, OldRule,
+    Refusal, Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
     offers_within_limits,
 };
 use crate::state::State;
@@ -98,7 +98,11 @@ fn runs_elsewhere(previous: &Worker, new: &Registration) -> bool {
 }
 
 fn within_limits(state: &State, new: &Registration, is_new: bool) -> Result<(), Refusal> {
-    let limit = limits::workers_max(state.level);
+    let limit = if state.level.replays(OldRule::FewerWorkers) {
+        OldRule::WORKERS_MAX
+    } else {
+        limits::WORKERS_MAX
+    };
     if is_new && state.workers.len() >= limit {
         return Err(Refusal::TooManyWorkers { limit });
     }

@@ -1,7 +1,7 @@
 //! Raises the cluster's feature level.
 
 use crate::change::members;
-use crate::record::{Answer, Feature, Level, Reply};
+use crate::record::{Answer, Level, OldRule, Reply};
 use crate::state::State;
 
 /// Raises the feature level. Idempotent. The leader has already checked that all members support the level. A
@@ -10,7 +10,7 @@ pub(crate) fn raise(state: &mut State, to: Level) -> Answer {
     if to > state.level {
         members::check_joiners_support(state, to)?;
         state.level = to;
-        if to.supports(Feature::LimitHolders) {
+        if !to.replays(OldRule::FullTeamsHoldLimits) {
             state.continue_flows(state.flows_without_storage());
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::change::offer;
 use crate::record::{
-    Alarm, Feature, Job, JobExtra, JobId, JobSpec, Policy, Refusal, Reply, ScheduledTime, Span,
+    Alarm, Job, JobExtra, JobId, JobSpec, OldRule, Policy, Refusal, Reply, ScheduledTime, Span,
     Status, Timestamp,
 };
 use crate::state::State;
@@ -70,7 +70,7 @@ pub(crate) fn free_id(state: &State, of: JobId, at: Timestamp, mut why: String) 
 
 /// Returns the scheduled time that a job passes on to its retry or child.
 pub(crate) fn inherited_time(state: &State, job: &Job) -> Option<ScheduledTime> {
-    (state.level.supports(Feature::ScheduledTimes)).then(|| job.scheduled_time())
+    (!state.level.replays(OldRule::NoScheduledTimes)).then(|| job.scheduled_time())
 }
 
 /// Sets the `late` and `slow` alarms of a new job from its schedule or action. A blocked job gets them at its release.
@@ -83,7 +83,7 @@ pub(crate) fn set_alarms(state: &State, job: &mut Job) {
 /// Returns the `late` alarm and the `slow` duration, if the job needs either.
 pub(crate) fn alarms_of(state: &State, job: &Job) -> Option<(Alarm, Option<Span>)> {
     // A tick that waits for the previous one is already due.
-    let is_due_tick = state.level.supports(Feature::WaitAlarms)
+    let is_due_tick = !state.level.replays(OldRule::NoWaitAlarms)
         && job.extra().cron.is_some()
         && job.after().is_some();
     if state.has_no_rules() || job.is_trial() || job.is_blocked() && !is_due_tick {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use crate::change::{new_job, offer};
 use crate::record::bounds::truncated;
 use crate::record::{
-    Answer, Detail, Events, Feature, Job, JobId, JobSpec, Notification, Notifier, Occasion,
+    Answer, Detail, Events, Job, JobId, JobSpec, Notification, Notifier, Occasion, OldRule,
     Parameters, Phrase, Policy, Priority, Quota, Refusal, Reply, RuleKey, Span, Storm, Subject,
     WorkerId, limits,
 };
@@ -44,7 +44,7 @@ pub(crate) fn notify_job(
 
 /// Returns the host of a job that is tied to one by `everywhere` or by `where`, or else an empty string.
 pub(crate) fn host_of(state: &State, job: &Job) -> Detail {
-    if !state.level.supports(Feature::HostNames) || state.has_no_rules() {
+    if state.level.replays(OldRule::NoHostNames) || state.has_no_rules() {
         return Detail::default();
     }
     let of_action = state.offer(&job.spec.action).and_then(|offer| offer.placement.as_ref());
@@ -65,7 +65,7 @@ pub(crate) fn host_name(state: &State, id: WorkerId) -> String {
 
 /// Returns the name of a worker for the detail of a notification. Earlier levels used the id alone.
 pub(crate) fn worker_name(state: &State, id: WorkerId) -> String {
-    let worker = state.workers.get(&id).filter(|_| state.level.supports(Feature::HostNames));
+    let worker = state.workers.get(&id).filter(|_| !state.level.replays(OldRule::NoHostNames));
     worker.map_or_else(|| id.to_string(), |worker| worker.name())
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn send_or_fold(
     what: &Notification,
     is_change: bool,
 ) {
-    let is_of_changes = is_change && state.level.supports(Feature::OrderedNotifications);
+    let is_of_changes = is_change && !state.level.replays(OldRule::UnorderedNotifications);
     for name in names {
         let Some(&Notifier { storm_max, storm_within, .. }) = state.notifier_in_force(name) else {
             continue;
@@ -140,7 +140,7 @@ fn take_or_begin(
 fn send_in_order(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Notification) {
     const OF_HEALTH: [Occasion; 4] =
         [Occasion::Failure, Occasion::Missing, Occasion::Recovery, Occasion::Success];
-    if !state.level.supports(Feature::OrderedNotifications) || !OF_HEALTH.contains(&what.occasion) {
+    if state.level.replays(OldRule::UnorderedNotifications) || !OF_HEALTH.contains(&what.occasion) {
         return send(state, events, notifier, what);
     }
     let is_bad = |occasion| matches!(occasion, Occasion::Failure | Occasion::Missing);

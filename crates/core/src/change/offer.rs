@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{refused_within_limits, truncate_profile, truncated};
 use crate::record::{
-    ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, Feature,
-    JobOptions, JobSpec, Mismatch, Offer, Parameters, Refusal, Reply, SENDER_PREFIX,
+    ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, JobOptions,
+    JobSpec, Mismatch, Offer, OldRule, Parameters, Refusal, Reply, SENDER_PREFIX,
     check_environment, offers_within_limits,
 };
 use crate::state::State;
@@ -156,7 +156,7 @@ pub(crate) fn check_process_parameters(
     parameters: Option<&Parameters>,
 ) -> Result<(), Refusal> {
     let Some(parameters) = parameters else { return Ok(()) };
-    if !state.level().supports(Feature::ParameterChecks) || BUILT_IN_ACTIONS.contains(&action) {
+    if state.level.replays(OldRule::UncheckedParameters) || BUILT_IN_ACTIONS.contains(&action) {
         return Ok(());
     }
     check_environment(parameters).map_err(|mismatch| to_refusal(action, mismatch))

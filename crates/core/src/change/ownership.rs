@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, DeclaredAction, Feature, JobId, Selector, Subject, TeamName, TokenId,
+    ActionName, DeclaredAction, JobId, OldRule, Selector, Subject, TeamName, TokenId,
 };
 use crate::state::{Dedications, State};
 
@@ -26,7 +26,7 @@ pub(super) struct Owners {
 impl Owners {
     pub(super) fn of(state: &State) -> Self {
         let mut owners = Self::default();
-        if !state.level.supports(Feature::OwnerChanges) {
+        if state.level.replays(OldRule::RightsOutliveOwners) {
             return owners;
         }
         for token in state.tokens() {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::record::{
-    ActionConfig, Declare, DeclaredChange, Feature, NewCron, Quota, Refusal, Reply, Rule, TeamName,
+    ActionConfig, Declare, DeclaredChange, NewCron, OldRule, Quota, Refusal, Reply, Rule, TeamName,
 };
 use crate::state::State;
 
@@ -37,7 +37,7 @@ impl DeclaredUse {
         });
         let team = named
             .or(state.team_of_set(&new.set))
-            .filter(|_| state.level.supports(Feature::Quotas))?;
+            .filter(|_| !state.level.replays(OldRule::NoQuotas))?;
         Some(Self { team: team.clone(), amounts: DECLARED.map(|it| state.amount_used(team, it)) })
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::change::consequence;
 use crate::record::{
-    Answer, ConsequenceKind, Event, Events, Feature, Labels, Refusal, RemoteIdentity,
+    Answer, ConsequenceKind, Event, Events, Labels, OldRule, Refusal, RemoteIdentity,
     RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, Reply, Timestamp, TokenHash, Worker,
     WorkerId, WorkerInvitation, WorkerStatus, check_labels, limits,
 };
@@ -161,7 +161,7 @@ fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
     consequence::follow(state, events);
     state.wake_dedicated(events, &worker.actions);
     if worker.remote.is_some() {
-        let keeps_revoked = state.level().supports(Feature::WorkerPools);
+        let keeps_revoked = !state.level.replays(OldRule::ForgottenRevocations);
         let previous = &mut state.remote_workers.removed;
         if previous.len() >= limits::REMOVED_WORKERS_MAX {
             // A pool's turnover must not displace a revocation, because the worker's ticket is still valid.

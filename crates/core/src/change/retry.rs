@@ -2,7 +2,7 @@
 
 use crate::change::{new_job, offer};
 use crate::record::{
-    AttemptEnd, Events, Feature, Flow, Job, JobExtra, JobId, SENDER_EXIT_REFUSED, SENDER_PREFIX,
+    AttemptEnd, Events, Flow, Job, JobExtra, JobId, OldRule, SENDER_EXIT_REFUSED, SENDER_PREFIX,
     Span, Status,
 };
 use crate::state::State;
@@ -12,7 +12,7 @@ pub(crate) fn id_for(state: &State, failing: &Job) -> Option<JobId> {
     let is_due = failing.retries_left > 0 && failing.status != Status::CancelRequest;
     let has_worker = failing.policy.pinned_to().is_none_or(|id| state.workers.contains_key(&id));
     let end = failing.extra().attempts.last().and_then(|run| run.end.as_ref());
-    let is_refused = state.level.supports(Feature::OrderedNotifications)
+    let is_refused = !state.level.replays(OldRule::UnorderedNotifications)
         && failing.spec.action.starts_with(SENDER_PREFIX)
         && matches!(end, Some((_, AttemptEnd::Exited(SENDER_EXIT_REFUSED))));
     // A replica ends the retries of the failures that workers report, but it does not see this one.
@@ -27,9 +27,9 @@ pub(crate) fn id_for(state: &State, failing: &Job) -> Option<JobId> {
 /// changes to the action and its config. The failed job has finished, so its unique key is free.
 pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: JobId) {
     let retry_chain =
-        (state.level().supports(Feature::RetrySettings)).then(|| failed.chain_for_retry());
+        (!state.level.replays(OldRule::UnchainedRetries)).then(|| failed.chain_for_retry());
     let mut spec = failed.spec.clone();
-    if state.level.supports(Feature::OrderedNotifications)
+    if !state.level.replays(OldRule::UnorderedNotifications)
         && spec.action.starts_with(SENDER_PREFIX)
         && let (Some(parameters), Some(run)) =
             (&mut spec.parameters, failed.extra().attempts.last())

@@ -8,7 +8,7 @@ use crate::change::offer::{self, action_is_known, action_is_open};
 use crate::change::{failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
-    Adopted, Answer, ConsequenceKind, Event, Events, Feature, Job, JobExtra, JobId, NewJob, Origin,
+    Adopted, Answer, ConsequenceKind, Event, Events, Job, JobExtra, JobId, NewJob, OldRule, Origin,
     Quota, Refusal, Reply, ScheduledTime, Start, limits,
 };
 use crate::state::{Shape, State};
@@ -144,7 +144,7 @@ fn expand_placeholders(
 ) -> bool {
     let cron = new.origin.as_ref().and_then(|origin| origin.cron);
     let has_templates = cron.is_some() || !given.parameters.is_empty();
-    if !has_templates || new.retry_from.is_some() || !state.level.supports(Feature::ScheduledTimes)
+    if !has_templates || new.retry_from.is_some() || state.level.replays(OldRule::NoScheduledTimes)
     {
         return false;
     }
@@ -215,7 +215,7 @@ pub(crate) fn has_free_space(state: &State, job: &Job, size: Expansion) -> Resul
     if state.shared_parameter_bytes() + size.bytes > limit {
         return Err(Refusal::QueueTooLarge { limit });
     }
-    if state.level.supports(Feature::Budgets)
+    if !state.level.replays(OldRule::NoBudget)
         && job.extra().cron.is_some()
         && job.retry_from == job.id
     {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    ActionName, CronPolicy, DeclaredAction, Feature, GRANTS_MAX, Grants, Refusal, Rule, RuleKey,
+    ActionName, CronPolicy, DeclaredAction, GRANTS_MAX, Grants, OldRule, Refusal, Rule, RuleKey,
     Step, Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
 };
 use crate::state::State;
@@ -170,7 +170,7 @@ pub(crate) fn take_effect(state: &mut State, number: u64) -> bool {
 /// Returns the accounts that match the declarations.
 fn accounts(state: &State) -> Vec<TeamAccount> {
     let names = state.teams().map(|(name, _)| name.clone());
-    let has_default_percent = state.level.supports(Feature::Quotas);
+    let has_default_percent = !state.level.replays(OldRule::NoQuotas);
     let account = |name: TeamName| {
         (name.clone(), TeamAccount { name, has_default_percent, ..TeamAccount::default() })
     };

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::change::notify;
 use crate::record::bounds::at_most;
 use crate::record::{
-    Answer, Cron, CronKey, CronReset, Event, Events, Feature, JobId, Notification, Occasion,
+    Answer, Cron, CronKey, CronReset, Event, Events, JobId, Notification, Occasion, OldRule,
     Refusal, Reply, Rewind, TimeJump, TimeReset, Timestamp, limits,
 };
 use crate::state::State;
@@ -18,7 +18,7 @@ use crate::state::State;
 /// Records a large jump, or forgets one that has lasted. Call it before log time advances to `at`.
 pub(crate) fn track_jumps(state: &mut State, at: Timestamp) {
     let is_large = at.since(state.now) > limits::TIME_JUMP_MIN;
-    if is_large && state.level.supports(Feature::TimeResets) {
+    if is_large && !state.level.replays(OldRule::TrustedTimeJumps) {
         state.time_jump = Some(TimeJump { from: state.cleanup_time(), to: at });
     } else {
         state.time_jump.take_if(|jump| jump.trusted_at() <= at);

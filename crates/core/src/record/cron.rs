@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    CapacityMap, CronId, Event, Feature, Generation, JobId, JobSpec, Level, Refusal, ScheduleName,
-    ScheduledTime, SetName, Timestamp,
+    CapacityMap, CronId, Event, Generation, JobId, JobSpec, Refusal, ScheduleName, SetName,
+    Timestamp,
 };
 
 mod firing;
@@ -101,24 +101,6 @@ pub struct Pause {
 }
 
 impl NewCron {
-    /// Returns the feature level that this cron needs. Level 1 cannot override an action's retries with zero,
-    /// and level 2 has no names or calendars.
-    pub(crate) fn needs_level(&self) -> Level {
-        let is_named = self.name.is_some() || self.set.is_some();
-        let values = || self.spec.parameters.iter().flatten().map(|(_, value)| value);
-        let has_times = values().any(|value| ScheduledTime::EXAMPLE.expand(value) != value);
-        Level::needed_for(&[
-            (Feature::TickPolicies, self.policy.expires.is_some() || self.policy.shift.is_some()),
-            (Feature::WaitingTicks, self.policy.overlap == Overlap::Wait),
-            (Feature::TimeFormats, values().any(ScheduledTime::has_format)),
-            (Feature::ScheduledTimes, has_times),
-            (Feature::Placement, self.policy.everywhere),
-            (Feature::NamedCrons, is_named || self.paused.is_some()),
-            (Feature::Calendars, self.policy.has_calendars()),
-            (Feature::RetrySettings, self.retries == Some(0)),
-        ])
-    }
-
     pub fn key(&self) -> CronKey {
         CronKey { action: self.spec.action.clone(), name: self.name.clone() }
     }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, ActionOffer, CronKey, Day, Feature, Firing, Level, NewCron,
-    NewRevision, Rule, RuleKey, SetName, Signature, Subject, TeamName, digest,
+    ActionConfig, ActionName, ActionOffer, CronKey, Day, Firing, NewCron, NewRevision, Rule,
+    RuleKey, SetName, Signature, Subject, TeamName, digest,
 };
 
 /// An action stored in the cluster. Any worker that accepts it can run its jobs.
@@ -91,66 +91,9 @@ impl Declare {
             if let DeclaredChange::Rename { from, to } = change { Some((from, to)) } else { None }
         })
     }
-
-    pub(crate) fn needs_level(&self) -> Level {
-        self.changes
-            .iter()
-            .map(DeclaredChange::needs_level)
-            .fold(Feature::Declarations.level(), Level::max)
-    }
 }
 
 impl DeclaredChange {
-    fn needs_level(&self) -> Level {
-        if let Self::PutAction { offer, .. } = self
-            && let Some(workflow) = &offer.workflow
-        {
-            let of_tags = Level::needed_for(&[(Feature::Tags, !offer.tags.is_empty())]);
-            return workflow.needs_level().max(of_tags);
-        }
-        if matches!(self, Self::PutAction { offer, .. } if !offer.tags.is_empty()) {
-            return Feature::Tags.level();
-        }
-        match self {
-            Self::PutAction { offer, .. } if offer.traits.disconnect_timeout.is_some() => {
-                Feature::Disconnects.level()
-            }
-            Self::PutAction { offer, .. } if offer.placement.is_some() => {
-                Feature::Placement.level()
-            }
-            Self::PutCron(new) => new.needs_level(),
-            Self::Rename { .. } | Self::RemoveRule(RuleKey::RenamedFrom(_)) => {
-                Feature::Renames.level()
-            }
-            Self::PutRule(rule) if matches!(**rule, Rule::RenamedFrom(..)) => {
-                Feature::Renames.level()
-            }
-            Self::AddRevision(_) => Feature::Revisions.level(),
-            Self::PutRule(rule) if matches!(&**rule, Rule::Limits(_, all) if all.prefetch.is_some()) => {
-                Feature::Prefetch.level()
-            }
-            Self::PutRule(rule) if matches!(&**rule, Rule::Team(_, team) if !team.quotas.is_empty()) => {
-                Feature::Quotas.level()
-            }
-            Self::PutRule(rule)
-                if matches!(**rule, Rule::Exclusive(_) | Rule::Team(..) | Rule::Owner(..)) =>
-            {
-                Feature::Teams.level()
-            }
-            Self::RemoveRule(RuleKey::Exclusive(_) | RuleKey::Team(_) | RuleKey::Owner(_)) => {
-                Feature::Teams.level()
-            }
-            Self::PutRule(_) | Self::RemoveRule(_) => Feature::Rules.level(),
-            Self::PutAction { .. }
-            | Self::RemoveAction { .. }
-            | Self::DeleteCron { .. }
-            | Self::PutActionConfig(_)
-            | Self::DeleteActionConfig { .. }
-            | Self::PutCalendar { .. }
-            | Self::RemoveCalendar { .. } => Feature::Declarations.level(),
-        }
-    }
-
     /// Describes the changed item, for use in a refusal.
     pub fn subject(&self) -> String {
         match self {

@@ -7,7 +7,6 @@
 //! A stored phrase is a NUL followed by JSON, such as `[33,"load",[1,3]]`. It fits wherever earlier levels have text,
 //! including the parameters of a notification, and that text never starts with NUL.
 
-mod compat;
 mod wording;
 
 use std::borrow::Cow;
@@ -15,7 +14,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::record::{Feature, Level, limits};
+use crate::record::{Level, OldRule, limits, replay};
 
 /// The first character of a stored phrase.
 const MARKER: char = '\0';
@@ -88,8 +87,8 @@ impl Phrase {
 
     /// Returns the form that an entry of this level stores.
     pub(crate) fn store(self, level: Level) -> Detail {
-        if !level.supports(Feature::Phrases) || self.0.is_string() {
-            return Detail(render(&self.0, compat::released).unwrap_or_default());
+        if level.replays(OldRule::TextDetails) || self.0.is_string() {
+            return Detail(render(&self.0, replay::texts::released).unwrap_or_default());
         }
         Detail(format!("{MARKER}{}", self.into_json(limits::DETAIL_TEXT_BYTES_MAX)))
     }
@@ -160,7 +159,7 @@ mod tests {
     #[test]
     fn only_released_levels_store_words() {
         let text = "step \"load\" failed: exit code 3";
-        for (level, stored) in [(Level::SIXTH, text), (Level::SEVENTH, "\0[33,\"load\",[1,3]]")] {
+        for (level, stored) in [(Level::new(6), text), (Level::new(7), "\0[33,\"load\",[1,3]]")] {
             let detail = Phrase::step_failed("load", Phrase::exit_code(3)).store(level);
             assert_eq!((detail.as_stored(), detail.to_string().as_str()), (stored, text));
         }
@@ -176,16 +175,16 @@ mod tests {
                 assert!(outer.as_stored().len() <= limits::DETAIL_BYTES_MAX);
                 outer.to_string()
             };
-            let released = nested(Level::SIXTH, Level::SIXTH);
-            assert_eq!(nested(Level::SIXTH, Level::SEVENTH), released);
-            assert_eq!(nested(Level::SEVENTH, Level::SEVENTH), released);
+            let released = nested(Level::new(6), Level::new(6));
+            assert_eq!(nested(Level::new(6), Level::new(7)), released);
+            assert_eq!(nested(Level::new(7), Level::new(7)), released);
         }
     }
 
     #[test]
     fn text_from_a_command_is_never_a_phrase() {
         assert_eq!(Detail::verbatim("\0[3]").to_string(), "[3]");
-        let quoted = Phrase::rejected_by("\0[3]").store(Level::SEVENTH);
+        let quoted = Phrase::rejected_by("\0[3]").store(Level::new(7));
         assert_eq!(quoted.to_string(), "rejected by \0[3]");
     }
 

@@ -22,7 +22,7 @@ pub use teams::*;
 pub use time::*;
 pub use workflows::*;
 
-use crate::record::{Feature, Level, Span, Timestamp};
+use crate::record::{Span, Timestamp};
 
 /// The most unfinished jobs. Each uses less than 1 KiB of memory on every replica, plus its parameters.
 pub const LIVE_JOBS_MAX: usize = 500_000;
@@ -126,11 +126,6 @@ pub const HELD_RUNS_SCANNED_MAX: usize = 1_024;
 /// The most workers in the state, including dead ones.
 pub const WORKERS_MAX: usize = 4_096;
 
-/// Returns the worker limit at a feature level. Versions before level 5 accept fewer.
-pub const fn workers_max(level: Level) -> usize {
-    if level.supports(Feature::RemoteWorkers) { WORKERS_MAX } else { 1_024 }
-}
-
 /// The worker slots that remote workers cannot take, so that a new replica can always register its worker.
 pub const WORKERS_RESERVED: usize = 16;
 
@@ -167,11 +162,6 @@ pub const TTL_MAX: Span = Span::from_ms(10 * 60 * 1_000);
 /// The most crons. Each uses about 3 KiB, mostly history, in addition to its client-supplied data. That is at
 /// most 192 MiB on every replica and in every checkpoint.
 pub const CRONS_MAX: usize = 65_536;
-
-/// Returns the cron limit at a feature level. Versions before level 3 accept fewer.
-pub const fn crons_max(level: Level) -> usize {
-    if level.supports(Feature::NamedCrons) { CRONS_MAX } else { 16_384 }
-}
 
 /// The longest cron name.
 pub const CRON_NAME_BYTES_MAX: usize = 64;

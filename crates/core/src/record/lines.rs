@@ -35,7 +35,6 @@ pub struct NewLines {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LineBatch {
     Plain(Vec<Line>),
-    /// Needs feature level 7.
     Compressed(OutputChunk),
 }
 

@@ -290,7 +290,7 @@ pub enum Refusal {
     NoSuchActionConfig(String),
     #[error("reached the limit of {limit} schedules; delete some")]
     TooManyCrons {
-        /// [`crate::limits::crons_max`].
+        /// [`crate::limits::CRONS_MAX`].
         limit: usize,
     },
     #[error("reached the limit of {limit} action configs; delete some")]

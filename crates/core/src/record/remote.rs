@@ -44,7 +44,7 @@ pub enum RemoteWorkersChange {
         /// The hash of the secret that the worker has generated.
         token: TokenHash,
     },
-    /// Admits a worker like [`Self::Admit`], with the options of [`crate::Feature::WorkerPools`].
+    /// Admits a worker like [`Self::Admit`], but also with the worker secret, or as an ephemeral one.
     Enroll {
         /// `None` if the replica has verified that the worker knows the worker secret.
         invitation: Option<TokenHash>,

@@ -95,11 +95,6 @@ impl Rule {
         }
     }
 
-    /// Checks whether the rule sets [`Notify::after`].
-    pub fn has_notify_after(&self) -> bool {
-        matches!(self, Self::Default(_, notify) | Self::Alerts(_, Alerts { notify, .. }) if notify.after.is_some())
-    }
-
     /// Returns the old and the new name if the rule is a `renamed_from`.
     pub fn rename(&self) -> Option<(Subject, &Subject)> {
         let Self::RenamedFrom(subject, name) = self else { return None };

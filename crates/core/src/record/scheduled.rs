@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::record::{CronLink, Day, Feature, Job, JobSpec, Level, Parameters, Timestamp};
+use crate::record::{CronLink, Day, Job, JobSpec, Level, OldRule, Parameters, Timestamp};
 
 mod format;
 
@@ -96,7 +96,7 @@ impl ScheduledTime {
                     text.split(&escaped).map(|part| part.replace(name, &value)).collect();
                 text = Cow::Owned(parts.join(name));
             }
-            if level.supports(Feature::TimeFormats) {
+            if !level.replays(OldRule::NoTimeFormats) {
                 text = Cow::Owned(self.expand_formats(&text));
             }
         }

@@ -14,7 +14,7 @@ const DAY_MS: u64 = 86_400_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Slow {
     After(Span),
-    /// Derived from the subject's last successful runs. Needs feature level 6.
+    /// Derived from the subject's last successful runs.
     Auto,
 }
 

@@ -32,7 +32,7 @@ pub struct ActionLimits {
     pub per_key: Option<PerKey>,
     /// The names of the shared limits that it uses.
     pub uses: BTreeSet<String>,
-    /// The most jobs that a worker holds in one slot. Needs feature level 7.
+    /// The most jobs that a worker holds in one slot.
     pub prefetch: Option<NonZeroU32>,
 }
 

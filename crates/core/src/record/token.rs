@@ -3,7 +3,7 @@
 //! A cluster is open until it gets its first token. From then on it is closed, permanently and on every
 //! replica, regardless of their configuration.
 
-use crate::record::{Feature, Grants, Phrase, Timestamp, TokenId};
+use crate::record::{Grants, Level, Phrase, Timestamp, TokenId};
 
 /// The user of the first token.
 pub const FIRST_USER: &str = "admin";
@@ -85,8 +85,7 @@ impl Token {
 
     /// Returns its description for people. That of a token which the cluster created is a stored phrase.
     pub fn worded_description(&self) -> String {
-        let own = [Phrase::first_token(), Phrase::reset_token()]
-            .map(|it| it.store(Feature::Phrases.level()));
+        let own = [Phrase::first_token(), Phrase::reset_token()].map(|it| it.store(Level::NEWEST));
         let own = own.iter().find(|detail| detail.as_stored() == self.description);
         own.map_or_else(|| self.description.clone(), ToString::to_string)
     }

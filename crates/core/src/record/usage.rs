@@ -21,7 +21,7 @@ pub struct Progress {
     pub percent: Option<u32>,
     /// At most [`Self::MESSAGE_BYTES_MAX`] long.
     pub message: String,
-    /// Whether the worker reports that only background processes are left. Needs feature level 7.
+    /// Whether the worker reports that only background processes are left.
     pub awaits_background: bool,
 }
 

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use crate::record::labels::is_word_char;
 use crate::record::{
-    ActionName, ActionOffer, CapacityMap, Claims, DeclaredOffer, Epoch, Feature, Incarnation,
-    JobId, Labels, LeaseId, Level, RemoteIdentity, ReserveUse, Saturated, Signature, Span,
-    Timestamp, WorkerId,
+    ActionName, ActionOffer, CapacityMap, Claims, DeclaredOffer, Epoch, Incarnation, JobId, Labels,
+    LeaseId, Level, RemoteIdentity, ReserveUse, Saturated, Signature, Span, Timestamp, WorkerId,
 };
 
 named_enum! {
@@ -194,21 +193,6 @@ impl Worker {
     /// [`Profile::keeps_runs`].
     pub(crate) fn fetches_inputs(&self) -> bool {
         self.profile.as_ref().is_some_and(|profile| profile.keeps_runs)
-    }
-
-    /// Checks whether the worker's release is known to support `feature`.
-    pub fn supports(&self, feature: Feature) -> bool {
-        self.level().is_some_and(|level| level.supports(feature))
-    }
-
-    /// Returns the newest feature level that it is known to support, or `None` if it has no profile.
-    pub fn level(&self) -> Option<Level> {
-        let profile = self.profile.as_ref()?;
-        Some(profile.level.max(if profile.keeps_runs {
-            Feature::Disconnects.level()
-        } else {
-            Feature::RemoteWorkers.level()
-        }))
     }
 
     /// Checks whether it is a revoked remote worker.

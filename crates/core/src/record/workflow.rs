@@ -8,7 +8,7 @@ use std::fmt;
 use std::num::NonZeroU32;
 
 use crate::record::bounds::truncated;
-use crate::record::{ActionName, Feature, Level, Span, limits};
+use crate::record::{ActionName, Level, OldRule, Span, limits};
 
 mod adopt;
 mod graph;
@@ -76,7 +76,7 @@ pub enum StepKind {
         /// The question to the person. May be empty.
         message: String,
     },
-    /// It waits until another action has succeeded for a scheduled date. Needs feature level 7.
+    /// It waits until another action has succeeded for a scheduled date.
     Wait {
         action: ActionName,
         /// The number of days by which that date is before the run's own.
@@ -98,7 +98,7 @@ named_enum! {
         Failure = "failure",
         /// They have finished, in whatever way.
         Always = "always",
-        /// Each of them succeeded or was skipped, and no failure caused that. Needs feature level 7.
+        /// Each of them succeeded or was skipped, and no failure caused that.
         NoneFailed = "none_failed",
     }
 }
@@ -213,25 +213,6 @@ impl Workflow {
         self.links.get(step).map_or(0, |links| links.templates)
     }
 
-    /// Returns the feature level that its steps need.
-    pub fn needs_level(&self) -> Level {
-        let is_new = |step: &Step| {
-            step.when == When::NoneFailed
-                || matches!(step.kind, StepKind::Wait { .. })
-                || step.templates().any(|(_, it)| it.has_format())
-        };
-        let is_by_period =
-            |step: &Step| matches!(step.kind, StepKind::Wait { by: WaitBy::Period, .. });
-        let mut fan_outs = self.steps.iter().filter_map(|step| step.for_each.as_ref());
-        Level::needed_for(&[
-            (Feature::Holes, self.steps.iter().any(is_by_period)),
-            (Feature::Pipelines, self.frees_workspace || self.has_defaults()),
-            (Feature::Pipelines, fan_outs.any(|it| it.max_failures.is_some())),
-            (Feature::StepControl, self.has_workspace || self.steps.iter().any(is_new)),
-            (Feature::Workflows, true),
-        ])
-    }
-
     /// Returns the index of the fan-out whose gathered results this template stands for.
     pub(crate) fn gathered_by(&self, template: &Template) -> Option<usize> {
         let index = self.position(template.whole_result()?)?;
@@ -272,7 +253,9 @@ impl Step {
 
     /// Checks whether the step may still start after the deadline of its run, or without the files of its workspace.
     pub(crate) fn reports_failure(&self, level: Level) -> bool {
-        self.when == When::Failure && !self.only_waits() && level.supports(Feature::FailureReports)
+        self.when == When::Failure
+            && !self.only_waits()
+            && !level.replays(OldRule::NoFailureReports)
     }
 
     /// Returns the other action that it runs or waits for.

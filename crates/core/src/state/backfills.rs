@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    Backfill, Cron, CronKey, CronPeriod, Feature, Job, PeriodOutcome, TickPeriod, limits,
+    Backfill, Cron, CronKey, CronPeriod, Job, OldRule, PeriodOutcome, TickPeriod, limits,
 };
 use crate::state::State;
 
@@ -91,7 +91,7 @@ impl State {
         let Some(CronPeriod { cron: key, period }) = self.period_of(job) else { return };
         let backfill = self.backfill(&key).filter(|backfill| backfill.is_running());
         let needed = backfill.map(|backfill| backfill.request.after..=backfill.request.until);
-        let has_holes = self.level.supports(Feature::Holes);
+        let has_holes = !self.level.replays(OldRule::NoHoles);
         let has_started = job.started_at().is_some() || job.retries_left < job.retries_total;
         self.crons.change(&key, |cron| {
             if has_holes {

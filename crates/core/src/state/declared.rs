@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, ActionOffer, CronId, DeclaredAction, Event, Feature, SetName, Worker, bounds,
+    ActionName, ActionOffer, CronId, DeclaredAction, Event, OldRule, SetName, Worker, bounds,
     limits,
 };
 use crate::state::State;
@@ -193,7 +193,8 @@ impl State {
     pub(crate) fn update_revision(&mut self, events: &[Event]) {
         let is_counted = |event: &Event| {
             let is_new = matches!(event, Event::ActionsDeclared { .. });
-            is_new || self.level.supports(Feature::Declarations) && event.changes_declarations()
+            is_new
+                || !self.level.replays(OldRule::UncountedRevisions) && event.changes_declarations()
         };
         self.revision += u64::from(events.iter().any(is_counted));
         for event in events {

@@ -4,7 +4,7 @@
 
 use crate::record::bounds::count;
 use crate::record::limits::{NOTIFICATIONS_OVER_QUOTA_MAX, NOTIFICATIONS_WAITING_MAX};
-use crate::record::{Feature, Notifier, ReserveUse, Rule, Subject, TeamName, TeamReserve};
+use crate::record::{Notifier, OldRule, ReserveUse, Rule, Subject, TeamName, TeamReserve};
 use crate::state::State;
 
 /// The length up to which a queue takes any message.
@@ -14,7 +14,7 @@ impl State {
     /// Checks whether the subject's team, if it has one, may queue another message.
     pub(crate) fn team_may_notify(&self, notifier: &Notifier, subject: &Subject) -> bool {
         let Some(team) =
-            self.team_of_subject(subject).filter(|_| self.level.supports(Feature::Quotas))
+            self.team_of_subject(subject).filter(|_| !self.level.replays(OldRule::NoQuotas))
         else {
             return true;
         };

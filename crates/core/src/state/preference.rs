@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, Event, Events, Feature, Job, JobId, Placement, Prefer, SENDER_PREFIX, Span,
+    ActionName, Event, Events, Job, JobId, OldRule, Placement, Prefer, SENDER_PREFIX, Span,
     Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::{Shape, State};
@@ -137,7 +137,7 @@ impl State {
         let all = &mut self.preferences.last_workers;
         if let Some(last) = all.get_mut(action) {
             *last = worker;
-        } else if self.level.supports(Feature::Placement) {
+        } else if !self.level.replays(OldRule::NoLastWorker) {
             // With this many names, most belong to removed actions. The others are added again by their next
             // claim.
             if all.len() >= limits::REMEMBERED_ACTIONS_MAX {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::record::bounds::count;
 use crate::record::{
-    ActionName, DeclaredRule, Feature, Quota, QuotaUse, Refusal, Rule, StoredSecret, TeamName,
+    ActionName, DeclaredRule, OldRule, Quota, QuotaUse, Refusal, Rule, StoredSecret, TeamName,
     limits,
 };
 use crate::state::State;
@@ -25,7 +25,7 @@ impl State {
         quota: Quota,
         more: u64,
     ) -> Result<(), Refusal> {
-        if more == 0 || !self.level.supports(Feature::Quotas) {
+        if more == 0 || self.level.replays(OldRule::NoQuotas) {
             return Ok(());
         }
         // Within this total, every team is within its default share.
@@ -139,7 +139,7 @@ impl State {
     /// a team can exceed its quota. That excess must not take the part of the others.
     pub(crate) fn shared_parameter_bytes(&self) -> u64 {
         let share = Quota::default_share(limits::LIVE_PARAMETER_BYTES_MAX);
-        if self.parameter_bytes <= share || !self.level.supports(Feature::Quotas) {
+        if self.parameter_bytes <= share || self.level.replays(OldRule::NoQuotas) {
             return self.parameter_bytes;
         }
         let excess = self.teams().map(|(name, team)| {

@@ -4,7 +4,7 @@
 //! that worker ends, or when the worker or the teams change. Each of those events already wakes the worker.
 
 use crate::record::bounds::count;
-use crate::record::{Feature, ReserveUse, SENDER_PREFIX, TeamName, TeamReserve, Worker};
+use crate::record::{OldRule, ReserveUse, SENDER_PREFIX, TeamName, TeamReserve, Worker};
 use crate::state::State;
 
 /// A team leaves one in this many of the slots that are available to it, rounded down.
@@ -46,7 +46,7 @@ impl State {
     }
 
     fn leaves_slots(&self, worker: &Worker, team: &TeamName) -> bool {
-        self.level.supports(Feature::Quotas)
+        !self.level.replays(OldRule::NoQuotas)
             && self.team(team).is_some_and(|it| it.max_running.is_none())
             && self.teams().any(|(name, other)| name != team && self.works_for(worker, other))
     }

@@ -8,8 +8,6 @@ use crate::record::{
 };
 use crate::state::State;
 
-mod compat;
-
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Secrets {
     pub(crate) by_id: BTreeMap<SecretId, Arc<StoredSecret>>,
@@ -98,13 +96,8 @@ impl State {
         worker: &Worker,
         reason: &str,
     ) -> Option<String> {
-        let missing = &worker.declared.as_ref()?.missing_secrets;
-        let name = if missing.is_empty() {
-            compat::missing_secret(reason)?
-        } else {
-            missing.get(action.name.as_str())?.as_str()
-        };
-        let id = SecretId { team: action.team.clone(), name: name.to_owned() };
+        let name = worker.declared.as_ref()?.missing_secrets.get(action.name.as_str())?;
+        let id = SecretId { team: action.team.clone(), name: name.clone() };
         if !self.secret(&id).is_some_and(|secret| secret.is_lost()) {
             return Some(reason.to_owned());
         }

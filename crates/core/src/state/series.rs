@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{
-    Feature, Job, JobId, LeaseId, OnWorkerLoss, Rule, RuleKey, SeriesPlace, UniqueUntil, Worker,
+    Job, JobId, LeaseId, OldRule, OnWorkerLoss, Rule, RuleKey, SeriesPlace, UniqueUntil, Worker,
     WorkerId,
 };
 use crate::state::maps::decrement;
@@ -72,7 +72,7 @@ impl State {
         };
         let (prefetch, run) = (limits.prefetch?, job.running_attempt()?);
         // `stint apply` refuses the last three, but a worker's own file or another set can still bring them about.
-        let is_possible = self.workers.get(&run.worker)?.supports(Feature::Prefetch)
+        let is_possible = !self.workers.get(&run.worker)?.replays(OldRule::WorkerLacksSeries)
             && run.number == 1
             && job.extra().reclaims == 0
             && job.workspace().is_none()

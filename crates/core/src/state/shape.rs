@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::record::{
-    CapacityMap, Feature, Job, MaintenanceId, Placement, Selector, Worker, WorkerId,
+    CapacityMap, Job, MaintenanceId, OldRule, Placement, Selector, Worker, WorkerId,
 };
 
 /// A job's capacity needs and placement. A worker that cannot take one job of an action and shape can take
@@ -79,7 +79,7 @@ impl Shape {
         let can_start = match self.runner {
             Runner::AnyWorker => true,
             Runner::WorkerWithInputs => worker.fetches_inputs(),
-            Runner::WorkerWithWorkspaces => worker.supports(Feature::Workspaces),
+            Runner::WorkerWithWorkspaces => !worker.replays(OldRule::WorkerLacksWorkspaces),
             Runner::Cluster => false,
         };
         can_start && self.selector().is_none_or(|selector| selector.selects(worker))

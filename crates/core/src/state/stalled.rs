@@ -88,8 +88,7 @@ impl State {
         for (action, shape, count) in shapes.take(shapes_max) {
             let first = self.queue.jobs_of(action, shape).next().and_then(|id| self.jobs.get(&id));
             let (reason, count) = self
-                .too_new_in(action, shape)
-                .or_else(|| self.without_code_in(action, shape))
+                .without_code_in(action, shape)
                 .or_else(|| Some((self.why_no_workspace(first?)?, count)))
                 .unwrap_or_else(|| (self.why_due(action, shape), count));
             if !matches!(

@@ -6,7 +6,7 @@
 //! A run that holds a limit of the cluster continues to its end. Holding it would stop the other users of that limit,
 //! and taking its slot away would let them see its half-done work.
 
-use crate::record::{ConsequenceKind, Feature, Job, JobId, Subject, TeamName, limits};
+use crate::record::{ConsequenceKind, Job, JobId, OldRule, Subject, TeamName, limits};
 use crate::state::State;
 
 impl State {
@@ -49,7 +49,7 @@ impl State {
 
     /// Checks whether the job, or a run above it, holds a slot of a shared limit that the job's team does not own.
     fn keeps_limit_from_others(&self, job: &Job) -> bool {
-        if !self.level.supports(Feature::LimitHolders) {
+        if self.level.replays(OldRule::FullTeamsHoldLimits) {
             return false;
         }
         let team = self.team_of_action(&job.spec.action);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    ActionName, DeclaredAction, DeclaredRule, Feature, Job, LeaseId, Quota, Refusal, Rule, RuleKey,
+    ActionName, DeclaredAction, DeclaredRule, Job, LeaseId, OldRule, Quota, Refusal, Rule, RuleKey,
     SENDER_PREFIX, SetName, Subject, Team, TeamAccount, TeamName, TokenId, Topic, Worker, WorkerId,
 };
 use crate::state::limiters::Limiters;
@@ -248,7 +248,7 @@ impl State {
 
     /// Returns the team of an action, if the feature level has quotas.
     pub fn team_with_quotas(&self, action: &str) -> Option<&TeamName> {
-        self.team_of_action(action).filter(|_| self.level.supports(Feature::Quotas))
+        self.team_of_action(action).filter(|_| !self.level.replays(OldRule::NoQuotas))
     }
 
     /// Returns the number of jobs that the team may still start.

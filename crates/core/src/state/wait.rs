@@ -183,7 +183,7 @@ impl fmt::Display for Sum<'_> {
 pub struct Waits<'a> {
     state: &'a State,
     /// The wait reason of due jobs, by action and shape, and one of their workers if all are outdated.
-    known: BTreeMap<(ActionName, Shape), (WaitReason, Option<&'a Worker>)>,
+    known: BTreeMap<(ActionName, Shape), WaitReason>,
 }
 
 impl<'a> Waits<'a> {
@@ -210,11 +210,11 @@ impl<'a> Waits<'a> {
             return Some(WaitReason::Paused(job.spec.action.clone()));
         }
         let kind = (job.spec.action.clone(), Shape::of(job));
-        let (reason, outdated) = self.known.entry(kind).or_insert_with_key(|(action, shape)| {
-            (state.why_due(action, shape), state.outdated_worker_for(action, shape))
-        });
-        let too_new = outdated.and_then(|worker| state.why_too_new(job.id, worker));
-        if let Some(reason) = too_new.or_else(|| state.why_no_workspace(job)) {
+        let reason = self
+            .known
+            .entry(kind)
+            .or_insert_with_key(|(action, shape)| state.why_due(action, shape));
+        if let Some(reason) = state.why_no_workspace(job) {
             return Some(reason);
         }
         // Report a limit only if some worker could run the job, because the lack of a worker matters more.
@@ -269,18 +269,6 @@ impl State {
         let offer = offer.ok_or_else(|| shape.worker.map_or_else(not_offered, pinned_to))?;
         let allowed =
             filter_by_selector(&offering, offer.selector(), |worker| self.may_run(worker, action))?;
-        if let Some(first) = allowed.first().filter(|_| shape.runner == Runner::WorkerWithInputs)
-            && !allowed.iter().any(|worker| worker.fetches_inputs())
-        {
-            let reason =
-                "its release cannot fetch the results of a for_each step; upgrade it".to_owned();
-            return Err(WaitReason::Refused {
-                action: action.into(),
-                worker: first.id,
-                host: first.host().map(str::to_owned),
-                reason,
-            });
-        }
         filter_by_selector(&allowed, shape.selector(), |worker| shape.selects(worker))
     }
 

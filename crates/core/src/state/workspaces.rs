@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::record::{
-    CapacityMap, Event, Events, Feature, Job, JobId, Placement, Worker, WorkerId, WorkerStatus,
+    CapacityMap, Event, Events, Job, JobId, OldRule, Placement, Worker, WorkerId, WorkerStatus,
     Workspace, WorkspaceLink,
 };
 use crate::state::{State, WaitReason};
@@ -16,7 +16,7 @@ impl State {
     /// Checks whether a worker may claim the further steps in its workspaces. A drain allows that until its limit.
     pub fn takes_workspace_steps(&self, worker: &Worker) -> bool {
         worker.draining.is_none_or(|drain| {
-            self.level.supports(Feature::WorkspaceDrains)
+            !self.level.replays(OldRule::DrainsAbandonWorkspaces)
                 && drain.stops_at.is_none_or(|at| self.now < at)
         })
     }
@@ -68,14 +68,10 @@ impl State {
         for worker in
             self.workers_of_action(action).filter(|it| it.is_ready() && self.may_run(it, action))
         {
-            let reason = if worker.supports(Feature::Workspaces) {
-                let step = &self.step_unfit_for(job.id, worker)?.step()?.name;
-                format!(
-                    "a run with a workspace needs one worker for all steps, and it cannot run \"{step}\""
-                )
-            } else {
-                "its release does not support workspaces; upgrade it".to_owned()
-            };
+            let step = &self.step_unfit_for(job.id, worker)?.step()?.name;
+            let reason = format!(
+                "a run with a workspace needs one worker for all steps, and it cannot run \"{step}\""
+            );
             let host = worker.host().map(str::to_owned);
             refusal.get_or_insert(WaitReason::Refused {
                 action: action.clone(),

@@ -136,13 +136,6 @@ impl Container {
     pub fn definition(&self) -> String {
         Raw::write(self).into_inline()
     }
-
-    pub(crate) fn has_resources_or_labels(&self) -> bool {
-        self.cpus.is_some()
-            || self.shm_bytes.is_some()
-            || self.gpus.is_some()
-            || self.volumes.iter().any(|volume| volume.options.label.is_some())
-    }
 }
 
 impl MountOptions {
@@ -256,7 +249,6 @@ mod tests {
         ] {
             let container = read(&format!("{{ image = 'a', {given} }}")).unwrap();
             assert_eq!(container.definition(), format!("{{ image = \"a\", {canonical} }}"));
-            assert!(container.has_resources_or_labels(), "{given}");
         }
     }
 

@@ -1,6 +1,5 @@
 //! The `[cluster.backup]` table.
 
-use stint_core::Level;
 use stint_declare::{File, SourceFile, read, write};
 
 const TABLE: &str = "[cluster.backup]\nschedule = '@daily'\ndirectory = '/b'\n";
@@ -21,7 +20,6 @@ fn an_export_has_the_table_again() {
         let file = parse(&format!("{TABLE}{more}")).unwrap();
         let text = write(&file);
         assert!(text.contains("[cluster.backup]") && !text.contains("command"), "{text}");
-        assert_eq!(file.needs_level(), Level::SEVENTH);
         assert_eq!(parse(&text), Ok(file), "{text}");
     }
 }

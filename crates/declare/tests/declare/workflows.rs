@@ -1,6 +1,6 @@
 //! Workflows in a jobs file: how they are read, written and compared, and their errors.
 
-use stint_core::{Level, RuleKey};
+use stint_core::RuleKey;
 use stint_declare::{Action, File, SourceFile, differences, read, write};
 
 const NIGHTLY: &str = r#"set = "etl"
@@ -52,7 +52,7 @@ fn workspace_and_wait_are_written_as_they_were_read() {
     let text = "set = \"etl\"\n\n[actions.w]\nworkspace = true\n\n[actions.w.steps.a]\n\
         wait_for = { action = \"x\", offset = \"-2d\", timeout = \"6h\" }\n";
     let file = parse(text).unwrap();
-    assert_eq!((write(&file).as_str(), file.needs_level()), (text, Level::SEVENTH));
+    assert_eq!(write(&file), text);
 }
 
 #[test]
@@ -64,7 +64,6 @@ fn own_commands_become_ordinary_actions() {
     assert_eq!(Action::parse("nightly.shops", &shops.definition()).as_ref(), Ok(shops));
     assert!(file.rules.contains_key(&RuleKey::Limits("nightly.shops".into())));
     assert!(!file.rules.contains_key(&RuleKey::Limits("nightly.export".into())));
-    assert_eq!(file.needs_level(), Level::SIXTH);
 }
 
 #[test]
@@ -176,7 +175,7 @@ fn the_newest_keys_of_a_step_need_level_seven() {
     ] {
         let text = NIGHTLY.replace(old, new);
         let file = parse(&text).unwrap();
-        assert_eq!((file.needs_level(), write(&file)), (Level::SEVENTH, text));
+        assert_eq!(write(&file), text);
     }
 }
 
@@ -214,7 +213,7 @@ fn pipeline_keys_are_written_as_they_were_read() {
         wait_for = { action = \"x\", by = \"period\", timeout = \"2h\" }\n\n[actions.w.steps.b]\n\
         for_each = \"[1]\"\nmax_failures = 0\nshell = \"true\"\nworking_dir = \"{workspace}/in\"\n";
     let file = parse(text).unwrap();
-    assert_eq!((write(&file).as_str(), file.needs_level()), (text, Level::EIGHTH));
+    assert_eq!(write(&file), text);
 }
 
 #[test]

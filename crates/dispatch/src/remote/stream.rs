@@ -4,8 +4,6 @@
 //! That replica may be partitioned from the others, or the connection may work in only one direction.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use stint_credentials::reason;
@@ -41,8 +39,6 @@ pub(super) struct Connection {
     pub(super) updates_tx: mpsc::Sender<Update>,
     /// All known addresses, with the current replica first.
     pub(super) addresses_tx: watch::Sender<Vec<String>>,
-    /// Whether the cluster accepts compressed output, according to the last keepalive.
-    pub(super) accepts_chunks: Arc<AtomicBool>,
     /// The clock skew last reported to the worker, in minutes.
     pub(super) clock_ahead: i64,
     /// The number of streams abandoned since the last timely renewal. It extends the timeout, because all
@@ -162,7 +158,6 @@ impl Connection {
                 stream.idle_timeout =
                     Duration::from_millis(pulse.patience_ms).min(IDLE_TIMEOUT_MAX);
                 self.update_addresses(&stream.address, &pulse.addresses);
-                self.accepts_chunks.store(pulse.accepts_chunks, Ordering::Relaxed);
                 if !pulse.authorities.is_empty() {
                     self.route.authorities.send_replace(Some(pulse.authorities));
                 }

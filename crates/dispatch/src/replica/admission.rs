@@ -7,8 +7,7 @@ use stint_consensus::{Replica, WarningKind};
 use stint_core::{State, TokenHash, WorkerId};
 use tokio::time::Instant;
 
-use crate::compat;
-use crate::limits::{REFUSAL_TTL, REFUSALS_MAX};
+use crate::limits::{REFUSAL_TTL, REFUSALS_MAX, WORKER_VERSION_MIN};
 
 /// Returns the hash that the cluster stores for a secret.
 pub(super) fn hash(secret: &str) -> TokenHash {
@@ -22,8 +21,7 @@ pub(super) fn is_known(state: &State, worker: WorkerId, token: TokenHash) -> boo
     machine.is_some_and(|machine| machine.token == token)
 }
 
-/// Checks that the replica can understand the worker. Every older release is admitted, because a worker gets only the
-/// jobs that its feature level supports. A newer one may be one minor version ahead.
+/// Checks that the replica can understand the worker. A newer one may be one minor version ahead.
 pub(super) fn check_version(worker: &str, replica: &str) -> Result<(), String> {
     let numbers = |version: &str| {
         let mut parts = version.split('.').map(|part| part.parse::<u32>().ok());
@@ -32,6 +30,11 @@ pub(super) fn check_version(worker: &str, replica: &str) -> Result<(), String> {
     let Some((theirs, (major, minor))) = numbers(worker).zip(numbers(replica)) else {
         return Err(format!("the worker's version {worker:?} is not valid: upgrade the worker"));
     };
+    if theirs < WORKER_VERSION_MIN {
+        return Err(format!(
+            "the worker's version {worker} is too old for a replica of version {replica}: upgrade the worker"
+        ));
+    }
     if theirs <= (major, minor + 1) {
         return Ok(());
     }
@@ -61,7 +64,8 @@ impl Refusals {
 
     pub(super) fn publish(&mut self, replica: &Replica, now: Instant) {
         self.0.retain(|(_, at, _)| now < *at + REFUSAL_TTL);
-        let notices = self.0.iter().map(|(worker, _, text)| compat::refused_worker(*worker, text));
+        let notices =
+            self.0.iter().map(|(worker, _, text)| format!("a worker was refused: {worker} {text}"));
         replica.notice_as("refused workers", WarningKind::RefusedWorker, notices.collect());
     }
 }
@@ -71,11 +75,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_older_release_is_admitted() {
-        for version in ["0.1.0", "1.8.9", "1.10.0", "1.11.0-rc.1"] {
+    fn only_supported_versions_are_admitted() {
+        for version in ["0.3.0", "1.8.9", "1.10.0", "1.11.0-rc.1"] {
             assert_eq!(check_version(version, "1.10.2"), Ok(()));
         }
-        for (version, problem) in [("", "not valid"), ("1.12.0", "too new"), ("2.0.0", "too new")] {
+        for (version, problem) in
+            [("", "not valid"), ("0.2.9", "too old"), ("1.12.0", "too new"), ("2.0.0", "too new")]
+        {
             let message = check_version(version, "1.10.2").unwrap_err();
             assert!(message.contains(problem), "{message}");
         }

@@ -1,22 +1,17 @@
 //! The local worker's access to the cluster, through direct calls to its replica.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use stint_codec::compress_lines;
 use stint_consensus::Replica;
-use stint_core::{
-    ActionName, ActionOffer, Command, Feature, JobId, LeaseId, Line, LineBatch, Profile, Refusal,
-    Reply, State, WorkerId,
-};
+use stint_core::{Command, JobId, LeaseId, Line, LineBatch, Refusal, Reply, WorkerId};
 use stint_worker_api::{
     ActionCatalog, Call, ClusterClient, Compacted, Host, InputPage, NotificationContext, Want,
 };
 use tokio::sync::Semaphore;
 
-use super::sessions::lacks_labels;
-use super::{SessionHandle, compaction, downgrade, failed, queries};
+use super::{SessionHandle, compaction, failed, queries};
 use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX};
 
 pub(super) struct Local {
@@ -33,14 +28,6 @@ impl Local {
     fn replica(&self) -> &Replica {
         &self.session.hub().replica
     }
-
-    /// Returns whether this is a claim that would be matched against labels that the worker has yet to send. The
-    /// dispatcher makes no offer then, but a claim that accompanies results needs none.
-    fn is_early_claim(&self, command: &Command) -> bool {
-        let is_early =
-            |state: &State| state.worker(self.me()).is_some_and(|it| lacks_labels(state, it));
-        matches!(command, Command::Claim { .. }) && self.replica().with_state(is_early)
-    }
 }
 
 impl ClusterClient for Local {
@@ -48,15 +35,7 @@ impl ClusterClient for Local {
         self.replica().id()
     }
 
-    fn propose(&self, mut command: Command) -> Call<'_, Result<Reply, Refusal>> {
-        if self.is_early_claim(&command) {
-            return Box::pin(async { Ok(Ok(Reply::Claimed { count: 0 })) });
-        }
-        let level = self.replica().with_state(State::level);
-        downgrade::strip_newer_fields(level, &mut command);
-        if !level.supports(Feature::Placement) {
-            for_older_replicas(&mut command);
-        }
+    fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>> {
         Box::pin(async move {
             let _permit = match output_weight(&command) {
                 Some(bytes) => self.output.acquire_many(bytes).await.ok(),
@@ -66,12 +45,8 @@ impl ClusterClient for Local {
         })
     }
 
-    fn accepts_chunks(&self) -> bool {
-        self.replica().with_state(State::level).supports(Feature::OutputChunks)
-    }
-
     fn compress(&self, lines: &[Line]) -> LineBatch {
-        if self.accepts_chunks() { compress_lines(lines) } else { lines.to_vec().into() }
+        compress_lines(lines)
     }
 
     fn want(&self, want: Want) {
@@ -138,33 +113,4 @@ fn output_weight(command: &Command) -> Option<u32> {
         LineBatch::Compressed(chunk) => chunk.data.len().max(BATCH_BYTES_MIN),
     };
     bytes.min(OUTPUT_BYTES_PER_WORKER_MAX).try_into().ok()
-}
-
-/// Removes the fields that the log cannot hold below feature level 5.
-#[expect(clippy::wildcard_enum_match_arm, reason = "other commands have no newer fields")]
-fn for_older_replicas(command: &mut Command) {
-    match command {
-        Command::Register(new) => without_labels(&mut new.profile, &mut new.actions),
-        Command::Offer(new) => without_labels(&mut new.profile, &mut new.actions),
-        Command::Finish { runs, .. } => {
-            for run in runs.iter_mut().filter(|run| run.result.is_some()) {
-                tracing::warn!(job = %run.job, "dropping a job result until all replicas are upgraded");
-                run.result = None;
-            }
-        }
-        _ => {}
-    }
-}
-
-/// Removes labels and placement. An action's `where` still applies, because an excluded worker does not offer
-/// it.
-fn without_labels(
-    profile: &mut Option<Arc<Profile>>,
-    actions: &mut BTreeMap<ActionName, ActionOffer>,
-) {
-    let profile = profile.take().unwrap_or_default();
-    actions.retain(|_, offer| {
-        let selector = offer.placement.take().and_then(|placement| placement.selector.clone());
-        selector.is_none_or(|selector| selector.matches(&profile.labels))
-    });
 }

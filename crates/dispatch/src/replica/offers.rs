@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::limits::CLAIM_MAX;
-use stint_core::{Exemption, Feature, JobId, State, WorkerId};
+use stint_core::{Exemption, JobId, State, WorkerId};
 use stint_worker_api::{Update, Want};
 use tokio::time::Instant;
 
@@ -174,14 +174,12 @@ impl Round<'_> {
         let (max, worker) = (self.promised.len() + share, session.worker);
         let (mut jobs, is_exempt) = match want {
             Want::Jobs => (self.state.would_get(worker, max), false),
-            Want::Exempt { has_first_runs }
-                if self.state.level().supports(Feature::ExemptClaims) =>
-            {
+            Want::Exempt { has_first_runs } => {
                 let max = u32::try_from(max).unwrap_or(u32::MAX);
                 let first_runs_max = if has_first_runs { max } else { 0 };
                 (self.state.would_get_exempt(worker, Exemption { max, first_runs_max }), true)
             }
-            Want::Exempt { .. } | Want::Notifications => (self.state.would_get(worker, 0), false),
+            Want::Notifications => (self.state.would_get(worker, 0), false),
         };
         if jobs.is_empty() || !is_ready(session) {
             return false;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_consensus::Replica;
-use stint_core::{Feature, Job, JobId, LeaseId, State, Stream, Subject, WorkerId};
+use stint_core::{Job, JobId, LeaseId, State, Stream, Subject, WorkerId};
 use stint_worker_api::{ActionCatalog, ActionCatalogEntry, Error, InputPage, NotificationContext};
 
 use super::failed;
@@ -27,7 +27,7 @@ pub(super) fn catalog(
     replica.with_state(|state| {
         let declared = state.declared_actions().map(|action| (action, false));
         let all = declared.chain(state.leaving_actions().map(|action| (action, true)));
-        // No worker runs a workflow, and those of older releases could not parse its definition.
+        // No worker runs a workflow.
         let all = all.filter(|(action, _)| action.offer.workflow.is_none());
         let receiver = state.worker(worker).map(Arc::as_ref);
         let jobs =
@@ -178,8 +178,7 @@ pub(super) async fn notification_context(
         Ok(about) => last_lines(replica, about).await.ok().map(|lines| lines.join("\n")),
         Err(_) => None,
     };
-    let cluster = (replica.with_state(State::level).supports(Feature::ClusterAlerts))
-        .then(|| format!("{:032x}", u128::from_be_bytes(replica.cluster())));
+    let cluster = Some(hex::encode(replica.cluster()));
     Ok(NotificationContext {
         last_note: last_note(replica, &job).await,
         is_failing,

@@ -8,9 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{
-    Event, Feature, Fencing, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId, WorkerStatus,
-};
+use stint_core::{Event, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
 use stint_worker_api::{Error, Update, Want, WorkerState};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -92,9 +90,6 @@ impl Sessions {
             }
             Event::WorkerChanged(worker) => {
                 self.notify(worker.id, &worker_state(worker, time));
-                if has_outdated_offer(state, worker) {
-                    self.notify(worker.id, &Update::Upgraded);
-                }
             }
             Event::WorkerRemoved(worker) if worker.remote.is_some() => {
                 // Close its streams. The worker learns the reason when it reconnects.
@@ -158,8 +153,7 @@ impl Sessions {
         let is_ready = |session: SessionId| {
             let both = self.listeners.get(&session).zip(state.worker(session.worker));
             both.is_some_and(|(listener, worker)| {
-                !lacks_labels(state, worker)
-                    && worker.runs.values().all(|lease| *lease <= listener.last_notified)
+                worker.runs.values().all(|lease| *lease <= listener.last_notified)
             })
         };
         for (session, offer) in self.queue.offer(state, now, is_ready) {
@@ -168,7 +162,7 @@ impl Sessions {
         self.queue.expires_at()
     }
 
-    pub(super) fn notify_all(&mut self, update: &Update) {
+    fn notify_all(&mut self, update: &Update) {
         for session in self.listeners.keys().copied().collect::<Vec<_>>() {
             self.send(session, update.clone());
         }
@@ -192,12 +186,6 @@ impl Sessions {
             return self.send(session, Update::Declared);
         };
         self.send(session, worker_state(worker, time));
-        // A worker of level 6 answers with the same offer, so it is asked only once in a session.
-        let is_behind =
-            worker.is_ready() && worker.level().is_some_and(|level| level < state.level());
-        if is_behind || lacks_fencing(state, worker) || has_outdated_offer(state, worker) {
-            self.send(session, Update::Upgraded);
-        }
         // Send the oldest lease first, because a worker ignores leases below the last one that it received.
         let runs: BTreeMap<_, _> = worker.runs.iter().map(|(job, lease)| (*lease, *job)).collect();
         self.send(
@@ -249,24 +237,4 @@ fn worker_state(worker: &Worker, time: Timestamp) -> Update {
     let stops_in =
         stops_at.map(|at| Duration::from_millis(at.as_ms().saturating_sub(time.as_ms())));
     Update::WorkerState(WorkerState { epoch: worker.epoch, status: worker.status, stops_in })
-}
-
-/// Returns whether the worker registered before the log could hold its labels, and has not sent them since.
-pub(super) fn lacks_labels(state: &State, worker: &Worker) -> bool {
-    worker.profile.is_none() && state.level().supports(Feature::Placement)
-}
-
-/// Returns whether the worker made its last offer before the log could hold the result of its fencing test.
-fn lacks_fencing(state: &State, worker: &Worker) -> bool {
-    state.level().supports(Feature::FencingReports)
-        && worker.is_ready()
-        && worker.profile.as_ref().is_some_and(|profile| profile.fencing == Fencing::Unknown)
-}
-
-/// Returns whether the worker's offer may have been downgraded for a lower level. An older worker ignores the
-/// update.
-fn has_outdated_offer(state: &State, worker: &Worker) -> bool {
-    state.level().supports(Feature::Disconnects)
-        && worker.status == WorkerStatus::Running
-        && worker.profile.as_ref().is_some_and(|profile| !profile.keeps_runs)
 }

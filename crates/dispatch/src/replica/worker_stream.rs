@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::stream::{self, BoxStream};
 use stint_codec::wire::{decode_command, encode_answer};
-use stint_core::{Command, Feature, JobId, LeaseId, State, TokenHash, WorkerId};
+use stint_core::{Command, JobId, LeaseId, TokenHash, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker::Kind};
 use stint_worker_api::{Error, InputPage, NotificationContext, Update, Want};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -20,8 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
 use super::{
-    Dispatcher, Hub, SessionHandle, admission, authorization, compaction, downgrade, failed,
-    queries,
+    Dispatcher, Hub, SessionHandle, admission, authorization, compaction, failed, queries,
 };
 use crate::limits::{
     CALLS_MAX, IDLE_TIMEOUT_DIVISOR, IDLE_TIMEOUT_MAX, IDLE_TIMEOUT_MIN, KEEPALIVE_LEAD,
@@ -145,7 +144,6 @@ impl WorkerStream {
         let (now, interval) =
             (Instant::now(), idle_timeout.saturating_sub(KEEPALIVE_LEAD).max(idle_timeout / 2));
         self.keepalive = now + idle_timeout / KEEPALIVE_PIGGYBACK_DIVISOR..now + interval;
-        let accepts_chunks = hub.replica.with_state(State::level).supports(Feature::OutputChunks);
         let now_ms = hub.replica.now().as_ms();
         let trusted = hub.replica.managed_tls().map(|tls| tls.keyring().client_authorities());
         let has_changed = std::mem::replace(&mut self.authorities, trusted.clone()) != trusted;
@@ -155,7 +153,7 @@ impl WorkerStream {
             now_ms,
             patience_ms: wire::ms(idle_timeout),
             addresses,
-            accepts_chunks,
+            accepts_chunks: true,
             authorities: trusted.filter(|_| has_changed).unwrap_or_default(),
         })
     }
@@ -215,9 +213,8 @@ impl WorkerStream {
 
     fn propose(&mut self, call: u64, proposal: &[u8]) -> Result<(), Error> {
         let (hub, caller) = (Arc::clone(self.session.hub()), self.caller);
-        let mut command = decode_command(proposal).map_err(Error::Refused)?;
+        let command = decode_command(proposal).map_err(Error::Refused)?;
         authorization::check(caller.worker, &command).map_err(Error::Refused)?;
-        downgrade::strip_newer_fields(hub.replica.with_state(State::level), &mut command);
         if let Command::Heartbeat { worker, epoch } = command {
             return self.begin(call, 2 * CALLS_MAX, async move {
                 let answer = hub.renewals.renew((worker, epoch), caller.lease(&hub)).await?;

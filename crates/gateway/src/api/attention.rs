@@ -3,6 +3,7 @@
 //! If one problem explains another, as a paused cron explains a missing success, they are merged into one
 //! item.
 
+mod cluster;
 mod forecasts;
 mod held;
 mod holes;
@@ -13,15 +14,15 @@ use std::sync::Arc;
 
 use stint_consensus::ClusterStatus;
 use stint_core::{
-    ActionName, Cron, Health, QueuePause, Rule, SENDER_PREFIX, State, Status, Stuck, Subject,
-    Timestamp, WaitReason, Worker, WorkerStatus,
+    ActionName, Cron, Health, Rule, SENDER_PREFIX, State, Status, Subject, Timestamp, WaitReason,
+    Worker,
 };
 use stint_proto::v0::{self, AttentionItem};
 use stint_text::counted;
 
-use super::warnings::workers;
-use super::{Api, ApiError, Caller, ClusterView, View, health, issues, notifiers, warnings};
-use crate::limits::{ATTENTION_PER_KIND_MAX, SATURATED_LISTED_AFTER, SHAPES_SCANNED_MAX};
+use super::problems::{self, Problem, ProblemKind};
+use super::{Api, ApiError, Caller, View, health, notifiers};
+use crate::limits::{ATTENTION_PER_KIND_MAX, SHAPES_SCANNED_MAX};
 use crate::metrics::offers::{self, Offers};
 use crate::metrics::overdue::{Group, Overdue};
 use crate::parse::{or_empty, timestamp};
@@ -29,7 +30,7 @@ use crate::parse::{or_empty, timestamp};
 /// The problems that need attention, grouped by kind.
 #[derive(Debug)]
 struct Attention {
-    items: BTreeMap<ProblemKind, Vec<AttentionItem>>,
+    items: BTreeMap<ItemKind, Vec<AttentionItem>>,
     left_out: BTreeMap<String, u64>,
     unresolved: Option<v0::ListFailuresResponse>,
     at: Timestamp,
@@ -40,7 +41,7 @@ struct Attention {
 /// The kinds of problems, most severe first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 #[display(rename_all = "lowercase")]
-enum ProblemKind {
+enum ItemKind {
     Critical,
     Failing,
     Missing,
@@ -78,36 +79,39 @@ impl Api {
         if is_current {
             let blocking = super::stalled::blocking_runs(&self.replica, all.actions.as_deref());
             let blocking = blocking.await.map_err(ApiError::from_read_error)?;
+            let mut found = if view.is_all() {
+                problems::find(&self.replica, &status, offers)
+            } else {
+                Vec::new()
+            };
+            found
+                .extend(problems::of_quotas(&self.replica, |team| view.has_team(Some(team))).await);
             self.replica.with_state(|state| {
                 if view.is_all() {
-                    all.add_cluster(state, &status, offers);
+                    all.add_cluster(state, &found);
                 } else {
                     all.add_teams(state, &status, view, offers);
                 }
+                all.add_problems(state, &found);
                 all.add_unresolved(state);
                 all.add_deadlocks(state);
                 all.add_blocking(state, blocking);
                 all.add_maintenance(state, caller);
                 all.add_approvals(state);
             });
-            if view.is_all() {
-                for problem in super::BackupProblem::find(&self.replica) {
-                    all.add(ProblemKind::Warning, || for_cluster(problem.to_string()));
-                }
-            }
-            for (_, text) in self.replica.quota_warnings(|team| view.has_team(Some(team))).await {
-                let item = || for_cluster(text);
-                all.add_up_to(ATTENTION_PER_KIND_MAX / 2, ProblemKind::Warning, item);
-            }
             self.add_holes(&mut all).await?;
             self.follow_jobs(&mut all).await?;
         } else if health::no_leader(&status).is_none() {
             return Err(ApiError::NoLeader("a leader has just been elected; try again".to_owned()));
+        } else {
+            // Of the problems of the cluster itself, a team sees only the critical one.
+            let mut found = problems::replicas::find(&status);
+            found.retain(|it| view.is_all() || matches!(it.kind, ProblemKind::NoLeader));
+            self.replica.with_state(|state| all.add_problems(state, &found));
         }
         let forecasts = if view.is_all() { forecasts::full_disks(&status) } else { Vec::new() };
-        all.add_replicas(status);
         // Released clients count an item of an unknown kind as a problem.
-        let maintenance = all.items.remove(&ProblemKind::Maintenance).unwrap_or_default();
+        let maintenance = all.items.remove(&ItemKind::Maintenance).unwrap_or_default();
         let items = all.items.into_values().flatten().collect();
         Ok(v0::GetAttentionResponse {
             items,
@@ -147,16 +151,11 @@ impl Attention {
     }
 
     /// Adds an item, or only counts it if its kind is full.
-    fn add(&mut self, problem: ProblemKind, item: impl FnOnce() -> AttentionItem) {
+    fn add(&mut self, problem: ItemKind, item: impl FnOnce() -> AttentionItem) {
         self.add_up_to(ATTENTION_PER_KIND_MAX, problem, item);
     }
 
-    fn add_up_to(
-        &mut self,
-        max: usize,
-        problem: ProblemKind,
-        item: impl FnOnce() -> AttentionItem,
-    ) {
+    fn add_up_to(&mut self, max: usize, problem: ItemKind, item: impl FnOnce() -> AttentionItem) {
         let items = self.items.entry(problem).or_default();
         if items.len() < max {
             items.push(AttentionItem { kind: problem.to_string(), ..item() });
@@ -177,52 +176,41 @@ impl Attention {
         self.add_runs(state, &troubled.collect::<Vec<_>>());
         let crons = || actions.iter().flat_map(|action| state.crons_of(action));
         let stuck = state.stuck_of(&actions, SHAPES_SCANNED_MAX);
-        self.add_stuck(state, view, stuck, &mut overdue, &offers.missing_among(state, crons()));
-        self.add_overdue(state, &overdue);
         let queues = actions.iter().filter_map(|it| Some((it.as_str(), state.pause_of(it)?)));
-        self.add_paused(state, &overdue, queues, crons());
+        let found =
+            problems::actions::find(state, queues, stuck, offers.missing_among(state, crons()));
+        self.add_stuck(state, view, &found, &mut overdue);
+        self.add_overdue(state, &overdue);
+        self.add_paused(state, &overdue, &found, crons());
         let team_workers = view.workers(state);
         for worker in &team_workers {
             self.add_lingering(state, worker);
         }
-        for worker in team_workers.iter().filter(|one| workers::is_missed(status, one)) {
+        for worker in team_workers.iter().filter(|one| problems::workers::is_missed(status, one)) {
             let since = Some(worker.heartbeat_expiration);
-            self.add(ProblemKind::Dead, || for_worker(worker, "is dead", since));
+            self.add(ItemKind::Dead, || for_worker(worker, "is dead", since));
         }
     }
 
-    fn add_cluster(&mut self, state: &State, status: &ClusterStatus, offers: &Offers) {
+    fn add_cluster(&mut self, state: &State, found: &[Problem]) {
         let mut overdue = Overdue::from_state(state);
         self.add_runs(state, &state.troubled().collect::<Vec<_>>());
-        self.add_stuck(
-            state,
-            &View::ALL,
-            state.stuck(SHAPES_SCANNED_MAX),
-            &mut overdue,
-            &offers.missing(state),
-        );
+        self.add_stuck(state, &View::ALL, found, &mut overdue);
         self.add_overdue(state, &overdue);
-        self.add_paused(state, &overdue, state.paused(), state.crons());
-        self.add_workers(state, status);
-        for description in warnings::calendars(state).chain(notifiers::outage_gap(state, status)) {
-            let item = || for_cluster(description);
-            self.add_up_to(ATTENTION_PER_KIND_MAX / 2, ProblemKind::Warning, item);
-        }
+        self.add_paused(state, &overdue, found, state.crons());
+        self.add_busy_workers(state);
     }
 
     /// Adds actions that no worker can run, and removes their late jobs from `overdue`.
-    fn add_stuck(
-        &mut self,
-        state: &State,
-        view: &View,
-        all: Vec<Stuck>,
-        overdue: &mut Overdue,
-        unoffered: &[ActionName],
-    ) {
-        let mut reported = BTreeSet::new();
-        for stuck in all {
+    fn add_stuck(&mut self, state: &State, view: &View, found: &[Problem], overdue: &mut Overdue) {
+        let (mut reported, mut unoffered) = (BTreeSet::new(), Vec::new());
+        for problem in found {
+            if let ProblemKind::Unoffered(action) = &problem.kind {
+                unoffered.push(action);
+            }
+            let ProblemKind::Stuck(stuck) = &problem.kind else { continue };
             let late = overdue.late.remove(&stuck.action);
-            self.add(ProblemKind::Stuck, || {
+            self.add(ItemKind::Stuck, || {
                 let reason = notifiers::unrunnable_reason(state, &stuck.action);
                 // Only the wait reason knows why a worker refuses an action of its own file.
                 let is_own_refusal = matches!(stuck.reason, WaitReason::Refused { .. })
@@ -236,13 +224,13 @@ impl Attention {
                 let item = for_action(state, &stuck.action, &description);
                 AttentionItem { since, count: number(stuck.count), ..item }
             });
-            reported.insert(stuck.action);
+            reported.insert(stuck.action.clone());
         }
         // Also report notifier and cron actions without jobs yet: their first job would be stuck.
         let senders = notifiers::actions(state, view);
         for action in senders.filter(|action| !offers::is_offered(state, action)).chain(unoffered) {
             if reported.insert(action.clone()) {
-                self.add(ProblemKind::Stuck, || {
+                self.add(ItemKind::Stuck, || {
                     let reason = notifiers::unrunnable_reason(state, action).unwrap_or_default();
                     for_action(state, action, &format!("cannot run: {reason}"))
                 });
@@ -261,14 +249,18 @@ impl Attention {
                 ..for_action(state, &group.first.spec.action, &description)
             }
         };
-        for group in overdue.late.values() {
-            self.add(ProblemKind::Late, || match state.why_waiting(&group.first) {
-                None | Some(WaitReason::Soon) => item(group, "that should have started"),
+        for (action, group) in &overdue.late {
+            // This item replaces that of a paused queue, so it has to say who paused it, and why.
+            let paused =
+                state.pause_of(action).map(|pause| problems::actions::paused(action, pause));
+            let waits = || state.why_waiting(&group.first).filter(|it| *it != WaitReason::Soon);
+            self.add(ItemKind::Late, || match paused.or_else(|| Some(waits()?.to_string())) {
+                None => item(group, "that should have started"),
                 Some(reason) => item(group, &format!("that should have started: {reason}")),
             });
         }
         for group in overdue.slow.values() {
-            self.add(ProblemKind::Slow, || item(group, "running longer than expected"));
+            self.add(ItemKind::Slow, || item(group, "running longer than expected"));
         }
     }
 
@@ -278,7 +270,7 @@ impl Attention {
                        cancel it, and replace wait_for_background with leave_background";
         for job in state.lingering_on(worker) {
             if self.actions.as_ref().is_none_or(|all| all.contains(&job.spec.action)) {
-                self.add(ProblemKind::Slow, || AttentionItem {
+                self.add(ItemKind::Slow, || AttentionItem {
                     since: job.extra().progress.as_ref().map(|reported| timestamp(reported.at)),
                     count: 1,
                     job_id: job.id.to_string(),
@@ -292,19 +284,20 @@ impl Attention {
         &mut self,
         state: &State,
         overdue: &Overdue,
-        queues: impl Iterator<Item = (&'a str, &'a QueuePause)>,
+        found: &[Problem],
         crons: impl Iterator<Item = &'a Arc<Cron>>,
     ) {
-        for (action, pause) in queues {
+        for Problem { kind, text } in found {
+            let ProblemKind::PausedQueue(action) = kind else { continue };
             if overdue.late.contains_key(action) {
                 continue;
             }
-            self.add(ProblemKind::Paused, || AttentionItem {
+            self.add(ItemKind::Paused, || AttentionItem {
                 subject: "queue".to_owned(),
-                description: warnings::paused(action, pause),
-                since: Some(timestamp(pause.at)),
+                description: text.clone(),
+                since: state.pause_of(action).map(|pause| timestamp(pause.at)),
                 count: number(state.queue_of(action).due),
-                action: action.to_owned(),
+                action: action.to_string(),
                 queue_paused: true,
                 ..AttentionItem::default()
             });
@@ -312,66 +305,11 @@ impl Attention {
         for cron in crons.filter(|cron| cron.is_paused()) {
             let subject = Subject::Schedule(cron.key());
             if !state.health(&subject).is_some_and(|health| health.is_failing()) {
-                self.add(ProblemKind::Paused, || AttentionItem {
+                self.add(ItemKind::Paused, || AttentionItem {
                     since: cron.pause.as_ref().map(|pause| timestamp(pause.from)),
                     ..for_subject(state, &subject, "is paused")
                 });
             }
-        }
-    }
-
-    fn add_workers(&mut self, state: &State, status: &ClusterStatus) {
-        for worker in state.workers() {
-            self.add_lingering(state, worker);
-            let id = worker.id;
-            let item = |message: &str, since| for_worker(worker, message, since);
-            if let Some(message) = workers::disconnected(state, worker) {
-                let since =
-                    (worker.status == WorkerStatus::Dead).then_some(worker.heartbeat_expiration);
-                self.add(ProblemKind::Dead, || item(&message, since));
-            } else if workers::is_missed(status, worker) {
-                let message = workers::dead_advice(status, worker);
-                self.add(ProblemKind::Dead, || item(message, Some(worker.heartbeat_expiration)));
-            }
-            if let (WorkerStatus::Running, Some(drain)) = (worker.status, worker.draining) {
-                let message = "is draining and takes no jobs";
-                self.add(ProblemKind::Draining, || item(message, Some(drain.since)));
-            }
-            if let Some(saturated) = worker.saturated_at(state.now())
-                && saturated.since.plus(SATURATED_LISTED_AFTER) <= state.now()
-                && (!saturated.report.oversized.is_empty() || state.has_work_for(id))
-            {
-                let bottleneck = saturated.report.bottleneck;
-                let message = format!("is saturated ({bottleneck}) and holds back new jobs");
-                self.add(ProblemKind::Saturated, || item(&message, Some(saturated.since)));
-            }
-            if let Some(message) = workers::complaint(worker) {
-                // Leave space for the replicas' own warnings, which are added later.
-                self.add_up_to(ATTENTION_PER_KIND_MAX / 2, ProblemKind::Warning, || {
-                    item(&message, None)
-                });
-            }
-        }
-    }
-
-    /// Adds the cluster's warnings, except for unreachable replicas whose worker is already listed as dead.
-    /// The single-replica warning is omitted too, or a deliberate cluster of one would never show as healthy.
-    fn add_replicas(&mut self, status: ClusterStatus) {
-        let dead = self.items.get(&ProblemKind::Dead).into_iter().flatten();
-        let dead: Vec<_> = dead.map(|item| &item.worker_id).collect();
-        let dead = status.members.iter().filter(|member| dead.contains(&&member.id.to_string()));
-        let reported: Vec<_> =
-            dead.filter_map(|member| warnings::silence(&status, member)).collect();
-        let mut warnings = warnings::replica_warnings(&status);
-        warnings.retain(|warning| !reported.contains(warning) && warning != warnings::SINGLE_VOTER);
-        let warnings = warnings.into_iter().map(warnings::of_cluster).collect();
-        for issue in issues::collect(&ClusterView { status, warnings }) {
-            // Of the problems of the cluster itself, a team sees only the critical ones.
-            if self.actions.is_some() && !issue.critical {
-                continue;
-            }
-            let problem = if issue.critical { ProblemKind::Critical } else { ProblemKind::Warning };
-            self.add(problem, || for_cluster(issue.description));
         }
     }
 }

@@ -113,7 +113,7 @@ impl Api {
 
     /// Validates the jobs and assigns their ids. This must precede the history lookup; see `submit_once`.
     fn checked(&self, caller: &Caller, batch: Batch) -> Result<Vec<NewJob>, ApiError> {
-        let (generated, level) = self.replica.with_state(|state| (state.sequence(), state.level()));
+        let generated = self.replica.with_state(stint_core::State::sequence);
         let user = &*caller.key_owner_for(batch.jobs.iter().map(|job| job.spec.action.as_str()));
         let mut fresh = self.generate_ids(batch.jobs.len() - batch.keyed().count())?;
         let batch_ids = batch.key.map(|key| key.jobs_of(user));
@@ -131,12 +131,8 @@ impl Api {
                 .as_ref()
                 .map(|key| key.job_of(&caller.key_owner_for([job.spec.action.as_str()])));
             let id = own.or_else(|| Some(batch_ids.as_ref()?(position))).or_else(|| fresh.next());
-            let job = job.into_job(
-                caller,
-                id.expect("each job without a key has an id"),
-                generated,
-                level,
-            );
+            let job =
+                job.into_job(caller, id.expect("each job without a key has an id"), generated);
             let first = own.and_then(|id| all.get(*first_with.entry(id).or_insert(index)));
             if first.is_some_and(|first| *first != job) {
                 let reason =

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_core::limits::{CHECK_RUN_ID_BYTES_MAX, REPORT_OUTPUT_BYTES_MAX};
-use stint_core::{Command, DeclaredRule, Feature, Health, Report, Rule, RuleKey, State, Subject};
+use stint_core::{Command, DeclaredRule, Health, Report, Rule, RuleKey, State, Subject};
 use stint_credentials::Secret;
 use stint_proto::v0;
 use subtle::ConstantTimeEq as _;
@@ -39,8 +39,6 @@ impl Api {
     ) -> Result<v0::Check, ApiError> {
         let (name, report, run) = (request.name.as_str(), report(request)?, run_id(run)?);
         let check = self.find(caller, |state| named(state, name)).await??.name;
-        let run =
-            run.filter(|_| self.replica.with_state(State::level).supports(Feature::ExpectedRuns));
         self.execute(caller, Command::Report { check, report, run }).await?;
         self.replica.with_state(|state| named(state, name))
     }

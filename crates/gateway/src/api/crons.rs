@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use stint_consensus::{Error, blocking};
+use stint_consensus::blocking;
 use stint_core::limits::{CRON_CALENDARS_MAX, NAME_BYTES_MAX};
 use stint_core::{
-    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Feature, Firing, NewCron, Refusal,
-    State, Timestamp,
+    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Firing, NewCron, Refusal, State,
+    Timestamp,
 };
 use stint_proto::v0;
 use stint_schedule::Schedule;
@@ -78,13 +78,9 @@ impl Api {
         let policy = parse::cron_policy(&request)?;
         let v0::PutCronRequest { capacity_map, deadline, stop_timeout, paused, .. } = request;
         let retries = Some(request.retries).filter(|retries| *retries > 0 || request.no_retries);
-        let (spec, mut retries) =
-            parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
-                .into_spec(request.action, parse::parameters(request.parameters));
+        let (spec, retries) = parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
+            .into_spec(request.action, parse::parameters(request.parameters));
         check_spec_size("schedule", &spec)?;
-        if self.replica.with_state(|state| can_use_default_retries(state, &spec.action, retries)) {
-            retries = None;
-        }
         let schedule = Schedule::parse(&request.schedule, Some(&request.time_zone))?;
         let id = CronId::from_bytes(Uuid::now_v7().into_bytes());
         // The first tick must be later than any time that the log has already processed.
@@ -107,14 +103,9 @@ impl Api {
         };
         self.barrier().await?;
         let desired = new(None)?;
-        let (level, existing) =
-            self.replica.with_state(|state| (state.level(), state.cron(&key).cloned()));
+        let existing = self.replica.with_state(|state| state.cron(&key).cloned());
         if let Some(cron) = existing.filter(|cron| cron.is_up_to_date(&desired)) {
             return self.with_runs(cron).await;
-        }
-        let required_level = schedule.needs_level();
-        if required_level > level {
-            return Err(Error::LevelTooLow { needs: required_level, has: level }.into());
         }
         let put = |undecided| Ok(Command::PutCron(Box::new(new(undecided)?)));
         self.remove_cron(caller, &key, put).await?;
@@ -288,14 +279,6 @@ impl Api {
         let cron = found.ok_or_else(|| ApiError::NoSuchCron(truncated_key(key)))?;
         self.with_runs(cron).await
     }
-}
-
-/// Returns whether `retries = 0` can be replaced by the action's default without changing behaviour. That is
-/// needed at the first feature level, which cannot store an explicit 0.
-fn can_use_default_retries(state: &State, action: &str, retries: Option<u32>) -> bool {
-    !state.level().supports(Feature::RetrySettings)
-        && retries == Some(0)
-        && state.offer(action).is_none_or(|offer| offer.defaults.retries.is_none())
 }
 
 /// Rejects action names that are too long to exist, to keep them out of the log.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use stint_consensus::{Error, List, blocking};
 use stint_core::{
-    ActionName, Command, Declare, DeclaredChange, Feature, Filter, Refusal, Reply, Rule, SetName,
-    State, Timestamp,
+    ActionName, Command, Declare, DeclaredChange, Filter, Refusal, Reply, Rule, SetName, State,
+    Timestamp,
 };
 use stint_declare::{File, Problem, SourceFile};
 use stint_proto::v0;
@@ -136,13 +136,9 @@ impl Api {
         agreed: &str,
     ) -> Result<v0::DeclareResponse, ApiError> {
         let Request { file: wanted, source, .. } = &*request;
-        let (required_level, mut refusal) = (wanted.needs_level(), None);
+        let mut refusal = None;
         for _ in 0..limits::DECLARE_TRIES_MAX {
             self.barrier().await?;
-            let level = self.replica.with_state(State::level);
-            if level < required_level {
-                return Err(Error::LevelTooLow { needs: required_level, has: level }.into());
-            }
             let (plan, warnings) = self.plan(caller, &request, is_dry_run).await?;
             let Plan {
                 set, revision, differences, left_out, fingerprint, changes, remaining, ..
@@ -292,10 +288,8 @@ fn checked_plan(
         plan.remaining = leftovers::remaining(current, &kept, wanted);
     }
     checked.warnings.extend(leftovers::forgotten(current, &previous, wanted));
-    if current.level.supports(Feature::Renames) {
-        checked.warnings.extend(renames::suggestions(current, [&previous, &kept], wanted));
-    }
-    if current.level.supports(Feature::Revisions) && !plan.changes.is_empty() {
+    checked.warnings.extend(renames::suggestions(current, [&previous, &kept], wanted));
+    if !plan.changes.is_empty() {
         let whole = revisions::whole_set(current, kept, wanted);
         revisions::record(original, &mut plan, &whole, request.rollback_of)?;
     }

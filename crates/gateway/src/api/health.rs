@@ -23,10 +23,12 @@ fn local_health(status: &ClusterStatus) -> String {
     summarize(no_leader.iter().chain(&status.warnings))
 }
 
-/// Joins the warnings. Rejected remote workers are left out: they are not the replica's fault, and any
-/// unauthenticated client can cause them.
+/// Joins the warnings. Rejected remote workers and missing peers are left out, because they are not the replica's
+/// fault.
 fn summarize<'a>(warnings: impl Iterator<Item = &'a Warning>) -> String {
-    let problems = warnings.filter(|warning| warning.kind != WarningKind::RefusedWorker);
+    let problems = warnings.filter(|warning| {
+        !matches!(warning.kind, WarningKind::RefusedWorker | WarningKind::PeerList)
+    });
     let problems: Vec<_> = problems.map(|warning| warning.text.as_str()).collect();
     if problems.is_empty() { HEALTHY.to_owned() } else { problems.join("; ") }
 }
@@ -51,7 +53,7 @@ fn member_health(member: &MemberStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::warnings::tests::{cluster, id};
+    use crate::api::problems::tests::{cluster, id};
 
     fn status(leader: Option<u64>, kind: WarningKind) -> ClusterStatus {
         let mut status = ClusterStatus { leader: leader.map(id), ..cluster(4) };

@@ -154,34 +154,11 @@ fn match_existing(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
 pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
     if job.status == Status::Deleted || job.extra().delete_requested {
         Err(conflict(job.id, "which was deleted"))
-    } else if (job.matches_submission(new) || job.matches_submission(&respelled(new, job)))
-        && super::after::is_same(job, new)
-    {
+    } else if job.matches_submission(new) && super::after::is_same(job, new) {
         Ok(())
     } else {
         Err(key_conflict(job.id))
     }
-}
-
-/// Gives `new` those parameters of `job` that end in the digest of its own value. With that digest, a client
-/// says how its earlier releases encode the same argument.
-fn respelled(new: &NewJob, job: &Job) -> NewJob {
-    let respell = |(name, value): (&str, &str)| {
-        let stored = job.spec.parameters.as_ref().and_then(|all| all.get(name));
-        let same = stored.filter(|stored| stored.ends_with(&blank_digest(value)));
-        (name.to_owned(), same.unwrap_or(value).to_owned())
-    };
-    let mut copy = new.clone();
-    copy.spec.parameters =
-        new.spec.parameters.as_ref().map(|all| all.iter().map(respell).collect());
-    copy
-}
-
-/// Writes 32 bits of a text's SHA-256 as spaces and tabs, which leave a JSON value unchanged.
-fn blank_digest(text: &str) -> String {
-    let bits =
-        |byte: u8| (0..8).rev().map(move |bit| if (byte >> bit) & 1 == 1 { '\t' } else { ' ' });
-    Sha256::digest(text).into_iter().take(4).flat_map(bits).collect()
 }
 
 pub(super) fn key_conflict(job: JobId) -> ApiError {

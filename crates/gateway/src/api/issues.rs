@@ -1,39 +1,74 @@
-//! The `current_issues` field of the cluster status, which v0 monitors count.
+//! The warnings and the `current_issues` of the cluster status, which v0 monitors count.
 
-use stint_consensus::{ClusterStatus, MemberStatus, Warning};
+use std::mem::discriminant;
+
+use stint_consensus::WarningKind;
 use stint_core::WorkerId;
-use stint_proto::v0::Issue;
+use stint_proto::v0::{Issue, WarningDetail};
 
-use super::{ClusterView, health};
+use super::{Problem, ProblemKind};
+use crate::limits::{WARNINGS_PER_KIND_MAX, WORKERS_WARNED_MAX};
 
 /// Returns the cluster's warnings, most severe first, followed by each replica's own.
-pub(crate) fn collect(view: &ClusterView) -> Vec<Issue> {
-    let ClusterView { status, warnings } = view;
-    let has_no_leader = health::no_leader(status).is_some();
-    let cluster_issues = warnings.iter().enumerate().map(|(position, warning)| Issue {
-        // A missing leader is always the first warning.
-        critical: has_no_leader && position == 0,
-        description: warning.text.clone(),
-    });
-    let replica_issues = replica_warnings(status).map(|(id, warning)| Issue {
-        critical: false,
-        description: format!("replica {id}: {}", warning.text),
-    });
-    cluster_issues.chain(replica_issues).collect()
+pub(crate) fn collect(problems: &[Problem]) -> Vec<Issue> {
+    // A missing leader is always the first problem.
+    let has_no_leader = problems.first().is_some_and(|it| matches!(it.kind, ProblemKind::NoLeader));
+    let of_replicas = problems.iter().filter(|it| is_of_replica(it)).map(Problem::described);
+    let all = of_cluster(problems).into_iter().map(|warning| warning.text).chain(of_replicas);
+    let issue =
+        |(position, description)| Issue { critical: has_no_leader && position == 0, description };
+    all.enumerate().map(issue).collect()
 }
 
-/// Returns each replica's own warnings, starting with this replica.
-pub(super) fn replica_warnings(
-    status: &ClusterStatus,
-) -> impl Iterator<Item = (WorkerId, &Warning)> {
-    let others = status.members.iter().filter(|member| member.id != status.id);
-    let others = others
-        .flat_map(|member| member_warnings(member).iter().map(|warning| (member.id, warning)));
-    status.warnings.iter().map(|warning| (status.id, warning)).chain(others)
+/// Returns the warnings of one replica about itself.
+pub(crate) fn of_replica(problems: &[Problem], replica: WorkerId) -> Vec<WarningDetail> {
+    let own = |problem: &Problem| {
+        let ProblemKind::OfReplica(id, kind) = problem.kind else { return None };
+        let kind = match kind {
+            WarningKind::Disk => "disk",
+            WarningKind::Memory => "memory",
+            WarningKind::Certificate => "certificate",
+            WarningKind::RefusedWorker => "refused_worker",
+            WarningKind::PeerList | WarningKind::Other => "replica",
+        };
+        (id == replica).then(|| detail(kind, problem.text.clone()))
+    };
+    problems.iter().filter_map(own).collect()
 }
 
-/// Returns a member's own warnings, if it is reachable.
-fn member_warnings(member: &MemberStatus) -> &[Warning] {
-    let condition = member.condition.as_ref().filter(|_| member.is_reachable == Some(true));
-    condition.map_or(&[], |condition| &condition.warnings)
+/// Returns the first few warnings of each kind about the cluster, and a count of the rest.
+pub(crate) fn of_cluster(problems: &[Problem]) -> Vec<WarningDetail> {
+    let mut all = Vec::new();
+    let groups = problems.chunk_by(|a, b| discriminant(&a.kind) == discriminant(&b.kind));
+    for group in groups {
+        let (kind, max, hint) = match group.first().map(|problem| &problem.kind) {
+            Some(ProblemKind::OfReplica(..)) => continue,
+            Some(
+                ProblemKind::PausedQueue(_) | ProblemKind::Stuck(_) | ProblemKind::Unoffered(_),
+            ) => ("action", WARNINGS_PER_KIND_MAX, ""),
+            Some(
+                ProblemKind::DeadWorker(_)
+                | ProblemKind::DrainingWorker(_)
+                | ProblemKind::OfWorker(_),
+            ) => ("cluster", WORKERS_WARNED_MAX, ": see `stint worker list`"),
+            _ => ("cluster", WARNINGS_PER_KIND_MAX, ""),
+        };
+        all.extend(group.iter().take(max).map(|problem| detail(kind, problem.described())));
+        if let Some(others) = group.len().checked_sub(max).filter(|others| *others > 0) {
+            let count = if kind == "action" { others.try_into().unwrap_or(u64::MAX) } else { 1 };
+            all.push(WarningDetail {
+                count,
+                ..detail(kind, format!("and {others} more like this{hint}"))
+            });
+        }
+    }
+    all
+}
+
+const fn is_of_replica(problem: &Problem) -> bool {
+    matches!(problem.kind, ProblemKind::OfReplica(..))
+}
+
+fn detail(kind: &str, text: String) -> WarningDetail {
+    WarningDetail { kind: kind.to_owned(), text, count: 1 }
 }

@@ -134,14 +134,14 @@ impl Api {
         caller.check_may_submit(&new.spec.action)?;
         self.check_no_imitation(caller, &new.spec)?;
         Patterns::default().check(&self.replica, &new.spec)?;
-        let (generated, level) = self.replica.with_state(|state| (state.sequence(), state.level()));
+        let generated = self.replica.with_state(stint_core::State::sequence);
         let has_key = new.key.is_some();
         // Consecutive version 7 UUIDs (RFC 9562) are adjacent on disk.
         let id = new.key.as_ref().map_or_else(
             || JobId::from_bytes(Uuid::now_v7().into_bytes()),
             |key| key.job_of(&caller.key_owner_for([new.spec.action.as_str()])),
         );
-        let new = new.into_job(caller, id, generated, level);
+        let new = new.into_job(caller, id, generated);
         let view = if has_key {
             let job = Box::pin(self.submit_once_quickly(caller, new)).await?;
             JobView { is_existing: job.id != id, ..self.view(caller, job) }

@@ -13,7 +13,7 @@ use stint_declare::{Destination, Sender};
 use stint_proto::v0;
 use uuid::Uuid;
 
-use super::{Api, ApiError, Caller, JobView, View, health_message, warnings};
+use super::{Api, ApiError, Caller, JobView, View, health_message, problems};
 use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
 use crate::metrics::offers;
 use crate::parse::truncate_action;
@@ -109,7 +109,7 @@ fn view(state: &State, (name, set, notifier): (&str, &str, &Notifier)) -> v0::No
     let capable =
         state.workers_of_action(action).filter(|worker| offers::runs(state, worker, action));
     let capable: Vec<_> = capable.collect();
-    let paused = queue.pause.as_ref().map(|pause| warnings::paused(action, pause));
+    let paused = queue.pause.as_ref().map(|pause| problems::actions::paused(action, pause));
     let draining = capable.iter().all(|worker| worker.draining.is_some());
     let draining = draining.then(|| "the workers that could send it are draining".to_owned());
     let health = state.health(&Subject::Action(action.clone()));
@@ -154,9 +154,9 @@ pub(super) fn unrunnable_reason(state: &State, action: &str) -> Option<String> {
         format!("workers refuse it: {}", Vec::from_iter(reasons).join("; "))
     } else if let Some(reason) = state.why_dedicated(action) {
         reason.to_string()
-    } else if let Some(team) = warnings::team_without_workers(state, action) {
+    } else if let Some(team) = problems::actions::team_without_workers(state, action) {
         format!("the team \"{team}\" admits no live worker; see its `workers`")
-    } else if let Some(selector) = warnings::unmet(state, action) {
+    } else if let Some(selector) = problems::actions::unmet(state, action) {
         format!("no live worker that offers it has labels that match `{selector}`")
     } else if !state.workers().any(|worker| worker.status == WorkerStatus::Running) {
         "no worker is live; `stint worker invite` adds one".to_owned()

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Bulk, Command, Feature, Job, JobId, JobSpec, NewJob, NewJobExtra, Policy, Refusal, Reply,
-    Resume, Start, State, Status,
+    Bulk, Command, Job, JobId, JobSpec, NewJob, NewJobExtra, Policy, Refusal, Reply, Resume, Start,
+    State, Status,
 };
 use uuid::Uuid;
 
@@ -108,10 +108,6 @@ impl Api {
     /// Builds a retry that takes effect only if it is the job's first. `generated` is a state sequence number from before the
     /// job was read.
     pub(super) fn only_retry(&self, job: &Job, id: JobId, generated: u64) -> NewJob {
-        if !self.replica.with_state(State::level).supports(Feature::UnresolvedWork) {
-            // Such a cluster cannot refuse the second retry, but it recognizes a duplicate.
-            return self.new_retry(job, job.id.derive(job.last_updated, "only retry"), generated);
-        }
         let extra = NewJobExtra { is_only_retry: true, ..NewJobExtra::default() };
         NewJob { extra: Some(Box::new(extra)), ..self.new_retry(job, id, generated) }
     }
@@ -139,8 +135,7 @@ impl Api {
         let now = self.replica.now();
         let spec = self.replica.with_state(|state| state.retry_spec(job));
         // Rerunning a successful job starts a new chain of attempts.
-        let level = self.replica.with_state(State::level);
-        let keep_attempts = level.supports(Feature::RetrySettings) && job.status != Status::Done;
+        let keep_attempts = job.status != Status::Done;
         let expires_at =
             job.policy.expires_at.filter(|at| *at > now && job.tick_expires_at().is_none());
         NewJob {
@@ -152,7 +147,7 @@ impl Api {
             policy: Policy { expires_at, ..job.policy.clone() },
             retry_from: Some(job.id),
             retry_chain: keep_attempts.then(|| job.chain_for_retry()),
-            origin: (level.supports(Feature::ScheduledTimes)).then(|| Box::new(job.origin())),
+            origin: Some(Box::new(job.origin())),
             parent: None,
             start: job.only_step().map(|step| Box::new(Start::Only(step.to_owned()))),
             extra: None,

@@ -2,8 +2,8 @@
 
 use stint_core::limits::{FORGET_WORKERS_DEFAULT, FORGET_WORKERS_MIN};
 use stint_core::{
-    COMPACTION_ACTION, Change, Command, CronId, CronPolicy, Feature, JobSpec, NewCron, Settings,
-    SettingsChange, Span, State, Timeout, WorkerId,
+    COMPACTION_ACTION, Change, Command, CronId, CronPolicy, JobSpec, NewCron, Settings,
+    SettingsChange, Span, Timeout, WorkerId,
 };
 use stint_proto::v0;
 use stint_schedule::Schedule;
@@ -34,13 +34,6 @@ impl Api {
         let mut change = change(request)?;
         if request.job_history_compaction_enabled == Some(true) {
             change.compaction_cron = Some(Box::new(self.compaction_cron()?));
-        }
-        // Clients send back what they have read. Before feature level 5, the default must not be written to
-        // the log.
-        if change.forget_workers_after == Change::To(None)
-            && !self.find(caller, State::level).await?.supports(Feature::RemoteWorkers)
-        {
-            change.forget_workers_after = Change::Keep;
         }
         self.execute(caller, Command::PutSettings(change)).await?;
         let settings = self.replica.with_state(|state| state.settings().clone());

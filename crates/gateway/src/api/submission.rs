@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use stint_core::limits::TRACE_STATE_BYTES_MAX;
 use stint_core::{
-    After, Feature, JobId, JobSpec, Level, NewJob, NewJobExtra, Placement, Policy, Prefer, Span,
-    Start, Timestamp, TraceContext, UniqueUntil,
+    After, JobId, JobSpec, NewJob, NewJobExtra, Placement, Policy, Prefer, Span, Start, Timestamp,
+    TraceContext, UniqueUntil,
 };
 use stint_proto::v0;
 use stint_trace::TraceParent;
@@ -105,13 +105,7 @@ impl Submission {
     }
 
     /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
-    pub(super) fn into_job(
-        self,
-        caller: &Caller,
-        id: JobId,
-        generated: u64,
-        level: Level,
-    ) -> NewJob {
+    pub(super) fn into_job(self, caller: &Caller, id: JobId, generated: u64) -> NewJob {
         let Self {
             spec,
             retries,
@@ -125,8 +119,6 @@ impl Submission {
             wait: _,
         } = self;
         let trace = trace.or_else(|| Some(trace_context(caller.context.trace?, "")));
-        // Instrumented clients send a context unasked, so it must not fail their submissions during an upgrade.
-        let trace = trace.filter(|_| level.supports(Feature::SubmitOptions));
         let extra = NewJobExtra {
             delay,
             is_only_retry: false,

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use stint_core::limits::GENERATIONS_MAX;
 use stint_core::{
-    ActionName, DeclaredAction, DeclaredRule, Feature, Filter, Grants, Job, JobId, Profile, Role,
-    RuleKey, State, TeamName, Worker,
+    ActionName, DeclaredAction, DeclaredRule, Filter, Grants, Job, JobId, Profile, Role, RuleKey,
+    State, TeamName, Worker,
 };
 
 use super::access::Auth;
@@ -317,10 +317,6 @@ impl Api {
 
     /// Checks whether the caller's user submitted a job, or an earlier job that has led to it.
     async fn stems_from(&self, caller: &Caller, job: &Arc<Job>) -> Result<bool, ApiError> {
-        // Until an upgrade reaches this level, no job records its user.
-        if !self.replica.with_state(State::level).supports(Feature::Submitters) {
-            return Ok(true);
-        }
         let mut next = Some(Arc::clone(job));
         for _ in 0..=ORIGINS_FOLLOWED_MAX {
             let Some(job) = next else { break };

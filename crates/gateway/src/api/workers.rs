@@ -6,13 +6,12 @@ use std::sync::Arc;
 use stint_consensus::WarningKind;
 use stint_core::limits::WAIT_NAMES_MAX;
 use stint_core::{
-    CapacityMap, Command, Feature, RemoteWorkersChange, State, Worker, WorkerId, WorkerStatus,
-    check_labels,
+    CapacityMap, Command, RemoteWorkersChange, State, Worker, WorkerId, WorkerStatus, check_labels,
 };
 use stint_proto::v0;
 
 use super::jobs::{bytes_of, check_size};
-use super::{Api, ApiError, Caller, Invited, issues, names};
+use super::{Api, ApiError, Caller, Invited, Problem, ProblemKind, names, problems};
 use crate::metrics::offers::DeclaredActions;
 use crate::{limits, parse};
 
@@ -94,9 +93,10 @@ impl Api {
     /// Collects the rejection notices, without duplicates from a worker that tried several replicas.
     fn refused_workers(&self) -> Vec<String> {
         let status = self.replica.status();
-        let notices = issues::replica_warnings(&status).map(|(_, notice)| notice);
-        let refused = notices.filter(|notice| notice.kind == WarningKind::RefusedWorker);
-        let mut refused: Vec<_> = refused.map(|notice| notice.text.clone()).collect();
+        let is_refusal =
+            |it: &Problem| matches!(it.kind, ProblemKind::OfReplica(_, WarningKind::RefusedWorker));
+        let refusals = problems::replicas::find(&status).into_iter().filter(is_refusal);
+        let mut refused: Vec<_> = refusals.map(|problem| problem.text).collect();
         refused.sort();
         refused.dedup();
         refused
@@ -139,9 +139,7 @@ impl Api {
 
 fn workspace_runs(state: &State, caller: &Caller) -> BTreeMap<WorkerId, WorkspaceRuns> {
     let mut all = BTreeMap::<_, WorkspaceRuns>::new();
-    if !state.level().supports(Feature::WorkspaceDrains)
-        || state.workers().all(|it| it.draining.is_none())
-    {
+    if state.workers().all(|it| it.draining.is_none()) {
         return all;
     }
     let view = caller.view();

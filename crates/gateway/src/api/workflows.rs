@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_consensus::{Error, List};
+use stint_consensus::List;
 use stint_core::{
-    Command, Decision, Feature, Job, JobId, JobSpec, Refusal, Repairs, Resume, State, Status,
-    StepRecord,
+    Command, Decision, Job, JobId, JobSpec, Refusal, Repairs, Resume, State, Status, StepRecord,
 };
 use stint_proto::v0;
 
@@ -180,11 +179,6 @@ fn resumption(
         return Err(ApiError::Conflict(format!(
             "run {id} cannot be resumed: \"{action}\" is no longer a workflow"
         )));
-    }
-    if marks_steps && !state.level().supports(Feature::Repairs) {
-        return Err(
-            Error::LevelTooLow { needs: Feature::Repairs.level(), has: state.level() }.into()
-        );
     }
     let field = if marks_steps { "markDone" } else { "from" };
     state

@@ -69,5 +69,5 @@ fn listed(secret: &StoredSecret) -> v0::Secret {
 }
 
 fn key_id(id: Option<[u8; 16]>) -> String {
-    id.map(|id| format!("{:032x}", u128::from_be_bytes(id))).unwrap_or_default()
+    id.map(hex::encode).unwrap_or_default()
 }

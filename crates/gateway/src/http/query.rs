@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use hex::FromHex as _;
+
 use crate::api::ApiError;
 use crate::parse::{self, quoted};
 
@@ -67,18 +69,11 @@ fn decode(text: &str) -> Option<Cow<'_, str>> {
     while let Some(byte) = rest.next() {
         bytes.push(match byte {
             b'+' => b' ',
-            b'%' => {
-                let (high, low) = (rest.next().and_then(hex)?, rest.next().and_then(hex)?);
-                high << 4 | low
-            }
+            b'%' => <[u8; 1]>::from_hex([rest.next()?, rest.next()?]).ok()?[0],
             other => other,
         });
     }
     String::from_utf8(bytes).ok().map(Cow::Owned)
-}
-
-fn hex(digit: u8) -> Option<u8> {
-    char::from(digit).to_digit(16)?.try_into().ok()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Converts the cluster status and the certificate authority to messages.
 
-use stint_consensus::{MemberStatus, Warning, WarningKind};
+use stint_consensus::MemberStatus;
 use stint_core::Level;
 use stint_proto::v0;
 use stint_tls::{Fingerprint, Keyring};
@@ -10,10 +10,11 @@ use crate::api::{ClusterView, health, issues};
 use crate::parse::or_empty;
 
 pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
-    let current_issues = issues::collect(&view);
-    let ClusterView { status, warnings: cluster_warnings } = view;
+    let ClusterView { status, problems } = view;
+    let (own, of_cluster) =
+        (issues::of_replica(&problems, status.id), issues::of_cluster(&problems));
     v0::GetClusterStatusResponse {
-        current_issues,
+        current_issues: issues::collect(&problems),
         failures_tolerated: u32::try_from(status.failures_tolerated()).ok(),
         replica_health: health::by_replica(&status),
         replica: status.id.to_string(),
@@ -32,14 +33,9 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
             state_bytes: disk.state_bytes,
             output_bytes: disk.output_bytes,
         }),
-        warnings: status.warnings.iter().map(|warning| warning.text.clone()).collect(),
-        cluster_warnings: cluster_warnings.iter().map(|warning| warning.text.clone()).collect(),
-        warning_details: status
-            .warnings
-            .into_iter()
-            .map(own_warning)
-            .chain(cluster_warnings)
-            .collect(),
+        warnings: own.iter().map(|warning| warning.text.clone()).collect(),
+        cluster_warnings: of_cluster.iter().map(|warning| warning.text.clone()).collect(),
+        warning_details: [own, of_cluster].concat(),
         members: status
             .members
             .into_iter()
@@ -59,17 +55,6 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
             })
             .collect(),
     }
-}
-
-fn own_warning(Warning { kind, text }: Warning) -> v0::WarningDetail {
-    let kind = match kind {
-        WarningKind::Disk => "disk",
-        WarningKind::Memory => "memory",
-        WarningKind::Certificate => "certificate",
-        WarningKind::RefusedWorker => "refused_worker",
-        WarningKind::Other => "replica",
-    };
-    v0::WarningDetail { kind: kind.to_owned(), text, count: 1 }
 }
 
 /// Returns a member's free and total disk space.

@@ -61,7 +61,7 @@ fn file_name(info: &BackupInfo) -> String {
 }
 
 fn short_cluster_id(info: &BackupInfo) -> String {
-    format!("{:.12}", print::hex(info.cluster))
+    format!("{:.12}", hex::encode(info.cluster))
 }
 
 /// Returns the log index in a name that [`file_name`] has generated for this cluster.

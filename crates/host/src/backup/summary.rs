@@ -1,7 +1,7 @@
 //! The text that describes a backup.
 
 use stint_consensus::BackupInfo;
-use stint_console::print::{counted, hex, rfc3339};
+use stint_console::print::{counted, rfc3339};
 
 /// Formats the human-readable summary of a backup.
 pub(crate) fn describe_backup(info: &BackupInfo) -> String {
@@ -15,7 +15,7 @@ pub(crate) fn describe_backup(info: &BackupInfo) -> String {
     let count = counted(u64::try_from(info.secrets.len()).unwrap_or(u64::MAX), "secret");
     let secrets = match info.recovery_key_id() {
         _ if info.secrets.is_empty() => String::new(),
-        Some(id) => format!("{count}, under the recovery key with id {}\n", hex(id)),
+        Some(id) => format!("{count}, under the recovery key with id {}\n", hex::encode(id)),
         None => format!(
             "{count} cannot be restored, because there is no recovery key: run `stint secret rotate-key`, \
              then make a new backup\n"
@@ -24,7 +24,10 @@ pub(crate) fn describe_backup(info: &BackupInfo) -> String {
     let authority = match (info.has_authority(), info.recovery_key_id()) {
         (None, _) => String::new(),
         (Some(true), Some(id)) => {
-            format!("the certificate authority, under the recovery key with id {}\n", hex(id))
+            format!(
+                "the certificate authority, under the recovery key with id {}\n",
+                hex::encode(id)
+            )
         }
         (Some(false), Some(_)) => {
             "the certificate authority cannot be restored, because the replica lacked the \
@@ -40,7 +43,7 @@ pub(crate) fn describe_backup(info: &BackupInfo) -> String {
     format!(
         "cluster {} at {}, log index {}, from replica {:012x} with stint {}\n\
          {} unfinished, {} finished, {} of output, {} bytes; all checksums match\n{}{secrets}{authority}",
-        hex(info.cluster),
+        hex::encode(info.cluster),
         rfc3339(info.at),
         info.index,
         info.replica,

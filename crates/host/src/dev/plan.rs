@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use stint_console::args::Dev;
-use stint_console::print::hex;
 use stint_console::usage::ConfigError;
 use stint_worker::Action;
 use tempfile::TempDir;
@@ -191,7 +190,7 @@ impl Plan {
             self.listen_address(layout),
             layout.peer_address(),
             self.is_exposed,
-            hex(cluster),
+            hex::encode(cluster),
         );
         let mut add = |part: std::fmt::Arguments<'_>| {
             text.write_fmt(part).expect("writing to a String cannot fail");

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 use stint_console::args::Output;
 use stint_console::args::setup::Create;
@@ -23,9 +23,10 @@ use stint_server::setup::bootstrap::{
 };
 use stint_server::setup::{init, ownership};
 use stint_storage::Store;
-use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, Keyring, Managed, replace_file};
+use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, replace_file};
 
 use super::host::{self, SetupProgress};
+use super::restore::report_lost_secrets;
 use from_backup::BackupSource;
 
 /// Runs `stint cluster create`.
@@ -45,8 +46,6 @@ pub(crate) fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
     })??;
     let source =
         args.from_backup.as_deref().map(|file| BackupSource::open(file, args)).transpose()?;
-    let previous = source.as_ref().and_then(|source| source.authority.as_ref());
-    let keyring = previous.map_or_else(Keyring::generate, Keyring::for_restored_cluster)?;
     let token =
         progress.token.as_deref().and_then(Secret::parse).map_or_else(generate_secret, Ok)?;
     progress.token = Some(token.reveal());
@@ -54,7 +53,7 @@ pub(crate) fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
     host::create_dirs(host, &config)?;
     progress.save(host, &config)?;
     let credentials = ownership::as_owner(&config.data_dir, || {
-        let store = prepare(&config, &keyring, source.as_ref())?;
+        let store = prepare(&config, source.as_ref())?;
         let options = BootstrapOptions {
             token,
             is_restored: source.is_some(),
@@ -130,24 +129,23 @@ fn configure(args: &Create, progress: &SetupProgress) -> anyhow::Result<(Generat
 }
 
 /// Opens the data directory. Restores the backup and saves the keyring, unless an earlier attempt did.
-fn prepare(
-    config: &Config,
-    keyring: &Keyring,
-    source: Option<&BackupSource>,
-) -> anyhow::Result<Store> {
-    let dir = &config.data_dir;
-    if let Some(source) = source
-        && init::stored_identity(dir)?.is_none()
+fn prepare(config: &Config, source: Option<&BackupSource>) -> anyhow::Result<Store> {
+    let mut new = init::new_cluster(config);
+    new.backup = source.map(|source| &source.file);
+    new.recovery_key = source.and_then(|source| source.key.as_ref());
+    let is_first_attempt = init::stored_identity(new.dir)?.is_none();
+    if is_first_attempt
+        && let Some(info) = new.create().context("cannot create the data directory")?
+        && new.recovery_key.is_none()
     {
-        source.restore(config)?;
+        report_lost_secrets(&info);
     }
-    let keeps_authority = source.is_some_and(|source| source.authority.is_some());
-    let store = init::open_store(config)?;
+    let previous = source.and_then(|source| source.authority.as_ref());
     // Keep an existing keyring, because an earlier attempt may have printed invitations with its fingerprint.
-    if store.is_new() || keeps_authority || !dir.join(KEYRING_FILE).exists() {
-        Managed::save(dir, keyring)?;
+    if is_first_attempt || previous.is_some() || !new.dir.join(KEYRING_FILE).exists() {
+        new.save_authority(None, previous)?;
     }
-    Ok(store)
+    init::open_store(config)
 }
 
 /// Returns the result for `--output json`. Like the text, it has no invitations that were written to files.
@@ -184,7 +182,7 @@ fn save_credentials(
     let token_file = token_file(args);
     host::create_parent(&token_file)?;
     replace_file(&token_file, (token.reveal() + "\n").as_bytes(), 0o600)?;
-    let (address, cluster) = (&config.member.client_address, print::hex(config.cluster));
+    let (address, cluster) = (&config.member.client_address, hex::encode(config.cluster));
     let mut text = format!("Created cluster {cluster} with replica {} at {address}.\n", config.id);
     text.extend(source.map(BackupSource::summary));
     let start = host::start_command(&args.host.config, &config.data_dir);
@@ -248,7 +246,7 @@ fn save_context(
     if args.invitations_dir.is_some() {
         return None;
     }
-    let name = format!("cluster-{}", print::hex(config.cluster).get(..8)?);
+    let name = format!("cluster-{}", hex::encode(config.cluster).get(..8)?);
     let addresses = vec![config.member.client_address.clone()];
     let new = NewContext {
         addresses,

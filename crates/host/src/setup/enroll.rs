@@ -29,7 +29,7 @@ pub(super) fn run(
     authority: Fingerprint,
 ) -> anyhow::Result<Config> {
     let mut progress = SetupProgress::resume_or_start(host, invitation.cluster)?;
-    if progress.cluster != print::hex(invitation.cluster) {
+    if progress.cluster != hex::encode(invitation.cluster) {
         bail!(Usage(format!(
             "an interrupted setup for cluster {} left {}; finish that setup, or remove the file",
             progress.cluster,
@@ -82,7 +82,7 @@ pub(super) fn run(
         "replica {} at {} joined cluster {}, which now has {members} members; start it with: {}",
         config.id,
         config.member.client_address,
-        print::hex(config.cluster),
+        hex::encode(config.cluster),
         host::start_command(&host.config, &config.data_dir)
     ));
     print::note(&super::login::advice(&host.config, &config));

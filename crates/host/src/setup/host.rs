@@ -55,7 +55,7 @@ impl SetupProgress {
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self {
                 replica: generate_identity(cluster)?.worker.to_string(),
-                cluster: print::hex(cluster),
+                cluster: hex::encode(cluster),
                 addresses: None,
                 token: None,
                 applicant: None,
@@ -81,7 +81,7 @@ pub(super) fn existing_setup(host: &Host) -> anyhow::Result<Option<Config>> {
         return check_writable("--config", &host.config).map(|()| None);
     }
     let config = Config::load(&Layers::new(&host.config, &[])?)?;
-    let (id, cluster, dir) = (config.id, print::hex(config.cluster), config.data_dir.display());
+    let (id, cluster, dir) = (config.id, hex::encode(config.cluster), config.data_dir.display());
     if init::stored_identity(&config.data_dir)?.is_none() {
         config.check_no_peers("run `stint serve`")?;
         bail!(Usage(format!(
@@ -104,7 +104,7 @@ pub(super) fn summary(host: &Host, config: &Config, is_changed: bool) -> serde_j
     let authorities = stint_text::read(&config.data_dir.join(CA_FILE)).unwrap_or_default();
     serde_json::json!({
         "changed": is_changed,
-        "clusterID": print::hex(config.cluster),
+        "clusterID": hex::encode(config.cluster),
         "replicaID": config.id.to_string(),
         "clientAddress": config.member.client_address,
         "peerAddress": config.member.peer_address,

@@ -3,7 +3,7 @@
 use anyhow::bail;
 use stint_console::args::Init;
 use stint_console::exit::Exit;
-use stint_console::print::{self, hex};
+use stint_console::print;
 use stint_console::runtime;
 use stint_server::Certificates;
 use stint_server::config::Config;
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
         "{}: initialized for replica {} of cluster {}; start it with: stint serve --config {}",
         config.data_dir.display(),
         config.id,
-        hex(config.cluster),
+        hex::encode(config.cluster),
         args.layered.config.display()
     ));
     Ok(Exit::Done)

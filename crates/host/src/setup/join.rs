@@ -8,7 +8,7 @@ use stint_consensus::{JoinConfig, join};
 use stint_console::args::Output;
 use stint_console::args::setup::{InvitationSource, Join};
 use stint_console::exit::Exit;
-use stint_console::print::{self, hex};
+use stint_console::print;
 use stint_console::runtime;
 use stint_console::usage::Usage;
 use stint_credentials::Invitation;
@@ -52,8 +52,8 @@ pub(crate) fn run(args: &Join, output: Output) -> anyhow::Result<Exit> {
         bail!(
             "the invitation is for cluster {}, but the configuration is for cluster {}; to \
              join, set cluster.id to the invitation's cluster",
-            hex(invitation.cluster),
-            hex(config.cluster)
+            hex::encode(invitation.cluster),
+            hex::encode(config.cluster)
         );
     }
     if !config.initial_members.is_empty() {
@@ -78,7 +78,7 @@ pub(crate) fn run(args: &Join, output: Output) -> anyhow::Result<Exit> {
         "replica {} joined cluster {}, which now has {members} members; start it with: stint \
          serve --config {}",
         config.id,
-        hex(config.cluster),
+        hex::encode(config.cluster),
         host.config.display()
     ));
     host::report(host, &config, true, output)
@@ -92,8 +92,8 @@ fn check_same_cluster(config: &Config, source: &InvitationSource) -> Result<(), 
              changed. If a rebuilt host has created that cluster, both now run your schedules: stop that \
              host, remove its configuration and data, and join it to this cluster",
             config.id,
-            hex(config.cluster),
-            hex(invitation.cluster)
+            hex::encode(config.cluster),
+            hex::encode(invitation.cluster)
         ))),
         // A script that runs at every start may no longer have the invitation.
         Ok(_) | Err(_) => Ok(()),

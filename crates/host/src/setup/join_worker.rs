@@ -41,7 +41,7 @@ pub(crate) fn run(args: &JoinWorker, output: Output) -> anyhow::Result<Exit> {
         host::create_parent(&args.config)?;
         generated.write()?;
     }
-    let (worker, cluster) = (identity.worker, print::hex(identity.cluster));
+    let (worker, cluster) = (identity.worker, hex::encode(identity.cluster));
     let start = start_command(&args.config, &config.worker.data_dir);
     print::note(&format!("worker {worker} joined cluster {cluster}; start it with: {start}"));
     if output == Output::Json {

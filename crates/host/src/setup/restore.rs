@@ -1,12 +1,12 @@
 //! `stint restore`: initializes an initial member of a new cluster from a backup.
 
 use anyhow::Context as _;
-use stint_consensus::{BackupFile, BackupInfo};
+use stint_consensus::{BackupFile, BackupInfo, NewCluster};
 use stint_console::args::recovery::Restore;
 use stint_console::exit::Exit;
 use stint_console::print;
 use stint_server::config::{Config, recovery_key};
-use stint_server::setup::ownership;
+use stint_server::setup::{init, ownership};
 
 use crate::backup::summary::describe_backup;
 use crate::setup::host;
@@ -18,21 +18,25 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let dir = config.data_dir.as_path();
     let key = args.recovery_key_file.as_deref().map(recovery_key::read).transpose()?;
     let backup = BackupFile::open(&args.file)?.with_progress(stint_console::progress::show);
-    let info = ownership::as_owner(dir, || {
-        let members = &config.initial_members;
-        Ok(stint_consensus::restore(&backup, dir, config.identity(), members, key.as_ref())?)
-    })
-    .with_context(|| format!("{}: restore failed", args.file.display()))?;
-    print::text(&describe_backup(&info))?;
-    if key.is_none() {
-        report_lost_secrets(&info);
+    let new = NewCluster {
+        backup: Some(&backup),
+        recovery_key: key.as_ref(),
+        ..init::new_cluster(&config)
+    };
+    let restored = ownership::as_owner(dir, || Ok(new.create()?))
+        .with_context(|| format!("{}: restore failed", args.file.display()))?;
+    if let Some(info) = restored {
+        print::text(&describe_backup(&info))?;
+        if key.is_none() {
+            report_lost_secrets(&info);
+        }
     }
     let start = host::start_command(&args.layered.config, dir);
     print::note(&format!(
         "{}: restored for replica {} of the new cluster {}; start it with: {start}",
         dir.display(),
         config.id,
-        print::hex(config.cluster),
+        hex::encode(config.cluster),
     ));
     let others = config.initial_members.keys().filter(|id| **id != config.id);
     let others: Vec<_> = others.map(ToString::to_string).collect();

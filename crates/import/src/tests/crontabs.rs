@@ -66,7 +66,6 @@ fn a_command_gets_crons_defaults() {
     let confinement = &action.confinement;
     assert_eq!((confinement.umask, confinement.private_pids), (Some(0o022), Some(false)));
     assert!(action.leaves_background);
-    assert_eq!(applied.file.needs_level(), stint_core::Level::EIGHTH);
     applied.assert_warns("--user NAME");
 }
 

@@ -1,7 +1,7 @@
 //! Tests the schedule syntax in UTC.
 
+use stint_core::Timestamp;
 use stint_core::limits::{EVERY_MAX, SCHEDULE_END};
-use stint_core::{Level, Timestamp};
 use stint_schedule::{Schedule, ScheduleError};
 
 use super::times::{at, schedule, ticks};
@@ -289,26 +289,6 @@ fn a_zone_prefix_equals_the_zone_argument() {
 fn any_whitespace_separates_fields() {
     for text in ["*/5\t9  *\t* * ", "*/5\u{a0}9 * *\u{2003}*", "*/5 9 * * MON-sun"] {
         check(&[(text, "2026-12-23T12:00:00Z", &["2026-12-24T09:00:00Z", "2026-12-24T09:05:00Z"])]);
-    }
-}
-
-#[test]
-fn newer_syntax_needs_a_higher_feature_level() {
-    for (text, level) in [
-        ("0 0 3 * * *", Level::FIRST),
-        ("0 3 L * FRI-SUN", Level::FIRST),
-        ("0 3 ? * 7-2", Level::FIRST),
-        ("@every 1h30m", Level::FIRST),
-        ("TZ=UTC 0 3 * * *", Level::FIRST),
-        ("0 0 3 * * ? *", Level::SECOND),
-        ("0 3 LW * *", Level::SECOND),
-        ("0 3 * * MON#1", Level::SECOND),
-        ("0 22-6 * * *", Level::SECOND),
-        ("0 3 * * 5-0", Level::SECOND),
-        ("0\u{a0}3 * * *", Level::SECOND),
-        ("@every 1d", Level::SECOND),
-    ] {
-        assert_eq!(schedule(text, None).needs_level(), level, "{text}");
     }
 }
 

@@ -19,6 +19,7 @@ const TARGETS: &[&str] = &[
     "stint_import",
     "stint_oidc",
     "stint_outbound",
+    "stint_pause",
     "stint_proto",
     "stint_schedule",
     "stint_storage",
@@ -30,9 +31,6 @@ const TARGETS: &[&str] = &[
     "stint_worker",
     "stint_worker_api",
 ];
-
-/// Crates of earlier releases. Configurations that name them remain valid.
-const RETIRED_TARGETS: [&str; 2] = ["stint_measure", "stint_work"];
 
 /// Validates and normalizes a log filter.
 pub(super) fn filter(raw: &str) -> Result<String, String> {
@@ -78,7 +76,7 @@ fn directive(text: &str) -> Result<String, String> {
 
 fn is_known(target: &str) -> bool {
     let name = crate_name(target);
-    TARGETS.contains(&name) || RETIRED_TARGETS.contains(&name)
+    TARGETS.contains(&name)
 }
 
 fn crate_name(target: &str) -> &str {
@@ -106,7 +104,6 @@ mod tests {
             (" info , stint_gateway=Warning,", "info,stint_gateway=warn"),
             ("info,openraft=error", "info,openraft=error"),
             ("stint_consensus", "stint_consensus"),
-            ("stint_work=debug,stint_measure", "stint_work=debug,stint_measure"),
             ("debug,stint_consensus::raft=off", "debug,stint_consensus::raft=off"),
             ("info,stint_gateway[request{id=a}]=debug", "info,stint_gateway[request{id=a}]=debug"),
         ] {

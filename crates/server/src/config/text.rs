@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use hex::FromHex;
 use serde::Deserialize;
 use stint_core::{TokenHash, WorkerId};
 use stint_gateway::Origin;
@@ -46,13 +47,17 @@ impl TryFrom<String> for ClusterId {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        parse_hex(&text).map(Self).ok_or_else(|| {
-            format!(
-                "invalid cluster ID \"{text}\": expected 32 lower-case hexadecimal digits, \
+        FromHex::from_hex(&text)
+            .ok()
+            .filter(|_| !text.contains(char::is_uppercase))
+            .map(Self)
+            .ok_or_else(|| {
+                format!(
+                    "invalid cluster ID \"{text}\": expected 32 lower-case hexadecimal digits, \
                  identical on all replicas and unique to this cluster; generate one with \
                  `openssl rand -hex 16`"
-            )
-        })
+                )
+            })
     }
 }
 
@@ -66,8 +71,8 @@ impl TryFrom<String> for AdminTokenHash {
 
     fn try_from(text: String) -> Result<Self, String> {
         // Accept the output of `sha256sum FILE`, which appends the file name.
-        let text = text.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
-        if let Some(hash) = parse_hex(&text) {
+        let text = text.split_whitespace().next().unwrap_or_default();
+        if let Ok(hash) = FromHex::from_hex(text) {
             return Ok(Self(TokenHash(hash)));
         }
         // Do not echo the value, in case it is the token itself.
@@ -75,14 +80,6 @@ impl TryFrom<String> for AdminTokenHash {
              `printf %s TOKEN | sha256sum`"
             .to_owned())
     }
-}
-
-/// Parses exactly `N` bytes of lower-case hexadecimal digits.
-fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let digit = |c: char| u8::try_from(c.to_digit(16).filter(|_| !c.is_ascii_uppercase())?).ok();
-    let digits: Vec<u8> = text.chars().map(digit).collect::<Option<_>>()?;
-    let (pairs, []) = digits.as_chunks::<2>() else { return None };
-    pairs.iter().map(|&[high, low]| high * 16 + low).collect::<Vec<_>>().try_into().ok()
 }
 
 /// A listen address: an IP address and a port.

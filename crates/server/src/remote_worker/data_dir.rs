@@ -12,7 +12,6 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use stint_credentials::Secret;
 use stint_dispatch::Identity;
-use stint_program::cluster::hex;
 use stint_program::usage::Usage;
 
 use crate::config::PINNED_CA_FILE;
@@ -116,7 +115,7 @@ impl DataDir {
     pub(super) fn save(&self, saved: &SavedState) -> anyhow::Result<()> {
         let text = serde_json::to_string_pretty(&IdentityFile {
             id: saved.identity.worker.to_string(),
-            cluster: hex(saved.identity.cluster),
+            cluster: hex::encode(saved.identity.cluster),
             token: saved.identity.token.clone(),
             stage: saved.stage,
             invited_by: saved.invited_by.clone(),
@@ -166,7 +165,7 @@ impl SavedState {
             serde_json::from_slice(bytes).ok()?;
         let identity = Identity {
             worker: id.parse().ok()?,
-            cluster: u128::from_str_radix(&cluster, 16).ok()?.to_be_bytes(),
+            cluster: hex::FromHex::from_hex(&cluster).ok()?,
             token: Secret::parse(&token)?.reveal(),
         };
         Some(Self { identity, stage, invited_by, addresses, ticket })

@@ -8,7 +8,6 @@ use anyhow::bail;
 use stint_core::TokenId;
 use stint_credentials::Invitation;
 use stint_dispatch::{Credential, Identity};
-use stint_program::cluster::hex;
 use stint_program::usage::Usage;
 use stint_tls::SharedSecret;
 use stint_worker_api::{Error, Update};
@@ -131,7 +130,7 @@ impl Enrollment<'_> {
                 "{}: the directory belongs to worker {worker} of cluster {}, but {what}; for a \
                  new worker, remove it or use another --data-dir",
                 self.config.worker.data_dir.display(),
-                hex(cluster)
+                hex::encode(cluster)
             ))
         };
         if let Some(id) = self.config.id.filter(|id| *id != worker) {
@@ -142,7 +141,7 @@ impl Enrollment<'_> {
             if invitation.cluster != cluster {
                 return Err(mismatch(format!(
                     "the invitation is for cluster {} (`stint worker join --keep-id` moves it there)",
-                    hex(invitation.cluster)
+                    hex::encode(invitation.cluster)
                 )));
             }
             saved.add_addresses(&addresses(&invitation));

@@ -5,7 +5,6 @@ use std::fs;
 use anyhow::{Context as _, bail};
 use stint_credentials::Invitation;
 use stint_dispatch::Identity;
-use stint_program::cluster::hex;
 use stint_program::runtime::block_on;
 use stint_program::usage::Usage;
 use stint_tls::SharedSecret;
@@ -38,7 +37,7 @@ pub fn with_invitation(
                  no longer needed",
                 path.display(),
                 saved.identity.worker,
-                hex(saved.identity.cluster)
+                hex::encode(saved.identity.cluster)
             )));
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use stint_consensus::Replica;
 use stint_core::{ClusterAlerts, Command, State};
 use stint_declare::Sender;
-use stint_gateway::BackupProblem;
+use stint_gateway::Problem;
 use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
@@ -63,11 +63,10 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
             changing.clear();
             continue;
         }
-        let backups = BackupProblem::find(replica);
-        let teams = replica.quota_warnings(|_| true).await;
+        let problems = Problem::of_cluster(replica, &status).await;
         let (open, mut seen) = replica.with_state(|state| {
             let open: BTreeSet<_> = state.conditions().map(str::to_owned).collect();
-            let seen = conditions::observe(&status, state, teams, &open, backups);
+            let seen = conditions::observe(&status, state, problems, &open);
             (open, seen)
         });
         seen.extend(schedules.conditions(replica, &open).await);

@@ -5,8 +5,8 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use stint_consensus::Replica;
-use stint_core::{Command, Labels, Level, MembersChange, RemoteWorkersChange, Span};
+use stint_consensus::{Origin, Replica};
+use stint_core::{Command, Labels, MembersChange, RemoteWorkersChange, Span};
 use stint_credentials::{Invitation, Secret};
 use stint_program::runtime::block_on;
 use stint_storage::Store;
@@ -15,6 +15,7 @@ use stint_tls::Fingerprint;
 use crate::config::Config;
 use crate::daemon::certificates::Certificates;
 use crate::limits::{SETUP_POLL_INTERVAL, SETUP_TIMEOUT};
+use crate::setup::first_token;
 
 /// The first token and the invitations to commit.
 pub struct BootstrapOptions {
@@ -81,17 +82,13 @@ async fn commit(
     replica: &Replica,
     options: &BootstrapOptions,
 ) -> anyhow::Result<JoinCredentials> {
-    while replica.barrier().await.is_err()
-        || replica.with_state(stint_core::State::level) < Level::NEWEST
-    {
+    while replica.barrier().await.is_err() {
         tokio::time::sleep(SETUP_POLL_INTERVAL).await;
     }
     let propose = async |command| anyhow::Ok(replica.propose(command).await??);
-    let hash = options.token.hash();
-    propose(Command::Close { hash }).await?;
-    if options.is_restored {
-        propose(Command::ResetAdmin { hash }).await?;
-    }
+    let origin = Origin { request_id: "cluster create".to_owned(), ..Origin::default() };
+    first_token::activate(replica, options.token.hash(), options.is_restored.then_some(&origin))
+        .await??;
     let managed = replica.managed_tls().context("tls.managed is not set")?;
     let authorities = managed.keyring().client_authorities();
     let invitation = || {

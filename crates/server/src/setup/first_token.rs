@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use stint_consensus::Replica;
-use stint_core::{Command, State, TokenHash, TokenId};
+use stint_consensus::{Origin, Replica};
+use stint_core::{Command, Refusal, Reply, State, TokenHash, TokenId};
 
 use crate::config::{AdminTokenHash, Config};
 
@@ -24,7 +24,7 @@ pub fn save(data_dir: &Path, hash: TokenHash) -> anyhow::Result<()> {
 
 /// Writes a token hash to a file, replacing its contents.
 pub(crate) fn write_hash(path: &Path, hash: TokenHash) -> anyhow::Result<()> {
-    let digits = hash.0.iter().fold(String::new(), |digits, byte| format!("{digits}{byte:02x}"));
+    let digits = hex::encode(hash.0);
     File::create(path)
         .and_then(|mut file| {
             writeln!(file, "{digits}")?;
@@ -62,14 +62,29 @@ fn hash_path(data_dir: &Path) -> PathBuf {
     data_dir.join("admin_token_hash")
 }
 
+/// Makes a token the first one of a new cluster, which turns on authentication. With `origin`, it also becomes an admin
+/// token of a cluster that has others, such as a restored one.
+pub(crate) async fn activate(
+    replica: &Replica,
+    hash: TokenHash,
+    origin: Option<&Origin>,
+) -> Result<Result<Reply, Refusal>, stint_consensus::Error> {
+    let closed = replica.propose(Command::Close { hash }).await?;
+    match origin {
+        Some(origin) if closed.is_ok() => {
+            replica.propose_for(origin, Command::ResetAdmin { hash }).await
+        }
+        Some(_) | None => Ok(closed),
+    }
+}
+
 /// Commits the first token as soon as there is a leader, which turns on authentication. Never returns.
 pub(crate) async fn commit(replica: &Replica, hash: Option<TokenHash>) -> anyhow::Error {
     if let Some(hash) = hash {
         while !replica.with_state(State::is_closed) {
             // The command is never refused, so only errors need handling. The loop condition checks the
             // result.
-            let answer = replica.propose(Command::Close { hash }).await;
-            if let Err(error) = answer {
+            if let Err(error) = activate(replica, hash, None).await {
                 tracing::debug!(%error, "the first token is not committed yet");
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }

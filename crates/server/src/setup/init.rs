@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
-use stint_program::cluster::hex;
+use stint_consensus::NewCluster;
 use stint_storage::{Identity, Store};
 
 use crate::config::Config;
@@ -17,10 +17,21 @@ pub fn prepare(config: &Config) -> anyhow::Result<()> {
         let owner = describe_replica(owner);
         bail!("{}: already initialized for {owner}; nothing was changed", dir.display());
     }
-    if !open_store(config)?.is_new() {
-        bail!("{}: another process initialized it at the same time", dir.display());
+    let created = new_cluster(config).create();
+    created
+        .map(drop)
+        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))
+}
+
+/// Returns the new, empty cluster that a configuration describes.
+pub fn new_cluster(config: &Config) -> NewCluster<'_> {
+    NewCluster {
+        dir: &config.data_dir,
+        identity: config.identity(),
+        members: &config.initial_members,
+        backup: None,
+        recovery_key: None,
     }
-    Ok(())
 }
 
 /// Opens the data directory, and initializes it if it is new.
@@ -40,5 +51,5 @@ pub fn stored_identity(dir: &Path) -> anyhow::Result<Option<Identity>> {
 
 /// Names a replica and its cluster.
 pub fn describe_replica(identity: Identity) -> String {
-    format!("replica {:012x} of cluster {}", identity.replica, hex(identity.cluster))
+    format!("replica {:012x} of cluster {}", identity.replica, hex::encode(identity.cluster))
 }

@@ -11,7 +11,6 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
-use stint_program::cluster::hex;
 use stint_worker::Handover;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
@@ -36,7 +35,7 @@ impl ImmutableSettings {
     pub(crate) fn of_replica(config: &Config) -> Self {
         Self::new([
             ("replica.id", config.id.to_string()),
-            ("cluster.id", hex(config.cluster)),
+            ("cluster.id", hex::encode(config.cluster)),
             ("replica.data_dir", config.data_dir.display().to_string()),
             ("replica.client_address", config.client_address.to_string()),
             ("replica.peer_address", config.peer_address.to_string()),
@@ -107,10 +106,10 @@ pub(crate) fn check_isolation(worker: &stint_worker::Config) -> anyhow::Result<(
 pub(crate) fn accept(pinned: &ImmutableSettings) -> anyhow::Result<()> {
     let request: CheckRequest = serde_json::from_reader(std::io::stdin().lock())
         .context("cannot read the request of the running program")?;
-    if !Handover::is_readable(request.format) {
+    if request.format != Handover::FORMAT {
         bail!(
-            "the running program writes handover format {}, and this one reads up to format {}; \
-             a downgrade needs a restart",
+            "the running program writes handover format {}, and this one reads format {}; \
+             a downgrade, or an upgrade from before 0.3.0, needs a restart",
             request.format,
             Handover::FORMAT
         );

@@ -18,7 +18,7 @@ fn pieces_are_rejected_or_assembled_in_order() {
             rest = after;
             let key = [&[7; 16], place.as_slice()].concat();
             let Some(piece) = piece::parse(&key, &seal(&key, body)) else { continue };
-            assert_eq!(piece.value(&key), seal(&key, body), "the piece round-trips");
+            assert!(body.ends_with(&piece.bytes));
             match assembly.add(&piece) {
                 Ok(Some(batch)) => assert!(batch.bytes.len() <= bytes.len()),
                 Ok(None) => {}

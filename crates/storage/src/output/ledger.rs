@@ -3,12 +3,12 @@
 //! Two directories are used, so that one reveals the loss of the other:
 //!
 //! - `output/N` is the database of period N, or `output/N.G` after G rewrites.
-//! - `output/N.damaged` is its quarantined database.
+//! - `output/N.damaged` is its database if that was damaged, until its output is recovered.
 //! - `periods/N.synced` is its manifest. It names the generation G, and tells a lost period from a new one.
-//! - `periods/N.next` is the manifest of a rewrite that is not active yet.
+//! - `periods/N.next` is the manifest of an interrupted rewrite.
 //! - `periods/N.lost` holds the reason why output of the period is missing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -17,8 +17,7 @@ use crate::directory::{
     io_error, lock_mutex, names, remove_dir, remove_file, rename, sync_dir, write_file,
 };
 
-use super::manifest::Manifest;
-use super::period::{Period, PeriodError};
+use super::manifest::Synced;
 
 /// The period of a loss or a sweep that may concern the output of any job.
 pub const ANY_PERIOD: u32 = u32::MAX;
@@ -46,8 +45,6 @@ pub(super) struct Ledger {
     losses: Mutex<BTreeMap<u32, Loss>>,
     /// Held while a reader records damage, which other readers may find at the same time.
     reporting: Mutex<()>,
-    /// The periods that are quarantined and not yet recreated.
-    to_salvage: Mutex<BTreeSet<u32>>,
 }
 
 impl Ledger {
@@ -78,7 +75,8 @@ impl Ledger {
         }
         for number in ledger.periods()? {
             if !ledger.period_dir(number).is_dir() {
-                ledger.quarantine(number, "its directory is missing")?;
+                ledger.record_loss(number, "its directory is missing")?;
+                ledger.retire(number)?;
             }
         }
         Ok(ledger)
@@ -108,7 +106,7 @@ impl Ledger {
             if kind != "synced" {
                 continue;
             }
-            if let Some(generation) = Manifest::generation(&path)? {
+            if let Some(Synced { generation, .. }) = Synced::read(&path)? {
                 generations.insert(number, generation);
                 continue;
             }
@@ -121,33 +119,6 @@ impl Ledger {
         Ok(())
     }
 
-    /// Creates an empty, inactive next generation of a period.
-    pub(super) fn create_next(&self, period: &Period) -> Result<Period, Error> {
-        let (number, generation) = (period.number(), period.generation() + 1);
-        self.discard_next(number, period.generation())?;
-        let dir = self.generation_dir(number, generation);
-        Period::create(number, generation, &dir, &self.next_manifest(number))
-    }
-
-    /// Atomically activates the next generation by renaming its manifest. The old directory is left in place.
-    pub(super) fn activate(&self, successor: &Period) -> Result<(), Error> {
-        let number = successor.number();
-        rename(&self.next_manifest(number), &self.manifest(number))?;
-        lock_mutex(&self.generations).insert(number, successor.generation());
-        Ok(())
-    }
-
-    /// Removes any files of the generation after the given one.
-    pub(super) fn discard_next(&self, number: u32, generation: u32) -> Result<(), Error> {
-        remove_file(&self.next_manifest(number))?;
-        self.remove_generation(number, generation + 1)
-    }
-
-    /// Removes the directory of an inactive generation.
-    pub(super) fn remove_generation(&self, number: u32, generation: u32) -> Result<(), Error> {
-        remove_dir(&self.generation_dir(number, generation))
-    }
-
     /// Returns the existing periods in order.
     pub(super) fn periods(&self) -> Result<Vec<u32>, Error> {
         let manifests = numbered(&self.manifests)?.into_iter();
@@ -156,71 +127,6 @@ impl Ledger {
             .collect::<Vec<_>>();
         numbers.sort_unstable();
         Ok(numbers)
-    }
-
-    /// Opens a period, or creates it if `may_create` is set. A corrupt period is quarantined, and its
-    /// readable pieces are copied to a new database.
-    pub(super) fn open_period(
-        &self,
-        number: u32,
-        may_create: bool,
-    ) -> Result<Option<Period>, Error> {
-        let (dir, manifest) = (self.period_dir(number), self.manifest(number));
-        if manifest.is_file() {
-            match Period::open(number, &dir, &manifest)? {
-                Ok(period) => return Ok(Some(period)),
-                Err(PeriodError::Damaged(reason)) => self.quarantine(number, &reason)?,
-                Err(PeriodError::Full) => return Err(Error::DiskFull { path: dir }),
-                Err(PeriodError::Replaced) => {
-                    unreachable!("a newly opened period has no successor");
-                }
-                Err(PeriodError::Broken(detail)) => {
-                    return Err(Error::Failed { path: dir, detail });
-                }
-            }
-        }
-        let is_salvage = lock_mutex(&self.to_salvage).remove(&number);
-        if !may_create && !is_salvage {
-            return Ok(None);
-        }
-        remove_dir(&dir)?;
-        let generation = lock_mutex(&self.generations).get(&number).copied().unwrap_or(0);
-        let period = Period::create(number, generation, &dir, &manifest)?;
-        if is_salvage {
-            match period.salvage(&self.quarantine_dir(number)) {
-                Ok(pieces) => {
-                    tracing::warn!(
-                        period = number,
-                        pieces,
-                        "salvaged output from a corrupt period"
-                    );
-                }
-                Err(failure) => {
-                    tracing::warn!(
-                        period = number,
-                        ?failure,
-                        "cannot salvage the remaining job output of a corrupt period"
-                    );
-                }
-            }
-        }
-        Ok(Some(period))
-    }
-
-    /// Records a loss, and quarantines the period's files. After a crash between these steps the period is
-    /// found corrupt again, and its loss is already recorded.
-    pub(super) fn quarantine(&self, number: u32, reason: &str) -> Result<(), Error> {
-        self.record_loss(number, reason)?;
-        let (dir, quarantine_dir) = (self.period_dir(number), self.quarantine_dir(number));
-        if dir.is_dir() {
-            remove_dir(&quarantine_dir)?;
-            rename(&dir, &quarantine_dir)?;
-            lock_mutex(&self.to_salvage).insert(number);
-        }
-        remove_file(&self.manifest(number))?;
-        sync_dir(&self.manifests)?;
-        self.cache_loss(number, reason);
-        Ok(())
     }
 
     /// Durably records that a period has lost output.
@@ -247,7 +153,6 @@ impl Ledger {
     }
 
     pub(super) fn clear_loss(&self, number: u32) -> Result<(), Error> {
-        lock_mutex(&self.to_salvage).remove(&number);
         remove_dir(&self.quarantine_dir(number))?;
         remove_file(&self.manifests.join(format!("{number}.lost")))?;
         sync_dir(&self.manifests)?;
@@ -260,10 +165,13 @@ impl Ledger {
     pub(super) fn retire(&self, number: u32) -> Result<(), Error> {
         remove_file(&self.manifest(number))?;
         sync_dir(&self.manifests)?;
-        let dropped = self.dropped(number);
-        remove_dir(&dropped)?;
         if self.period_dir(number).is_dir() {
-            rename(&self.period_dir(number), &dropped)?;
+            let loss = lock_mutex(&self.losses).get(&number).cloned();
+            let to =
+                if loss.is_some() { self.quarantine_dir(number) } else { self.dropped(number) };
+            remove_dir(&to)?;
+            rename(&self.period_dir(number), &to)?;
+            loss.inspect(|loss| self.cache_loss(number, &loss.reason));
         }
         lock_mutex(&self.generations).remove(&number);
         Ok(())
@@ -278,10 +186,6 @@ impl Ledger {
         self.data.join(format!("{number}.dropped"))
     }
 
-    fn next_manifest(&self, number: u32) -> PathBuf {
-        self.manifests.join(format!("{number}.next"))
-    }
-
     fn cache_loss(&self, number: u32, reason: &str) {
         let quarantine =
             Some(self.quarantine_dir(number)).filter(|quarantine_dir| quarantine_dir.is_dir());
@@ -289,7 +193,7 @@ impl Ledger {
         lock_mutex(&self.losses).insert(number, loss);
     }
 
-    fn manifest(&self, number: u32) -> PathBuf {
+    pub(super) fn manifest(&self, number: u32) -> PathBuf {
         self.manifests.join(format!("{number}.synced"))
     }
 

@@ -7,9 +7,7 @@ use std::path::Path;
 
 use crate::Error;
 use crate::checked::{Fields, crc, seal, unseal};
-use crate::directory::{io_error, write_file};
-
-use super::period::PeriodError;
+use crate::directory::io_error;
 
 /// The checksum context, which distinguishes a manifest from other checksummed values.
 const CONTEXT: &[u8] = b"period";
@@ -25,22 +23,9 @@ pub(super) struct Digest {
 }
 
 impl Digest {
-    pub(super) fn add(&mut self, key: &[u8], value: &[u8]) {
-        self.add_digest(digest(key, value));
-    }
-
-    pub(super) fn add_digest(&mut self, digest: u64) {
+    pub(super) fn add(&mut self, digest: u64) {
         self.count = self.count.wrapping_add(1);
         self.sum ^= digest;
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
-    pub(super) fn remove(&mut self, key: &[u8], value: &[u8]) {
-        self.count = self.count.wrapping_sub(1);
-        self.sum ^= digest(key, value);
     }
 }
 
@@ -83,30 +68,12 @@ impl Synced {
         let is_newer = !fields.rest().is_empty();
         Some((Self { number, contents, is_closed, generation }, is_newer))
     }
-}
 
-/// An open manifest file.
-pub(super) struct Manifest {
-    file: File,
-}
-
-impl Manifest {
-    /// Durably creates the manifest. From then on a missing database counts as a loss.
-    pub(super) fn create(path: &Path, synced: Synced) -> Result<Self, Error> {
-        write_file(path, &synced.encode())?;
-        Self::open_file(path)
-    }
-
-    /// Returns the generation in a manifest, or `None` if the manifest is corrupt.
-    pub(super) fn generation(path: &Path) -> Result<Option<u32>, Error> {
-        Ok(Self::read(path)?.map(|synced| synced.generation))
-    }
-
-    /// Reads a manifest. One from a newer version is an error, and must not be treated as corrupt or
-    /// overwritten.
-    fn read(path: &Path) -> Result<Option<Synced>, Error> {
+    /// Reads a manifest, or returns `None` if it is corrupt. One from a newer version is an error, and must not be
+    /// treated as corrupt or overwritten.
+    pub(super) fn read(path: &Path) -> Result<Option<Self>, Error> {
         let sealed = std::fs::read(path).map_err(|error| io_error("read", path, error))?;
-        match Synced::decode(&sealed) {
+        match Self::decode(&sealed) {
             Some((_, true)) => {
                 let (found, known) = (FORMAT + 1, FORMAT);
                 Err(Error::NewerFormat { path: path.to_owned(), found, known })
@@ -115,25 +82,10 @@ impl Manifest {
         }
     }
 
-    /// Opens a manifest. The returned contents are `None` if it is corrupt.
-    pub(super) fn open(path: &Path) -> Result<(Self, Option<Synced>), Error> {
-        let synced = Self::read(path)?;
-        Ok((Self::open_file(path)?, synced))
-    }
-
-    fn open_file(path: &Path) -> Result<Self, Error> {
+    /// Durably overwrites a manifest. The write fits one sector, so a power cut leaves the old or the new contents.
+    pub(super) fn write(&self, path: &Path) -> Result<(), Error> {
         let file = File::options().write(true).open(path);
-        Ok(Self { file: file.map_err(|error| io_error("open", path, error))? })
-    }
-
-    /// Durably overwrites the manifest.
-    pub(super) fn write(&self, synced: Synced) -> Result<(), PeriodError> {
-        // The write fits one sector, so a power cut leaves either the old or the new contents.
-        self.file
-            .write_all_at(&synced.encode(), 0)
-            .map_err(|error| PeriodError::of_io("cannot write the manifest", &error))?;
-        self.file
-            .sync_data()
-            .map_err(|error| PeriodError::Broken(format!("cannot sync the manifest: {error}")))
+        file.and_then(|file| file.write_all_at(&self.encode(), 0).and_then(|()| file.sync_data()))
+            .map_err(|error| io_error("write", path, error))
     }
 }

@@ -6,9 +6,9 @@
 use std::thread;
 use std::time::Instant;
 
-use super::periods::{IsKept, bytes_below};
-use super::queue::Destination;
-use super::{Append, Layout, Output};
+use super::periods::bytes_below;
+use super::segments::IsKept;
+use super::{Append, Output};
 use crate::Error;
 use crate::directory::lock_mutex;
 use crate::limits::{OUTPUT_STEP_BYTES, SWEEP_JOBS};
@@ -20,10 +20,12 @@ struct MigrationCursor {
     after: Option<[u8; 16]>,
     /// A job that is partly copied, and its next line.
     partial: Option<([u8; 16], u64)>,
+    /// The free space that the next copy needs: the size of the period, until its first batch is copied.
+    needed_bytes: u64,
 }
 
 impl Output {
-    /// Moves the output of a period's jobs that `filter` keeps to the segments. Earlier releases cannot read it there.
+    /// Moves the output of a period's jobs that `filter` keeps to the segments.
     /// Returns `false` if `filter` stopped the migration by returning `None`.
     ///
     /// # Errors
@@ -35,16 +37,17 @@ impl Output {
     ) -> Result<bool, Error> {
         let inner = &*self.inner;
         let _replacing = lock_mutex(&inner.replacing);
-        *lock_mutex(&inner.queue.writing) = Destination::Segments;
-        inner.segments.check_upkeep_space(bytes_below(&inner.ledger.period_dir(period))?)?;
-        let mut cursor = MigrationCursor::default();
+        if !inner.periods.numbers().contains(&period) {
+            return Ok(true);
+        }
+        let bytes = bytes_below(&inner.ledger.period_dir(period))?;
+        let mut cursor = MigrationCursor { needed_bytes: bytes, ..MigrationCursor::default() };
         loop {
             let start = Instant::now();
             let jobs = inner.periods.jobs(period, cursor.after, SWEEP_JOBS)?;
             if jobs.is_empty() {
                 break;
             }
-            inner.segments.check_upkeep_space(0)?;
             if !self.migrate_step(period, &jobs, &mut cursor, &filter)? {
                 return Ok(false);
             }
@@ -74,22 +77,29 @@ impl Output {
                 Some((partial, line)) if partial == job => line,
                 Some(_) | None => 0,
             };
-            while is_kept && let Some(first) = periods.next_line(period, &job, next)? {
+            while is_kept
+                && let Some(first) =
+                    periods.next_line(period, &job, next)?.filter(|it| *it < u64::MAX)
+            {
                 if bytes >= OUTPUT_STEP_BYTES {
                     cursor.partial = Some((job, first));
                     break 'jobs;
                 }
                 // A batch that was only partly written has a first line, but cannot be read.
-                next = first + 1;
+                next = first.saturating_add(1);
                 for batch in periods.read(period, &job, first, OUTPUT_STEP_BYTES)? {
                     next = next.max(batch.end());
                     bytes += batch.bytes.len();
-                    let layout = Layout::Segment;
-                    appends.push(Append { period, job, batch, layout, is_new: false });
+                    appends.push(Append { period, job, batch, is_new: false });
                 }
             }
             cursor.after = Some(job);
         }
+        // A period whose jobs are all gone needs no space, so retention can free a full disk.
+        if appends.is_empty() {
+            return Ok(true);
+        }
+        self.inner.segments.check_upkeep_space(std::mem::take(&mut cursor.needed_bytes))?;
         self.inner.segments.writer()?.append(appends.iter().collect())?;
         Ok(true)
     }

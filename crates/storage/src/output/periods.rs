@@ -1,62 +1,59 @@
-//! The output format of earlier releases: one database for each period, of which only a few are open.
+//! Reads the output format of earlier releases: one database for each period, of which only a few are open.
 //!
-//! It is written until the caller switches to segments, so that those releases can still open the directory.
+//! No batch is ever added or removed. A deleted job is listed in a file next to its database, and its output leaves the
+//! disk with the database, after `migration` has copied the rest. A damaged database is reported as a loss, and stays
+//! in use for what can still be read.
 
-mod sweep;
-
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
 use super::ledger::Ledger;
+use super::manifest::Synced;
 use super::period::{CHUNKS, Period, PeriodError};
-use super::piece::{Batch, Layout};
+use super::piece::Batch;
 use super::segments::SEGMENTS;
 use crate::Error;
-use crate::directory::{io_error, lock_mutex};
+use crate::directory::{io_error, lock_mutex, sync_dir};
+use crate::error::is_full;
 use crate::limits::PERIODS_OPEN_MAX;
 
-pub(super) use self::sweep::IsKept;
-pub use self::sweep::Swept;
-
-/// How often an operation is tried when it finds its period corrupt or just replaced. Each retry uses a new
-/// database.
-const TRIES: usize = 4;
+/// The file in a database's directory that has the IDs of its deleted jobs.
+const DELETED: &str = "deleted";
 
 /// The databases of all periods.
 pub(super) struct Periods {
     ledger: Arc<Ledger>,
+    /// The deleted jobs of each period that has a database.
+    deleted: Mutex<BTreeMap<u32, BTreeSet<[u8; 16]>>>,
     open: Mutex<Open>,
 }
 
-/// The open periods.
 #[derive(Default)]
 struct Open {
     /// Ordered from least to most recently used.
-    periods: Vec<Arc<Period>>,
-    /// The permanent failure, if any.
-    failure: Option<Error>,
+    periods: Vec<(u32, Arc<Period>)>,
+    /// The periods that this process has verified.
+    verified: BTreeSet<u32>,
 }
 
 impl Periods {
-    /// Opens the newest periods, so that power cut damage is found early. The others are opened on first use.
     pub(super) fn open(ledger: Arc<Ledger>) -> Result<Self, Error> {
-        let periods = Self { ledger, open: Mutex::default() };
-        for number in periods.ledger.periods()?.into_iter().rev().take(PERIODS_OPEN_MAX) {
-            periods.period(number, Absent::Skip)?;
-        }
-        Ok(periods)
+        let deleted = |number| {
+            let bytes = fs::read(ledger.period_dir(number).join(DELETED)).unwrap_or_default();
+            (number, bytes.as_chunks().0.iter().copied().collect())
+        };
+        let deleted = Mutex::new(ledger.periods()?.into_iter().map(deleted).collect());
+        Ok(Self { ledger, deleted, open: Mutex::default() })
     }
 
-    pub(super) fn append(
-        &self,
-        period: u32,
-        job: &[u8; 16],
-        batch: &Batch,
-        layout: Layout,
-    ) -> Result<(), Error> {
-        self.with_period(period, Absent::Create, |it| it.append(job, batch, layout)).map(drop)
+    /// Returns the periods that have a database, in order.
+    pub(super) fn numbers(&self) -> Vec<u32> {
+        lock_mutex(&self.deleted).keys().copied().collect()
     }
 
     pub(super) fn read(
@@ -66,8 +63,11 @@ impl Periods {
         from_line: u64,
         bytes_max: usize,
     ) -> Result<Vec<Batch>, Error> {
-        let read = |it: &Period| it.read(job, from_line, bytes_max);
-        Ok(self.with_period(period, Absent::Skip, read)?.unwrap_or_default())
+        let mut batches = Vec::new();
+        if self.may_have(period, job) {
+            self.with_period(period, |it| it.read(job, from_line, bytes_max, &mut batches))?;
+        }
+        Ok(batches)
     }
 
     pub(super) fn next_line(
@@ -76,7 +76,10 @@ impl Periods {
         job: &[u8; 16],
         from_line: u64,
     ) -> Result<Option<u64>, Error> {
-        Ok(self.with_period(period, Absent::Skip, |it| it.next_line(job, from_line))?.flatten())
+        if !self.may_have(period, job) {
+            return Ok(None);
+        }
+        Ok(self.with_period(period, |it| it.next_line(job, from_line))?.flatten())
     }
 
     /// Returns up to `limit` of a period's jobs after `after`, in order.
@@ -86,31 +89,49 @@ impl Periods {
         after: Option<[u8; 16]>,
         limit: usize,
     ) -> Result<Vec<[u8; 16]>, Error> {
-        Ok(self.with_period(period, Absent::Skip, |it| it.jobs(after, limit))?.unwrap_or_default())
+        let mut jobs = Vec::new();
+        self.with_period(period, |it| {
+            while jobs.len() < limit
+                && let Some(job) = it.next_job(jobs.last().copied().or(after))?
+            {
+                jobs.push(job);
+            }
+            Ok(())
+        })?;
+        Ok(jobs)
     }
 
-    /// Durably removes the output of jobs.
+    /// Hides the output of jobs from later ones with the same ID. That is durable unless the disk is full, where the
+    /// deletions that free space must not wait for it.
     pub(super) fn delete(&self, period: u32, jobs: &[[u8; 16]]) -> Result<(), Error> {
-        self.with_period(period, Absent::Skip, |it| it.delete(jobs)).map(drop)
+        // The lock keeps the directory in place.
+        let _open = lock_mutex(&self.open);
+        match lock_mutex(&self.deleted).get_mut(&period) {
+            Some(deleted) => deleted.extend(jobs),
+            None => return Ok(()),
+        }
+        let dir = self.ledger.period_dir(period);
+        let append = || {
+            let mut file = File::options().append(true).create(true).open(dir.join(DELETED))?;
+            file.set_len(file.metadata()?.len() / 16 * 16)?;
+            file.write_all(jobs.as_flattened())?;
+            file.sync_data()
+        };
+        match append() {
+            Ok(()) => sync_dir(&dir),
+            Err(error) if is_full(&error) => Ok(()),
+            Err(error) => Err(io_error("write", &dir.join(DELETED), error)),
+        }
     }
 
     /// Removes a period's database. A record of lost output stays, because that output is still missing.
     pub(super) fn remove(&self, number: u32) -> Result<(), Error> {
-        let mut open = self.opened()?;
-        open.periods.retain(|period| period.number() != number);
+        let mut open = lock_mutex(&self.open);
+        open.periods.retain(|(one, _)| *one != number);
+        lock_mutex(&self.deleted).remove(&number);
         self.ledger.retire(number)?;
         drop(open);
         self.ledger.remove_retired(number)
-    }
-
-    pub(super) fn sync(&self) -> Result<(), Error> {
-        let periods = self.opened()?.periods.clone();
-        for period in periods {
-            if let Err(failure) = period.sync() {
-                self.handle_failure(&period, failure)?;
-            }
-        }
-        Ok(())
     }
 
     #[cfg(test)]
@@ -118,99 +139,64 @@ impl Periods {
         lock_mutex(&self.open).periods.len()
     }
 
-    /// Runs `work` on a period. If the period is corrupt, quarantines it and retries on a new database.
+    fn may_have(&self, period: u32, job: &[u8; 16]) -> bool {
+        lock_mutex(&self.deleted).get(&period).is_some_and(|deleted| !deleted.contains(job))
+    }
+
+    /// Runs `work` on a period. Returns `None` if the period has no database, or if that is damaged.
     fn with_period<T>(
         &self,
         number: u32,
-        absent: Absent,
-        work: impl Fn(&Period) -> Result<T, PeriodError>,
+        work: impl FnOnce(&Period) -> Result<T, PeriodError>,
     ) -> Result<Option<T>, Error> {
-        for _ in 0..TRIES {
-            let Some(period) = self.period(number, absent)? else { return Ok(None) };
-            match work(&period) {
-                Ok(value) => return Ok(Some(value)),
-                Err(PeriodError::Replaced) => {}
-                Err(failure) => self.handle_failure(&period, failure)?,
+        let done = self.period(number).and_then(|period| period.as_deref().map(work).transpose());
+        let path = self.ledger.period_dir(number);
+        done.or_else(|failure| match failure {
+            PeriodError::Damaged(reason) => {
+                self.ledger.report_damage(number, &reason).map(|()| None)
             }
-        }
-        Err(Error::Damaged {
-            path: self.ledger.period_dir(number),
-            detail: "newly created databases are repeatedly corrupt".into(),
+            PeriodError::Full => Err(Error::DiskFull { path }),
+            PeriodError::Broken(detail) => Err(Error::Failed { path, detail }),
         })
     }
 
-    /// Returns a period, opening or creating it if necessary.
-    fn period(&self, number: u32, absent: Absent) -> Result<Option<Arc<Period>>, Error> {
-        let mut open = self.opened()?;
-        if let Some(at) = open.periods.iter().position(|period| period.number() == number) {
-            let period = open.periods.remove(at);
-            open.periods.push(Arc::clone(&period));
-            return Ok(Some(period));
-        }
-        let Some(period) = self.ledger.open_period(number, absent == Absent::Create)? else {
-            return Ok(None);
-        };
-        // Only close an idle period. One that is in use could be written to after its last sync.
-        let idle = |period: &Arc<Period>| Arc::strong_count(period) == 1;
-        if open.periods.len() >= PERIODS_OPEN_MAX
-            && let Some(at) = open.periods.iter().position(idle)
-        {
-            let oldest = open.periods.remove(at);
-            if let Err(failure) = oldest.sync() {
-                self.apply_failure(&mut open, &oldest, failure)?;
+    /// Returns a period, opening it if necessary.
+    fn period(&self, number: u32) -> Result<Option<Arc<Period>>, PeriodError> {
+        let mut open = lock_mutex(&self.open);
+        let period = match open.periods.iter().position(|(one, _)| *one == number) {
+            Some(at) => open.periods.remove(at).1,
+            None if !lock_mutex(&self.deleted).contains_key(&number) => return Ok(None),
+            None => {
+                let period = self.open_database(number, !open.verified.contains(&number))?;
+                open.verified.insert(number);
+                Arc::new(period)
             }
+        };
+        // A period that is in use could not be opened again.
+        let idle = open.periods.iter().position(|(_, period)| Arc::strong_count(period) == 1);
+        if let Some(at) = idle.filter(|_| open.periods.len() >= PERIODS_OPEN_MAX) {
+            open.periods.remove(at);
         }
-        let period = Arc::new(period);
-        open.periods.push(Arc::clone(&period));
+        open.periods.push((number, Arc::clone(&period)));
         Ok(Some(period))
     }
 
-    /// Takes a failed period out of use. Returns `Ok` if the operation can be retried on a new database.
-    fn handle_failure(&self, period: &Arc<Period>, failure: PeriodError) -> Result<(), Error> {
-        let mut open = self.opened()?;
-        let before = open.periods.len();
-        open.periods.retain(|one| !Arc::ptr_eq(one, period));
-        if open.periods.len() == before {
-            // Another thread has already handled this failure.
-            return Ok(());
+    fn open_database(&self, number: u32, verifies: bool) -> Result<Period, PeriodError> {
+        let (dir, manifest) = (self.ledger.period_dir(number), self.ledger.manifest(number));
+        let Some(synced) = Synced::read(&manifest)? else {
+            self.ledger.report_damage(number, "its manifest is corrupt")?;
+            return Period::open(&dir, 0);
+        };
+        if synced.is_closed {
+            // sled writes as soon as it opens, so the next process must verify it.
+            Synced { is_closed: false, ..synced }.write(&manifest)?;
         }
-        self.apply_failure(&mut open, period, failure)
-    }
-
-    fn apply_failure(
-        &self,
-        open: &mut Open,
-        period: &Period,
-        failure: PeriodError,
-    ) -> Result<(), Error> {
-        let ledger = &self.ledger;
-        let path = ledger.period_dir(period.number());
-        match failure {
-            PeriodError::Damaged(reason) => ledger.quarantine(period.number(), &reason),
-            PeriodError::Full => {
-                if period.has_unsynced() {
-                    ledger
-                        .record_loss(period.number(), "the disk filled up before it was synced")?;
-                }
-                Err(Error::DiskFull { path })
-            }
-            // The replacement is already in use.
-            PeriodError::Replaced => Ok(()),
-            PeriodError::Broken(detail) => {
-                tracing::error!(path = %path.display(), detail, "output failed");
-                let error = Error::Failed { path, detail };
-                open.failure = Some(error.clone());
-                Err(error)
-            }
+        let period = Period::open(&dir, synced.number)?;
+        match if verifies { period.verify(&dir, synced) } else { Ok(()) } {
+            Err(PeriodError::Damaged(reason)) => self.ledger.report_damage(number, &reason)?,
+            other => other?,
         }
-    }
-
-    fn opened(&self) -> Result<MutexGuard<'_, Open>, Error> {
-        let open = lock_mutex(&self.open);
-        match &open.failure {
-            Some(error) => Err(error.clone()),
-            None => Ok(open),
-        }
+        Ok(period)
     }
 }
 
@@ -241,11 +227,4 @@ pub(super) fn bytes_below(dir: &Path) -> Result<u64, Error> {
         Ok(bytes)
     };
     measure_dir(dir).map_err(|error| io_error("measure the size", dir, error))
-}
-
-/// How to handle a period that does not exist.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Absent {
-    Create,
-    Skip,
 }

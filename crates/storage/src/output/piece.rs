@@ -1,7 +1,6 @@
-//! Splits batches into pieces for storage, because sled handles large values badly.
+//! Batches of output, and the pieces into which the databases of periods have split them.
 
-use crate::checked::{Fields, seal, unseal};
-use crate::limits::PIECE_BYTES_MAX;
+use crate::checked::{Fields, unseal};
 
 /// A batch of output lines, as it was appended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,20 +27,8 @@ pub struct Append {
     pub period: u32,
     pub job: [u8; 16],
     pub batch: Batch,
-    pub layout: Layout,
     /// Whether the caller knows that the batch is not stored yet, which saves a lookup. A mistake only wastes space.
     pub is_new: bool,
-}
-
-/// The way in which a batch is stored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Layout {
-    /// In the database, which writes each byte several times. Every version can read this.
-    Pieces,
-    /// In the chunk file, with its location in the database. This needs feature level 7.
-    Whole,
-    /// In a segment, which all periods share. This needs feature level 8.
-    Segment,
 }
 
 /// The size of a piece key: job ID, first line and piece number, big-endian so that keys sort.
@@ -64,58 +51,15 @@ pub(super) struct Piece {
     /// The number of the sync that covers it.
     pub(super) sync: u64,
     pub(super) line_count: u32,
-    /// The number of pieces in the batch, or zero for [`Layout::Whole`]. The database then has the location of the
+    /// The number of pieces in the batch, or zero for one in the chunk file. The database then has the location of the
     /// bytes in their place.
     pub(super) pieces: u16,
     pub(super) bytes: Vec<u8>,
 }
 
-/// Splits a batch into pieces that have no sync number yet. An empty batch has one piece.
-pub(super) fn cut(batch: &Batch, layout: Layout) -> Vec<Piece> {
-    let Batch { first_line, line_count, ref bytes } = *batch;
-    if layout == Layout::Whole {
-        return vec![Piece {
-            first_line,
-            number: 0,
-            sync: 0,
-            line_count,
-            pieces: 0,
-            bytes: bytes.clone(),
-        }];
-    }
-    let mut parts: Vec<&[u8]> = bytes.chunks(PIECE_BYTES_MAX).collect();
-    if parts.is_empty() {
-        parts.push(&[]);
-    }
-    let pieces = u16::try_from(parts.len()).expect("a batch is at most 1 MiB, a piece 2 KiB");
-    let piece = |(number, part): (u16, &[u8])| Piece {
-        first_line,
-        number,
-        sync: 0,
-        line_count,
-        pieces,
-        bytes: part.to_vec(),
-    };
-    (0..pieces).zip(parts).map(piece).collect()
-}
-
 impl Piece {
     pub(super) fn is_whole(&self) -> bool {
         self.pieces == 0
-    }
-
-    /// Returns whether two pieces are equal apart from their sync numbers.
-    pub(super) fn has_same_content(&self, other: &Self) -> bool {
-        (self.line_count, self.pieces, &self.bytes)
-            == (other.line_count, other.pieces, &other.bytes)
-    }
-
-    pub(super) fn value(&self, key: &[u8]) -> Vec<u8> {
-        let mut body = self.sync.to_le_bytes().to_vec();
-        body.extend_from_slice(&self.line_count.to_le_bytes());
-        body.extend_from_slice(&self.pieces.to_le_bytes());
-        body.extend_from_slice(&self.bytes);
-        seal(key, &body)
     }
 }
 

@@ -10,9 +10,9 @@ use std::thread;
 use rustix::io::Errno;
 use stint_failpoint::failpoint;
 
-use super::{Append, Layout, Output};
+use super::{Append, Output};
 use crate::Error;
-use crate::directory::{check_free_space, lock_mutex, reserve};
+use crate::directory::lock_mutex;
 use crate::error::fits;
 use crate::limits::{
     BATCH_BYTES_MAX, OPEN_RETRY_DELAY, OPEN_TRIES, OUTPUT_QUEUE_BYTES_MAX,
@@ -24,19 +24,10 @@ pub(super) struct WriteQueue {
     /// Never locked during disk I/O.
     waiting: Mutex<Waiting>,
     /// Held while changes are written.
-    pub(super) writing: Mutex<Destination>,
+    pub(super) writing: Mutex<()>,
     /// The first error other than a full disk. Every later step returns it, so that it reaches the caller that stops
     /// the replica, even if a backup or a migration met it first.
     failure: OnceLock<Error>,
-}
-
-/// The place to which batches are written.
-#[derive(Default, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Destination {
-    #[default]
-    ByLayout,
-    /// A migration has begun, and would not copy a batch that a period's database received later.
-    Segments,
 }
 
 #[derive(Default)]
@@ -71,8 +62,8 @@ impl Output {
         waiting.changes.push_back(Change::Append(Arc::new(append)));
     }
 
-    /// Hides a job's output without touching the disk. It is later erased from the segments, and from the database of
-    /// `period`.
+    /// Hides a job's output without touching the disk. It is later erased from the segments, and stays hidden in the
+    /// database of `period`.
     pub fn enqueue_deletion(&self, period: Option<u32>, job: &[u8; 16]) {
         let change = Change::Delete { period, job: *job };
         lock_mutex(&self.inner.queue.waiting).changes.push_back(change);
@@ -87,8 +78,8 @@ impl Output {
 
     /// Stores batches now. They are durable after the next [`Output::sync`].
     pub fn write(&self, appends: &[Append]) -> Result<(), Error> {
-        let destination = lock_mutex(&self.inner.queue.writing);
-        self.write_appends(appends.iter().collect(), *destination)
+        let _writing = lock_mutex(&self.inner.queue.writing);
+        self.write_appends(appends.iter().collect())
     }
 
     /// Writes the changes that were queued before this call. After an error, the unwritten ones stay queued.
@@ -104,12 +95,12 @@ impl Output {
     /// Writes the oldest queued changes, with a bounded number of syncs. Returns whether any remain.
     pub fn write_step(&self) -> Result<bool, Error> {
         let queue = &self.inner.queue;
-        let destination = lock_mutex(&queue.writing);
+        let _writing = lock_mutex(&queue.writing);
         if let Some(error) = queue.failure.get() {
             return Err(error.clone());
         }
         let (step, bytes) = lock_mutex(&queue.waiting).next_step();
-        match wait_for_descriptors(|| self.write_changes(&step, *destination)) {
+        match wait_for_descriptors(|| self.write_changes(&step)) {
             Ok(()) => {}
             Err(full @ Error::DiskFull { .. }) => return Err(full),
             Err(error) => return Err(queue.failure.get_or_init(|| error).clone()),
@@ -130,7 +121,7 @@ impl Output {
     }
 
     /// Writes all deletions, and then the batches that no deletion follows. This is safe to repeat.
-    fn write_changes(&self, changes: &[Change], destination: Destination) -> Result<(), Error> {
+    fn write_changes(&self, changes: &[Change]) -> Result<(), Error> {
         let mut deleted = BTreeSet::new();
         let mut by_period = BTreeMap::<u32, Vec<_>>::new();
         let mut appends = Vec::new();
@@ -151,10 +142,10 @@ impl Output {
         }
         self.inner.segments.writer()?.erase(&deleted)?;
         appends.reverse();
-        self.write_appends(appends, destination)
+        self.write_appends(appends)
     }
 
-    fn write_appends(&self, appends: Vec<&Append>, destination: Destination) -> Result<(), Error> {
+    fn write_appends(&self, appends: Vec<&Append>) -> Result<(), Error> {
         if appends.is_empty() {
             return Ok(());
         }
@@ -162,17 +153,7 @@ impl Output {
             fits("an output batch", &append.batch.bytes, BATCH_BYTES_MAX)?;
         }
         failpoint!("storage::output::append")?;
-        let (for_segments, mut for_periods): (Vec<_>, Vec<_>) = appends
-            .into_iter()
-            .partition(|it| it.layout == Layout::Segment || destination == Destination::Segments);
-        // Opening a period's database costs as much as thousands of writes.
-        for_periods.sort_by_key(|append| append.period);
-        for Append { period, job, batch, layout, .. } in for_periods {
-            check_free_space(self.inner.ledger.data())?;
-            self.inner.ledger.data().parent().inspect(|dir| reserve::release_if_needed(dir));
-            self.inner.periods.append(*period, job, batch, *layout)?;
-        }
-        self.inner.segments.writer()?.append(for_segments)
+        self.inner.segments.writer()?.append(appends)
     }
 }
 

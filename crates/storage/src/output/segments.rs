@@ -38,6 +38,7 @@ use crate::Error;
 use crate::directory::{free_bytes, lock_mutex};
 use crate::limits::{OUTPUT_SEGMENTS_OPEN_MAX, UPKEEP_FREE_BYTES};
 
+pub(super) use self::compaction::IsKept;
 pub use self::read::LineRange;
 
 /// The name of the directory of the segments, and of the catalog.

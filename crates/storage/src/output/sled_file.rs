@@ -1,6 +1,6 @@
 //! Opens sled, and classifies its errors and panics. No other file names the sled crate.
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use std::{io, thread};
 pub(super) use sled::Db;
 use sled::IVec;
 
+use crate::Error;
 use crate::database::panic_text;
 use crate::error::is_full;
 use crate::limits::{LOCK_TRIES, LOCK_WAIT_MS, PERIOD_CACHE_BYTES};
@@ -19,19 +20,27 @@ const LOCKED: &str = "could not acquire lock";
 /// A failure of a period's database.
 #[derive(Debug)]
 pub(super) enum PeriodError {
-    /// The database is corrupt or has lost data. It can be quarantined and replaced.
+    /// The database is corrupt or has lost data. Other pieces may still be readable.
     Damaged(String),
     /// The disk is full.
     Full,
-    /// A write or sync failed, so nothing can be trusted.
+    /// The disk has failed, so nothing can be trusted.
     Broken(String),
-    /// The period was rewritten concurrently, and a new database has replaced this one.
-    Replaced,
 }
 
 impl PeriodError {
     pub(super) fn of_io(what: &str, error: &io::Error) -> Self {
         if is_full(error) { Self::Full } else { Self::Broken(format!("{what}: {error}")) }
+    }
+}
+
+impl From<Error> for PeriodError {
+    fn from(error: Error) -> Self {
+        if matches!(error, Error::DiskFull { .. }) {
+            Self::Full
+        } else {
+            Self::Broken(error.to_string())
+        }
     }
 }
 
@@ -87,14 +96,6 @@ pub(super) fn open(dir: &Path) -> Result<Db, PeriodError> {
     }
 }
 
-/// Removes one piece from a database, to simulate data loss.
-#[cfg(test)]
-pub(super) fn lose_piece(dir: &Path) {
-    let db = open(dir).expect("a database");
-    let (key, _) = db.iter().nth(9).expect("ten pieces").expect("a piece");
-    db.remove(key).expect("a writable database");
-}
-
 /// Iterates over a key range with a separate lookup for each entry. sled only evicts on every 64th access to
 /// one of its 256 cache shards, and an iterator accesses each page once, so a plain scan of many pages would
 /// keep them all in memory.
@@ -102,14 +103,18 @@ pub(super) fn range_lazily<K: AsRef<[u8]>>(
     db: &Db,
     first: K,
     last: K,
-) -> impl Iterator<Item = sled::Result<(IVec, IVec)>> {
+) -> impl Iterator<Item = Result<(IVec, IVec), PeriodError>> {
     let mut from = Bound::Included(IVec::from(first.as_ref()));
     std::iter::from_fn(move || {
         let entry = db.range((from.clone(), Bound::Included(IVec::from(last.as_ref())))).next()?;
-        if let Ok((key, _)) = &entry {
+        Some(entry.map_err(PeriodError::from).and_then(|(key, value)| {
+            // An iteration over a corrupt database could loop.
+            if !(from.as_ref(), Bound::Unbounded).contains(&key) {
+                return Err(PeriodError::Damaged("its keys are out of order".into()));
+            }
             from = Bound::Excluded(key.clone());
-        }
-        Some(entry)
+            Ok((key, value))
+        }))
     })
 }
 

@@ -8,8 +8,7 @@ use crate::database::{
 
 use super::record::Record;
 
-/// Maps an output period to two counts of removed jobs: those not yet swept, and those deleted in place since
-/// the last rewrite.
+/// Maps an output period to the number of its removed jobs that are not yet swept, and to a number that is unused.
 const REMOVED_OUTPUT: TableDefinition<'_, u32, (u64, u64)> =
     TableDefinition::new("gone with output");
 
@@ -23,8 +22,6 @@ pub struct Removed {
     pub period: u32,
     /// The jobs removed since the last call to [`StateStore::swept`](crate::StateStore::swept).
     pub unswept: u64,
-    /// The earlier removed jobs whose output was deleted in place.
-    pub swept: u64,
 }
 
 /// The space accounting of one transaction.
@@ -72,14 +69,13 @@ impl Garbage {
     }
 }
 
-/// Returns the periods with unswept jobs, or with jobs that were only deleted in place.
+/// Returns the periods with unswept jobs.
 pub(super) fn removed_by_period(txn: &ReadTransaction) -> Result<Vec<Removed>, Fault> {
     let Some(table) = open_if_exists(txn, REMOVED_OUTPUT)? else { return Ok(Vec::new()) };
     let mut found = Vec::new();
     for entry in table.iter()? {
         let (period, counts) = entry?;
-        let (unswept, swept) = counts.value();
-        found.push(Removed { period: period.value(), unswept, swept });
+        found.push(Removed { period: period.value(), unswept: counts.value().0 });
     }
     Ok(found)
 }
@@ -93,20 +89,14 @@ pub(super) fn mark_for_sweep(txn: &WriteTransaction, periods: &[u32]) -> Result<
     garbage.commit(txn)
 }
 
-/// Records a sweep of the jobs in `counts`. A rewrite also resets the count of jobs deleted in place.
-pub(super) fn swept(
-    txn: &WriteTransaction,
-    counts: Removed,
-    was_rewritten: bool,
-) -> Result<(), Fault> {
+/// Records a sweep of the jobs in `counts`.
+pub(super) fn swept(txn: &WriteTransaction, counts: Removed) -> Result<(), Fault> {
     let mut table = txn.open_table(REMOVED_OUTPUT)?;
     let (unswept, _) = table.get(counts.period)?.map_or((0, 0), |removed| removed.value());
-    let unswept = unswept.saturating_sub(counts.unswept);
-    let swept = if was_rewritten { 0 } else { counts.swept + counts.unswept };
-    if (unswept, swept) == (0, 0) {
+    if unswept <= counts.unswept {
         table.remove(counts.period)?;
     } else {
-        table.insert(counts.period, (unswept, swept))?;
+        table.insert(counts.period, (unswept - counts.unswept, 0))?;
     }
     Ok(())
 }
@@ -114,8 +104,8 @@ pub(super) fn swept(
 /// Copies the sweep counters to a new file, which has no free space to account for.
 pub(super) fn carry_over(removed: &[Removed], txn: &WriteTransaction) -> Result<(), Fault> {
     let mut table = txn.open_table(REMOVED_OUTPUT)?;
-    for Removed { period, unswept, swept } in removed {
-        table.insert(period, (*unswept, *swept))?;
+    for Removed { period, unswept } in removed {
+        table.insert(period, (*unswept, 0))?;
     }
     Ok(())
 }

@@ -8,8 +8,7 @@ use std::sync::mpsc;
 use std::{env, thread};
 
 use stint_storage::{
-    ANY_PERIOD, Append, Batch, Durable, Error, Layout, Log, Output, Record, Removed, StateStore,
-    Store,
+    ANY_PERIOD, Append, Batch, Durable, Error, Log, Output, Record, StateStore, Store,
 };
 
 use crate::run::{DIR, IDENTITY, Rng, SEED, TASK, content};
@@ -34,6 +33,7 @@ fn child_process() {
     let (dir, seed) = (PathBuf::from(dir), seed.parse().unwrap());
     match task.as_str() {
         "create" => create(&dir),
+        "migrate" => migrate(&dir).unwrap(),
         "write" => write(&dir, seed),
         other => panic!("no such task: {other}"),
     }
@@ -50,6 +50,19 @@ fn create(dir: &Path) {
         acknowledge(&format!("begin {number}"));
         drop(Store::open(&dir.join(number.to_string()), IDENTITY).unwrap());
         acknowledge(&format!("end {number}"));
+    }
+}
+
+/// Migrates all periods, and then waits to be killed.
+fn migrate(dir: &Path) -> Result<(), Error> {
+    let store = Store::open(dir, IDENTITY)?;
+    for period in store.output.periods() {
+        acknowledge(&format!("migrating {period}"));
+        store.output.migrate(period, |jobs| Ok(Some(vec![true; jobs.len()])))?;
+    }
+    acknowledge("migrated");
+    loop {
+        thread::park();
     }
 }
 
@@ -186,14 +199,9 @@ fn write_output(output: &Output, mut rng: Rng) -> Result<(), Error> {
     }
     acknowledge(&format!("from {first}"));
     for line in first.. {
-        let layout = match rng.below(3) {
-            0 => Layout::Pieces,
-            1 => Layout::Whole,
-            _ => Layout::Segment,
-        };
         let append = |job, first_line, bytes| {
             let batch = Batch { first_line, line_count: 1, bytes: content(line, bytes) };
-            Append { period: period(line), job, batch, layout, is_new: false }
+            Append { period: period(line), job, batch, is_new: false }
         };
         output.enqueue(append(JOB, line, 3000));
         if rng.below(4) == 0 {
@@ -201,15 +209,9 @@ fn write_output(output: &Output, mut rng: Rng) -> Result<(), Error> {
         }
         output.write(&[append(transient_job(line), 0, 300)])?;
         if rng.below(10) == 0 {
-            // The manifest of the period may cover this job's pieces.
             output.delete(period(line), &transient_job(line.saturating_sub(30)))?;
         }
         let is_kept = |jobs: &[[u8; 16]]| Ok(Some(jobs.iter().map(|job| *job == JOB).collect()));
-        if rng.below(150) == 0 {
-            for period in output.periods()? {
-                output.migrate(period, is_kept)?;
-            }
-        }
         if rng.below(50) == 0 {
             // Erasing this batch leaves the newest segment mostly empty, so that its other batches move.
             output.append(period(line), &[8; 16], 0, 1, &vec![1; 1 << 20])?;
@@ -217,9 +219,7 @@ fn write_output(output: &Output, mut rng: Rng) -> Result<(), Error> {
             output.compact(|| true)?;
         }
         if rng.below(100) == 0 {
-            for period in [period(line), ANY_PERIOD] {
-                output.sweep(Removed { period, unswept: 1, swept: PERIOD }, true, is_kept)?;
-            }
+            output.sweep(ANY_PERIOD, is_kept)?;
             acknowledge(&format!("swept {line}"));
         }
         if rng.below(20) == 0 {

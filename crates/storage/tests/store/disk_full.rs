@@ -5,11 +5,12 @@ use std::io::Write as _;
 use std::path::Path;
 use std::sync::mpsc;
 
-use stint_storage::{Append, Batch, Durable, Error, Layout, Store};
+use stint_storage::{Batch, Durable, Error, Store};
 use tempfile::TempDir;
 
 use crate::child::{JOB, record};
 use crate::disk::Disk;
+use crate::old_output::OldPeriod;
 use crate::run::{IDENTITY, content};
 
 /// Enough for a store plus the free space that it requires.
@@ -123,13 +124,14 @@ fn a_migration_waits_for_space() {
     let dir = TempDir::new().unwrap();
     let mut disk = Disk::new(dir.path(), 2 * DISK_BYTES);
     let ballast = disk.mount.join("ballast");
-    let store = Store::open(&disk.mount.join("data"), IDENTITY).unwrap();
+    let data = disk.mount.join("data");
+    drop(Store::open(&data, IDENTITY).unwrap());
     let batch = |line| Batch { first_line: line, line_count: 1, bytes: vec![7; 1 << 20] };
-    for batch in (0..20).map(batch) {
-        let append = Append { period: 1, job: JOB, batch, layout: Layout::Whole, is_new: true };
-        store.output.write(&[append]).unwrap();
-    }
-    store.output.sync().unwrap();
+    let mut old = OldPeriod::default();
+    (0..20).for_each(|line| old.add_chunk(&JOB, line, 1, &batch(line).bytes));
+    old.write(&data, 1);
+    old.write(&data, 2);
+    let store = Store::open(&data, IDENTITY).unwrap();
     let migrate = || store.output.migrate(1, |jobs| Ok(Some(vec![true; jobs.len()])));
     let read = || store.output.read(1, &JOB, 0, usize::MAX).unwrap().into_iter();
 
@@ -139,6 +141,10 @@ fn a_migration_waits_for_space() {
     assert!(matches!(migrate(), Err(Error::DiskFull { .. })));
     assert!(store.has_free_space().unwrap());
     assert!(read().eq((0..20).map(batch)));
+
+    let free = store.free_bytes().unwrap();
+    assert!(store.output.sweep(2, |jobs| Ok(Some(vec![false; jobs.len()]))).unwrap());
+    assert!(store.free_bytes().unwrap() > free + (19 << 20), "retention must free a full disk");
 
     fs::remove_file(&ballast).unwrap();
     assert!(migrate().unwrap());

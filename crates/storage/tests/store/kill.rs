@@ -6,7 +6,9 @@ use std::time::Duration;
 use stint_storage::{Durable, Store};
 use tempfile::TempDir;
 
-use crate::run::{ChildProcess, IDENTITY, Rng, rounds, wanted};
+use crate::child::JOB;
+use crate::old_output::OldPeriod;
+use crate::run::{ChildProcess, IDENTITY, Rng, content, rounds, wanted};
 use crate::verify::Acknowledged;
 
 #[test]
@@ -23,6 +25,33 @@ fn acknowledged_writes_survive_a_kill() {
     }
     assert_eq!(acknowledged.losses, [""; 0], "a kill alone loses no output");
     assert!(acknowledged.sweeps > 0 && acknowledged.shrinks > 0, "{acknowledged:?}");
+}
+
+#[test]
+fn a_killed_migration_loses_no_output() {
+    let (mut rng, lines) = (Rng::xorshift(3), 0..600);
+    for round in 1..=rounds(8) {
+        let dir = TempDir::new().unwrap();
+        drop(Store::open(dir.path(), IDENTITY).unwrap());
+        let mut old = OldPeriod::default();
+        for line in lines.clone() {
+            let add = if line % 2 == 0 { OldPeriod::add } else { OldPeriod::add_chunk };
+            add(&mut old, &JOB, line, 1, &content(line, 5_000));
+        }
+        old.write(dir.path(), 1);
+        for _ in 0..3 {
+            let mut child = ChildProcess::start("migrate", dir.path(), round);
+            child.acknowledged(1);
+            child.kill_after(Duration::from_micros(rng.below(round * 20_000)));
+        }
+        let output = Store::open(dir.path(), IDENTITY).unwrap().output;
+        for _ in 0..2 {
+            let read = output.read(1, &JOB, 0, usize::MAX).unwrap().into_iter().map(|it| it.bytes);
+            assert!(read.eq(lines.clone().map(|line| content(line, 5_000))), "round {round}");
+            assert!(output.migrate(1, |jobs| Ok(Some(vec![true; jobs.len()]))).unwrap());
+        }
+        assert_eq!(output.losses(), [], "round {round}");
+    }
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod directory;
 mod disk;
 mod disk_full;
 mod kill;
+mod old_output;
 mod power_cut;
 mod run;
 mod verify;

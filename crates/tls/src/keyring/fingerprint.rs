@@ -45,8 +45,7 @@ impl Fingerprint {
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(PREFIX)?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{PREFIX}{}", hex::encode(self.0))
     }
 }
 
@@ -56,12 +55,7 @@ impl FromStr for Fingerprint {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const EXPECTED: &str = "a fingerprint is sha256: followed by 64 hexadecimal digits";
         let digits = text.strip_prefix(PREFIX).ok_or(EXPECTED)?;
-        if digits.len() != 64 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(EXPECTED);
-        }
-        let byte = |i: usize| u8::from_str_radix(digits.get(2 * i..2 * i + 2)?, 16).ok();
-        let bytes: Option<Vec<_>> = (0..32).map(byte).collect();
-        bytes.and_then(|bytes| bytes.try_into().ok()).map(Self).ok_or(EXPECTED)
+        hex::FromHex::from_hex(digits).map(Self).map_err(|_| EXPECTED)
     }
 }
 

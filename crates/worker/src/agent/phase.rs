@@ -14,9 +14,8 @@ use super::proposals::Proposal;
 use super::series::HeldSeries;
 use super::{Agent, InFlight, Search, SearchResult};
 use crate::limits::{
-    BACKOFF_MAX, LEASE_MARGIN_DIVISOR, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX,
-    REGISTRATION_RETRY_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE,
-    SWEEP_PAUSE_FACTOR,
+    BACKOFF_MAX, LEASE_MARGIN_DIVISOR, LEFTOVER_LOG_INTERVAL, REGISTRATION_RETRY_PAUSE,
+    RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_PAUSE_FACTOR,
 };
 
 /// The worker's registration state.
@@ -306,7 +305,8 @@ impl Agent {
 
     pub(super) fn on_search_result(&mut self, result: SearchResult) {
         if matches!(result.found, Ok(0)) {
-            (self.search_pause, self.leftovers_logged_at) = (LEFTOVER_PAUSE, None);
+            self.search_pause.reset();
+            self.leftovers_logged_at = None;
         }
         let pause = match (result.search, result.found) {
             (Search::Leftovers, Ok(0)) => {
@@ -321,9 +321,7 @@ impl Agent {
             }
             (search, Ok(count)) => {
                 self.log_leftovers(count, &search);
-                let pause = self.search_pause;
-                self.search_pause = (pause * 2).min(LEFTOVER_PAUSE_MAX);
-                pause
+                self.search_pause.take()
             }
             (search, Err(error)) => {
                 tracing::error!(%error, ?search, "cannot list processes; retrying");

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::phase::Phase;
-use crate::limits::{BACKOFF_MAX, BACKOFF_MIN, RENEWAL_TRIES_PER_LEASE};
+use crate::limits::RENEWAL_TRIES_PER_LEASE;
 
 /// The kind of a proposal.
 #[derive(Debug)]
@@ -111,7 +111,8 @@ impl Agent {
     }
 
     fn on_accepted(&mut self, proposal: Proposal, reply: &Reply) {
-        (self.paused_until, self.backoff) = (None, BACKOFF_MIN);
+        self.paused_until = None;
+        self.backoff.reset();
         match proposal {
             Proposal::Register => {
                 if let Reply::Registered { epoch } = reply {
@@ -205,7 +206,6 @@ impl Agent {
             Proposal::Claim => self.in_flight.last_claim.forget(),
             Proposal::Register | Proposal::Confirm | Proposal::Leave => {}
         }
-        self.paused_until = now.checked_add(self.backoff);
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
+        self.paused_until = now.checked_add(self.backoff.take());
     }
 }

@@ -95,7 +95,6 @@ impl Agent {
                 self.inventory.order(lease, |orders| orders.is_lost = true);
             }
             Update::Declared => self.declared.invalidate(),
-            Update::Upgraded => self.pending_offer.add(),
             Update::ClockAhead(minutes) => self.on_clock_skew(minutes),
             Update::Stopped(error) => self.on_fatal_error(error),
         }

@@ -11,6 +11,7 @@ use stint_core::Exit;
 use stint_declare::{Container, Volume};
 use stint_guardian::wire::{Order, Report};
 use stint_guardian::{ENGINE_QUICK_TIMEOUT, Launch};
+use stint_pause::RetryPause;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -346,7 +347,8 @@ async fn final_report(process: &Process, requires_fencing: bool) -> RunOutcome {
 }
 
 async fn kill_without_guardian(context: &Context, run_id: RunId) {
-    let (mut pause, mut is_logged) = (LEFTOVER_PAUSE, false);
+    let mut pause = RetryPause::new(LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX);
+    let mut is_logged = false;
     loop {
         let records = Arc::clone(&context.records);
         match blocking(move || records.kill_runs(&BTreeSet::from([run_id]))).await {
@@ -357,7 +359,6 @@ async fn kill_without_guardian(context: &Context, run_id: RunId) {
             }
             Ok(_) | Err(_) => {}
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(LEFTOVER_PAUSE_MAX);
+        tokio::time::sleep(pause.take()).await;
     }
 }

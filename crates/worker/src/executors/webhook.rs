@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use http::StatusCode;
 use http_body_util::{BodyExt as _, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use stint_core::{
     Exit, ExitCause, Job, LeaseId, Line, SENDER_EXIT_REFUSED, Span, Stream, WEBHOOK_SECRET_PREFIX,
 };
 use stint_declare::OutputLimits;
+use stint_outbound::{HttpConnection, HttpVersion};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -162,53 +161,42 @@ pub(crate) async fn exchange(
 ) -> Result<Outcome, String> {
     let proxy = webhooks.outbound.proxy_for(&delivery.origin);
     let stream = connect::open(&mut delivery, proxy.as_ref(), webhooks).await?;
-    let (mut sender, connection) = http1::Builder::new()
-        .max_buf_size(WEBHOOK_RESPONSE_BYTES_MAX)
-        .handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| error.to_string())?;
-    let send_request = async {
-        let response = sender.send_request(delivery.request).await;
-        let response = response.map_err(|error| format!("no response: {error}"))?;
-        let status = response.status();
-        if let Some(proxy) = &proxy
-            && status == StatusCode::PROXY_AUTHENTICATION_REQUIRED
-        {
-            return Err(proxy.refusal(&delivery.origin, status).to_string());
-        }
-        let wait = if status.is_success() { None } else { retry_after::of(response.headers()) };
-        let is_forwarded = proxy.is_some() && !delivery.origin.is_encrypted;
-        let kind = response.headers().get(http::header::CONTENT_TYPE);
-        let is_page = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
-        // An oversized body is skipped. The status decides the outcome.
-        let body = Limited::new(response.into_body(), WEBHOOK_RESPONSE_BYTES_MAX).collect().await;
-        let mut lines =
-            vec![Line { stream: Stream::Note, text: format!("POST {}: {status}", delivery.shown) }];
-        if let Some(wait) = wait {
-            let text = format!("the server asks to wait {} s before a retry", wait.as_secs());
+    let opening = HttpConnection::open(stream, HttpVersion::One).await;
+    let mut connection = opening.map_err(|error| error.to_string())?;
+    let response = connection.send(delivery.request).await;
+    let response = response.map_err(|error| format!("no response: {error}"))?;
+    let status = response.status();
+    if let Some(proxy) = &proxy
+        && status == StatusCode::PROXY_AUTHENTICATION_REQUIRED
+    {
+        return Err(proxy.refusal(&delivery.origin, status).to_string());
+    }
+    let wait = if status.is_success() { None } else { retry_after::of(response.headers()) };
+    let is_forwarded = proxy.is_some() && !delivery.origin.is_encrypted;
+    let kind = response.headers().get(http::header::CONTENT_TYPE);
+    let is_page = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
+    // An oversized body is skipped. The status decides the outcome.
+    let body = Limited::new(response.into_body(), WEBHOOK_RESPONSE_BYTES_MAX).collect().await;
+    let mut lines =
+        vec![Line { stream: Stream::Note, text: format!("POST {}: {status}", delivery.shown) }];
+    if let Some(wait) = wait {
+        let text = format!("the server asks to wait {} s before a retry", wait.as_secs());
+        lines.push(Line { stream: Stream::Note, text });
+    }
+    match body {
+        // Squid's error pages quote the request's headers, which include the proxy's password.
+        Ok(_) if is_forwarded && is_page && !status.is_success() => {
+            let text = "the error page was skipped; it may be from the proxy".to_owned();
             lines.push(Line { stream: Stream::Note, text });
         }
-        match body {
-            // Squid's error pages quote the request's headers, which include the proxy's password.
-            Ok(_) if is_forwarded && is_page && !status.is_success() => {
-                let text = "the error page was skipped; it may be from the proxy".to_owned();
-                lines.push(Line { stream: Stream::Note, text });
-            }
-            Ok(body) => {
-                let body = delivery.mask.finish(HeldBytes::default(), &body.to_bytes());
-                lines.extend(lines_of(&body, OutputLimits::default().line_bytes_max));
-            }
-            Err(error) => {
-                let text = format!("the response body was skipped: {error}");
-                lines.push(Line { stream: Stream::Note, text });
-            }
+        Ok(body) => {
+            let body = delivery.mask.finish(HeldBytes::default(), &body.to_bytes());
+            lines.extend(lines_of(&body, OutputLimits::default().line_bytes_max));
         }
-        Ok(Outcome::of_status(status.as_u16(), wait, lines))
-    };
-    tokio::pin!(send_request);
-    tokio::select! {
-        outcome = &mut send_request => outcome,
-        // The server may close right after responding, so finish reading what has arrived.
-        _ = connection => send_request.await,
+        Err(error) => {
+            let text = format!("the response body was skipped: {error}");
+            lines.push(Line { stream: Stream::Note, text });
+        }
     }
+    Ok(Outcome::of_status(status.as_u16(), wait, lines))
 }

@@ -1,6 +1,6 @@
 //! The state that an in-place upgrade passes to the new executable, as JSON.
 //!
-//! Every later build must read what a release has written: add fields with a default, and never rename or remove
+//! A build must read what the previous release has written: add fields with a default, and never rename or remove
 //! one. Raise [`Handover::FORMAT`](super::Handover::FORMAT) with each change after a release, so that older
 //! builds refuse to take over. The guardians of adopted runs can be of any earlier release, so the format also
 //! covers the orders `Renew`, `Terminate`, `Kill` and `Release`, all reports (`stint_guardian::wire`), and the run
@@ -33,7 +33,7 @@ pub(crate) struct Worker {
     /// The `disconnect_timeout` of each run that has one, by lease.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) disconnect_timeouts_ms: BTreeMap<u64, u64>,
-    /// The runs whose files count towards a team's share of the disk, by lease. Since format 2.
+    /// The runs whose files count towards a team's share of the disk, by lease.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) team_files: BTreeMap<u64, TeamFiles>,
 }
@@ -71,7 +71,6 @@ pub(crate) enum Work {
 pub(crate) enum Background {
     Kill,
     Wait,
-    /// Since format 2.
     Leave,
     /// The run is waiting for background processes. Its first process exited with this code.
     AfterCode(i32),
@@ -117,7 +116,7 @@ pub(crate) enum Reason {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Guarded {
     pub(crate) guardian: Guardian,
-    /// The guardian of the process that has forked this run. All its forks name it. Since format 2.
+    /// The guardian of the process that has forked this run. All its forks name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) preloaded: Option<Guardian>,
     pub(crate) pump: Pump,
@@ -134,7 +133,7 @@ pub(crate) struct Guardian {
     /// The run ID of its record and cgroup: for a warm process, that of its first job.
     #[serde(rename = "mark")]
     pub(crate) run_id: RunId,
-    /// Whether a preloaded process has started it. Since format 2.
+    /// Whether a preloaded process has started it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_forked: bool,
 }
@@ -155,7 +154,7 @@ pub(crate) struct ResultFile {
     pub(crate) private: Option<PrivateResult>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) no_retry_exit_codes: Vec<i32>,
-    /// The result from a warm process's reply. Since format 3, in which a running process may still send one.
+    /// The result from a warm process's reply. A running process may still send one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) inline: Option<String>,
 }

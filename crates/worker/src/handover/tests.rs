@@ -12,13 +12,11 @@ use super::*;
 use crate::limits::PACKET_FILES_MAX;
 
 #[test]
-fn format_1_is_read_without_loss() {
-    let golden = include_str!("format-1.json");
+fn a_released_handover_is_read_without_loss() {
+    let golden = include_str!("released.json");
     let worker: format::Worker = serde_json::from_str(golden).unwrap();
     assert!(worker.runs.iter().all(|run| run.id.parse().is_ok()));
     assert_eq!(serde_json::to_value(worker).unwrap(), golden.parse::<Value>().unwrap());
-    assert!(Handover::is_readable(1));
-    assert!(!Handover::is_readable(Handover::FORMAT + 1));
 }
 
 #[test]

@@ -3,8 +3,6 @@
 //! A job finishes only after its output is in the log, or in the entry that has its last lines. In an outage that
 //! adds no delay, since the result cannot be committed either. With a full disk the cluster refuses output but accepts
 //! the result, so a finished run then drops all but its last lines.
-//!
-//! Below feature level 7, a run has one uncompressed batch in flight, and its result carries no lines.
 
 use std::io;
 use std::sync::Arc;
@@ -155,9 +153,9 @@ impl Pump {
         let (now, is_full) = (Instant::now(), !self.output.has_space());
         let is_late = *self.send_at.get_or_insert(now + BATCH_DELAY) <= now;
         if self.window.is_empty() {
-            is_full || is_late || self.has_ended() || !self.sink.cluster.accepts_chunks()
+            is_full || is_late || self.has_ended()
         } else {
-            is_full && self.sink.cluster.accepts_chunks() && self.window.reserve(&self.sink.share)
+            is_full && self.window.reserve(&self.sink.share)
         }
     }
 
@@ -167,10 +165,7 @@ impl Pump {
         self.error_line.observe(&lines);
         let encoded = self.sink.cluster.compress(&lines);
         let is_last = self.is_closed && self.output.is_drained() && self.window.is_empty();
-        if is_last
-            && encoded.encoded_bytes() <= LAST_LINES_BYTES_MAX
-            && self.sink.cluster.accepts_chunks()
-        {
+        if is_last && encoded.encoded_bytes() <= LAST_LINES_BYTES_MAX {
             self.last_lines = Some(NewLines { first: self.window.next, lines: encoded });
         } else {
             self.window.push(lines, encoded);

@@ -45,11 +45,7 @@ pub(crate) async fn issue_token(
     if let Err(error) = getrandom::fill(&mut secret) {
         return TokenOutcome::Failed(format!("cannot generate the run token: {error}"));
     }
-    let digit =
-        |bits| char::from_digit(u32::from(bits), 16).expect("a nibble is a valid hex digit");
-    let digits: String =
-        secret.iter().flat_map(|byte| [byte >> 4, byte & 0xf]).map(digit).collect();
-    let token = format!("{RUN_TOKEN_PREFIX}{digits}");
+    let token = format!("{RUN_TOKEN_PREFIX}{}", hex::encode(secret));
     let command = Command::GiveToken {
         worker: attempt.worker,
         epoch: attempt.epoch,

@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use stint_core::{Job, Signature};
 use stint_declare::Action;
+use stint_pause::RetryPause;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep};
 
@@ -95,7 +96,7 @@ impl Code {
 
     /// Keeps the description current. Never returns.
     pub(crate) async fn watch(self: Arc<Self>, context: Context) {
-        let mut retry = CODE_RETRY_MIN;
+        let mut retry = RetryPause::new(CODE_RETRY_MIN, CODE_RETRY_MAX);
         loop {
             if !self.needs_lease && context.lease.is_valid() {
                 self.load(&context).await;
@@ -105,10 +106,10 @@ impl Code {
             let known = Arc::clone(&self.files.lock());
             let action = Arc::clone(&self.action);
             if blocking(move || stamps(&action, known.keys()) != *known).await {
-                retry = CODE_RETRY_MIN;
+                retry.reset();
                 self.set(None);
-            } else if loaded.description.is_err() && loaded.at.elapsed() >= retry {
-                retry = (retry * 2).min(CODE_RETRY_MAX);
+            } else if loaded.description.is_err() && loaded.at.elapsed() >= retry.peek() {
+                retry.take();
                 // The error stays visible during the retry.
                 let next =
                     if self.needs_lease { None } else { Some(self.describe(&context).await) };

@@ -16,6 +16,7 @@ use rustix::net::{RecvFlags, recv};
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use stint_guardian::wire::{self, Order, Report, Usage};
 use stint_guardian::{LAUNCH_TIMEOUT, Launch};
+use stint_pause::RetryPause;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::Semaphore;
 
@@ -265,10 +266,9 @@ fn of_forked(report: Report) -> Option<Report> {
 /// Removes the cgroup of a forked run once its guardian has left it. Returns false if a process stays.
 async fn remove_forked_cgroup(records: &RunRecords, run_id: RunId) -> bool {
     let removal = async {
-        let mut pause = FORK_EXIT_PAUSE;
+        let mut pause = RetryPause::new(FORK_EXIT_PAUSE, EXIT_TIMEOUT);
         while !records.cgroups.remove(run_id.lease) {
-            tokio::time::sleep(pause).await;
-            pause *= 2;
+            tokio::time::sleep(pause.take()).await;
         }
     };
     tokio::time::timeout(EXIT_TIMEOUT, removal).await.is_ok()

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use stint_core::{Job, JobId, LeaseId};
 use stint_declare::{Action, MountOptions, Volume};
 use stint_guardian::Account;
+use stint_pause::RetryPause;
 use stint_worker_api::{Cluster, Error, InputPage};
 
 use super::Context;
@@ -203,20 +204,21 @@ async fn download(
     parameter: &str,
     mut file: File,
 ) -> Result<(), String> {
-    let (mut position, mut backoff) = (Some(0), BACKOFF_MIN);
+    let mut position = Some(0);
+    let mut backoff = RetryPause::new(BACKOFF_MIN, BACKOFF_MAX);
     while let Some(from) = position {
         match cluster.input(job, parameter.to_owned(), from).await {
             Ok(InputPage { text, next }) => {
                 let written = blocking(move || file.write_all(text.as_bytes()).map(|()| file));
                 file = written.await.map_err(|error| format!("cannot write the file: {error}"))?;
-                (position, backoff) = (next, BACKOFF_MIN);
+                position = next;
+                backoff.reset();
             }
             Err(Error::Refused(reason)) => return Err(reason),
             // If the worker has lost its cluster for good, the run gets an order to stop.
             Err(error) => {
                 tracing::debug!(%job, %error, "cannot fetch an input; retrying");
-                tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
+                tokio::time::sleep(backoff.take()).await;
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use stint_core::{JobId, LeaseId};
+use stint_pause::RetryPause;
 use stint_worker_api::{Cluster, Error};
 
 use crate::config::secrets::Secrets;
@@ -40,7 +41,7 @@ pub(crate) async fn fetch(
     lease: LeaseId,
     names: Vec<String>,
 ) -> Result<BTreeMap<String, String>, String> {
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = RetryPause::new(BACKOFF_MIN, BACKOFF_MAX);
     loop {
         match cluster.secrets(job, lease, names.clone()).await {
             Ok(values) => return Ok(values),
@@ -53,7 +54,6 @@ pub(crate) async fn fetch(
             // If the worker has lost its cluster for good, the run gets an order to stop.
             Err(error) => tracing::debug!(%job, %error, "cannot fetch secrets; retrying"),
         }
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(BACKOFF_MAX);
+        tokio::time::sleep(backoff.take()).await;
     }
 }

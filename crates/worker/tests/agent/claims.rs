@@ -3,11 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use stint_core::{
-    ActionOffer, CapacityMap, Command, Epoch, JobId, JobSpec, NewJob, Offer, Placement, Profile,
-    Reply, State, Status,
-};
-use stint_test_replicas::registration;
+use stint_core::{JobSpec, Status};
 use stint_worker::Worker;
 use stint_worker_api::Update;
 use tokio::sync::{mpsc, watch};
@@ -60,39 +56,4 @@ async fn short_jobs_of_a_backlog_need_no_offer() {
 async fn each_long_job_of_a_backlog_is_offered() {
     let offers = offers_for(3, "sleep 1.1").await;
     assert!(offers >= 3, "{offers} offers");
-}
-
-/// A worker that registered below feature level 5 sends its labels after the level has risen. A claim that accompanies
-/// its results can come first.
-#[tokio::test]
-async fn a_worker_claims_nothing_until_the_cluster_has_its_labels() {
-    let TestCluster { replica, node: _node } = TestCluster::new().await;
-    let link = stint_dispatch::Dispatcher::start(replica.clone()).link();
-    let propose = async |command| link.cluster.propose(command).await.unwrap().unwrap();
-    let (worker, epoch) = (replica.id(), Epoch(1));
-    propose(Command::Register(registration(worker, ["step"]))).await;
-    propose(Command::Confirm { worker, epoch }).await;
-    let mut elsewhere =
-        NewJob::new(JobId::from_bytes([9; 16]), replica.with_state(State::sequence), spec("step"));
-    let selector = Some("zone != eu".parse().unwrap());
-    elsewhere.policy.placement = Some(Arc::new(Placement { selector, ..Placement::default() }));
-    replica.propose(Command::Submit(elsewhere)).await.unwrap().unwrap();
-    let anywhere = submit(&replica, spec("step"), 0).await;
-    let claim = || Command::Claim { worker, epoch, max: 2 };
-
-    assert_eq!(propose(claim()).await, Reply::Claimed { count: 0 });
-
-    let labels = [("zone".into(), "eu".into())].into();
-    propose(Command::Offer(Box::new(Offer {
-        worker,
-        epoch,
-        number: 1,
-        capacity: CapacityMap::default(),
-        actions: [("step".into(), ActionOffer::default())].into(),
-        declared: None,
-        profile: Some(Arc::new(Profile { labels, runs_max: 8, place: 1, ..Profile::default() })),
-    })))
-    .await;
-    assert_eq!(propose(claim()).await, Reply::Claimed { count: 1 });
-    assert_eq!(replica.job(anywhere).await.unwrap().unwrap().status, Status::Running);
 }

@@ -25,7 +25,7 @@ impl Generator<'_> {
                 let new = NewToken { user, role, grants, hash, expires_at, description, sign_in };
                 Command::CreateToken(Box::new(new))
             }
-            (4, Some(Token { id, hash, .. })) if self.is_at(Level::NINTH) => {
+            (4, Some(Token { id, hash, .. })) if self.is_at(Level::new(9)) => {
                 self.propose(Command::RevokeToken { id });
                 Command::ResetAdmin { hash }
             }
@@ -60,7 +60,7 @@ impl Generator<'_> {
 
     /// Returns the id of a recovery key. From level 9 on, keys return after they were replaced.
     fn recovery_id(&self) -> [u8; 16] {
-        if self.is_at(Level::NINTH) && self.one_in(2) {
+        if self.is_at(Level::new(9)) && self.one_in(2) {
             [self.one_of(&[10, 11]); 16]
         } else {
             self.id_bytes()
@@ -76,7 +76,7 @@ impl Generator<'_> {
     }
 
     pub(super) fn change_secrets(&mut self) {
-        if self.is_at(Level::NINTH) {
+        if self.is_at(Level::new(9)) {
             self.report_lines();
         }
         let team = self.pick(self.state().teams()).filter(|_| self.one_in(2));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{
     ActionName, ActionOffer, ActionTraits, Backoff, DISCONNECT_TIMEOUT_MAX, Declaration,
-    Declarations, JobOptions, Level, OnWorkerLoss, limits,
+    Declarations, JobOptions, OnWorkerLoss, limits,
 };
 
 use super::Generator;
@@ -74,7 +74,7 @@ impl Generator<'_> {
     }
 
     pub(super) fn tags(&self) -> BTreeSet<String> {
-        let has_tags = self.is_at(Level::SEVENTH) && self.one_in(4);
+        let has_tags = self.one_in(4);
         let count = if has_tags { self.one_of(&[1, ActionOffer::TAGS_MAX]) } else { 0 };
         (0..count).map(|number| format!("t{number}")).collect()
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stint_core::{
     BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronKey, CronPolicy, Day,
-    Firing, Generation, Level, Missed, NewBackfill, NewCron, Overlap, Passed, Rerun, RunOptions,
+    Firing, Generation, Missed, NewBackfill, NewCron, Overlap, Passed, Rerun, RunOptions,
     ScheduledTime, Shift, TimeRange, Timeout, Timestamp, limits,
 };
 
@@ -59,7 +59,7 @@ impl Generator<'_> {
 
     pub(super) fn new_cron(&self) -> NewCron {
         let spec = self.spec();
-        let is_named = self.is_at(Level::THIRD) && (self.has_fresh_names || self.one_in(2));
+        let is_named = self.has_fresh_names || self.one_in(2);
         let name = is_named.then(|| self.name(&["daily", "weekly"]));
         let name =
             name.map(|name| name.chars().take(limits::CRON_NAME_BYTES_MAX).collect::<String>());

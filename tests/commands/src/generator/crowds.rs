@@ -1,8 +1,8 @@
 //! Multiplies the other moves: backlogs, wide families, fleets, full tables and large jobs files.
 
 use stint_core::{
-    ActionOffer, CapacityMap, Command, DeclaredChange, JobSpec, Level, NewJob, Step, StepKind,
-    Workflow, limits,
+    ActionOffer, CapacityMap, Command, DeclaredChange, JobSpec, NewJob, Step, StepKind, Workflow,
+    limits,
 };
 
 use super::values::{wide, worker_id};
@@ -28,7 +28,7 @@ impl Generator<'_> {
     /// Calls `make` with growing sizes, and stops early if the next call would use too much of the test's memory. An
     /// entry whose work is unbounded so fails at the first size that shows it.
     fn grow(&mut self, max: usize, make: impl Fn(&mut Self, usize)) {
-        let load_max = if self.is_at(Level::SEVENTH) { LOAD_MAX * 3 / 2 } else { LOAD_MAX / 30 };
+        let load_max = LOAD_MAX * 3 / 2;
         let rounds = self.one_of(&[3, 4, 5, 5, 5]);
         for exponent in (0..5).rev().take(rounds) {
             let before = self.cluster.load;
@@ -99,7 +99,7 @@ impl Generator<'_> {
         (self.has_fresh_names, self.stretch) = (true, 0);
         let (set, prunes, has_crons) = (self.set(), self.one_in(2), self.uses(Feature::Crons, 3));
         let has_limits = self.uses(Feature::Limits, 3);
-        let nesting = (self.is_at(Level::SEVENTH) && self.uses(Feature::Workflows, 3)).then(|| {
+        let nesting = self.uses(Feature::Workflows, 3).then(|| {
             let steps = vec![Step::new("only", StepKind::Action, &workflow_name(0))];
             let workflow = Workflow::new(steps).expect("a valid graph");
             ActionOffer { workflow: Some(workflow.into()), ..ActionOffer::default() }

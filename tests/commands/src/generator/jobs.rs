@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    After, Bulk, Command, Job, JobId, JobSpec, Level, NewJob, NewJobExtra, Parent, Placement,
-    Policy, Predecessor, Priority, Span, Start, Status, Timestamp, TraceContext, UniqueUntil,
-    limits,
+    After, Bulk, Command, Job, JobId, JobSpec, NewJob, NewJobExtra, Parent, Placement, Policy,
+    Predecessor, Priority, Span, Start, Status, Timestamp, TraceContext, UniqueUntil, limits,
 };
 
 use super::Generator;
@@ -182,7 +181,7 @@ impl Generator<'_> {
             extra: self
                 .uses(Feature::Failures, 2)
                 .then(|| Box::new(NewJobExtra { is_only_retry: true, ..NewJobExtra::default() })),
-            retry_chain: self.is_at(Level::SECOND).then(|| job.chain_for_retry()),
+            retry_chain: Some(job.chain_for_retry()),
             origin: self.has(Feature::Backfills).then(|| Box::new(job.origin())),
             ..NewJob::new(self.job_id(), self.state().sequence(), job.spec.clone())
         }

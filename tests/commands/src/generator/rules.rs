@@ -132,7 +132,7 @@ impl Generator<'_> {
 
     fn notify(&self, names: &BTreeSet<String>) -> Notify {
         let is_known =
-            |occasion: &Occasion| *occasion != Occasion::Approval || self.is_at(Level::SIXTH);
+            |occasion: &Occasion| *occasion != Occasion::Approval || self.is_at(Level::new(6));
         let occasions = Occasion::DECLARED.into_iter().filter(is_known).filter(|_| self.one_in(2));
         let notifiers = occasions.map(|occasion| (occasion, names.clone())).collect();
         // Without changing alerts, an oracle expects a notification for every failure.
@@ -141,7 +141,7 @@ impl Generator<'_> {
     }
 
     fn alerts(&self, names: &BTreeSet<String>) -> Alerts {
-        let is_auto = self.is_at(Level::SIXTH) && self.one_in(3);
+        let is_auto = self.one_in(3);
         Alerts {
             notify: self.notify(names),
             late: self.maybe(3, || self.span()),
@@ -180,7 +180,7 @@ impl Generator<'_> {
     pub(super) fn report_health(&mut self) {
         let check = self.named(if self.is_faulty(10) { "unknown" } else { "pulse" });
         let run = self.maybe(2, || self.text(limits::CHECK_RUN_ID_BYTES_MAX));
-        let run = run.filter(|id| !id.is_empty() && self.is_at(Level::SIXTH));
+        let run = run.filter(|id| !id.is_empty());
         self.propose(match self.below(8) {
             0 => Command::SetCheckSecret { check, hash: self.secret(4) },
             1 | 2 => {
@@ -208,7 +208,7 @@ impl Generator<'_> {
             let (name, set) = (self.name(&["red", "blue"]), self.named("shop"));
             let members =
                 || (0..self.count(1..=1, TEAM_MEMBERS_MAX)).map(|n| self.named(&format!("m{n}")));
-            let odds = if self.is_at(Level::NINTH) { 2 } else { 4 };
+            let odds = if self.is_at(Level::new(9)) { 2 } else { 4 };
             let team = Team {
                 workers: self.uses(Feature::Placement, odds).then(|| self.selector()),
                 users: members().collect(),
@@ -227,10 +227,8 @@ impl Generator<'_> {
             let name = self.named(self.one_of(&["scan", "slow", "unheard"]));
             self.declare_in(self.named("shop").into(), vec![self.put_action(name.into())]);
         }
-        if self.is_at(Level::SEVENTH) {
-            self.share_between_teams();
-        }
-        if self.is_at(Level::NINTH) && self.has(Feature::RemoteWorkers) {
+        self.share_between_teams();
+        if self.is_at(Level::new(9)) && self.has(Feature::RemoteWorkers) {
             self.change_remote_workers();
         }
     }
@@ -253,8 +251,7 @@ impl Generator<'_> {
 
     /// Returns a few quotas that are small enough to be reached.
     fn quotas(&self) -> BTreeMap<Quota, u64> {
-        let chosen =
-            Quota::ALL.into_iter().filter(|_| self.is_at(Level::SEVENTH) && self.one_in(8));
+        let chosen = Quota::ALL.into_iter().filter(|_| self.one_in(8));
         chosen.map(|quota| (quota, self.one_of(&[0, 2, 300, u64::MAX]))).collect()
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_core::{
     Bottleneck, Command, Compaction, Epoch, Exemption, Exit, ExitCause, Finished, Job, JobId,
-    JobResult, LeaseId, Level, Line, LineBatch, NewLines, Progress, SATURATED_ACTIONS_MAX,
-    Saturation, Status, Stream, Usage, WorkerId, limits,
+    JobResult, LeaseId, Line, LineBatch, NewLines, Progress, SATURATED_ACTIONS_MAX, Saturation,
+    Status, Stream, Usage, WorkerId, limits,
 };
 
 use super::Generator;
@@ -92,7 +92,7 @@ impl Generator<'_> {
         });
         let is_stopped = job.is_some_and(|job| job.status == Status::CancelRequest);
         let result = job.filter(|_| has_result).and_then(|job| self.result(job)).map(Arc::new);
-        let output = (self.is_at(Level::SEVENTH) && self.uses(Feature::Output, 3)).then(|| {
+        let output = self.uses(Feature::Output, 3).then(|| {
             let first = job.map_or(0, |job| job.extra().line_count) + u64::from(self.is_faulty(8));
             let line = Line { stream: Stream::Err, text: "last".to_owned() };
             Box::new(NewLines {
@@ -170,7 +170,7 @@ impl Generator<'_> {
 
     /// Returns the lines as they are, as a chunk, or as a corrupt chunk.
     fn line_batch(&self, lines: Vec<Line>) -> LineBatch {
-        if !self.is_at(Level::SEVENTH) || self.one_in(3) {
+        if self.one_in(3) {
             return lines.into();
         }
         if !self.is_faulty(2) {
@@ -206,7 +206,7 @@ impl Generator<'_> {
             0 => {
                 let percent = self.maybe(2, || narrow(self.index(102)));
                 let message = self.text(Progress::MESSAGE_BYTES_MAX);
-                let awaits_background = percent.is_none() && self.is_at(Level::SEVENTH);
+                let awaits_background = percent.is_none();
                 let progress = Progress { percent, message, awaits_background };
                 Command::ReportProgress { worker, epoch, job, lease, progress }
             }

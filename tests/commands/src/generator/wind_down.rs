@@ -3,7 +3,7 @@
 //! Only a job that waits for a worker or a limit may be canceled here, because the history may have made it impossible
 //! to run. Parents, runs, fan-outs and blocked jobs must then end by themselves.
 
-use stint_core::{BackfillChange, Command, Disconnect, Job, JobId, Level, WorkerStatus};
+use stint_core::{BackfillChange, Command, Disconnect, Job, JobId, WorkerStatus};
 
 use super::{DAY_MS, Generator, LOAD_MAX};
 use crate::plan::{Feature, Scale};
@@ -111,19 +111,12 @@ impl Generator<'_> {
         let mut is_crowded = false;
         for job in parents {
             // Each entry also continues the other runs, whose millions of items would not fit in the test's memory.
-            // Only level 7 has a budget that holds them back.
-            let to = self.plan.last_level;
-            if !is_crowded && to >= Level::SEVENTH && self.cluster.load > 2 * LOAD_MAX {
+            if !is_crowded && self.cluster.load > 2 * LOAD_MAX {
                 is_crowded = true;
                 self.cluster.use_least_budget();
-                self.propose(Command::RaiseLevel { to });
                 self.cancel_in_bulk(&others);
             }
-            self.propose(if self.is_at(Level::SIXTH) {
-                Command::ForceCancel { job }
-            } else {
-                Command::Cancel { job }
-            });
+            self.propose(Command::ForceCancel { job });
         }
         self.cancel_in_bulk(&others);
     }

@@ -68,7 +68,7 @@ impl Generator<'_> {
             actions: self.offered_actions(),
             ttl: Span::from_ms(self.one_of(&ttl_ms)),
             previous: previous.unwrap_or_default(),
-            profile: self.profile(id),
+            profile: Some(self.profile(id)),
         }
     }
 
@@ -77,8 +77,8 @@ impl Generator<'_> {
         self.propose(Command::Confirm { worker, epoch });
     }
 
-    fn profile(&self, id: WorkerId) -> Option<Arc<Profile>> {
-        let keeps_runs = self.is_at(Level::SIXTH) && !self.one_in(8);
+    fn profile(&self, id: WorkerId) -> Arc<Profile> {
+        let keeps_runs = !self.one_in(8);
         let warnings = self.count(0..=1, limits::WARNINGS_MAX);
         let reserves = (keeps_runs && self.has(Feature::Repairs)).then(|| ReserveUse {
             team: "a".into(),
@@ -96,20 +96,19 @@ impl Generator<'_> {
             place: if id.get() > REPLICAS_MAX { 1 + u64::from(self.is_faulty(10)) } else { 0 },
             keeps_runs,
             fencing: match warnings {
-                _ if !self.is_at(Level::EIGHTH) => Fencing::Unknown,
                 0 => Fencing::Namespace,
                 _ => Fencing::Failed,
             },
             level: if keeps_runs && may_be_current && !id.get().is_multiple_of(3) {
                 self.plan.last_level
             } else if keeps_runs && self.has(Feature::Repairs) || self.has(Feature::Prefetch) {
-                Level::SEVENTH
+                Level::new(7)
             } else {
                 Level::FIRST
             },
             unable: if keeps_runs { self.refused_actions() } else { BTreeMap::new() },
         };
-        self.is_at(Level::FIFTH).then(|| Arc::new(profile))
+        Arc::new(profile)
     }
 
     fn refused_actions(&self) -> BTreeMap<String, String> {
@@ -128,12 +127,12 @@ impl Generator<'_> {
         let number = self.state().declared_number().saturating_sub(u64::from(self.one_in(12)));
         let refused = Arc::new(self.refused_actions());
         let mut declared = DeclaredOffer { number, refused, ..DeclaredOffer::default() };
-        if self.is_at(Level::SEVENTH) && self.one_in(2) {
+        if self.one_in(2) {
             let secret = |action: &String| (action.clone(), self.named("key"));
             declared.missing_secrets =
                 declared.refused.keys().map(secret).collect::<BTreeMap<_, _>>().into();
         }
-        if self.is_at(Level::SEVENTH) && !declared.refused.is_empty() && self.one_in(3) {
+        if !declared.refused.is_empty() && self.one_in(3) {
             let names = std::mem::take(&mut declared.refused);
             declared.also_refused =
                 Arc::new(names.keys().map(|name| DeclaredOffer::digest(name)).collect());
@@ -147,7 +146,7 @@ impl Generator<'_> {
             number: worker.offer_number + u64::from(!self.is_faulty(10)),
             capacity: worker.capacity_declared.clone(),
             actions: BTreeMap::clone(&worker.actions),
-            declared: (self.is_at(Level::THIRD) && !self.one_in(16)).then_some(declared),
+            declared: (!self.one_in(16)).then_some(declared),
             profile: worker.profile.clone(),
         }
     }
@@ -180,7 +179,7 @@ impl Generator<'_> {
                 epoch,
                 capacity: self.capacity(8),
                 actions: self.offered_actions(),
-                profile: self.profile(worker),
+                profile: Some(self.profile(worker)),
                 ..self.next_offer(record)
             })),
             _ => Command::Heartbeat { worker, epoch },
@@ -334,7 +333,7 @@ impl Generator<'_> {
         });
         let token = hash(worker.get());
         // The id selects the kind, so that a worker joins in the same way each time.
-        let kind = if self.is_at(Level::EIGHTH) { worker.get() % 4 } else { 0 };
+        let kind = worker.get() % 4;
         self.change_remote(if kind == 0 {
             RemoteWorkersChange::Admit { invitation, worker, token }
         } else {

@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, Command, Decision, DeclaredChange, ForEach, Job, JobSpec, Level, NewJob, Repairs,
-    Start, Step, StepKind, Template, WaitBy, When, Workflow, limits,
+    ActionOffer, Command, Decision, DeclaredChange, ForEach, Job, JobSpec, NewJob, Repairs, Start,
+    Step, StepKind, Template, WaitBy, When, Workflow, limits,
 };
 
 use super::Generator;
@@ -181,9 +181,9 @@ impl Generator<'_> {
         step
     }
 
-    /// Repeats a placeholder. Below level 7 nothing bounds the work of expanding many.
+    /// Repeats a placeholder.
     fn repeated(&self, placeholder: &str, bytes_max: usize) -> String {
-        let most = if self.is_at(Level::SEVENTH) { bytes_max / placeholder.len() } else { 2 };
+        let most = bytes_max / placeholder.len();
         placeholder.repeat(self.count(1..=1, most))
     }
 

@@ -22,7 +22,7 @@ impl Access {
     pub(super) fn watch(&mut self, command: &Command, outcome: &Outcome, after: &State) -> Checked {
         let key = after.secret_key().and_then(|key| Some(key.wrapped.as_ref()?.recovery_id));
         let previous = std::mem::replace(&mut self.recovery_key, key);
-        if after.level() < Level::NINTH {
+        if after.level() < Level::new(9) {
             return Ok(());
         }
         self.retired.extend(previous.filter(|_| previous != key));

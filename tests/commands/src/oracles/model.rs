@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use stint_checkers::transitions;
 use stint_core::{
-    ActionName, CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Feature, Job,
-    JobId, JobSpec, LazyExtra, LeaseId, Level, Names, NewJob, Outcome, Parts, Policy, QueuePause,
-    Refusal, Reply, RetryChain, Status, Timestamp, Worker, limits,
+    ActionName, CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId,
+    JobSpec, LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
+    RetryChain, Status, Timestamp, Worker, limits,
 };
 
 use self::configuration::Configuration;
@@ -174,10 +174,6 @@ impl Model {
         Outcome { reply, events: std::mem::take(&mut self.events) }
     }
 
-    fn supports(&self, feature: Feature) -> bool {
-        Level::new(self.level).supports(feature)
-    }
-
     /// Returns the index of the live job with this id.
     pub(crate) fn live(&self, id: JobId) -> Option<usize> {
         self.jobs.iter().position(|entry| !entry.is_finished && entry.job.id == id)
@@ -280,10 +276,8 @@ impl Model {
         self.jobs[i].job.policy = new.policy.clone();
         self.jobs[i].job.from_config = from_config.into_iter().collect();
         self.jobs[i].job.extra_mut().parent = new.parent.map(|parent| parent.job);
-        let parent = new
-            .parent
-            .and_then(|parent| self.live(parent.job))
-            .filter(|_| self.supports(Feature::ScheduledTimes));
+        let parent =
+            new.parent.and_then(|parent| self.live(parent.job)).filter(|_| self.level >= 6);
         self.jobs[i].job.extra_mut().scheduled =
             parent.map(|parent| self.jobs[parent].job.scheduled_time());
         self.jobs[i].job.defaulted = defaulted;
@@ -442,11 +436,11 @@ impl Model {
         let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), left, total);
         self.jobs[retry].job.extra_mut().cron = failed.extra().cron;
         self.jobs[retry].job.extra_mut().scheduled =
-            self.supports(Feature::ScheduledTimes).then(|| failed.scheduled_time());
+            (self.level >= 6).then(|| failed.scheduled_time());
         self.jobs[retry].job.extra_mut().parent = failed.extra().parent;
         self.jobs[retry].job.extra_mut().last_error.clone_from(&failed.extra().last_error);
         self.jobs[retry].job.policy = failed.policy.clone();
-        if self.supports(Feature::RetrySettings) {
+        if self.level >= 2 {
             let runs = u32::try_from(failed.extra().attempts.len()).expect("a small number");
             let previous = failed
                 .extra()

@@ -194,7 +194,7 @@ impl Observer {
         }
         let Event::CronChanged(cron) = event else { return };
         let previous = self.crons.insert(cron.key(), cron.generation);
-        let previous = previous.filter(|_| after.level() >= Level::SECOND);
+        let previous = previous.filter(|_| after.level() >= Level::new(2));
         if let Some(last) = previous.and_then(|previous| self.ticks.get(&previous)).copied() {
             self.ticks.insert(cron.generation, last);
         }
@@ -221,7 +221,7 @@ impl Observer {
 /// after an attempt counts as a failure.
 fn as_reported(event: &Event, level: Level) -> Option<Event> {
     let was_tried = |job: &Job| {
-        job.retry_from != job.id || level > Level::SEVENTH && job.extra().attempt_count > 0
+        job.retry_from != job.id || level > Level::new(7) && job.extra().attempt_count > 0
     };
     match event {
         Event::Ended(job) if job.step().is_some() || job.is_trial() => None,

@@ -6,9 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use stint_consensus::Replica;
 use stint_core::{
-    ActionOffer, CapacityMap, Command, Epoch, Exit, ExitCause, Feature, Finished, Incarnation, Job,
-    JobId, JobSpec, LeaseId, Line, NewJob, Previous, Registration, Reply, Span, State, Stream,
-    WorkerId,
+    ActionOffer, CapacityMap, Command, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobId,
+    JobSpec, LeaseId, Line, NewJob, Previous, Registration, Reply, Span, State, Stream, WorkerId,
 };
 
 /// A lease TTL that never expires during a test.
@@ -72,8 +71,7 @@ impl FakeWorker {
     }
 
     async fn append(self, replica: &Replica, job: (JobId, LeaseId), first: u64, lines: Vec<Line>) {
-        let has_chunks = replica.with_state(State::level).supports(Feature::OutputChunks);
-        let lines = if has_chunks { stint_codec::compress_lines(&lines) } else { lines.into() };
+        let lines = stint_codec::compress_lines(&lines);
         let (worker, epoch, (job, lease)) = (self.id, self.epoch, job);
         propose(replica, Command::AppendLines { worker, epoch, job, lease, first, lines }).await;
     }

@@ -83,8 +83,7 @@ impl Node {
         Store::open_on(&self.data_dir(), identity, &self.disk)
     }
 
-    /// Starts the replica, and does not wait for a leader. A new cluster stays at the first feature level while
-    /// one of its initial members is absent.
+    /// Starts the replica, and does not wait for a leader.
     pub async fn start(&mut self) -> RunningNode {
         self.start_on(self.open().expect("cannot open the store")).await
     }

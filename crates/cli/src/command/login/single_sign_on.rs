@@ -8,14 +8,12 @@ use std::time::Duration;
 use anyhow::{anyhow, bail};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::Request;
-use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::Value;
 use stint_client::{Address, Client, Code, Error};
 use stint_console::print;
 use stint_credentials::{SIGN_IN_METHODS_PATH, SIGN_IN_TIMEOUT, Secret, TerminalKey};
-use stint_tls::{ClientStream, Outgoing};
-use tokio::net::TcpStream;
+use stint_outbound::{HttpConnection, HttpVersion, Origin};
+use stint_tls::Outgoing;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The interval between checks whether the token is valid yet.
@@ -59,24 +57,22 @@ async fn ask_for_methods(
 ) -> anyhow::Result<Value> {
     let Address { is_tls, host, port, prefix, .. } =
         Address::parse(address).ok_or_else(|| anyhow!("{address} is not a valid address"))?;
-    let name = host.trim_matches(['[', ']']);
-    let stream = TcpStream::connect((name, port)).await?;
-    let (scheme, stream) = if is_tls.unwrap_or(authority.is_some()) {
+    let scheme = if is_tls.unwrap_or(authority.is_some()) { "https" } else { "http" };
+    let url = format!("{scheme}://{host}:{port}{prefix}{SIGN_IN_METHODS_PATH}").parse()?;
+    let origin = Origin::of(&url);
+    let mut stream = origin.dial().await?;
+    if origin.is_encrypted {
         let tls =
             authority.map_or_else(|| Outgoing::to_replicas(None, None), Outgoing::trusting)?;
-        ("https", tls.connect(stream, name).await?)
-    } else {
-        ("http", ClientStream::Left(stream))
-    };
-    let (mut sender, connection) =
-        http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    let request = Request::get(format!("{scheme}://{host}:{port}{prefix}{SIGN_IN_METHODS_PATH}"));
+        stream = origin.secure(stream, &tls).await?;
+    }
+    let mut connection = HttpConnection::open(stream, HttpVersion::Two).await?;
+    let request = Request::get(url);
     let request = match secret {
         Some(secret) => request.header("authorization", format!("Bearer {}", secret.reveal())),
         None => request,
     };
-    let body = sender.send_request(request.body(String::new())?).await?.into_body();
+    let body = connection.send(request.body(String::new())?).await?.into_body();
     let body =
         Limited::new(body, METHODS_BYTES_MAX).collect().await.map_err(|error| anyhow!(error))?;
     Ok(serde_json::from_slice(&body.to_bytes())?)

@@ -10,7 +10,7 @@ pub(crate) fn actions(actions: &[v0::Action]) -> String {
         let needed: Vec<_> = needed.map(|parameter| parameter.name.as_str()).collect();
         [
             plain(&action.name),
-            worker_count(action).to_string(),
+            action.worker_count.to_string(),
             or_dash(&needed.join(",")),
             plain(&action.description),
         ]
@@ -19,7 +19,7 @@ pub(crate) fn actions(actions: &[v0::Action]) -> String {
 }
 
 pub(crate) fn action(action: &v0::Action) -> String {
-    let has_more_workers = worker_count(action) > action.workers.len();
+    let has_more_workers = usize::try_from(action.worker_count) != Ok(action.workers.len());
     let is_workflow = !action.steps.is_empty();
     let fields = [
         ("action", Field::text(&action.name)),
@@ -77,11 +77,6 @@ fn steps(steps: &[v0::StepDefinition]) -> String {
         ]
     });
     table_of(&["step", "runs", "after", "when", "for each"], rows)
-}
-
-/// Returns the number of workers. Older replicas list all of them but send no count.
-fn worker_count(action: &v0::Action) -> usize {
-    usize::try_from(action.worker_count).unwrap_or(usize::MAX).max(action.workers.len())
 }
 
 fn backoff(backoff: &v0::Backoff) -> String {

@@ -83,7 +83,7 @@ fn full_table(jobs: &[v0::Job], now: SystemTime) -> String {
 fn compact_table(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: SystemTime) -> String {
     let (names, fallback_chars) = (WorkerNames::of_jobs(jobs), id_chars(jobs));
     let worker = |job: &v0::Job| names.name(&job.worker_host, &job.worker_id);
-    // Older replicas report no unique prefix.
+    // Only lists report a unique prefix.
     let id_length =
         |job: &v0::Job| if job.short_id.is_empty() { fallback_chars } else { job.short_id.len() };
     let worker_width = jobs.iter().map(|job| worker(job).width()).max().unwrap_or_default();

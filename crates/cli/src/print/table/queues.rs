@@ -9,7 +9,7 @@ use stint_top::or_dash;
 use super::{at, held};
 use crate::print::{plain, table_of};
 
-/// Formats queues. Scripts get the columns of earlier releases first, and people a narrower table.
+/// Formats queues. Scripts get all columns, and people a narrower table.
 pub(crate) fn queues(queues: &[v0::Queue], is_for_people: bool) -> String {
     if is_for_people {
         let head = [

@@ -2,8 +2,8 @@
 
 use prost::Message as _;
 use stint_core::{
-    ActionOffer, Alerts, Command, CronId, Declare, DeclaredChange, DeclaredRule, JobSpec, Level,
-    NewCron, Parts, RetainedRule, Rule, Subject, Timestamp, TokenId,
+    ActionOffer, Alerts, Command, CronId, Declare, DeclaredChange, DeclaredRule, JobSpec, NewCron,
+    Parts, RetainedRule, Rule, Subject, Timestamp, TokenId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -11,24 +11,16 @@ use crate::audited::{AuditRecord, Origin};
 use crate::limits::DECLARATIONS_BYTES_MAX;
 use crate::{
     check_unstamped, decode_header, decode_proposal, encode_chunks, encode_command, encode_header,
-    level_of, samples, stamp,
+    samples, stamp,
 };
 
 #[test]
 fn declarations_round_trip_and_need_level_three() {
     for command in [samples::declarations(), samples::offer_with_declared()] {
         let encoded = encode_command(&command);
-        assert_eq!(level_of(&encoded), Ok(Level::THIRD));
         let at = Timestamp::from_ms(5);
         assert_eq!(decode_proposal(&stamp(at, &encoded)), Ok((at, command)));
     }
-}
-
-#[test]
-fn an_offer_without_declared_actions_needs_level_one() {
-    let Command::Offer(mut offer) = samples::offer_with_declared() else { panic!("an offer") };
-    offer.declared = None;
-    assert_eq!(level_of(&encode_command(&Command::Offer(offer))), Ok(Level::FIRST));
 }
 
 #[test]
@@ -103,12 +95,11 @@ fn a_calendar_with_unsorted_days_is_rejected() {
 }
 
 #[test]
-fn tags_are_encoded_at_level_seven() {
+fn tags_keep_their_number() {
     let offer = Box::new(ActionOffer { tags: ["db".to_owned()].into(), ..ActionOffer::default() });
     let changes =
         vec![DeclaredChange::PutAction { name: "a".into(), definition: String::new(), offer }];
     let command = Command::Declare(Declare { set: "s".into(), revision: 0, changes }.into());
-    assert_eq!(command.needs_level(), Level::SEVENTH);
     let bytes = encode_command(&command);
     assert!(bytes.windows(5).any(|field| field == b"\xf2\x06\x02db"), "{bytes:?}");
 }
@@ -175,6 +166,5 @@ fn missing_secrets_need_level_seven_and_round_trip() {
     offer.declared.as_mut().unwrap().missing_secrets = std::sync::Arc::new(missing.into());
     let command = Command::Offer(offer);
     let bytes = encode_command(&command);
-    assert_eq!(level_of(&bytes), Ok(Level::SEVENTH));
     assert_eq!(check_unstamped(&bytes), Ok(command));
 }

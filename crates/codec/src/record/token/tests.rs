@@ -102,7 +102,7 @@ fn teams_survive_the_log_and_a_checkpoint() {
         Grants { teams: [("data".into(), Role::Viewer)].into(), actions: ["load".into()].into() };
     let mut state = State::default();
     for command in [
-        Command::RaiseLevel { to: Level::SIXTH },
+        Command::RaiseLevel { to: Level::new(6) },
         Command::Close { hash: hash(1) },
         declare("teams", 0, vec![team]),
         declare("etl", 1, vec![action, owner]),

@@ -119,9 +119,10 @@ async fn queued_output_is_written_before_a_checkpoint() {
     let line = stint_core::Line { stream: stint_core::Stream::Out, text: "a".to_owned() };
     machine.0.queue_output(&job, 0, &vec![line].into(), Timestamp::ZERO).unwrap();
     let output = &machine.0.store.output;
-    assert!(output.periods().unwrap().is_empty(), "the applier wrote to the disk");
+    let bytes = || output.measure().map(|()| output.bytes()).unwrap();
+    assert_eq!(bytes(), 0, "the applier wrote to the disk");
     assert_eq!(checkpoint(&machine).await, Some(1));
-    assert_eq!(output.periods().unwrap(), [job.output_day()]);
+    assert!(bytes() > 0);
 }
 
 #[test]

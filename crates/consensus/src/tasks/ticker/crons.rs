@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_CAUGHT_UP_MAX, TICKS_PER_ENTRY_MAX};
 use stint_core::{
-    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Day, Feature, Firing, Generation,
-    JobSpec, TeamName, Timestamp,
+    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Day, Firing, Generation, JobSpec,
+    TeamName, Timestamp,
 };
 use stint_failpoint::failpoint;
 use stint_schedule::{Schedule, ScheduleError, Timeline};
@@ -62,12 +62,9 @@ pub(super) async fn fire(
         }
         return LEASE_CHECK_INTERVAL;
     }
-    let has_times = requests.level().supports(Feature::ScheduledTimes);
     let planned = blocking(move || {
         let mut plan = plan_firings(&due, now);
-        if has_times {
-            add_times(&mut plan.firings, &due);
-        }
+        add_times(&mut plan.firings, &due);
         plan
     })
     .await;

@@ -7,8 +7,8 @@ use crate::change::expansion::Expansion;
 use crate::change::{cancel, everywhere, expected, new_job, notify, submit, workflow};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    After, Answer, Cron, CronLink, Detail, Event, Events, Feature, Firing, JobId, Missed, NewJob,
-    Notification, Occasion, Origin, Overlap, Passed, Phrase, Policy, Predecessor, Reply,
+    After, Answer, Cron, CronLink, Detail, Event, Events, Firing, JobId, Missed, NewJob,
+    Notification, Occasion, OldRule, Origin, Overlap, Passed, Phrase, Policy, Predecessor, Reply,
     ScheduledTime, Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, TimeRange, Timestamp,
     When, WorkerId, limits,
 };
@@ -45,7 +45,7 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
     let days = state.allowed_days(&cron.policy).zip(firing.day);
     let is_excluded = days.is_some_and(|(days, day)| !days.has(day));
     let period_end =
-        firing.last().filter(|_| !is_excluded && state.level.supports(Feature::Periods));
+        firing.last().filter(|_| !is_excluded && !state.level.replays(OldRule::NoPeriods));
     let records = if is_excluded {
         excluded_ticks(firing, state.now).into_iter().collect()
     } else {
@@ -54,7 +54,7 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
     events.extend(records.iter().map(|record| cron.ticked(*record)));
     for record in &records {
         let Some(what) = skip_notification(state, cron, record) else { continue };
-        let worker = record.worker.filter(|_| state.level.supports(Feature::HostNames));
+        let worker = record.worker.filter(|_| !state.level.replays(OldRule::NoHostNames));
         let host = worker.map(|id| notify::host_name(state, id)).unwrap_or_default();
         notify::notify(state, events, &Notification { host: Detail::verbatim(&host), ..what });
     }
@@ -63,7 +63,7 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
         expected::update_workers(state, &schedule.whole());
         expected::update_workers(state, &schedule);
     }
-    let has_holes = state.level.supports(Feature::Holes) && !cron.policy.everywhere;
+    let has_holes = !state.level.replays(OldRule::NoHoles) && !cron.policy.everywhere;
     let holes = if has_holes { holes_of(cron, firing, &records) } else { Vec::new() };
     state.crons.change(&firing.cron, |cron| {
         for hole in holes {
@@ -181,7 +181,7 @@ fn with_period(
     time: ScheduledTime,
     before: Option<Timestamp>,
 ) -> ScheduledTime {
-    if !state.level.supports(Feature::Periods) {
+    if state.level.replays(OldRule::NoPeriods) {
         return time;
     }
     ScheduledTime {
@@ -296,7 +296,7 @@ fn apply_overlap_policy(
     for job in oldest.into_iter().take(max) {
         // A job that is slow to stop would otherwise be canceled again by every later tick.
         let is_canceled = state.jobs.get(&job).is_some_and(|job| job.extra().cancel_requested);
-        if !is_canceled || !state.level.supports(Feature::Budgets) {
+        if !is_canceled || state.level.replays(OldRule::RepeatedCancels) {
             // This cannot fail: each job was live, and canceling one does not end another.
             drop(cancel::cancel(state, events, job));
         }
@@ -346,13 +346,13 @@ impl Allowance {
         } else {
             (1, workflow::check::step_count(state, &cron.spec.action, 0).unwrap_or(0))
         };
-        if cron.policy.overlap == Overlap::Replace && state.level.supports(Feature::Budgets) {
+        if cron.policy.overlap == Overlap::Replace && !state.level.replays(OldRule::NoBudget) {
             let earlier: usize = jobs_of(state, cron).into_iter().map(BTreeSet::len).sum();
             jobs += earlier.min(targets * limits::REPLACED_PER_TICK_MAX);
         }
         let mut ticks = if jobs == 0 { usize::MAX } else { self.jobs.div_ceil(jobs) };
         let mut bytes = 0;
-        if state.level.supports(Feature::FiringBytes) {
+        if !state.level.replays(OldRule::UnlimitedTickBytes) {
             bytes = count(targets) * Expansion::memory_of_tick(state, cron);
         }
         if bytes > 0 {

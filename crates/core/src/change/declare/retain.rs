@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::change::health;
 use crate::record::bounds::at_most;
 use crate::record::{
-    ActionName, Alerts, CronKey, DeclaredChange, Event, Feature, Refusal, Rule, RuleKey, Subject,
+    ActionName, Alerts, CronKey, DeclaredChange, Event, OldRule, Refusal, Rule, RuleKey, Subject,
     limits,
 };
 use crate::state::{RetainedRule, State};
@@ -27,7 +27,7 @@ pub(crate) struct Candidates {
 impl Candidates {
     /// Collects the candidates. Must be called before the changes are made.
     pub(crate) fn of(state: &State, changes: &[DeclaredChange]) -> Result<Self, Refusal> {
-        if !state.level.supports(Feature::RetainedRules) || state.has_no_rules() {
+        if state.level.replays(OldRule::RulesEndAtOnce) || state.has_no_rules() {
             return Ok(Self::default());
         }
         let rules: Vec<_> = changes.iter().filter_map(|change| candidate(state, change)).collect();

@@ -7,7 +7,7 @@ use crate::change::ending;
 use crate::change::workflow::release::{release, skip_reason};
 use crate::record::bounds::at_most;
 use crate::record::{
-    After, Conclusion, EndKind, Events, Feature, Job, JobId, Phrase, Refusal, Status, limits,
+    After, Conclusion, EndKind, Events, Job, JobId, OldRule, Phrase, Refusal, Status, limits,
 };
 use crate::state::State;
 
@@ -44,7 +44,7 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId) {
     let Some(conclusions) = conclusions else { return };
     let Some(kind) = after.when.obstacle(&conclusions) else {
         let is_orphan = job.policy.pinned_to().is_some_and(|id| !state.workers.contains_key(&id));
-        if is_orphan && state.level.supports(Feature::Workspaces) {
+        if is_orphan && !state.level.replays(OldRule::ReleasedOrphans) {
             return ending::end(state, events, id, Status::Cancel);
         }
         return release(state, events, id);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::change::offer;
 use crate::record::{
-    ActionName, BUILT_IN_ACTIONS, DeclaredAction, Feature, Refusal, Rule, RuleKey, SENDER_PREFIX,
+    ActionName, BUILT_IN_ACTIONS, DeclaredAction, OldRule, Refusal, Rule, RuleKey, SENDER_PREFIX,
     Step, StepError, StepKind, Workflow, limits,
 };
 use crate::state::State;
@@ -36,7 +36,7 @@ pub(crate) fn declarations(
 
 /// Checks a new or changed action. It must not become a workflow while it has jobs, which no worker could run afterwards.
 pub(crate) fn replacement(state: &State, new: &DeclaredAction) -> Result<(), Refusal> {
-    if state.level.supports(Feature::WorkflowBounds) {
+    if !state.level.replays(OldRule::UnboundedWorkflows) {
         let mut steps = new.offer.workflow.iter().flat_map(|workflow| workflow.steps());
         steps.try_for_each(check_placeholders).map_err(|error| refusal(&new.name, error))?;
     }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use crate::change::workflow::{check, resume, version, workspace};
 use crate::change::{new_job, offer};
 use crate::record::{
-    Adopted, Approval, AwaitedDay, Day, DayWait, Events, FanOut, Feature, Flow, Item, Job, JobId,
-    JobRole, JobSpec, Policy, Refusal, Step, StepContext, StepKind, StepLink, StepRecord,
+    Adopted, Approval, AwaitedDay, Day, DayWait, Events, FanOut, Flow, Item, Job, JobId, JobRole,
+    JobSpec, OldRule, Policy, Refusal, Step, StepContext, StepKind, StepLink, StepRecord,
     TimeRange, Timestamp, WaitBy, Workflow, WorkflowRun, Workspace, limits,
 };
 use crate::state::State;
@@ -58,7 +58,7 @@ pub(crate) fn prepare(state: &State, job: &mut Job, only: Option<&str>) -> Resul
     job.flow_mut().role = new_run(workflow);
     job.extra_mut().revision = state.revision_of_action(&job.spec.action);
     job.workflow_run_mut().is_partial = only.is_some();
-    if state.level.supports(Feature::Repairs) {
+    if !state.level.replays(OldRule::UntrackedResumes) {
         resume::check_not_being_resumed(state, job)?;
         job.workflow_run_mut().own_parameters = Some(resume::own_parameters(state, job));
     }
@@ -129,7 +129,7 @@ pub(crate) fn insert_run(
     let inherited = version::inherited(state, &run);
     for (index, part) in parts.into_iter().enumerate() {
         let Some(mut job) = step_job(state, &run, index, part) else { continue };
-        if state.level.supports(Feature::StepControl) {
+        if !state.level.replays(OldRule::NoStepContext) {
             add_context(state, &run, inherited, job.flow_mut());
             workspace::link(state, &run, &mut job);
         }

@@ -76,7 +76,7 @@ mod tests {
                 "and \"v\" would both be the variable V: rename one of them",
             ),
         ] {
-            assert_eq!(phrase(problem).store(Level::SIXTH).as_stored(), stored);
+            assert_eq!(phrase(problem).store(Level::new(6)).as_stored(), stored);
         }
     }
 }

@@ -7,8 +7,8 @@ use crate::change::workflow::version;
 use crate::change::{ending, new_job, offer};
 use crate::record::bounds::count;
 use crate::record::{
-    ConsequenceKind, EndKind, Event, Events, FanOut, Feature, Flow, ForEach, Item, ItemCounts,
-    Items, Job, JobId, JsonReader, Parameters, PendingItems, Phrase, Quota, Scope, Status, Step,
+    ConsequenceKind, EndKind, Event, Events, FanOut, Flow, ForEach, Item, ItemCounts, Items, Job,
+    JobId, JsonReader, OldRule, Parameters, PendingItems, Phrase, Quota, Scope, Status, Step,
     StepLink, digest, items_of, limits,
 };
 use crate::state::State;
@@ -29,7 +29,8 @@ pub(super) fn prepare(
     // A problem that all items share fails the step once.
     StepParameters::bind(state, scope, job, step)?;
     // Adopted items count only if they come from the same list.
-    let list = (state.level.supports(Feature::Repairs)).then(|| digest(values.iter().copied()));
+    let list =
+        (!state.level.replays(OldRule::UntrackedResumes)).then(|| digest(values.iter().copied()));
     let is_same =
         adopted.items.len() == values.len() && adopted.list.is_none_or(|it| Some(it) == list);
     let items = if is_same { adopted.items.clone() } else { Items::new(values.len()) };

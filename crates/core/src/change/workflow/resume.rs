@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::change::offer;
 use crate::change::workflow::workspace;
 use crate::record::{
-    Feature, Job, JobId, JobSpec, Names, Parameters, Refusal, Repairs, Rerun, Resume, Selection,
+    Job, JobId, JobSpec, Names, OldRule, Parameters, Refusal, Repairs, Rerun, Resume, Selection,
     StepError, Timestamp,
 };
 use crate::state::State;
@@ -41,7 +41,7 @@ impl State {
             jobs,
             graph_of: &|action| self.workflow(action).cloned(),
             from: repairs.from,
-            checks_files: repairs.from.is_none() && self.level.supports(Feature::FailureReports),
+            checks_files: repairs.from.is_none(),
             done: repairs.done.clone(),
             changed: new
                 .filter(|(name, value)| old.get(name) != Some(*value))
@@ -50,8 +50,7 @@ impl State {
         };
         let workspace = selection.workspace_of(earlier);
         let steps = workflow.adopt(earlier, &selection)?;
-        let first = (self.level.supports(Feature::Repairs)).then(|| run.first_run());
-        let is_exclusive = first.is_some() && repairs.from.is_none();
+        let (first, is_exclusive) = (Some(run.first_run()), repairs.from.is_none());
         Ok((spec, Resume { steps, first, is_exclusive, workspace }))
     }
 
@@ -134,7 +133,8 @@ pub(super) fn check_not_being_resumed(state: &State, job: &Job) -> Result<(), Re
 /// Remembers that a run was resumed or retried. The proposer of a later resume finds that in history. A simultaneous
 /// one finds it among the recent ids, because a submission that is older than those is refused.
 pub(super) fn remember_continued(state: &mut State, run: JobId) {
-    if state.level.supports(Feature::Repairs) && !state.recent.contains(continued_id(run)) {
+    if !state.level.replays(OldRule::UntrackedResumes) && !state.recent.contains(continued_id(run))
+    {
         state.recent.push(state.sequence, continued_id(run));
     }
 }

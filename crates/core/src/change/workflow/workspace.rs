@@ -2,7 +2,7 @@
 
 use crate::change::everywhere;
 use crate::record::{
-    BUILT_IN_ACTIONS, Event, Events, Feature, Job, JobId, JobRole, Phrase, WorkerId, Workspace,
+    BUILT_IN_ACTIONS, Event, Events, Job, JobId, JobRole, OldRule, Phrase, WorkerId, Workspace,
     WorkspaceLink,
 };
 use crate::state::State;
@@ -42,7 +42,7 @@ pub(super) fn take_over(
 ) {
     if let Some((own, earlier)) = own.as_mut().zip(earlier) {
         let is_used = earlier.is_used && adopts_steps;
-        let avoids_drains = state.level.supports(Feature::WorkspaceDrains);
+        let avoids_drains = !state.level.replays(OldRule::DrainsAbandonWorkspaces);
         let is_ready = |id: &WorkerId| {
             state
                 .worker(*id)

@@ -1,7 +1,7 @@
 //! The leader's proposal of due ticks.
 
 use crate::record::bounds::count;
-use crate::record::{Cron, CronKey, Day, Feature, Generation, Level, ScheduledTime, Timestamp};
+use crate::record::{Cron, CronKey, Day, Generation, ScheduledTime, Timestamp};
 
 /// The due ticks of one cron, as computed by the leader.
 ///
@@ -36,17 +36,6 @@ pub struct Passed {
 }
 
 impl Firing {
-    /// Returns the feature level that this firing needs. Level 2 has no calendars.
-    pub(crate) fn needs_level(&self) -> Level {
-        if !self.times.is_empty() {
-            Feature::ScheduledTimes.level()
-        } else if self.day.is_some() {
-            Feature::Calendars.level()
-        } else {
-            self.cron.needs_level()
-        }
-    }
-
     /// Returns the number of ticks, including those in `passed`.
     pub(crate) fn count(&self) -> u64 {
         self.passed.map_or(0, |passed| passed.count).saturating_add(count(self.ticks.len()))

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::record::bounds::truncated;
-use crate::record::{ActionName, Feature, Level, ScheduleName, limits};
+use crate::record::{ActionName, ScheduleName, limits};
 
 /// The action and optional name that identify a cron.
 ///
@@ -29,11 +29,6 @@ impl CronKey {
         let is_of_name =
             |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
         (1..=limits::CRON_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_of_name)
-    }
-
-    /// Returns the feature level that this key needs. Level 2 has no named crons.
-    pub(crate) fn needs_level(&self) -> Level {
-        if self.name.is_some() { Feature::NamedCrons.level() } else { Level::FIRST }
     }
 
     /// Truncates the key for use in a refusal.

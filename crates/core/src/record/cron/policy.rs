@@ -30,7 +30,7 @@ named_enum! {
         Skip = "skip",
         /// Cancel the earlier jobs and create the new one.
         Replace = "replace",
-        /// Create a job that waits for the earlier ones, unless one of those is waiting. Needs feature level 7.
+        /// Create a job that waits for the earlier ones, unless one of those is waiting.
         Wait = "wait",
     }
 }

@@ -1,6 +1,6 @@
 //! The ways in which a step or a dependent job ends, and their meaning for the jobs after it.
 
-use crate::record::{Detail, Feature, Job, JobId, Level, Status, StepRecord, When};
+use crate::record::{Detail, Job, JobId, Level, OldRule, Status, StepRecord, When};
 
 /// The outcome of a finished job, as its dependants see it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,7 +118,7 @@ impl Job {
     }
 
     pub(crate) fn has_expired_after_attempt(&self, level: Level) -> bool {
-        level.supports(Feature::WaitAlarms)
+        !level.replays(OldRule::NoWaitAlarms)
             && self.extra().is_expired
             && self.extra().attempt_count > 0
     }

@@ -4,11 +4,6 @@ use super::{DAY_MS, rfc3339};
 use crate::record::{Day, ScheduledTime, Timestamp, limits};
 
 impl ScheduledTime {
-    /// Checks whether a text has a placeholder with an offset or format, which needs feature level 7.
-    pub fn has_format(text: &str) -> bool {
-        text.contains(Self::PLACEHOLDER_PREFIX) && Self::EXAMPLE.expand_formats(text) != text
-    }
-
     pub(super) fn expand_formats(&self, mut rest: &str) -> String {
         let mut expanded = String::new();
         while let Some((before, after)) = rest.split_once('{') {
@@ -112,7 +107,7 @@ mod tests {
             ("{{scheduled:date-1d}}", "{scheduled:date-1d}"),
         ] {
             assert_eq!(ScheduledTime::EXAMPLE.expand(text), expected);
-            assert_eq!(ScheduledTime::EXAMPLE.expand_at(Level::SIXTH, text), text);
+            assert_eq!(ScheduledTime::EXAMPLE.expand_at(Level::new(6), text), text);
         }
     }
 
@@ -128,7 +123,8 @@ mod tests {
             "datä",
             "date|%ä",
         ] {
-            assert!(!ScheduledTime::has_format(&format!("{{scheduled:{name}}}")), "{name}");
+            let text = format!("{{scheduled:{name}}}");
+            assert_eq!(ScheduledTime::EXAMPLE.expand(&text), text);
         }
     }
 }

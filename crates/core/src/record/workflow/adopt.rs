@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    Conclusion, EndKind, Feature, Item, Job, JobId, JobResult, Level, Status, Step, StepError,
-    StepKind, StepRecord, StepState, Template, Workflow, WorkflowRun, Workspace,
+    Conclusion, EndKind, Item, Job, JobId, JobResult, Status, Step, StepError, StepKind,
+    StepRecord, StepState, Template, Workflow, WorkflowRun, Workspace,
 };
 
 /// The work that a resumed run takes over.
@@ -17,7 +17,7 @@ pub struct Resume {
     pub steps: Vec<Adopted>,
     /// The [`Job::first_run`] of the earlier run. `None` below feature level 7.
     pub first: Option<JobId>,
-    /// Whether to refuse the run if another has continued the earlier one, or has covered its period. Needs level 7.
+    /// Whether to refuse the run if another has continued the earlier one, or has covered its period.
     pub is_exclusive: bool,
     /// The workspace of the earlier run.
     pub workspace: Option<Workspace>,
@@ -28,7 +28,7 @@ pub struct Resume {
 pub struct Repairs<'a> {
     /// A step to repeat in any case.
     pub from: Option<&'a str>,
-    /// The steps that count as succeeded. Needs feature level 7.
+    /// The steps that count as succeeded.
     pub done: BTreeSet<&'a str>,
     /// The parameters to add or replace.
     pub parameters: BTreeMap<&'a str, &'a str>,
@@ -63,18 +63,6 @@ pub(crate) struct Selection<'a> {
     pub(crate) changed: BTreeSet<&'a str>,
     /// The value for [`Workspace::checks_files`].
     pub(crate) checks_files: bool,
-}
-
-impl Resume {
-    pub(crate) fn needs_level(&self) -> Level {
-        if checks_files(self.workspace, &self.steps) {
-            Feature::FailureReports.level()
-        } else if self.first.is_some() || self.is_exclusive {
-            Feature::Repairs.level()
-        } else {
-            Feature::Workflows.level()
-        }
-    }
 }
 
 impl Selection<'_> {
@@ -202,11 +190,6 @@ impl Workflow {
             template.can_read(&source.name, record.result.as_deref(), key == "for_each")
         })
     }
-}
-
-fn checks_files(workspace: Option<Workspace>, steps: &[Adopted]) -> bool {
-    workspace.is_some_and(|it| it.checks_files)
-        || steps.iter().any(|step| checks_files(step.workspace, &step.steps))
 }
 
 fn first_name(path: &str) -> &str {

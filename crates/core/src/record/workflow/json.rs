@@ -103,7 +103,7 @@ impl JobResult {
             ),
             Self::Reference { location, bytes, sha256 } => {
                 let location = Value::from(location.as_str());
-                let sha256 = sha256.map(|byte| format!("{byte:02x}")).concat();
+                let sha256 = hex::encode(sha256);
                 format!(r#"{{"location":{location},"bytes":{bytes},"sha256":"{sha256}"}}"#)
             }
         }

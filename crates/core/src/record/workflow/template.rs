@@ -4,7 +4,7 @@
 
 use super::json::{self, JsonReader};
 use crate::record::bounds::{count, truncated};
-use crate::record::{Feature, Level, Parameters, Phrase, ScheduledTime, WorkflowRun, limits};
+use crate::record::{Level, OldRule, Parameters, Phrase, ScheduledTime, WorkflowRun, limits};
 
 /// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
 /// `{scheduled:time}`, and `{NAME}` for a parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so
@@ -156,10 +156,6 @@ impl Template {
         json::items_of(&text).err().filter(|_| self.literals().count() == self.parts.len())?.word()
     }
 
-    pub(super) fn has_format(&self) -> bool {
-        self.parts.iter().any(|part| matches!(part, Part::Formatted(_)))
-    }
-
     pub(super) fn reads_item(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, Part::Item { .. }))
     }
@@ -292,7 +288,7 @@ impl<'a> Scope<'a> {
                 default.map(str::to_owned).ok_or_else(Phrase::no_result)
             }
             // From level 7, a result is also dropped if the cluster is full.
-            None if self.level.supports(Feature::WorkflowBounds)
+            None if !self.level.replays(OldRule::UnboundedWorkflows)
                 && record.result_bytes <= count(bytes_max) =>
             {
                 Err(Phrase::result_dropped(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::record::{Exemption, Feature, Job, SENDER_PREFIX, Worker, limits};
+use crate::record::{Exemption, Job, OldRule, SENDER_PREFIX, Worker, limits};
 use crate::state::State;
 
 /// The exemptions that are left in one claim.
@@ -57,7 +57,7 @@ impl State {
     /// Records whether the attempt that has just ended was short. A quick failure says nothing about the next run.
     pub(crate) fn record_length(&mut self, job: &Job, is_success: bool) {
         let Some(attempt) =
-            job.extra().attempts.last().filter(|_| self.level.supports(Feature::ExemptClaims))
+            job.extra().attempts.last().filter(|_| !self.level.replays(OldRule::NoShortActions))
         else {
             return;
         };

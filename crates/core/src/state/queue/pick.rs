@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use super::exempt::ExemptSlots;
 use super::turns::Turns;
 use super::{QueuedJob, WaitingLine, WaitingLines};
-use crate::record::{
-    ActionName, Exemption, Feature, JobId, SENDER_PREFIX, Worker, WorkerId, limits,
-};
+use crate::record::{ActionName, Exemption, JobId, SENDER_PREFIX, Worker, WorkerId, limits};
 use crate::state::limiters::Passed;
 use crate::state::run_slots::Selected;
 use crate::state::shares::ClaimShares;
@@ -60,8 +58,7 @@ impl State {
     ) -> Vec<JobId> {
         let (capacity, mut in_use) = (worker.capacity(), worker.capacity_in_use.clone());
         let oversized = worker.saturated_at(self.now).map(|saturated| &saturated.report.oversized);
-        // A claim that was sent below feature level 5 can commit after the level has risen, before the worker's labels.
-        let lacks_labels = worker.profile.is_none() && self.level.supports(Feature::WorkerLevels);
+        let lacks_labels = self.lacks_labels(worker);
         let mut heads = Turns::new(self);
         for action in actions.filter(|action| !self.is_paused_or_held(action)) {
             let Some(lines) = self.queue.shapes.get(action) else { continue };
@@ -103,7 +100,7 @@ impl State {
                 continue;
             }
             let is_unfit = shape.opens_workspace() && self.step_unfit_for(id, worker).is_some();
-            let is_too_new = is_outdated && self.newer_feature_of(id, worker).is_some();
+            let is_too_new = is_outdated && self.is_too_new_for(id, worker);
             let is_skipped = is_unfit || is_too_new || self.lacks_code(worker, action, id);
             skipped +=
                 if is_unfit { limits::SKIPPED_WORKSPACE_WEIGHT } else { usize::from(is_skipped) };

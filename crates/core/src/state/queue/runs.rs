@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Order;
-use crate::record::{ActionName, Feature, JobId, limits};
+use crate::record::{ActionName, JobId, OldRule, limits};
 use crate::state::limiters::Passed;
 use crate::state::{Runner, Shape, State};
 
@@ -51,7 +51,7 @@ impl State {
         let heads = self.queue.candidates.open.iter().filter_map(|action| {
             // Teams take turns, as they do for workers.
             let account =
-                self.teams.account_for(action).filter(|_| self.level.supports(Feature::Quotas));
+                self.teams.account_for(action).filter(|_| !self.level.replays(OldRule::NoQuotas));
             Some((account.map(|it| it.last_lease), self.startable_run(action)?))
         });
         heads.min().map(|(_, (_, id))| id)

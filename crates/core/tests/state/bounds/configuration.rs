@@ -138,7 +138,7 @@ fn the_max_age_string_has_a_length_limit() {
 
 #[test]
 fn crons_can_be_replaced_at_the_cron_limit() {
-    let limit = limits::crons_max(Level::FIRST);
+    let limit = stint_core::OldRule::CRONS_MAX;
     let mut cluster = with_actions_at(Level::FIRST, limit + 1);
     for n in 0..limit {
         cluster.ok(put_cron(cron_of(&n.to_string())));
@@ -150,7 +150,7 @@ fn crons_can_be_replaced_at_the_cron_limit() {
     cluster.ok(one_more());
     assert_eq!(cluster.state.crons().len(), limit);
     // The feature level that adds named crons also raises the limit.
-    cluster.ok(Command::RaiseLevel { to: Level::THIRD });
+    cluster.ok(Command::RaiseLevel { to: Level::new(3) });
     cluster.ok(put_cron(cron_of("8")));
     cluster.check();
 }

@@ -211,7 +211,7 @@ fn the_revision_stays_zero_below_level_3() {
     let mut cluster = Cluster::at_level(Level::FIRST, 1_000_000, &[]);
     cluster.ok(put_cron(new_cron()));
     assert_eq!(cluster.state.revision(), 0);
-    cluster.ok(Command::RaiseLevel { to: Level::THIRD });
+    cluster.ok(Command::RaiseLevel { to: Level::new(3) });
     cluster.ok(Command::DeleteCron { cron: "scan".into(), undecided: None });
     assert_eq!(cluster.state.revision(), 1);
 }

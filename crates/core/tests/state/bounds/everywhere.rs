@@ -112,7 +112,7 @@ fn a_large_fan_out_spans_several_entries() {
 
 #[test]
 fn an_attempt_records_its_host_from_level_six() {
-    for (level, host) in [(Level::FIFTH, ""), (Level::NEWEST, "web1")] {
+    for (level, host) in [(Level::new(5), ""), (Level::NEWEST, "web1")] {
         let mut cluster = Cluster::fleet_at(level, &["host=web1"]);
         cluster.ok(put_everywhere(Overlap::Allow, 0));
         tick(&mut cluster);

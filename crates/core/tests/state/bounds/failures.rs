@@ -111,7 +111,7 @@ fn either_a_parent_or_its_child_is_unresolved() {
 
 #[test]
 fn failures_from_before_the_upgrade_do_not_count() {
-    let mut cluster = Cluster::at_level(Level::SEVENTH, 1_000, &[]);
+    let mut cluster = Cluster::at_level(Level::new(7), 1_000, &[]);
     cluster.submit(new_job(1));
     run(&mut cluster, 1);
     cluster.ok(Command::RaiseLevel { to: Level::NEWEST });

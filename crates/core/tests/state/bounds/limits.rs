@@ -154,8 +154,10 @@ fn an_operator_set_capacity_is_limited() {
 
 #[test]
 fn known_workers_can_register_at_the_worker_limit() {
-    for level in [Level::FIRST, Level::NEWEST] {
-        let (mut cluster, limit) = (Cluster::empty(level), limits::workers_max(level));
+    for (level, limit) in
+        [(Level::FIRST, stint_core::OldRule::WORKERS_MAX), (Level::NEWEST, limits::WORKERS_MAX)]
+    {
+        let mut cluster = Cluster::empty(level);
         for n in 0..number(limit) {
             cluster.ok(Command::Register(registration(n)));
         }

@@ -289,7 +289,7 @@ fn notifications_bypass_a_full_worker_and_never_cascade() {
 
 #[test]
 fn health_is_not_tracked_below_level_4() {
-    let mut cluster = Cluster::at_level(Level::THIRD, 1_000_000, &[]);
+    let mut cluster = Cluster::at_level(Level::new(3), 1_000_000, &[]);
     cluster.job_exits(1);
     assert_eq!(cluster.state.healths().len(), 0);
 }
@@ -305,7 +305,7 @@ fn failures_are_reported_only_after_a_streak() {
 
 #[test]
 fn an_older_worker_keeps_two_recovery_messages() {
-    for (level, count) in [(Level::SEVENTH, 2), (Level::NEWEST, 1)] {
+    for (level, count) in [(Level::new(7), 2), (Level::NEWEST, 1)] {
         let mut cluster = watched(10);
         let profile = Some(Arc::new(Profile { level, runs_max: 1, ..Profile::default() }));
         cluster.ok(Command::Register(Registration { profile, ..registration(2) }));

@@ -20,11 +20,10 @@ fn it_gets_no_action_that_it_would_run_incorrectly() {
         (Level::NEWEST, "{secret:stored}", false),
         (Level::NEWEST, "load $STINT_SCHEDULED_DATE", false),
         (Level::NEWEST, "{secret:in-a-file}", true),
-        (Level::SIXTH, "{secret:stored}", true),
+        (Level::new(6), "{secret:stored}", true),
     ] {
         let mut cluster = with_outdated_worker(level, definition);
         cluster.submit(new_job(1));
-        assert_eq!(cluster.state.stuck(9).is_empty(), is_offered, "{definition}");
         assert_eq!(cluster.claim_for(1, 1) == [job(1)], is_offered, "{definition}");
     }
 }
@@ -36,5 +35,4 @@ fn it_takes_the_jobs_behind_a_backfill() {
     cluster.submit(NewJob { origin: Some(Box::new(Origin { cron: None, time })), ..new_job(1) });
     cluster.submit(new_job(2));
     assert_eq!(cluster.claim_for(1, 9), [job(2)]);
-    assert!(cluster.why(job(1)).ends_with("does not support jobs for past ticks; upgrade it"));
 }

@@ -1,8 +1,7 @@
 //! Compressed output, and the last lines that accompany a result.
 
 use stint_core::{
-    Command, Epoch, Event, Finished, Job, Level, LineBatch, NewLines, OutputChunk, Refusal, Reply,
-    Status,
+    Command, Epoch, Event, Finished, Job, LineBatch, NewLines, OutputChunk, Refusal, Reply, Status,
 };
 
 use super::cluster::{Cluster, exit, new_job, worker};
@@ -37,7 +36,6 @@ fn a_chunk_is_appended_whole_or_not_at_all() {
     ] {
         let (worker, epoch, lines) = (worker(1), Epoch(1), chunk(count));
         let command = Command::AppendLines { worker, epoch, job, lease, first, lines };
-        assert_eq!(command.needs_level(), Level::SEVENTH);
         let outcome = cluster.apply(command);
         assert_eq!((outcome.reply, outcome.events.len()), (reply, events), "{first}");
     }
@@ -59,7 +57,6 @@ fn a_run_ends_whether_or_not_its_last_lines_fit() {
             error_line: None,
         }];
         let command = Command::Finish { worker: worker(1), epoch: Epoch(1), runs };
-        assert_eq!(command.needs_level(), Level::SEVENTH);
         let events = cluster.apply(command.clone()).events;
         let Some(Event::Ended(job)) = events.last() else { panic!("{events:?}") };
         assert_eq!((job.status, job.extra().line_count), (Status::Done, line_count));

@@ -1,6 +1,6 @@
 //! Ticks that wait for the previous job.
 
-use stint_core::{Command, CronPolicy, Exit, ExitCause, Level, NewCron, Overlap};
+use stint_core::{Command, CronPolicy, Exit, ExitCause, NewCron, Overlap};
 
 use super::cluster::{ACTION, Cluster, exit, new_cron, put_cron};
 
@@ -17,7 +17,6 @@ fn with_waiting_cron() -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
     let policy = CronPolicy { overlap: Overlap::Wait, ..CronPolicy::default() };
     let put = put_cron(NewCron { policy, retries: Some(1), ..new_cron() });
-    assert_eq!(put.needs_level(), Level::SEVENTH);
     cluster.ok(put);
     cluster
 }

@@ -59,7 +59,7 @@ fn a_job_must_match_its_own_and_its_action_selector() {
 /// The worker registered and sent its claim before the level rose, so its labels come later. Level 6 is frozen.
 #[test]
 fn no_selector_matches_before_a_worker_sends_its_labels() {
-    for (level, claimed) in [(Level::SIXTH, vec![job(1), job(2)]), (Level::NEWEST, vec![job(2)])] {
+    for (level, claimed) in [(Level::new(6), vec![job(1), job(2)]), (Level::NEWEST, vec![job(2)])] {
         let mut cluster = Cluster::at_level(level, 1_000_000, &[]);
         cluster.submit(placed(1, "zone != eu", None));
         cluster.submit(new_job(2));

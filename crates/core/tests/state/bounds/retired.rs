@@ -34,7 +34,7 @@ fn remove(replica: u64) -> Command {
 #[test]
 fn a_revoked_token_stays_revoked_from_level_nine() {
     for (level, refusal) in
-        [(Level::EIGHTH, None), (Level::NINTH, Some(Refusal::CredentialRetired))]
+        [(Level::new(8), None), (Level::new(9), Some(Refusal::CredentialRetired))]
     {
         let mut cluster = Cluster::empty(level);
         for command in

@@ -52,7 +52,7 @@ fn a_tick_fills_in_the_placeholders() {
 
 #[test]
 fn placeholders_stay_text_below_level_six() {
-    let mut cluster = with_cron(Level::FIFTH);
+    let mut cluster = with_cron(Level::new(5));
     let job = fire(&mut cluster, Vec::new());
     assert_eq!(job.spec, cluster.state.cron(ACTION).unwrap().spec);
     cluster.finish(&job, exit(1));
@@ -113,7 +113,7 @@ fn ticks_with_large_parameters_are_spread_over_entries() {
     // Each tick takes 128 KiB with its overhead, so 128 fit one entry.
     let spec = with_parameters(&[("x", &"x".repeat(128 * 1024 - 65))]);
     let ticks: Vec<_> = (1..=200).map(|second| Timestamp::from_ms(1_000 * second + 1)).collect();
-    for (level, fired) in [(Level::SEVENTH, 200), (Level::NEWEST, 128)] {
+    for (level, fired) in [(Level::new(7), 200), (Level::NEWEST, 128)] {
         let mut cluster = Cluster::at_level(level, 1_000_000, &[]);
         cluster.ok(put_cron(NewCron { spec: spec.clone(), ..new_cron() }));
         let next_run = Some(Timestamp::from_ms(201_001));

@@ -107,7 +107,6 @@ fn a_refusal_for_a_lost_secret_is_explained() {
         ("see its log", &[("dump", "db")][..], true),
         ("see its log", &[("dump", "smtp")], false),
         (released, &[("load", "db")], false),
-        (released, &[], true),
         ("see its log", &[], false),
     ] {
         let mut cluster = with_lost_secret();

@@ -60,7 +60,7 @@ fn an_expiry_after_an_attempt_is_a_failure() {
     for (level, cause, expected) in [
         (Level::NEWEST, SNOOZE, "ops failure the job expired after it snoozed in attempt 1"),
         (Level::NEWEST, ExitCause::Shutdown, lost),
-        (Level::SEVENTH, SNOOZE, ""),
+        (Level::new(7), SNOOZE, ""),
     ] {
         let mut cluster = watched(level);
         let mut new = new_job(1);
@@ -72,7 +72,7 @@ fn an_expiry_after_an_attempt_is_a_failure() {
 
 #[test]
 fn a_waiting_tick_is_late_before_its_release() {
-    for (level, expected) in [(Level::NEWEST, [1, 0]), (Level::SEVENTH, [0, 1])] {
+    for (level, expected) in [(Level::NEWEST, [1, 0]), (Level::new(7), [0, 1])] {
         let mut cluster = watched(level);
         let policy = CronPolicy { overlap: Overlap::Wait, ..CronPolicy::default() };
         cluster.ok(put_cron(NewCron { policy, ..new_cron() }));

@@ -48,7 +48,7 @@ impl Cluster {
 
 #[test]
 fn a_claim_survives_the_expiry_of_a_selected_parent() {
-    for level in [Level::SIXTH, Level::NEWEST] {
+    for level in [Level::new(6), Level::NEWEST] {
         let mut cluster = Cluster::at_level(level);
         let in_ms = |cluster: &Cluster, ms| Some(Timestamp::from_ms(cluster.now_ms + ms));
         let mut new = cluster.new_job(WORK);

@@ -142,7 +142,7 @@ fn submissions_that_bypass_the_steps_are_refused() {
 
 #[test]
 fn an_entry_of_level_six_starts_a_bounded_number_of_steps() {
-    let mut cluster = Cluster::at_level(Level::SIXTH);
+    let mut cluster = Cluster::at_level(Level::new(6));
     cluster.declare(vec![put_workflow(FLOW, independent(limits::STEPS_MAX))]);
     cluster.is_checked = false;
     let batch = |cluster: &mut Cluster, steps: usize| {

@@ -21,7 +21,7 @@ fn a_blocked_step_gets_the_parameters_of_its_command() {
     for (level, script, name) in [
         (Level::NEWEST, "new", "folder"),
         (Level::NEWEST, "old", "dir"),
-        (Level::SIXTH, "new", "dir"),
+        (Level::new(6), "new", "dir"),
     ] {
         let mut cluster = Cluster::at_level(level);
         cluster.declare(version("old", "dir", "{result:a}"));
@@ -91,9 +91,6 @@ fn an_older_worker_gets_no_step_with_a_newer_variable() {
     cluster.declare(vec![put_script(WORK, "cd $STINT_FIRST_RUN_ID")]);
     cluster.start(FLOW);
     assert_eq!(cluster.claim(), []);
-    assert!(
-        cluster.state.stuck(9)[0].reason.to_string().ends_with("STINT_FIRST_RUN_ID; upgrade it")
-    );
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! Results as parameters, and fan-outs over lists.
 
 use stint_core::{
-    ActionOffer, JobResult, NewJob, Origin, ScheduledTime, Status, Step, StepKind, Template,
-    WaitReason, limits,
+    ActionOffer, JobResult, NewJob, Origin, ScheduledTime, Status, Step, StepKind, Template, limits,
 };
 
 use super::cluster::{
@@ -173,8 +172,6 @@ fn an_older_worker_gets_no_job_with_gathered_input() {
         "an empty list succeeds"
     );
     assert_eq!(cluster.claim(), []);
-    let why = cluster.state.why_waiting(&cluster.step(run, "sum"));
-    assert!(matches!(why, Some(WaitReason::Refused { .. })), "{why:?}");
     cluster.restart_worker(true);
     assert_eq!(cluster.claim().len(), 1);
 }

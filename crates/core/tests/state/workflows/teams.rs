@@ -113,7 +113,7 @@ fn a_full_team_finishes_the_run_that_holds_a_limit() {
 #[test]
 fn an_upgrade_continues_the_holder_of_a_cluster_limit() {
     for (limit, continued) in [("db", 1), ("own", 0)] {
-        let mut cluster = with_teams_at(Level::SEVENTH, 1);
+        let mut cluster = with_teams_at(Level::new(7), 1);
         let flow = put_workflow(FLOW, vec![step("a", &[]), step("b", &["a"])]);
         cluster.declare(vec![pool("own", 1), flow, uses(FLOW, limit)]);
         cluster.start(FLOW);

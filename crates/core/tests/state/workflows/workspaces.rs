@@ -64,7 +64,7 @@ fn the_first_claim_takes_the_whole_run() {
 #[test]
 fn a_draining_worker_takes_only_steps_in_its_workspaces() {
     for (level, waited_ms, count) in
-        [(Level::NEWEST, 0, 1), (Level::NEWEST, 1_000, 0), (Level::SEVENTH, 0, 0)]
+        [(Level::NEWEST, 0, 1), (Level::NEWEST, 1_000, 0), (Level::new(7), 0, 0)]
     {
         let mut cluster = Cluster::at_level(level);
         declare(&mut cluster, vec![step("a", &[]), step("b", &[])]);
@@ -89,8 +89,7 @@ fn only_a_worker_for_all_steps_can_take_a_run() {
     let mut cluster = Cluster::new();
     declare(&mut cluster, vec![step("a", &[]), calling("other", "b", &["a"])]);
     cluster.start(FLOW);
-    assert!(cluster.claim().is_empty());
-    assert!(cluster.state.stuck(9)[0].reason.to_string().ends_with("workspaces; upgrade it"));
+    cluster.ok(Command::Leave { worker: super::cluster::worker(), epoch: cluster.epoch });
     let (partial, _) = add_worker(&mut cluster, 0, "other");
     assert!(cluster.state.stuck(9)[0].reason.to_string().ends_with("cannot run \"b\""));
     let (whole, _) = add_worker(&mut cluster, 3, "unused");

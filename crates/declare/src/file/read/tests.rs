@@ -206,7 +206,6 @@ fn placement_is_exported_and_diffed() {
     });
     let places: Vec<_> = places.map(Option::unwrap_or_default).collect();
     assert_eq!(places, ["zone == eu pack", "gpu pack", "", ""]);
-    assert_eq!(file.needs_level(), stint_core::Level::FIFTH);
     assert_eq!(read_one(&write(&file)).as_ref(), Ok(&file), "{}", write(&file));
     for (from, to) in [("== eu", "== us"), ("100", "5"), ("true", "false"), ("alpine", "debian")] {
         let changed = read_one(&text.replace(from, to)).unwrap();

@@ -194,7 +194,6 @@ fn defaults_equal_the_same_keys_on_each_table() {
 fn notify_after_is_a_positive_number() {
     let file = read_one("defaults.notify = { after = 3, failure = 'ops' }").unwrap();
     assert!(write(&file).contains(r#"notify = { failure = ["ops"], after = 3 }"#));
-    assert_eq!(file.needs_level(), stint_core::Level::EIGHTH);
     for wrong in ["0", "-1", "'ops'"] {
         read_one(&format!("defaults.notify.after = {wrong}")).unwrap_err();
     }

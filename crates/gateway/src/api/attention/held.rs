@@ -4,7 +4,7 @@ use stint_core::State;
 use stint_proto::v0;
 use stint_text::counted;
 
-use super::{Attention, AttentionItem, ProblemKind, for_cluster, for_subject};
+use super::{Attention, AttentionItem, ItemKind, for_cluster, for_subject};
 use crate::api::stalled::BlockingRun;
 use crate::api::{Caller, maintenance};
 use crate::parse::timestamp;
@@ -20,7 +20,7 @@ impl Attention {
             let who = if by.is_empty() { String::new() } else { format!(" by {by}") };
             let why = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
             let jobs = counted(one.held, "waiting job");
-            self.add(ProblemKind::Maintenance, || AttentionItem {
+            self.add(ItemKind::Maintenance, || AttentionItem {
                 since: one.started_at,
                 count: one.held,
                 maintenance: Some(v0::Hold { id, by, reason, until }),
@@ -33,7 +33,7 @@ impl Attention {
     pub(super) fn add_blocking(&mut self, state: &State, runs: Vec<BlockingRun>) {
         for BlockingRun { job, schedule, description } in runs {
             if job.extra().progress.as_ref().is_none_or(|it| !it.progress.awaits_background) {
-                self.add(ProblemKind::Slow, || AttentionItem {
+                self.add(ItemKind::Slow, || AttentionItem {
                     since: job.running_since().map(timestamp),
                     count: 1,
                     job_id: job.id.to_string(),

@@ -4,7 +4,7 @@ use stint_core::Subject;
 use stint_proto::v0::AttentionItem;
 use stint_text::counted;
 
-use super::{Attention, ProblemKind, for_subject, number};
+use super::{Attention, ItemKind, for_subject, number};
 use crate::api::crons::holes::needing_attention;
 use crate::api::{Api, ApiError};
 use crate::limits::ATTENTION_PER_KIND_MAX;
@@ -21,7 +21,7 @@ impl Api {
             } else {
                 Vec::new()
             };
-            all.add(ProblemKind::Hole, || {
+            all.add(ItemKind::Hole, || {
                 let count = cron.history.periods.holes.all.len();
                 let message = format!("has {} that no job has covered", counted(count, "hole"));
                 let subject = Subject::Schedule(cron.key());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stint_core::{Failing, Health, SENDER_PREFIX, State, Status, Subject, Timestamp};
 
-use super::{Attention, AttentionItem, ProblemKind, for_action, for_subject, health_message};
+use super::{Attention, AttentionItem, ItemKind, for_action, for_subject, health_message};
 use crate::api::failures;
 use crate::limits::{FAILED_SHOWN_FOR, FAILURE_GROUPS_SHOWN_MAX};
 use crate::parse::{or_empty, timestamp};
@@ -27,7 +27,7 @@ impl Attention {
                     "is in a deadlock: a step waits for {limit}, which is held by runs that cannot finish either; \
                      cancel one of the runs, and move `uses` from the workflows to their steps"
                 );
-                self.add(ProblemKind::Stuck, || AttentionItem {
+                self.add(ItemKind::Stuck, || AttentionItem {
                     count: 1,
                     job_id: run.id.to_string(),
                     ..for_action(state, &run.spec.action, &message)
@@ -43,7 +43,7 @@ impl Attention {
                 continue;
             };
             if self.actions.as_ref().is_none_or(|all| all.contains(&run.spec.action)) {
-                self.add(ProblemKind::Approval, || AttentionItem {
+                self.add(ItemKind::Approval, || AttentionItem {
                     since: Some(timestamp(job.last_updated)),
                     count: 1,
                     job_id: job.id.to_string(),
@@ -65,7 +65,7 @@ impl Attention {
             let Some(problem) = problem(health, self.at) else { continue };
             let is_explained =
                 matches!(&health.subject, Subject::Action(name) if explained.contains(&**name));
-            if problem != ProblemKind::Missing || !is_explained {
+            if problem != ItemKind::Missing || !is_explained {
                 self.add(problem, || item(state, health, problem));
             }
         }
@@ -73,26 +73,26 @@ impl Attention {
 }
 
 /// Returns the most severe problem, if any.
-fn problem(health: &Health, now: Timestamp) -> Option<ProblemKind> {
+fn problem(health: &Health, now: Timestamp) -> Option<ItemKind> {
     let is_by_hand =
         matches!(&health.subject, Subject::Action(name) if !name.starts_with(SENDER_PREFIX));
     match health.failing {
         // Replicas and workers are listed from their current state.
         _ if matches!(health.subject, Subject::Condition(_)) => None,
-        Some(_) if !is_by_hand => Some(ProblemKind::Failing),
+        Some(_) if !is_by_hand => Some(ItemKind::Failing),
         Some(failing)
             if !failing.is_dismissed() && now < failing.last.at.plus(FAILED_SHOWN_FOR) =>
         {
-            Some(ProblemKind::Failed)
+            Some(ItemKind::Failed)
         }
-        _ if health.missing.raised().is_some() => Some(ProblemKind::Missing),
-        _ => health.slow.raised().map(|_| ProblemKind::Slow),
+        _ if health.missing.raised().is_some() => Some(ItemKind::Missing),
+        _ => health.slow.raised().map(|_| ItemKind::Slow),
     }
 }
 
-fn item(state: &State, health: &Health, problem: ProblemKind) -> AttentionItem {
+fn item(state: &State, health: &Health, problem: ItemKind) -> AttentionItem {
     let subject = &health.subject;
-    let failing = health.failing.filter(|_| problem != ProblemKind::Missing);
+    let failing = health.failing.filter(|_| problem != ItemKind::Missing);
     let mut description: Vec<_> = failing.iter().map(failures).collect();
     let action = subject.action().map(|action| Subject::Action(action.into()));
     description.extend(missing(state, subject).or_else(|| missing(state, &action?)));
@@ -155,16 +155,16 @@ mod tests {
         let failing = Some(Failing { since: at, count: 1, last, line: None });
         let failed = |subject| Health { failing, ..Health::new(subject) };
         let (by_hand, later) = (failed(Subject::Action("sync".into())), at.plus(FAILED_SHOWN_FOR));
-        assert_eq!(problem(&by_hand, at), Some(ProblemKind::Failed));
+        assert_eq!(problem(&by_hand, at), Some(ItemKind::Failed));
         assert_eq!(problem(&by_hand, later), None);
         let expected = Health { missing: Alarm::Raised(at), ..by_hand };
-        assert_eq!(problem(&expected, later), Some(ProblemKind::Missing));
+        assert_eq!(problem(&expected, later), Some(ItemKind::Missing));
         for subject in [
             Subject::Schedule("sync".into()),
             Subject::Check("sync".into()),
             Subject::Action("notify ops".into()),
         ] {
-            assert_eq!(problem(&failed(subject), later), Some(ProblemKind::Failing));
+            assert_eq!(problem(&failed(subject), later), Some(ItemKind::Failing));
         }
     }
 }

@@ -7,29 +7,18 @@ use stint_core::{
 use stint_declare::{Action, BACKUP_ACTION, File, REPLICA_LABEL, is_backup};
 use stint_schedule::Schedule;
 
+use crate::api::{Problem, ProblemKind};
 use crate::limits::BACKUP_OVERDUE_AFTER;
 use crate::parse::timestamp;
 
-/// A reason why the scheduled backups do not protect the cluster.
-#[derive(Debug, derive_more::Display)]
-#[display("{title}: {detail}")]
-pub struct BackupProblem {
-    /// The name of the condition, which stays the same while it lasts.
-    pub title: &'static str,
-    /// The facts, and what to do.
-    pub detail: String,
-}
-
-impl BackupProblem {
-    /// Returns the current problems. A cluster without `[cluster.backup]` has none.
-    pub fn find(replica: &Replica) -> Vec<Self> {
-        let now = replica.now();
-        let of_runs = replica.with_state(|state| {
-            declared(state).map(|action| failure(state).or_else(|| delay(state, action, now)))
-        });
-        let Some(of_runs) = of_runs else { return Vec::new() };
-        of_runs.into_iter().chain(missing_key(replica)).collect()
-    }
+/// Returns the reasons why the scheduled backups do not protect the cluster. One without `[cluster.backup]` has none.
+pub(in crate::api) fn problems(replica: &Replica) -> Vec<Problem> {
+    let now = replica.now();
+    let of_runs = replica.with_state(|state| {
+        declared(state).map(|action| failure(state).or_else(|| delay(state, action, now)))
+    });
+    let Some(of_runs) = of_runs else { return Vec::new() };
+    of_runs.into_iter().chain(missing_key(replica)).collect()
 }
 
 /// Returns whether the token of a job's current run may download a backup.
@@ -66,7 +55,7 @@ pub(in crate::api) fn warnings(replica: &Replica, file: &File) -> Vec<String> {
     };
     let unreported =
         "a failed or overdue backup sends no cluster alert until [cluster] has `notify`";
-    let of_key = missing_key(replica).map(|problem| problem.to_string());
+    let of_key = missing_key(replica).map(|problem| problem.described());
     of_key.into_iter().chain((!has_notifier).then(|| unreported.to_owned())).collect()
 }
 
@@ -80,16 +69,16 @@ fn last_success(state: &State) -> Option<Timestamp> {
     state.health(&Subject::Action(BACKUP_ACTION.into()))?.last_success
 }
 
-fn failure(state: &State) -> Option<BackupProblem> {
+fn failure(state: &State) -> Option<Problem> {
     let failures = state.troubled_of(BACKUP_ACTION).filter_map(|health| health.failing);
     let last = failures.map(|failing| failing.last).max_by_key(|run| run.at)?;
     let job = last.job.filter(|_| Some(last.at) > last_success(state))?;
     let detail =
         format!("see `stint job logs {job}`, and try again with `stint cron run {BACKUP_ACTION}`");
-    Some(BackupProblem { title: "the last backup failed", detail })
+    Some(ProblemKind::Backup("the last backup failed").with(detail))
 }
 
-fn delay(state: &State, action: &DeclaredAction, now: Timestamp) -> Option<BackupProblem> {
+fn delay(state: &State, action: &DeclaredAction, now: Timestamp) -> Option<Problem> {
     let allowed =
         action.offer.defaults.deadline.as_ref().map_or(BACKUP_OVERDUE_AFTER, Timeout::span);
     let detail = match state.crons_of(BACKUP_ACTION).next() {
@@ -102,7 +91,7 @@ fn delay(state: &State, action: &DeclaredAction, now: Timestamp) -> Option<Backu
             format!("its schedule was deleted; apply the file of the set \"{}\" again", action.set)
         }
     };
-    Some(BackupProblem { title: "a backup is overdue", detail })
+    Some(ProblemKind::Backup("a backup is overdue").with(detail))
 }
 
 /// Returns the first tick after the last success, once `allowed` or two more ticks have passed. It uses the expression
@@ -120,15 +109,12 @@ fn overdue_tick(
         .then_some(due)
 }
 
-fn missing_key(replica: &Replica) -> Option<BackupProblem> {
+fn missing_key(replica: &Replica) -> Option<Problem> {
     let is_managed = replica.managed_tls().is_some();
     let is_missing = replica.with_state(|state| {
         (is_managed || state.secrets().next().is_some())
             && state.secret_key().is_none_or(|key| key.wrapped.is_none())
     });
-    is_missing.then(|| BackupProblem {
-        title: "backups have no recovery key",
-        detail: "they cannot restore secrets or the certificate authority; create the key with `stint secret rotate-key`"
-            .to_owned(),
-    })
+    is_missing.then(|| ProblemKind::Backup("backups have no recovery key").with("they cannot restore secrets or the certificate authority; create the key with `stint secret rotate-key`"
+            .to_owned()))
 }

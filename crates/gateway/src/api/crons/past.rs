@@ -6,7 +6,7 @@ use chrono::{DateTime, NaiveDate};
 use stint_consensus::{Error, blocking};
 use stint_core::limits::{BACKFILL_RUNNING_MAX, BACKFILL_TICKS_MAX};
 use stint_core::{
-    Backfill, BackfillChange, BackfillId, Command, Cron, CronKey, Day, Feature, JobId, JobSpec,
+    Backfill, BackfillChange, BackfillId, Command, Cron, CronKey, Day, JobId, JobSpec, Level,
     NewBackfill, Rerun, RunOptions, ScheduledTime, State, TimeRange, Timestamp,
 };
 use stint_proto::v0;
@@ -42,25 +42,18 @@ impl Api {
         let key = checked_key(key)?;
         let at = RunAt::parse(&request.at)?;
         let parameters = parse::parameters(request.parameters).filter(|all| !all.is_empty());
-        let has_options = !request.at.is_empty() || parameters.is_some() || request.trial;
         self.barrier().await?;
-        let level = self.replica.with_state(State::level);
-        let options = if has_options || level.supports(Feature::ScheduledTimes) {
-            let mut spec = JobSpec { parameters, ..JobSpec::of(&key.action) };
-            let ((cron, timeline), now) = (self.timeline(&key)?, self.replica.now());
-            let time = blocking(move || at.resolve(&timeline, now)).await;
-            let mut time = time.map_err(|_| Error::ShuttingDown)?;
-            time.is_period &=
-                level.supports(Feature::Periods) && !cron.policy.everywhere && !request.trial;
-            time.is_trial = request.trial;
-            let parameters = spec.parameters.clone().unwrap_or_default();
-            time.expand_parameters(level, &mut spec, |_| true);
-            check_spec_size("request", &spec)?;
-            Patterns::default().check(&self.replica, &spec)?;
-            Some(Box::new(RunOptions { time, parameters, submitter: None }))
-        } else {
-            None
-        };
+        let mut spec = JobSpec { parameters, ..JobSpec::of(&key.action) };
+        let ((cron, timeline), now) = (self.timeline(&key)?, self.replica.now());
+        let time = blocking(move || at.resolve(&timeline, now)).await;
+        let mut time = time.map_err(|_| Error::ShuttingDown)?;
+        time.is_period &= !cron.policy.everywhere && !request.trial;
+        time.is_trial = request.trial;
+        let parameters = spec.parameters.clone().unwrap_or_default();
+        time.expand_parameters(Level::NEWEST, &mut spec, |_| true);
+        check_spec_size("request", &spec)?;
+        Patterns::default().check(&self.replica, &spec)?;
+        let options = Some(Box::new(RunOptions { time, parameters, submitter: None }));
         let id_sequence = self.replica.with_state(State::sequence);
         let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
         self.created(caller, Command::RunCron { cron: key, job, id_sequence, options }, job).await

@@ -1,10 +1,12 @@
 //! The unfinished jobs that a difference affects.
 
-use stint_core::{CronKey, Feature, RuleKey};
+use stint_core::{CronKey, RuleKey};
 use stint_declare::{File, Subject};
 use stint_text::counted;
 
 use super::current::CurrentDeclarations;
+
+const AFTER_REMOVAL: &str = "will still run, with the same limits and notifications";
 
 /// Returns the number of jobs that a difference affects, and a line that says how. `previous` is what
 /// `wanted` replaces or prunes.
@@ -18,7 +20,7 @@ pub(super) fn jobs(
         let alerts = RuleKey::Alerts(stint_core::Subject::Action(name.clone()));
         let is_changed = |key| previous.rules.get(key) != wanted.rules.get(key);
         let effect = if previous.actions.contains_key(name) && !wanted.actions.contains_key(name) {
-            after_removal(current)
+            AFTER_REMOVAL
         } else if [RuleKey::Limits(name.clone()), alerts].iter().any(is_changed) {
             "will follow the new limits and notifications"
         } else {
@@ -30,18 +32,9 @@ pub(super) fn jobs(
         let is_removed = wanted.schedule(&action, name.as_deref()).is_none();
         let existed = previous.schedule(&action, name.as_deref()).is_some();
         let cron = current.cron(&CronKey { action, name }).filter(|_| existed && is_removed)?;
-        (current.unfinished(&cron.spec.action, Some(cron.id)), after_removal(current))
+        (current.unfinished(&cron.spec.action, Some(cron.id)), AFTER_REMOVAL)
     } else {
         return None;
     };
     (jobs > 0).then(|| (jobs, format!("{} {effect}", counted(jobs, "unfinished job"))))
-}
-
-fn after_removal(current: &CurrentDeclarations) -> &'static str {
-    if current.level.supports(Feature::RetainedRules) {
-        "will still run, with the same limits and notifications"
-    } else {
-        "will still run, but WITHOUT any limits and notifications that are removed here. To keep them, upgrade \
-         all replicas first"
-    }
 }

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Feature, Rule, RuleKey};
+use stint_core::{Rule, RuleKey};
 use stint_declare::{File, SourceFile, Subject};
 use stint_schedule::day_of;
 
@@ -56,18 +56,10 @@ pub(super) fn check<'a>(
     if !refused.is_empty() {
         return Err(problems_error(&source.problems(refused)));
     }
-    let mut warnings = warnings(&wanted.set, &moved);
-    if wanted.exclusive == Some(true) && current.level.supports(Feature::ExclusiveSets) {
+    let warnings = warnings(&wanted.set, &moved);
+    if wanted.exclusive == Some(true) {
         let marker = Rule::Exclusive(wanted.set.clone());
         file.to_mut().rules.insert(marker.key(), marker);
-    } else if wanted.exclusive == Some(true) {
-        warnings.push(format!(
-            "the cluster has feature level {} and cannot store `exclusive` before level {}, so other sets can \
-             still take from the set \"{}\". Apply this file again when all replicas are upgraded",
-            current.level,
-            Feature::ExclusiveSets.level(),
-            wanted.set
-        ));
     }
     Ok(Checked { wanted: file, warnings })
 }

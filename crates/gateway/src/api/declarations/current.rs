@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stint_consensus::Error;
 use stint_core::{
     ActionConfig, ActionName, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron,
-    CronId, CronKey, DeclaredAction, DeclaredRule, Level, Parameters, Rule, RuleKey, SENDER_PREFIX,
+    CronId, CronKey, DeclaredAction, DeclaredRule, Parameters, Rule, RuleKey, SENDER_PREFIX,
     SET_DEFAULT, SetName, State, Step, StepKind, Timestamp, Token, Worker,
 };
 use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
@@ -22,7 +22,6 @@ pub(super) struct CurrentDeclarations {
     /// Lets the state machine detect changes made after the snapshot.
     pub(super) revision: u64,
     pub(super) now: Timestamp,
-    pub(super) level: Level,
     actions: Vec<Arc<DeclaredAction>>,
     crons: Vec<Arc<Cron>>,
     configs: Vec<Arc<ActionConfig>>,
@@ -53,7 +52,6 @@ impl CurrentDeclarations {
         Self {
             revision: state.revision(),
             now: state.now(),
-            level: state.level(),
             actions,
             crons: state.crons().cloned().collect(),
             configs: state.action_configs().cloned().collect(),

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
-use stint_consensus::Error;
 use stint_core::{ActionName, Command, Declare, Refusal, State, Timestamp};
 use stint_proto::v0;
 
@@ -89,10 +88,6 @@ impl Trial {
         now: Timestamp,
     ) -> Result<(), ApiError> {
         let Request { file, source, .. } = &**request;
-        let (needs, has) = (file.needs_level(), state.level());
-        if has < needs {
-            return Err(Error::LevelTooLow { needs, has }.into());
-        }
         if let Some(team) =
             file.team.as_ref().filter(|it| !it.is_empty() && state.team(it).is_none())
         {

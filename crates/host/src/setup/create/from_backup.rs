@@ -5,18 +5,17 @@ use std::path::Path;
 use anyhow::Context as _;
 use stint_consensus::{BackupFile, BackupInfo, RecoveryKey};
 use stint_console::args::setup::{Create, WORKER_CONFIG};
-use stint_console::print::{counted, hex, rfc3339, shell_word};
+use stint_console::print::{counted, rfc3339, shell_word};
 use stint_server::config::{Config, recovery_key};
 use stint_tls::Keyring;
 
 use crate::setup::host::host_and_port;
-use crate::setup::restore::report_lost_secrets;
 
 /// A verified backup and its keys. The caller opens them, because the replica's user may not be able to.
 pub(super) struct BackupSource {
-    file: BackupFile,
+    pub(super) file: BackupFile,
     info: BackupInfo,
-    key: Option<RecoveryKey>,
+    pub(super) key: Option<RecoveryKey>,
     /// The previous cluster's authority, from `--authority` or else from the backup.
     pub(super) authority: Option<Keyring>,
 }
@@ -32,28 +31,11 @@ impl BackupSource {
         Ok(Self { file, info, key, authority: given.or(unlocked) })
     }
 
-    /// Fills the data directory.
-    pub(super) fn restore(&self, config: &Config) -> anyhow::Result<()> {
-        let Config { data_dir, initial_members, .. } = config;
-        stint_consensus::restore(
-            &self.file,
-            data_dir,
-            config.identity(),
-            initial_members,
-            self.key.as_ref(),
-        )
-        .context("restore failed")?;
-        if self.key.is_none() {
-            report_lost_secrets(&self.info);
-        }
-        Ok(())
-    }
-
     pub(super) fn summary(&self) -> String {
         format!(
             "Restored the backup of cluster {} from {}.\n\n\
              First make sure that the previous replicas are stopped, or jobs will run in both clusters.\n",
-            hex(self.info.cluster),
+            hex::encode(self.info.cluster),
             rfc3339(self.info.at)
         )
     }

@@ -17,11 +17,14 @@ use stint_core::{
     Timestamp,
 };
 use stint_declare::Sender;
+use stint_pause::RetryPause;
 use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
 use super::{CommitError, declared, stored_secrets};
-use crate::limits::{ALERTS_BACKOFF_MAX, ALERTS_PENDING_MAX, ALERTS_POLL_INTERVAL};
+use crate::limits::{
+    ALERTS_BACKOFF_MAX, ALERTS_BACKOFF_MIN, ALERTS_PENDING_MAX, ALERTS_POLL_INTERVAL,
+};
 
 const TITLE: &str = "the cluster has no working majority";
 
@@ -34,6 +37,7 @@ struct Pending {
     what: Notification,
     id: JobId,
     attempts: u32,
+    pause: RetryPause,
     due: Instant,
 }
 
@@ -131,6 +135,7 @@ fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues:
             what,
             id,
             attempts: 0,
+            pause: RetryPause::new(ALERTS_BACKOFF_MIN, ALERTS_BACKOFF_MAX),
             due: Instant::now(),
         });
     }
@@ -149,8 +154,7 @@ async fn send_due(replica: &Replica, direct: &DirectSender, queue: &mut VecDeque
         Err(failure) => {
             tracing::warn!(notifier, event, why = failure.why, "a cluster alert could not be sent");
             if !failure.is_permanent {
-                let pause = Duration::from_secs(2_u64.saturating_pow(first.attempts));
-                first.due = Instant::now() + pause.min(ALERTS_BACKOFF_MAX);
+                first.due = Instant::now() + first.pause.take();
                 return;
             }
         }

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::config::{PeersConfig, recovery_key};
 use crate::limits::PEERS_POLL_INTERVAL;
 use crate::serve::shared_secrets::host;
-use crate::setup::reset_admin;
+use crate::setup::{first_token, reset_admin};
 
 /// The file in the data directory that holds [`AppliedCredentials`].
 const FILE: &str = "credentials.json";
@@ -94,8 +94,7 @@ impl AppliedCredentials {
             return Ok(());
         }
         if current().is_none() {
-            replica.propose(Command::Close { hash }).await?.map_err(refused)?;
-            replica.propose_for(&origin, Command::ResetAdmin { hash }).await?.map_err(refused)?;
+            first_token::activate(replica, hash, Some(&origin)).await?.map_err(refused)?;
         }
         if let Some(id) =
             previous.filter(|id| replica.with_state(|state| state.token(*id).is_some()))

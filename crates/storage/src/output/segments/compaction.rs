@@ -14,8 +14,11 @@ use super::{SegmentFiles, Segments};
 use crate::Error;
 use crate::directory::remove_file;
 use crate::limits::{OUTPUT_STEP_BYTES, OUTPUT_STEP_CHANGES, SWEEP_JOBS};
-use crate::output::periods::{IsKept, Swept};
-use crate::output::piece::{Append, Layout};
+use crate::output::piece::Append;
+
+/// A callback that returns which jobs to keep, or `None` to stop.
+pub(in crate::output) type IsKept<'a> =
+    dyn Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error> + 'a;
 
 impl Segments {
     pub(in crate::output) fn needs_compaction(&self) -> bool {
@@ -59,7 +62,7 @@ impl Segments {
         for entry @ IndexEntry { period, job, .. } in entries.take(OUTPUT_STEP_CHANGES) {
             let Some(batch) = self.load(&entry)? else { continue };
             bytes += batch.bytes.len();
-            appends.push(Append { period, job, batch, layout: Layout::Segment, is_new: true });
+            appends.push(Append { period, job, batch, is_new: true });
             if bytes >= OUTPUT_STEP_BYTES {
                 break;
             }
@@ -67,9 +70,8 @@ impl Segments {
         writer.append(appends.iter().collect())
     }
 
-    /// Durably erases the jobs that `filter` rejects.
-    pub(in crate::output) fn sweep(&self, filter: &IsKept<'_>) -> Result<Swept, Error> {
-        let mut count = 0;
+    /// Durably erases the jobs that `filter` rejects. Returns `false` if it has stopped the sweep.
+    pub(in crate::output) fn sweep(&self, filter: &IsKept<'_>) -> Result<bool, Error> {
         let mut next = 0;
         // A compaction may move batches meanwhile, so this includes the segments that are created during the sweep.
         while let Some(&number) = self.numbers_in(&(next..=u32::MAX)).first() {
@@ -78,16 +80,16 @@ impl Segments {
                 let start = Instant::now();
                 // A new job with the ID of a rejected one must not write between the check and the erasure.
                 let mut writer = self.writer()?;
-                let Some(kept) = filter(jobs)? else { return Ok(Swept::Interrupted) };
+                let Some(kept) = filter(jobs)? else { return Ok(false) };
                 let removed = jobs.iter().zip(kept).filter(|(_, is_kept)| !is_kept);
-                writer.erase(&removed.map(|(job, _)| *job).inspect(|_| count += 1).collect())?;
+                writer.erase(&removed.map(|(job, _)| *job).collect())?;
                 drop(writer);
                 thread::sleep(start.elapsed());
             }
             next = number + 1;
         }
         self.sync()?;
-        Ok(Swept::Deleted(count))
+        Ok(true)
     }
 }
 

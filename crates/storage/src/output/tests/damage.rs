@@ -5,24 +5,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::checked::seal;
-use crate::output::period::lose_piece;
+use crate::output::sled_file;
 use crate::testing::{Rng, TestDir};
 use crate::{Error, Output};
 
-use super::{DAY, JOB, append, batch, copy_of, fresh, open};
+use super::old_output::digest;
+use super::{DAY, JOB, add, append, batch, fresh, old, open};
 
 const BATCHES: u64 = 200;
 
 /// Returns a cleanly closed store with synced batches.
 fn closed() -> TestDir {
-    let (temp, output) = fresh();
-    for first in (0..BATCHES * 10).step_by(10) {
-        append(&output, &JOB, first, 10);
-    }
-    output.sync().unwrap();
-    assert_eq!(output.losses(), []);
-    drop(output);
-    temp
+    old(|period| (0..BATCHES).for_each(|number| add(period, &JOB, number * 10, 10)))
 }
 
 /// Counts the stored batches, and asserts that each is intact.
@@ -41,7 +35,10 @@ fn count(output: &Output) -> usize {
 /// Asserts that the store opens and works, and that any loss is reported. Returns whether there was a loss.
 fn opens_and_works(temp: &TestDir, what: &str) -> bool {
     let output = open(temp);
+    let readable = count(&output);
+    assert!(output.migrate(DAY, |jobs| Ok(Some(vec![true; jobs.len()]))).unwrap());
     let count = count(&output);
+    assert!(count >= readable.min(1), "{what}: the migration has saved nothing");
     let losses = output.losses();
     let is_lost = !losses.is_empty();
     assert!(
@@ -79,7 +76,7 @@ fn a_newer_manifest_is_rejected_and_left_unchanged() {
     let temp = closed();
     let path = temp.file("periods").join(format!("{DAY}.synced"));
     let sealed = fs::read(&path).unwrap();
-    let body = [&sealed[4..], b"more"].concat();
+    let body = [&sealed[4..], &[0; 4], b"more"].concat();
     let newer = seal(b"period", &body);
     fs::write(&path, &newer).unwrap();
     let error = Output::open(temp.dir.path(), Arc::clone(&temp.lock)).err().expect("opening fails");
@@ -151,47 +148,59 @@ fn a_missing_or_empty_directory_is_reported() {
 
 #[test]
 fn an_older_copy_of_a_database_is_reported() {
-    let (temp, output) = fresh();
-    append(&output, &JOB, 0, 10);
-    output.sync().unwrap();
-    drop(output);
-    let dir = temp.file("output").join(DAY.to_string());
-    let copy = temp.file("copy");
-    let copy_all = |from: &Path, to: &Path| {
-        fs::create_dir_all(to).unwrap();
-        for name in crate::directory::names(from).unwrap() {
-            if from.join(&name).is_file() {
-                fs::copy(from.join(&name), to.join(&name)).unwrap();
-            }
-        }
-    };
-    copy_all(&dir, &copy);
-    let output = open(&temp);
-    for first in (0..BATCHES * 10).step_by(10) {
-        append(&output, &JOB, first, 10);
-    }
-    output.sync().unwrap();
-    drop(output);
-    fs::remove_dir_all(&dir).unwrap();
-    copy_all(&copy, &dir);
+    let (temp, older) = (closed(), old(|period| add(period, &JOB, 0, 10)));
+    let dir = db(&older).with_file_name("");
+    sled_file::open(&dir).unwrap().insert("synced", &1_u64.to_le_bytes()).unwrap();
+    fs::remove_dir_all(db(&temp).with_file_name("")).unwrap();
+    fs::rename(dir, db(&temp).with_file_name("")).unwrap();
     lost(&temp, "an older copy");
 }
 
 /// Returns a store with synced batches as a kill would leave it, without the closed flag.
 fn killed() -> TestDir {
-    let (temp, output) = fresh();
-    for first in (0..BATCHES * 10).step_by(10) {
-        append(&output, &JOB, first, 10);
-    }
-    output.sync().unwrap();
-    copy_of(&temp)
+    old(|period| {
+        (0..BATCHES).for_each(|number| add(period, &JOB, number * 10, 10));
+        period.is_killed = true;
+    })
+}
+
+/// Removes a piece from the database, and returns its digest.
+fn remove_piece(temp: &TestDir) -> u64 {
+    let db = sled_file::open(&db(temp).with_file_name("")).unwrap();
+    let (key, value) = db.iter().nth(9).unwrap().unwrap();
+    db.remove(&key).unwrap();
+    db.flush().unwrap();
+    digest(&key, &value)
 }
 
 #[test]
 fn a_synced_batch_missing_after_a_kill_is_reported() {
     assert!(!opens_and_works(&killed(), "a kill"), "nothing is missing");
     let temp = killed();
-    lose_piece(&temp.file("output").join(DAY.to_string()));
+    remove_piece(&temp);
+    lost(&temp, "a missing batch");
+}
+
+#[test]
+fn a_kill_during_a_deletion_is_not_a_loss() {
+    for lost_pieces in [0, 1] {
+        let temp = killed();
+        let entry = [2, 2, remove_piece(&temp)].map(u64::to_le_bytes).concat();
+        fs::write(db(&temp).with_file_name("removals"), entry).unwrap();
+        if lost_pieces > 0 {
+            remove_piece(&temp);
+        }
+        let output = open(&temp);
+        assert_eq!(count(&output), usize::try_from(BATCHES).unwrap() - 1 - lost_pieces);
+        assert_eq!(output.losses().len(), lost_pieces);
+    }
+}
+
+#[test]
+fn a_database_is_verified_after_this_version_has_opened_it() {
+    let temp = closed();
+    count(&open(&temp));
+    remove_piece(&temp);
     lost(&temp, "a missing batch");
 }
 

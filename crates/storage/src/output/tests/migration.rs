@@ -2,22 +2,23 @@
 
 use std::cell::Cell;
 
-use super::{DAY, JOB, OTHER, append, batch, copy_of, fresh, open, whole};
+use super::{DAY, JOB, OTHER, add, batch, copy_of, lines, old, open};
 use crate::Output;
 
 fn migrate(output: &Output) {
     let is_kept = |jobs: &[[u8; 16]]| Ok(Some(jobs.iter().map(|job| *job != OTHER).collect()));
     assert!(output.migrate(DAY, is_kept).unwrap());
-    assert!(output.periods().unwrap().is_empty());
+    assert!(output.periods().is_empty());
 }
 
 #[test]
 fn a_migration_moves_only_the_kept_jobs() {
-    let (temp, output) = fresh();
-    append(&output, &JOB, 0, 100);
-    append(&output, &OTHER, 0, 10);
-    output.write(&[whole(JOB, batch(200, 10))]).unwrap();
-    assert!(!temp.file("output/segments").exists(), "earlier releases must find all output");
+    let temp = old(|period| {
+        add(period, &JOB, 0, 100);
+        add(period, &OTHER, 0, 10);
+        period.add_chunk(&JOB, 200, 10, &lines(200, 10));
+    });
+    let output = open(&temp);
     migrate(&output);
     let killed = copy_of(&temp);
     let output = open(&killed);
@@ -28,9 +29,13 @@ fn a_migration_moves_only_the_kept_jobs() {
 
 #[test]
 fn a_resumed_migration_copies_each_batch_once() {
-    let (temp, output) = fresh();
     let batches: Vec<_> = (0..30).map(|number| batch(number * 2_000, 2_000)).collect();
-    output.write(&batches.iter().map(|it| whole(JOB, it.clone())).collect::<Vec<_>>()).unwrap();
+    let temp = old(|period| {
+        for it in &batches {
+            period.add_chunk(&JOB, it.first_line, it.line_count, &it.bytes);
+        }
+    });
+    let output = open(&temp);
     let steps = Cell::new(0);
     let filter = |_: &[[u8; 16]]| Ok((steps.replace(steps.get() + 1) < 2).then(|| vec![true]));
     assert!(!output.migrate(DAY, filter).unwrap());
@@ -46,22 +51,11 @@ fn a_resumed_migration_copies_each_batch_once() {
 }
 
 #[test]
-fn a_late_batch_does_not_recreate_a_migrated_period() {
-    let (_temp, output) = fresh();
-    append(&output, &JOB, 0, 10);
-    output.enqueue(whole(JOB, batch(10, 10)));
-    migrate(&output);
-    output.sync().unwrap();
-    assert!(output.periods().unwrap().is_empty());
-    assert_eq!(output.read(DAY, &JOB, 0, usize::MAX).unwrap(), [batch(0, 10), batch(10, 10)]);
-}
-
-#[test]
 fn a_loss_is_still_reported_after_a_migration() {
-    let (temp, output) = fresh();
-    append(&output, &JOB, 0, 10);
-    drop(output);
+    let temp = old(|period| add(period, &JOB, 0, 10));
     std::fs::write(temp.file(&format!("periods/{DAY}.synced")), b"").unwrap();
     migrate(&open(&temp));
-    assert_eq!(open(&temp).losses().len(), 1);
+    let output = open(&temp);
+    assert_eq!(output.losses().len(), 1);
+    assert_eq!(output.read(DAY, &JOB, 0, 1).unwrap(), [batch(0, 10)]);
 }

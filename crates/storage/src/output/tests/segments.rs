@@ -7,7 +7,7 @@ use std::{fs, thread};
 use super::{DAY, JOB, copy_of, fresh, open};
 use crate::directory::names;
 use crate::testing::{Rng, TestDir};
-use crate::{ANY_PERIOD, Append, Batch, Error, Layout, LineRange, Output, Removed, Swept};
+use crate::{ANY_PERIOD, Append, Batch, Error, LineRange, Output};
 
 /// The expected batches of each job.
 #[derive(Default)]
@@ -28,7 +28,7 @@ fn period(job: &[u8; 16]) -> u32 {
 
 fn enqueue(output: &Output, job: [u8; 16], batch: Option<Batch>, is_new: bool) {
     let Some(batch) = batch else { return output.enqueue_deletion(None, &job) };
-    output.enqueue(Append { period: period(&job), job, batch, layout: Layout::Segment, is_new });
+    output.enqueue(Append { period: period(&job), job, batch, is_new });
 }
 
 fn read(output: &Output, job: &[u8; 16]) -> Vec<Batch> {
@@ -221,9 +221,8 @@ fn deleting_all_jobs_frees_all_space() {
 #[test]
 fn a_sweep_erases_only_unknown_jobs() {
     let (_temp, output, mut model) = filled(250);
-    let counts = Removed { period: ANY_PERIOD, unswept: 1, swept: 0 };
     let is_kept = |jobs: &[[u8; 16]]| Ok(Some(jobs.iter().map(|it| *it != job(7)).collect()));
-    assert_eq!(output.sweep(counts, true, is_kept).unwrap(), Swept::Deleted(1));
+    assert!(output.sweep(ANY_PERIOD, is_kept).unwrap());
     model.jobs.insert(job(7), Vec::new());
     model.check(&output, "swept");
 }

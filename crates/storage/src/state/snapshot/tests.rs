@@ -291,7 +291,7 @@ fn the_stream_matches_the_golden_file() {
     state.put_records(&[record(1, b"body".to_vec())]).unwrap();
     state.write_checkpoint(9, b"head", [b"chunk".to_vec()].into_iter()).unwrap();
     let frames = frames(&state);
-    let hex: Vec<String> = frames.concat().iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex: Vec<_> = frames.concat().chunks(1).map(hex::encode).collect();
     assert_eq!(
         hex.concat(),
         include_str!("tests/stream.hex").trim(),

@@ -36,7 +36,6 @@ pub struct SnapshotWriter {
 pub struct Received {
     incoming: Incoming,
     header: CheckpointHeader,
-    orders_by_time: bool,
 }
 
 /// A temporary state file, which is removed on drop unless it has replaced the current one.
@@ -77,11 +76,6 @@ impl Received {
     /// Returns the header of the received checkpoint.
     pub fn checkpoint(&self) -> &CheckpointHeader {
         &self.header
-    }
-
-    /// Returns whether it has records that are stored by time, which can be newer than its checkpoint.
-    pub fn orders_by_time(&self) -> bool {
-        self.orders_by_time
     }
 
     pub(crate) fn into_incoming(self) -> Incoming {
@@ -152,13 +146,12 @@ impl SnapshotWriter {
             return Err(bad("an earlier frame was refused"));
         }
         self.flush()?;
-        let orders_by_time = self.decoder.orders_by_time();
         let header = map_header(std::mem::take(&mut self.decoder).finish()?)?;
         failpoint!("storage::snapshot::finish")?;
         self.incoming.database().write(Commit::Checkpoint, |txn| {
             Slot::FIRST.finish(txn, self.chunks, header.index, &header.header)
         })?;
-        Ok(Received { incoming: self.incoming, header, orders_by_time })
+        Ok(Received { incoming: self.incoming, header })
     }
 
     fn take_frame(&mut self, frame: &[u8]) -> Result<(), Error> {

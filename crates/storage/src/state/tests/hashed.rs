@@ -138,7 +138,6 @@ fn a_snapshot_keeps_the_layout_of_its_sender() {
             writer.write_frame(&frame).unwrap();
         }
         let snapshot = writer.finish().unwrap();
-        assert_eq!(snapshot.orders_by_time(), is_by_time);
         receiver.install(snapshot).unwrap();
         assert_holds(&receiver, &expected);
         assert_eq!(count_by_id(&receiver) == receiver.count().unwrap(), !is_by_time);

@@ -128,18 +128,18 @@ fn removed_jobs_are_counted_by_period() {
     let tombstone = Record { listed: false, output: None, ..numbered(4) };
     state.put_records(&[tombstone]).unwrap();
     remove(&state, 0..5);
-    let removed = |period, unswept, swept| Removed { period, unswept, swept };
-    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 3, 0), removed(20_001, 2, 0)]);
+    let removed = |period, unswept| Removed { period, unswept };
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 3), removed(20_001, 2)]);
     assert!(state.shrink(|| true).unwrap());
-    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 3, 0), removed(20_001, 2, 0)]);
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 3), removed(20_001, 2)]);
     // Another job is removed during the sweep.
     remove(&state, 6..7);
-    state.swept(removed(20_000, 3, 0), false).unwrap();
-    state.swept(removed(20_001, 2, 0), true).unwrap();
-    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 1, 3)]);
+    state.swept(removed(20_000, 3)).unwrap();
+    state.swept(removed(20_001, 2)).unwrap();
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 1)]);
     state.mark_for_sweep(&[20_001]).unwrap();
-    state.swept(removed(20_000, 1, 3), true).unwrap();
-    assert_eq!(state.removed_by_period().unwrap(), [removed(20_001, 1, 0)]);
+    state.swept(removed(20_000, 1)).unwrap();
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_001, 1)]);
 }
 
 #[test]

@@ -5,12 +5,11 @@ use std::path::PathBuf;
 
 use http::request::Builder;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::BodyExt as _;
 use hyper::body::{Bytes, Incoming};
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
+use stint_outbound::{HttpConnection, HttpVersion};
 use tokio::net::UnixStream;
-use tokio::task::JoinSet;
 
 use crate::limits::{ENGINE_RESPONSE_BYTES_MAX, ENGINE_TIMEOUT};
 
@@ -34,7 +33,7 @@ pub(super) enum Error {
 /// A response body.
 pub(super) struct ResponseBody {
     body: Incoming,
-    _connection: JoinSet<hyper::Result<()>>,
+    _connection: HttpConnection,
 }
 
 impl Api {
@@ -59,16 +58,14 @@ impl Api {
 
     async fn send(&self, request: Builder, kind: &str, body: Bytes) -> Result<ResponseBody, Error> {
         let request = request.header("host", "engine").header("content-type", kind);
-        let request = request.body(Full::new(body)).map_err(broken)?;
+        let request = request.body(body).map_err(broken)?;
         let stream = UnixStream::connect(&self.0)
             .await
             .map_err(|error| Error::Unreachable(self.0.clone(), error))?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
-        let mut task = JoinSet::new();
-        task.spawn(connection);
-        let (head, body) = sender.send_request(request).await.map_err(broken)?.into_parts();
-        let response = ResponseBody { body, _connection: task };
+        let mut connection =
+            HttpConnection::open(stream, HttpVersion::One).await.map_err(broken)?;
+        let (head, body) = connection.send(request).await.map_err(broken)?.into_parts();
+        let response = ResponseBody { body, _connection: connection };
         if head.status.is_success() {
             return Ok(response);
         }

@@ -57,7 +57,7 @@ impl DirectSender {
             policy.secrets.fetched = without_overridden.await;
         }
         let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
-        let cluster = Some(format!("{:032x}", u128::from_be_bytes(cluster)));
+        let cluster = Some(hex::encode(cluster));
         let message = Message { cluster, ..Message::new(id, notification, "", page_url) };
         let deadline = Duration::from(sender.deadline());
         let ids = RequestIds { job: id, first: id, attempt };

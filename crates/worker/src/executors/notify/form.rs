@@ -150,7 +150,7 @@ fn pagerduty(message: &Message, routing_key: &str) -> Value {
 }
 
 /// Returns whether a message closes the incident of its subject.
-pub(super) fn resolves(message: &Message) -> bool {
+fn resolves(message: &Message) -> bool {
     (message.is_failure() || message.is_success()) && !message.notification.is_failing
 }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 use stint_core::{Line, Occasion, Stream, Subject};
 use stint_declare::{Form, Webhook};
 
-use super::form::{self, Body};
+use super::form::Body;
 use super::message::Message;
 use super::policy::Permit;
 use crate::executors::webhook::{Delivery, Outcome, RequestIds, Url, exchange};
@@ -51,10 +51,6 @@ pub(super) fn further_resolves(message: &Message) -> Vec<Message> {
         of_action.notification.subject = Subject::Action(action.into());
         of_action.notification.is_failing = false;
         all.push(of_action);
-    }
-    // The incident may have been opened before keys had the cluster's id.
-    if form::resolves(message) && message.cluster.is_some() {
-        all.push(Message { cluster: None, ..message.clone() });
     }
     all
 }

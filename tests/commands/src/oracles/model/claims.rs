@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    Attempt, Epoch, Event, Feature, Job, Profile, Refusal, Reply, Status, Timestamp, Worker,
-    WorkerId, limits,
+    Attempt, Epoch, Event, Job, Profile, Refusal, Reply, Status, Timestamp, Worker, WorkerId,
+    limits,
 };
 
 use super::{Answer, Model, need_of};
@@ -25,7 +25,7 @@ impl Model {
             if !self.workers[w].profile.as_ref().is_some_and(|profile| profile.keeps_runs) {
                 traits.disconnect_timeout = None;
             }
-            let host = self.workers[w].host().filter(|_| self.supports(Feature::HostNames));
+            let host = self.workers[w].host().filter(|_| self.level >= 6);
             let host = host.unwrap_or_default().to_owned();
             self.set_status(*i, Status::Running);
             let job = &mut self.jobs[*i].job;
@@ -77,9 +77,9 @@ impl Model {
     }
 
     /// Checks whether the worker's release is known to be unable to decode the job.
-    pub(super) fn is_too_new(&self, job: &Job, worker: &Worker) -> bool {
-        let lacks_snoozes = |profile: &Profile| !profile.level.supports(Feature::RetryControl);
-        self.supports(Feature::WorkerLevels)
+    fn is_too_new(&self, job: &Job, worker: &Worker) -> bool {
+        let lacks_snoozes = |profile: &Profile| profile.level.get() < 7;
+        self.level >= 7
             && job.extra().snoozed_until.is_some()
             && worker.profile.as_deref().is_some_and(lacks_snoozes)
     }

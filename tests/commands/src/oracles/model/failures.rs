@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    AttemptEnd, CauseId, CronKey, Detail, Event, ExitCause, FailedJob, Feature, Finished, Job,
-    JobId, LastError, Refusal, Status, Timestamp, limits,
+    AttemptEnd, CauseId, CronKey, Detail, Event, ExitCause, FailedJob, Finished, Job, JobId,
+    LastError, Refusal, Status, Timestamp, limits,
 };
 
 use super::Model;
@@ -31,7 +31,7 @@ impl Model {
                 | ExitCause::RetryAfter(_)
         );
         let has_failed = has_exited && run.exit.signal.is_none() && run.exit.code != 0;
-        if has_failed && self.supports(Feature::UnresolvedWork) {
+        if has_failed && self.level >= 8 {
             let line = run.error_line.as_deref().filter(|line| !line.is_empty());
             self.jobs[i].job.extra_mut().last_error =
                 line.map(|line| error(line, Some(run.exit.code)));
@@ -40,7 +40,7 @@ impl Model {
 
     /// Decides the error with which a job ends.
     pub(super) fn conclude_error(&mut self, i: usize, status: Status) {
-        if !self.supports(Feature::UnresolvedWork) {
+        if self.level < 8 {
             return;
         }
         let job = &mut self.jobs[i].job;
@@ -62,7 +62,7 @@ impl Model {
 
     /// Updates the unresolved work for a job that has just finished.
     pub(super) fn resolve(&mut self, i: usize) {
-        if !self.supports(Feature::UnresolvedWork) {
+        if self.level < 8 {
             return;
         }
         let job = self.jobs[i].job.clone();
@@ -114,7 +114,7 @@ impl Model {
 
     /// Passes the work of a failed job on to its manual retry.
     pub(super) fn take_over(&mut self, retry: usize) {
-        if !self.supports(Feature::UnresolvedWork) {
+        if self.level < 8 {
             return;
         }
         let job = self.jobs[retry].job.clone();

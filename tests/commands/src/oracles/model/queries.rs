@@ -90,16 +90,6 @@ impl Model {
             .filter(|w| w.status == WorkerStatus::Running && w.is_confirmed)
             .filter(|w| self.offer_to(w, action).is_some())
             .collect();
-        if able.iter().all(|w| self.is_too_new(job, w))
-            && let Some(newest) = able.iter().min_by_key(|w| (Reverse(w.level()), w.id))
-        {
-            return Some(WaitReason::Refused {
-                action: action.clone(),
-                worker: newest.id,
-                host: newest.host().map(str::to_owned),
-                reason: "its release does not support snoozed jobs; upgrade it".to_owned(),
-            });
-        }
         let need = job.spec.capacity_map.clone().unwrap_or_default();
         Some(if able.is_empty() {
             self.refusal_of(action).unwrap_or_else(|| WaitReason::NoWorkerOffers(action.clone()))

@@ -106,7 +106,7 @@ fn each_kind_of_limit_holds_until_the_last_retry() {
         using_db(),
     ] {
         // Logs of lower levels must replay as they were written.
-        for (level, expected) in [(Level::NEWEST, 1), (Level::FIFTH, 3)] {
+        for (level, expected) in [(Level::NEWEST, 1), (Level::new(5), 3)] {
             let mut cluster = cluster(level);
             let pool = put(Rule::Pool("db".into(), running(1)));
             cluster.rule([declare("old"), pool, limited("old", limits.clone())]);

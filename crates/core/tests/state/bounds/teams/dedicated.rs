@@ -187,7 +187,7 @@ fn a_worker_gets_other_definitions_when_its_team_goes() {
 
 #[test]
 fn an_upgrade_fails_no_job() {
-    let mut cluster = with_host("pool == a", Level::EIGHTH);
+    let mut cluster = with_host("pool == a", Level::new(8));
     cluster.ok(secrets::replace_key(1, 0, &[]));
     cluster.ok(secrets::put("db", 1, 40));
     let (name, definition) = (ACTION.into(), "{secret:db}".to_owned());
@@ -196,7 +196,7 @@ fn an_upgrade_fails_no_job() {
     cluster.submit(new_job(1));
     assert_eq!(cluster.claim_for(2, 1), [job(0)]);
 
-    cluster.ok(Command::RaiseLevel { to: Level::NINTH });
+    cluster.ok(Command::RaiseLevel { to: Level::new(9) });
 
     assert_eq!(cluster.state.secrets_for_job(cluster.live(job(0))).len(), 1);
     assert_eq!(cluster.claim_for(2, 1), []);

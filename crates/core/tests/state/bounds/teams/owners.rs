@@ -79,7 +79,7 @@ fn a_run_token_ends_when_its_job_leaves_the_team() {
     for (number, (change, stays)) in CHANGES.into_iter().enumerate() {
         assert_eq!(run_token_survives(Level::NEWEST, change), stays, "change {number}");
     }
-    assert!(!run_token_survives(Level::SIXTH, remove_team));
+    assert!(!run_token_survives(Level::new(6), remove_team));
 }
 
 #[test]

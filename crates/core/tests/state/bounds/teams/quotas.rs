@@ -267,7 +267,7 @@ fn a_team_at_all_its_quotas_does_not_affect_another() {
 
 #[test]
 fn a_team_keeps_what_it_used_before_the_upgrade() {
-    let mut teams = Teams::at(Level::SIXTH);
+    let mut teams = Teams::at(Level::new(6));
     assert_eq!(teams.take("a", Quota::Calendars, 250), Ok(()));
     teams.cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
     let renamed = [
@@ -287,7 +287,7 @@ fn a_team_keeps_what_it_used_before_the_upgrade() {
 
 #[test]
 fn parameters_beyond_a_quota_do_not_count_for_others() {
-    let mut teams = Teams::at(Level::SIXTH);
+    let mut teams = Teams::at(Level::new(6));
     while teams.take("a", Quota::ParameterBytes, 1).is_ok() {}
     teams.cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
     teams.assert_unaffected(Quota::ParameterBytes);

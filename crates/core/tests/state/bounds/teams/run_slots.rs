@@ -45,7 +45,7 @@ fn exempt_teams_take_every_slot() {
     let limited = Team { max_running: Some(nonzero(99)), ..Team::default() };
     let elsewhere = Team { workers: Some("pool == b".parse().unwrap()), ..Team::default() };
     for (a, b, level) in [
-        (Team::default(), Team::default(), Level::SIXTH),
+        (Team::default(), Team::default(), Level::new(6)),
         (limited, Team::default(), Level::NEWEST),
         (Team::default(), elsewhere, Level::NEWEST),
     ] {

@@ -82,8 +82,8 @@ fn a_share_needs_another_user_and_a_new_team_or_setting() {
         for (level, users, percent, expected) in [
             (Level::NEWEST, &["a"][..], Some(50), 8),
             (Level::NEWEST, &["a", "b"], Some(100), 8),
-            (Level::SIXTH, &["a", "b"], None, 8),
-            (Level::SIXTH, &["a", "b"], Some(50), 4),
+            (Level::new(6), &["a", "b"], None, 8),
+            (Level::new(6), &["a", "b"], Some(50), 4),
         ] {
             let mut cluster = created_at(level);
             let quotas = percent.map(|it| (quota, it)).into_iter().collect();

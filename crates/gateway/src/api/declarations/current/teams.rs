@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    ActionName, DeclaredAction, Feature, RetainedRule, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT,
-    State, Team, TeamName,
+    ActionName, DeclaredAction, RetainedRule, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, State,
+    Team, TeamName,
 };
 use stint_declare::{File, Subject};
 
@@ -110,7 +110,7 @@ impl CurrentDeclarations {
         let team = if let Some(Rule::Owner(_, team)) = owner { Some(team) } else { None };
         let stays_in_set = team.is_some() || file.is_given_to_cluster();
         let mut warnings = Vec::new();
-        for token in self.tokens.iter().filter(|_| self.level.supports(Feature::OwnerChanges)) {
+        for token in &self.tokens {
             for action in &token.grants.actions {
                 let is_in_set = file.actions.contains_key(action)
                     || stays_in_set && self.action(action).is_some_and(|it| it.set == file.set);
@@ -167,7 +167,6 @@ impl CurrentDeclarations {
         Self {
             revision: state.revision(),
             now: state.now(),
-            level: state.level(),
             actions,
             crons: own.iter().flat_map(|name| state.crons_of(name)).cloned().collect(),
             configs: own.iter().filter_map(|name| state.action_config(name)).cloned().collect(),

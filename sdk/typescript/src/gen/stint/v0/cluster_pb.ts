@@ -1113,7 +1113,7 @@ export const Cluster: GenService<{
     output: typeof AuthoritySchema;
   },
   /**
-   * Moves log time back to the clocks, after they were ahead and have been corrected. Needs feature level 7.
+   * Moves log time back to the clocks, after they were ahead and have been corrected.
    * POST /api/v0/meta/time/reset
    *
    * @generated from rpc stint.v0.Cluster.ResetTime

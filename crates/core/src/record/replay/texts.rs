@@ -2,7 +2,7 @@
 
 /// Words a phrase of `wording.rs`. Returns `None` for those that only later levels create.
 #[expect(clippy::too_many_lines, reason = "one arm for each phrase")]
-pub(super) fn released(number: u64, arguments: &[String]) -> Option<String> {
+pub(crate) fn released(number: u64, arguments: &[String]) -> Option<String> {
     Some(match (number, arguments) {
         (1, [code]) => format!("exit code {code}"),
         (2, [signal]) => format!("killed by signal {signal}"),

@@ -1,12 +1,17 @@
 //! Tests that each problem produces its warning, and that a healthy cluster produces none.
 
-use stint_consensus::{Build, Condition, Member};
+use std::time::Duration;
+
+use stint_consensus::{Build, Condition, Member, MemberStatus};
 use stint_core::{
     ActionTraits, Command, Epoch, Incarnation, JobId, JobSpec, Level, NewJob, Policy, Registration,
     Span, Timestamp, WorkerId,
 };
+use stint_proto::v0::WarningDetail;
 
 use super::*;
+use crate::api::issues;
+use crate::limits::WARNINGS_PER_KIND_MAX;
 
 const NO_WARNINGS: [&str; 0] = [];
 
@@ -54,6 +59,10 @@ pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
         warnings: Vec::new(),
         no_vote: None,
     }
+}
+
+fn collect(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<WarningDetail> {
+    issues::of_cluster(&of_state(status, state, of_actions(state, offers)))
 }
 
 fn warnings_in(status: &ClusterStatus, state: &State) -> Vec<String> {
@@ -296,9 +305,24 @@ fn warns_about_different_time_zone_rules() {
 #[test]
 fn counts_of_action_warnings_add_up_to_all_found() {
     for found in [0, 1, WARNINGS_PER_KIND_MAX, WARNINGS_PER_KIND_MAX + 7] {
-        let listed = of_actions(std::iter::repeat_n("paused".to_owned(), found));
+        let paused = |_| ProblemKind::PausedQueue("a".into()).with(String::new());
+        let listed = issues::of_cluster(&(0..found).map(paused).collect::<Vec<_>>());
         let total: u64 = listed.iter().map(|warning| warning.count).sum();
         assert_eq!(total, u64::try_from(found).unwrap());
         assert!(listed.len() <= WARNINGS_PER_KIND_MAX + 1, "{listed:?}");
     }
+}
+
+#[test]
+fn a_missing_peer_is_one_problem_of_the_cluster() {
+    let warnings = vec![WarningKind::PeerList.with("d has not joined".to_owned())];
+    let mut cluster = cluster(3);
+    cluster.members[2].condition =
+        Some(Condition { warnings: warnings.clone(), ..Condition::default() });
+    assert_eq!(warnings_for(&cluster), ["replica 000000000003: d has not joined"]);
+    cluster.members[1].condition = cluster.members[2].condition.clone();
+    cluster.warnings = warnings;
+    let issues = issues::collect(&replicas::find(&cluster));
+    assert_eq!(issues.iter().map(|it| &it.description).collect::<Vec<_>>(), ["d has not joined"]);
+    assert!(crate::api::health::by_replica(&cluster).values().all(|health| health == "OK"));
 }
