@@ -40,6 +40,7 @@ mod integration {
     mod cluster;
     pub(crate) mod containers;
     mod declarations;
+    mod defaults;
     mod failures;
     mod lifecycle;
     mod lists;

@@ -115,6 +115,17 @@ func (c *Client) Delete(ctx context.Context, id string) error {
 	return err
 }
 
+// Retry runs the undone work of a job or of its latest retry, and returns the new job. The code CONFLICT means that the
+// work has succeeded or is unfinished.
+func (c *Client) Retry(ctx context.Context, id string) (*stintv0.Job, error) {
+	return stintv0.NewJobsClient(c).RetryJob(ctx, &stintv0.RetryJobRequest{Id: id})
+}
+
+// RunAgain runs a finished job from the beginning, even if it has succeeded or has a retry, and returns the new job.
+func (c *Client) RunAgain(ctx context.Context, id string) (*stintv0.Job, error) {
+	return stintv0.NewJobsClient(c).RetryJob(ctx, &stintv0.RetryJobRequest{Id: id, Again: true})
+}
+
 // RetryFailed retries a job or its latest retry, and returns the new job. The code CONFLICT means that the work has
 // succeeded, is unfinished or was dismissed.
 func (c *Client) RetryFailed(ctx context.Context, id string) (*stintv0.Job, error) {

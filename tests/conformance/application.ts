@@ -91,11 +91,9 @@ test("an invalid payload is refused on both sides", async () => {
   await client.delete(job.id);
 });
 
-test("an unknown option causes a warning", async () => {
-  const warning = once(process, "warning");
+test("an unknown option is refused", async () => {
   // @ts-expect-error: the type checker refuses it too.
-  await resultOf({ id: 1 }, { attempts: 3 });
-  assert.match(String(await warning), /"attempts": use retries/);
+  await assert.rejects(async () => resultOf({ id: 1 }, { attempts: 3 }), /"attempts": use retries/);
 });
 
 test("a job controls its retries", async () => {

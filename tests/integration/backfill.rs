@@ -363,7 +363,7 @@ fn retries_of_an_old_period_do_not_hide_a_newer_run() {
     run_workflow_at(&cluster, "2020-01-04");
     let old = periods(&cluster, 2).remove(1);
     for _ in 0..3 {
-        cluster.stint_ok(&["job", "retry", text(&old["run"]["job"]["id"])]);
+        cluster.stint_ok(&["job", "retry", "--again", text(&old["run"]["job"]["id"])]);
     }
 
     assert_eq!(describe_periods(&cluster, 1), ["04T00 succeeded*"]);

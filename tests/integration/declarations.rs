@@ -78,7 +78,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
 
     wait_for_greeting(&cluster, "hello you");
     wait_for_greeting(&cluster, "hello ann");
-    let changed = cluster.try_apply(&GREET.replace("hello", "good day"), &["--yes"]).assert_code(0);
+    let changed = cluster.try_apply(&both.replace("hello", "good day"), &["--yes"]).assert_code(0);
     assert!(changed.out.starts_with("~ action greet\n    - shell = "), "{changed:?}");
     // Jobs submitted from now on use the new definition on every worker.
     for i in 0..8 {
@@ -88,7 +88,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     }
     wait_for_greeting(&cluster, "good day ann");
 
-    let pruned = cluster.try_apply(GREET, &["--prune"]);
+    let pruned = cluster.try_apply(GREET, &[]);
     assert!(pruned.out.contains("- schedule ann of greet\n"), "{pruned:?}");
     cluster.try_apply("set = 'shop'", &["--prune"]).assert_code(0);
     assert!(!exported().contains('['));

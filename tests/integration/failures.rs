@@ -123,7 +123,7 @@ fn simultaneous_retries_run_each_piece_once() {
 }
 
 #[test]
-fn a_retry_by_id_repeats_work_only_without_failed() {
+fn a_retry_by_id_repeats_work_only_with_again() {
     let shop = Shop::open(Options::one_replica());
     let retry = format!("job retry {}", shop.fail(&["receipt"])[0]);
     shop.end_outage();
@@ -131,8 +131,8 @@ fn a_retry_by_id_repeats_work_only_without_failed() {
     let second = shop.run(&format!("{retry} --failed"));
     assert!(second.code != Some(0) && second.err.contains("already retried"), "{second:?}");
     assert_eq!(shop.ledger(), "0");
-    let forced = shop.run(&retry).assert_code(0);
-    assert!(forced.err.contains("already retried"), "{forced:?}");
+    shop.run(&retry).assert_code(1);
+    shop.run(&format!("{retry} --again")).assert_code(0);
     assert_eq!(shop.ledger(), "0 0");
 }
 
@@ -232,17 +232,6 @@ fn dismissed_work_is_neither_shown_nor_retried() {
     assert_eq!(shop.count("--failed"), 0);
     let status = shop.run("status").out;
     assert!(!status.contains("receipt") && !status.contains("invoice"), "{status}");
-}
-
-#[test]
-fn retention_reports_the_unresolved_work_it_removes() {
-    let shop = Shop::open(Options::one_replica());
-    shop.fail(&["invoice"; 3]);
-    shop.json("settings set --job-history-compaction true --job-history-to-keep 1");
-    let output = shop.run("job submit onlinegc_joblogs --follow").out;
-    assert!(output.contains("unresolved work was removed: 2 failed jobs"), "{output}");
-    let left = shop.json("job failures");
-    assert_eq!([&left["total"], &left["removed"]], [1, 2]);
 }
 
 #[test]

@@ -47,4 +47,4 @@ def declare(company: Company, release: int) -> None:
         "max_running": 2,
     }
     tables = {"applications": {"sales": application}, "actions": {"quote": {"application": "sales"}}}
-    company.cluster.apply(tomli_w.dumps({"set": "sales", "exclusive": True, **tables}))
+    company.cluster.apply(tomli_w.dumps({"set": "sales", **tables}))

@@ -18,7 +18,7 @@ def main() -> None:
     if "STINT_DESCRIBE" in os.environ:
         os.write(0, description().encode())
         return
-    known = (work, flaky, doomed, querying, snoozing, long, held, released, tick, step, alarm)
+    known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, tick, step, alarm)
     behaviors = {it.__name__: it for it in known}
     job = dict(os.environ)
     while True:
@@ -78,6 +78,18 @@ def released(job: Variables) -> int:
     given = (name for name, value in job.items() if name.startswith("STINT_PARAM_") and value is not None)
     fits = all(name.removeprefix("STINT_PARAM_").lower() in description() for name in given)
     return work(job) if fits else fail(job, "this release lacks a parameter")
+
+
+def parent(job: Variables) -> int:
+    from http.client import HTTPConnection
+
+    replica = HTTPConnection(job["STINT_ADDRESS"].split(",")[0].removeprefix("http://"))
+    for piece in job["STINT_PARAM_PIECES"].split():
+        child = {"action": piece.partition("/")[0], "parameters": {"piece": piece}}
+        replica.request("POST", "/api/v0/jobs", json.dumps(child), {"Authorization": f"Bearer {job['STINT_TOKEN']}"})
+        if "id" not in json.load(replica.getresponse()):
+            return 1
+    return 0
 
 
 def description() -> str:

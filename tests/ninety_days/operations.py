@@ -20,7 +20,7 @@ from deployments import deploy
 from host import SYNC_DELAY_MS
 from judges import judge_history, unmigrated_days
 from maintenance import maintain
-from outages import repair_outage
+from outages import repair_outage, retry_parent
 from periods import turn_host_off, update_time_zone
 from rollout import roll_out, upgrade_in_place
 from teams import add_team
@@ -129,6 +129,7 @@ OPERATIONS: list[Operation] = [
     turn_host_off,
     update_time_zone,
     repair_outage,
+    retry_parent,
     back_up,
     restore,
     shorten_retention,

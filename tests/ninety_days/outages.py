@@ -20,6 +20,21 @@ def repair_outage(company: Company) -> None:
     retry_everywhere(company, fail_invoices(company))
 
 
+def retry_parent(company: Company) -> None:
+    """Retries a parent of which some children have succeeded, and others have failed in an outage."""
+    outage = company.directory / "database-is-down"
+    outage.touch()
+    invoices = [company.order(ACTION, ready=math.inf) for _ in range(3)]
+    children = [*invoices, *(company.order("receipt") for _ in range(5))]
+    parent = company.client.submit("billing", {"pieces": " ".join(it.name for it in children)})
+    company.client.wait(parent.id)
+    outage.unlink()
+    for piece in invoices:
+        piece.ready = -math.inf
+    company.client.wait(company.client.retry(parent.id).id)
+    company.wait("alarms", lambda: miscounts(company, 0))
+
+
 def overlook_outage(company: Company) -> Iterator[None]:
     """Leaves the failed work for two nights, while other jobs of its action succeed."""
     pieces = fail_invoices(company)
@@ -49,13 +64,13 @@ def retry_everywhere(company: Company, pieces: list[Piece]) -> None:
 
     def from_python() -> None:
         with suppress(Conflict):
-            company.client.retry(mailed, failed=True)
+            company.client.retry(mailed)
 
     by_grpc = v0.BulkJobsRequest(operation="retry", filter=v0.JobFilter(action=ACTION, failed=True))
     as_the_page = {"operation": "retry", "filter": {"cause": cause, "unresolved": True}}
     people: list[Callable[[], object]] = [
-        lambda: cluster.cli("job", "retry", f"--action={ACTION}", "--status=error"),
-        lambda: subprocess.run(cluster.command("job", "retry", mailed, "--failed"), capture_output=True, check=False),
+        lambda: cluster.cli("job", "retry", f"--action={ACTION}"),
+        lambda: subprocess.run(cluster.command("job", "retry", mailed), capture_output=True, check=False),
         lambda: cluster.replicas[-1].call("/jobs/bulk", as_the_page),
         lambda: company.client.call(rpc.Jobs.BulkJobs, by_grpc),
         from_python,

@@ -65,7 +65,7 @@ def declare(company: Company, action: str, role: str, **schedule: str) -> None:
         "where": f"role == {role}",
         "schedules": [{"missed": "all", **schedule}],
     }
-    company.cluster.apply(tomli_w.dumps({"set": action, "exclusive": True, "actions": {action: table}}))
+    company.cluster.apply(tomli_w.dumps({"set": action, "actions": {action: table}}))
 
 
 def expect(company: Company, action: str, day: float) -> None:

@@ -10,11 +10,6 @@ from company import Company
 
 def roll_out(company: Company) -> None:
     """Restarts the worker twice while it runs slow jobs and holds prefetched ones. More arrive during each stop."""
-    # Only this operation needs the key, so that a program without it can still run the ninety days.
-    worker = company.cluster.remote_workers[1]
-    worker.stop()
-    worker.command.append("--set=worker.finish_limit=5m")
-    worker.start()
     for _ in range(2):
         restart_worker(company)
 

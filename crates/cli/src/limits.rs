@@ -70,3 +70,6 @@ pub(crate) const AUDIT_OBJECT_CHARS_SHOWN: usize = 110;
 
 /// The number of actions that a row of `stint job failures` names, which leaves space for its error.
 pub(crate) const FAILURE_ACTIONS_SHOWN: usize = 2;
+
+/// How long the same command continues an interrupted `job submit --from`. Later, it asks whether the jobs are new.
+pub(crate) const SUBMISSION_CONTINUED_WITHIN: Duration = Duration::from_mins(30);

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use stint_core::{Command, Feature, Level, Timestamp};
+use stint_core::{Command, Feature, Level, Parent, Timestamp};
 use stint_proto::log::v1 as pb;
 
 use crate::audited::Origin;
-use crate::convert::{Convert, Format, from_wire};
+use crate::convert::{Convert, Format, from_wire, required};
 use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 use crate::{DecodeError, Decoded, decode, decode_strict, wire_level};
 
@@ -133,6 +133,7 @@ oneof! {
         AppendLines { worker, epoch, job, lease, first, lines: (lines, chunk) } => AppendLines(AppendLines),
         ReportProgress { worker, epoch, job, lease, progress } => ReportProgress(ReportProgress),
         GiveToken { worker, epoch, job, lease, hash, submits } => GiveToken(GiveToken),
+        NumberChildren { run with RUN, submissions } => NumberChildren(NumberChildren),
         Finish { worker, epoch, runs } => Finish(Finish),
         Leave { worker, epoch } => Leave(WorkerRef),
         Expire { worker, epoch, renewal } => Expire(Expire),
@@ -166,6 +167,9 @@ oneof! {
         RaiseLevel { to with TARGET } => RaiseLevel(RaiseLevel),
     }
 }
+
+const RUN: Format<Parent, Option<pb::Parent>> =
+    Format { encode: |run| Some(run.to_wire()), decode: |wire| required(wire, "run") };
 
 /// The target of `RaiseLevel`. Unlike other levels, it is written even if it is the first.
 const TARGET: Format<Level, u32> = Format { encode: |level| level.get(), decode: from_wire };

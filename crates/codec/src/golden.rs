@@ -23,6 +23,7 @@ const WORKFLOWS: &str = include_str!("../tests/golden/workflows.hex");
 const BACKFILLS: &str = include_str!("../tests/golden/backfills.hex");
 const SECRETS: &str = include_str!("../tests/golden/secrets.hex");
 const RETIRED: &str = include_str!("../tests/golden/retired.hex");
+const DEFAULTS: &str = include_str!("../tests/golden/defaults.hex");
 const SERIES: &str = include_str!("../tests/golden/series.hex");
 const RETRIES: &str = include_str!("../tests/golden/retries.hex");
 const FAILURES: &str = include_str!("../tests/golden/failures.hex");
@@ -185,6 +186,12 @@ fn secrets_match_the_golden_file() {
 fn retired_credentials_match_the_golden_file() {
     let (command, parts) = samples::secrets::retired();
     assert_golden(RETIRED, &of_level(Level::new(9), vec![("report_lines", command)], &parts));
+}
+
+#[test]
+fn numbered_children_and_shared_sets_match_the_golden_file() {
+    let (commands, parts) = samples::retries::defaults();
+    assert_golden(DEFAULTS, &of_level(Level::new(9), commands, &parts));
 }
 
 #[test]

@@ -25,6 +25,7 @@ pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
         Ok(Reply::Renewed(all)) => Wire::Renewed(pb::FinishAnswers { runs: all.to_wire() }),
         Ok(Reply::SubmittedAll(jobs)) => Wire::SubmittedAll(jobs.to_wire()),
         Ok(Reply::Bulk(jobs)) => Wire::Bulk(pb::BulkAnswers { jobs: jobs.to_wire() }),
+        Ok(Reply::Numbered(all)) => Wire::Numbered(pb::ChildNumbers { numbers: all.clone() }),
         Err(refusal) => Wire::Refusal(refusal.to_wire()),
     };
     pb::Answer { answer: Some(answer) }.encode_to_vec()
@@ -45,6 +46,7 @@ pub fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
         Wire::Renewed(answers) => Reply::Renewed(from_wire(answers.runs)?),
         Wire::SubmittedAll(answers) => Reply::SubmittedAll(from_wire(answers)?),
         Wire::Bulk(answers) => Reply::Bulk(from_wire(answers.jobs)?),
+        Wire::Numbered(all) => Reply::Numbered(all.numbers),
         Wire::Refusal(refusal) => return from_wire(refusal).map(Err),
     }))
 }

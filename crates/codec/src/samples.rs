@@ -150,6 +150,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Resume { .. } => "resume",
         Command::ReportProgress { .. } => "report_progress",
         Command::GiveToken { .. } => "give_token",
+        Command::NumberChildren { .. } => "number_children",
         Command::Register(_) => "register",
         Command::Offer(_) => "offer",
         Command::Confirm { .. } => "confirm",

@@ -153,6 +153,7 @@ impl Restored {
         extend(&mut parts.tokens, chunk.tokens)?;
         extend(&mut parts.retired_credentials, chunk.retired_credentials)?;
         extend(&mut parts.shared_secrets, chunk.shared_secrets)?;
+        extend(&mut parts.numbered_children, chunk.numbered_children)?;
         extend(&mut parts.secrets, chunk.secrets)?;
         extend(&mut parts.paused, chunk.paused)?;
         extend(&mut parts.maintenances, chunk.maintenances)?;
@@ -274,6 +275,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.consequences, |chunk| &mut chunk.consequences),
         section(parts.retired_credentials, |chunk| &mut chunk.retired_credentials),
         section(parts.shared_secrets, |chunk| &mut chunk.shared_secrets),
+        section(parts.numbered_children, |chunk| &mut chunk.numbered_children),
     ];
     let chunks = std::iter::from_fn(move || {
         let mut encoded = encode_jobs(&mut jobs);

@@ -7,6 +7,7 @@ pub(crate) mod certificates;
 pub(crate) mod changes;
 pub(crate) mod confirmed;
 pub(crate) mod disks;
+pub(crate) mod draining;
 pub(crate) mod early_election;
 pub(crate) mod group;
 pub(crate) mod level;

@@ -245,6 +245,15 @@ impl Replica {
         })
     }
 
+    /// Drains the worker of a live replica that may be removed, and fails while it has work.
+    pub fn drain_for_removal<'a>(
+        &'a self,
+        origin: &'a Origin,
+        replica: WorkerId,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(members::draining::drain(&self.0.group, origin, replica))
+    }
+
     /// Removes a replica on behalf of a client. The replica may be down. Its ID is never reused.
     pub fn remove<'a>(
         &'a self,

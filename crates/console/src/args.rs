@@ -174,10 +174,10 @@ pub enum Command {
     Context(context::Command),
     /// Show what needs attention, with suggested commands. Exits with 1 if anything does.
     ///
-    /// Reports failing, missing, late, slow, stuck and paused work, dead workers, and cluster warnings. It also lists
-    /// unresolved failures, which change the exit code only with --strict.
+    /// Reports failing, missing, late, slow, stuck and paused work, unresolved failures, dead workers, and cluster
+    /// warnings.
     Status {
-        /// Also exit with 1 while any failed work is unresolved.
+        /// Also exit with 1 for a forecast, such as a disk that will soon be full.
         #[arg(long)]
         strict: bool,
     },

@@ -35,7 +35,7 @@ pub enum Exit {
 pub const HELP: &str = "\
 Exit codes:
   0  success; the awaited job is done
-  1  failure; the awaited job ended with an error; `status` found a problem
+  1  failure; the awaited job ended with an error; `status` found a problem; a retry left work undone
   2  invalid command line or configuration; `apply --dry-run` found changes
   3  the awaited job was canceled or deleted
   4  the awaited job lost its worker and may not run again

@@ -145,6 +145,9 @@ impl State {
             Command::GiveToken { worker, epoch, job, lease, hash, submits } => {
                 family::give_token(self, worker, epoch, job, lease, hash, submits)
             }
+            Command::NumberChildren { run, submissions } => {
+                family::number_children(self, run, &submissions)
+            }
             Command::Finish { worker, epoch, runs } => {
                 finish::finish(self, events, worker, epoch, runs)
             }

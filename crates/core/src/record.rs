@@ -109,7 +109,7 @@ pub use environment::{check_environment, variable_name};
 pub use event::{Event, Topic};
 pub use exemption::Exemption;
 pub use failure::{CauseId, FailedJob, FailureGroup, FailureKey, LastError, RemovedWork};
-pub use family::{Children, Ending, Parent};
+pub use family::{ChildSubmission, Children, Ending, NumberedChild, Parent};
 pub use flow::{
     After, Approval, AwaitedDay, Conclusion, DayWait, Decision, EndKind, EndReason, FanOut, Flow,
     Item, ItemCounts, Items, JobRole, PendingItems, Predecessor, Start, StepContext, StepFailure,

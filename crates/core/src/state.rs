@@ -14,6 +14,7 @@ mod backfills;
 mod background;
 mod backlog;
 mod calendars;
+mod child_numbers;
 mod consequences;
 mod credentials;
 mod crons;

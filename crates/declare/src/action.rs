@@ -23,9 +23,11 @@ mod backoff;
 pub(crate) mod command_line;
 pub(crate) mod confinement;
 pub(crate) mod container;
+pub(crate) mod literal;
 pub(crate) mod parameters;
 mod raw;
 mod read;
+mod shebang;
 mod step;
 
 pub(crate) use backoff::{BackoffValue, check_backoff};
@@ -99,7 +101,7 @@ impl Action {
         let problem = |err| Problem::new("", definition, err);
         let raw = toml::from_str(definition);
         let raw = raw.map_err(|error| vec![problem(KeyError::from(error))])?;
-        action(name, raw).map_err(|errors| errors.into_iter().map(problem).collect())
+        read::stored(name, raw).map_err(|errors| errors.into_iter().map(problem).collect())
     }
 
     /// Returns the canonical TOML that the cluster stores, without a table header. Equivalent actions produce

@@ -35,7 +35,7 @@ pub struct File {
     /// longer has.
     pub set: SetName,
     /// Whether the set refuses to take declarations from other sets, and to lose its own to them. `None` leaves
-    /// the set as it is in the cluster.
+    /// the set as it is in the cluster, and a new one is exclusive.
     pub exclusive: Option<bool>,
     /// The team that owns the set, or an empty name for the cluster. `None` leaves the set with its owner.
     pub team: Option<TeamName>,
@@ -86,7 +86,7 @@ pub struct Schedule {
     pub options: JobOptions,
     /// The policies for missed ticks, overlap and calendars. The calendars may be declared elsewhere.
     pub policy: CronPolicy,
-    /// Whether the schedule is paused. `None` keeps the current state, and a new schedule starts unpaused.
+    /// Whether the schedule is paused. `None` keeps only a pause that was made by hand.
     pub paused: Option<bool>,
 }
 
@@ -120,6 +120,15 @@ impl File {
     pub fn workflow_of_step<'a>(&self, action: &'a str) -> Option<&'a str> {
         let (workflow, _) = action.rsplit_once('.')?;
         self.actions.get(workflow)?.owns(action).then_some(workflow)
+    }
+
+    /// Checks whether the file has a table for the action, which then lists all the set's schedules of it.
+    pub fn has_table(&self, action: &str) -> bool {
+        let has_rule = |key| self.rules.contains_key(&key);
+        self.actions.contains_key(action)
+            || self.schedules.binary_search_by(|one| one.action.as_str().cmp(action)).is_ok()
+            || has_rule(RuleKey::Limits(action.into()))
+            || has_rule(RuleKey::Alerts(stint_core::Subject::Action(action.into())))
     }
 
     /// Looks up a schedule by action and name.

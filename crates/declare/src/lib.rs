@@ -26,6 +26,7 @@ pub use action::application::{APPLICATION_LIMIT_PREFIX, Membership, application_
 pub use action::command_line::{BadCommand, CommandLine};
 pub use action::confinement::Confinement;
 pub use action::container::{Container, Cpus, Gpus, MountOptions, Pull, SelinuxLabel, Volume};
+pub use action::literal::{escape_script, escape_variable};
 pub use action::parameters::validate_parameters;
 pub use action::{Action, OutputLimits, Raw as RawAction, action};
 pub use error::KeyError;

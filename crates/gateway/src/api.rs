@@ -11,6 +11,7 @@ mod backup;
 mod batch;
 mod bulk;
 mod checks;
+mod children;
 mod crons;
 mod declarations;
 mod diagnostics;
@@ -123,6 +124,7 @@ pub(crate) struct Api {
     hub: Arc<Hub>,
     followers: Arc<Quota>,
     waiters: Waiters,
+    earlier_children: children::EarlierChildren,
     /// One permit for each id of each open wait.
     awaited: Arc<Quota>,
     clients: Arc<Clients>,
@@ -151,6 +153,7 @@ impl Api {
             hub: Arc::new(Hub::default()),
             followers: Arc::new(Quota::new(config.followers_max, followers_each)),
             waiters: Waiters::default(),
+            earlier_children: children::EarlierChildren::default(),
             awaited: Arc::new(Quota::new(limits::AWAITED_JOBS_MAX, limits::AWAITED_JOBS_MAX / 2)),
             clients: Arc::new(Clients::new(config)),
             calls: Arc::new(FairSlots::new(config.calls_at_once)),

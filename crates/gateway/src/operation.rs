@@ -135,6 +135,32 @@ impl Operation {
     /// The prefix of all HTTP routes.
     pub const BASE_PATH: &str = "/api/v0";
 
+    /// Checks whether the original v0 API has the route, whose clients may send fields that mean nothing here.
+    pub(crate) const fn ignores_unknown_fields(self) -> bool {
+        matches!(
+            self,
+            Self::ListJobs
+                | Self::SubmitJob
+                | Self::GetJob
+                | Self::DeleteJob
+                | Self::CancelJob
+                | Self::GetJobLogs
+                | Self::ListWorkers
+                | Self::SetWorkerCapacity
+                | Self::ListCrons
+                | Self::PutCron
+                | Self::GetCron
+                | Self::DeleteCron
+                | Self::ListActionConfigs
+                | Self::PutActionConfig
+                | Self::GetActionConfig
+                | Self::DeleteActionConfig
+                | Self::GetSettings
+                | Self::ChangeSettings
+                | Self::GetClusterStatus
+        )
+    }
+
     /// Looks up an operation by its gRPC path, such as `/stint.v0.Jobs/ListJobs`.
     pub(crate) fn of_grpc(path: &str) -> Option<Self> {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;

@@ -8,7 +8,7 @@ use std::io::{BufWriter, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use serde::Serialize;
 use stint_cli::Caller;
 use stint_consensus::{BackupFile, BackupInfo};
@@ -28,7 +28,22 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
     if file.exists() {
         bail!("{}: file already exists; choose another name", file.display());
     }
-    save(caller, &partial_path(file), |_| file.to_owned()).await?;
+    let info = save(caller, &partial_path(file), |_| file.to_owned()).await?;
+    check_restorable(&info, file)
+}
+
+/// Fails if a restore would lose secrets or the authority. The file is kept, because it has everything else.
+fn check_restorable(info: &BackupInfo, file: &Path) -> anyhow::Result<Exit> {
+    let (file, has_key) = (file.display(), info.recovery_key_id().is_some());
+    ensure!(
+        has_key || info.secrets.is_empty(),
+        "{file}: the backup cannot restore its secrets, because the cluster has no recovery key; create one with \
+         `stint secret rotate-key`, and make a new backup"
+    );
+    ensure!(
+        !has_key || info.has_authority() != Some(false),
+        "{file}: the backup lacks the certificate authority"
+    );
     Ok(Exit::Done)
 }
 
@@ -72,7 +87,7 @@ pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
         info.check_recovery_key(&recovery_key::read(file)?)?;
     }
     print_summary(&info, output)?;
-    Ok(Exit::Done)
+    check_restorable(&info, file)
 }
 
 fn open(file: &Path) -> Result<BackupFile, stint_consensus::Error> {

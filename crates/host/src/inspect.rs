@@ -3,7 +3,6 @@
 use stint_console::args::{Config as Command, Layered};
 use stint_console::exit::Exit;
 use stint_console::print;
-use stint_program::limits::FINISH_LIMIT_SUGGESTED;
 use stint_server::config::{self, Config, Layers, RemoteWorker};
 use stint_server::setup::init::{self, describe_replica};
 use stint_server::{Certificates, ClientSecrets, log_filter, remote_worker};
@@ -99,12 +98,6 @@ fn check_remote_worker(layered: &Layered) -> anyhow::Result<Exit> {
 /// so that one missing program does not block new certificates and all other actions.
 fn check_actions(layers: &Layers) -> anyhow::Result<()> {
     let report = config::preflight(layers)?;
-    if report.lacks_finish_limit {
-        print::note(&format!(
-            "worker.finish_limit is not set, so a stop interrupts running jobs, and they run again; to let them \
-             finish, set finish_limit = \"{FINISH_LIMIT_SUGGESTED}\" under [worker]"
-        ));
-    }
     // systemd sets `MAINPID` for `ExecReload=`, so this also detects reloads by the unit files of earlier
     // releases.
     if std::env::var_os("MAINPID").is_none() {

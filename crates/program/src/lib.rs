@@ -3,7 +3,6 @@
 //! This crate knows no arguments and prints nothing. Start at [`usage`], whose errors make the program exit with 2.
 
 pub mod cluster;
-pub mod limits;
 pub mod runtime;
 pub mod shutdown;
 pub mod usage;

@@ -90,13 +90,7 @@ impl Operation {
                 Ok(format!("deleted job {id}"))
             }
             Self::Retry { id, key } => {
-                let has_failed =
-                    !matches!(client.get_job(id).await?.status.as_str(), "done" | "cancel");
-                let job = if has_failed {
-                    client.retry_failed_job(id).await?
-                } else {
-                    client.retry_job(id, key).await?
-                };
+                let job = client.retry_job(id, key).await?;
                 Ok(format!("retrying {id} as job {}", job.id))
             }
             Self::Resume { id, key } => {

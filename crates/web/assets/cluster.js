@@ -86,7 +86,7 @@ function row(cluster, member, health) {
     h("td.acts",
       may("TransferLeader") && !member.isLeader && member.isVoter && act("Make leader", { kind: "small", "aria-label": `Make leader: ${member.id}` }, async () => { await post(`/meta/members/${member.id}/lead`); toast(`${member.id} is now the leader.`); }),
       may("RemoveReplica") && cluster.members.length > 1 && act("Remove", { kind: "small", "aria-label": `Remove ${member.id}` }, async () => {
-        if (await confirm(`Remove replica ${member.id}?`, "This cannot be undone: its ID is never reused, and its worker gets no more jobs.", "Remove")) await remove(`/meta/members/${member.id}`);
+        if (await confirm(`Remove replica ${member.id}?`, "This cannot be undone: its ID is never reused, and its worker gets no more jobs. If it still has some, remove it again when they have finished.", "Remove")) await remove(`/meta/members/${member.id}`);
       })));
 }
 

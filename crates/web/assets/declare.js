@@ -68,7 +68,7 @@ async function open() {
     fill(problems);
     mark([]);
   });
-  const wanted = () => ({ text: area.value, prune: kind !== "new", action: kind === "action" ? action : undefined });
+  const wanted = () => ({ text: area.value, prune: kind !== "new", keep: kind === "new", action: kind === "action" ? action : undefined });
   // Sends the text, and says what is wrong with it beside its lines.
   async function send(work, button) {
     button.disabled = true;

@@ -37,7 +37,7 @@ function instant(local) {
 
 const isOver = (job) => Boolean(job.finishedAt);
 const canCancel = (job) => may("CancelJob", job) && !isOver(job) && job.status !== "cancel_request";
-const canRetry = (job) => may("RetryJob", job) && isOver(job) && !job.runID && !job.retriedByID && job.status !== "deleted";
+const canRetry = (job) => may("RetryJob", job) && isOver(job) && !job.runID && !job.retriedByID && job.status !== "deleted" && job.status !== "done";
 
 const main = document.getElementById("main");
 const counts = h("ul.counts", { "aria-label": "Jobs by status" });

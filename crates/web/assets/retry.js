@@ -16,16 +16,16 @@ const FAILED = ["error", "worker_dead", "worker_shutdown"];
 const hasFailed = (job) => Boolean(job.finishedAt) && (FAILED.includes(job.status) || Boolean(job.cause));
 
 /**
- * Retries failed work only while it is unresolved, and any other job once. Resolves to the new job.
+ * Runs the work of a job only if it is undone. Resolves to the new job.
  * @param {Job} job
  */
-export const retryOnce = (job) => (hasFailed(job) || job.retriedByID ? post(`/jobs/${job.id}/retry?failed=true`) : runAgain(job));
+export const retryOnce = (job) => post(`/jobs/${job.id}/retry?failed=${hasFailed(job)}`);
 
 /**
  * Runs a job again, whatever became of its work. A double click counts once.
  * @param {Job} job
  */
-export const runAgain = (job) => post(`/jobs/${job.id}/retry`, undefined, { "idempotency-key": `page-${job.id}-${job.retriedByID ?? job.lastUpdated}` });
+export const runAgain = (job) => post(`/jobs/${job.id}/retry?again=true`, undefined, { "idempotency-key": `page-${job.id}-${job.retriedByID ?? job.lastUpdated}` });
 
 /** @param {Job} job */
 export const canDismiss = (job) => hasFailed(job) && !job.dismissed && !job.retriedByID && !job.runID;

@@ -100,7 +100,7 @@ impl Config {
             capacity: CapacityMap::default(),
             labels: Labels::new(),
             results_dir: None,
-            requires_fencing: false,
+            requires_fencing: true,
             requires_isolation: true,
             private: PrivatePaths::default(),
             containers: Containers::default(),
@@ -115,7 +115,7 @@ impl Config {
             ttl: limits::TTL_DEFAULT,
             runs_max: limits::RUNS_MAX_DEFAULT,
             cores: None,
-            finish_limit: Duration::ZERO,
+            finish_limit: limits::FINISH_LIMIT_DEFAULT,
             drain_limit: limits::DRAIN_LIMIT_DEFAULT,
             runner: None,
         }

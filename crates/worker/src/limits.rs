@@ -24,6 +24,9 @@ pub(crate) const RENEWALS_PER_LEASE: u32 = 3;
 /// s), which is prompt but does not flood a struggling cluster.
 pub(crate) const RENEWAL_TRIES_PER_LEASE: u32 = 20;
 
+/// How long a planned stop waits for running jobs. The stop timeouts in `deploy` allow for it.
+pub(crate) const FINISH_LIMIT_DEFAULT: Duration = Duration::from_mins(5);
+
 /// How long running jobs get to exit at shutdown, by default.
 pub(crate) const DRAIN_LIMIT_DEFAULT: Duration = Duration::from_secs(30);
 
@@ -33,16 +36,13 @@ pub(crate) const STOP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// The `PATH` of a job whose action sets none.
 pub(crate) const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// The maximum number of output lines per proposal. This bounds batches of short lines, and the byte limit bounds
-/// the others.
+/// The maximum number of output lines per proposal. It bounds batches of short lines.
 pub(crate) const BATCH_LINES_MAX: usize = 1_024;
 
-/// The maximum output bytes per proposal, unless its first line is longer. Keeps a chatty job from flooding
-/// the log.
+/// The maximum output bytes per proposal, unless its first line is longer. A chatty job cannot flood the log.
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024;
 
-/// How long a batch that is not full waits for more lines. A short job ends in this time, and its output then needs no
-/// log entry of its own.
+/// How long a partial batch waits for more lines. The output of a job that ends in this time needs no entry of its own.
 pub(crate) const BATCH_DELAY: Duration = Duration::from_millis(50);
 
 /// The total size of the batches that a worker's runs have in flight besides the first of each. It is below the

@@ -30,10 +30,11 @@ func (a Application) runCommand(words []string) (int, error) {
 	// Unlike os.Executable, this keeps a symlink such as "current".
 	own, _ := exec.LookPath(os.Args[0])
 	own, _ = filepath.Abs(own)
-	request := &stintv0.DeclareRequest{}
+	request := &stintv0.DeclareRequest{Application: a.Name}
 	flags := flag.NewFlagSet("deploy and declare", flag.ContinueOnError)
 	flags.BoolVar(&request.DryRun, "dry-run", false, "only show the changes; exit with 2 if there are any")
-	flags.BoolVar(&request.Prune, "prune", false, "remove the set's actions that the application no longer has")
+	flags.BoolVar(&request.Prune, "prune", false, "also remove what the set has besides the application")
+	flags.BoolVar(&request.Keep, "keep", false, "leave the actions that the application no longer has")
 	flags.BoolVar(&request.TakeOver, "take-over", false, "take actions that belong to another set")
 	watches := flags.Bool("watch", false, "build and deploy again whenever a file below this directory is saved")
 	program := flags.String("program", own, "this program's path on the workers")
@@ -82,7 +83,7 @@ func (a Application) declarations(set, program, revision string) Keys {
 	}
 	command := []string{strings.NewReplacer("{", "{{", "}", "}}").Replace(program)}
 	keys := Keys{"command": command, "working_dir": filepath.Dir(program), "code_revision": revision, "describe": true, "reuse": defaultReuse}
-	return Keys{"set": set, "exclusive": true, "applications": Keys{a.Name: merge(keys, a.Defaults)}, "actions": actions}
+	return Keys{"set": set, "applications": Keys{a.Name: merge(keys, a.Defaults)}, "actions": actions}
 }
 
 func merge(keys, overrides Keys) Keys {

@@ -246,8 +246,8 @@ type GetAttentionResponse struct {
 	Maintenance []*AttentionItem `protobuf:"bytes,140,rep,name=maintenance,proto3" json:"maintenance,omitempty"`
 	// The current cluster time.
 	At *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
-	// Problems that are expected soon, in plain text: disks that will be full within two weeks. Absent if there are
-	// none, and for a team.
+	// Problems that are expected soon, in plain text: disks that will be full within two weeks, and secrets that are
+	// lost or that a backup could not restore. Absent if there are none, and for a team.
 	Forecasts []string `protobuf:"bytes,4,rep,name=forecasts,proto3" json:"forecasts,omitempty"`
 }
 

@@ -39,7 +39,7 @@ type JobsClient interface {
 	// finished job is a conflict.
 	// POST /api/v0/jobs/{id}/cancel
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
-	// Runs a finished job again, as a new job. With `failed`, it is safe to repeat.
+	// Runs the undone work of a finished job, as a new job. Without `again`, it is safe to repeat.
 	// POST /api/v0/jobs/{id}/retry
 	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*Job, error)
 	// Cancels, deletes, retries or dismisses all jobs that match a filter, or counts them. Call again with `next`
@@ -215,7 +215,7 @@ type JobsServer interface {
 	// finished job is a conflict.
 	// POST /api/v0/jobs/{id}/cancel
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
-	// Runs a finished job again, as a new job. With `failed`, it is safe to repeat.
+	// Runs the undone work of a finished job, as a new job. Without `again`, it is safe to repeat.
 	// POST /api/v0/jobs/{id}/retry
 	RetryJob(context.Context, *RetryJobRequest) (*Job, error)
 	// Cancels, deletes, retries or dismisses all jobs that match a filter, or counts them. Call again with `next`

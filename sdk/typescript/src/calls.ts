@@ -8,6 +8,7 @@ import {
   type DescMethod,
   type DescMethodServerStreaming,
   type DescMethodUnary,
+  isMessage,
   type MessageInitShape,
   type MessageShape,
   toBinary,
@@ -18,6 +19,7 @@ import { AttemptFailed } from "./failure.js";
 import { Tokens } from "./gen/index.js";
 import { IS_READ } from "./gen/methods.js";
 import * as limits from "./limits.js";
+import { refuseUnknown } from "./options.js";
 import { Replica } from "./replica.js";
 import { type ClientOptions, resolveSettings } from "./settings.js";
 
@@ -152,6 +154,9 @@ export class Calls {
 
 /** Returns a copy of the request, with a generated idempotency key if it supports one and has none. */
 function withKey<I extends DescMessage>(schema: I, init: MessageInitShape<I>): MessageShape<I> & CommonFields {
+  const names = schema.members.map(({ localName }) => localName);
+  // The methods pass their options on, with the signal.
+  if (!isMessage(init, schema)) refuseUnknown("request", init, [...names, "signal"]);
   const request = clone(schema, create(schema, init)) as MessageShape<I> & CommonFields;
   if (request.idempotencyKey === "") request.idempotencyKey = randomUUID();
   return request;

@@ -8,7 +8,7 @@ import { sleep } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
 import * as v0 from "./gen/index.js";
 import * as limits from "./limits.js";
-import { type Duration, delayText, toJson, warnAboutUnknown } from "./options.js";
+import { type Duration, delayText, refuseUnknown, toJson } from "./options.js";
 import { Result } from "./result.js";
 
 /** The fields of a request as options, with dates instead of timestamps. */
@@ -90,13 +90,14 @@ export class Client extends Calls {
 
   /** Yields all matching jobs, most recently scheduled first, and fetches pages as needed. */
   async *jobs(filter: JobFilter = {}): AsyncGenerator<v0.Job> {
-    warnAboutUnknown("filter", filter, FILTER_OPTIONS);
+    refuseUnknown("filter", filter, FILTER_OPTIONS);
     for await (const page of this.pages(rpc.listJobs, { ...withTimestamps(filter), limit: 0 }, filter))
       yield* page.jobs;
   }
 
   /** Cancels a job. The code `CONFLICT` means that it has finished. A run executes its `always` steps unless `force`. */
   async cancel(id: string, options: CallOptions & { force?: boolean } = {}): Promise<void> {
+    refuseUnknown("cancel", options, ["force", "signal"]);
     await this.call(rpc.cancelJob, { id, force: options.force }, options).catch(async (error) => {
       // An earlier attempt whose response was lost may have canceled the job.
       const mayBeOurs = isRefused(error, "CONFLICT") && error.isRepetition;
@@ -111,9 +112,10 @@ export class Client extends Calls {
     });
   }
 
-  /** Runs a finished job again, and returns the new job. With `failed`, work that is resolved is a `CONFLICT`. */
-  async retry(id: string, options: CallOptions & { idempotencyKey?: string; failed?: boolean } = {}): Promise<v0.Job> {
-    return this.call(rpc.retryJob, { id, idempotencyKey: options.idempotencyKey, failed: options.failed }, options);
+  /** Runs a job's undone work, and returns the new job. Work that is done is a `CONFLICT`, unless `again` is set. */
+  async retry(id: string, options: CallOptions & Fields<v0.RetryJobRequest, "id"> = {}): Promise<v0.Job> {
+    refuseUnknown("retry", options, optionNames(v0.RetryJobRequestSchema, "id"));
+    return this.call(rpc.retryJob, { ...withTimestamps(options), id }, options);
   }
 
   /** Gives up on the work of a failed job. The code `CONFLICT` means that it has succeeded or is unfinished. */
@@ -123,11 +125,13 @@ export class Client extends Calls {
 
   /** Counts the unresolved work by cause. */
   async failures(filter: CallOptions & Fields<v0.ListFailuresRequest> = {}): Promise<v0.ListFailuresResponse> {
+    refuseUnknown("filter", filter, optionNames(v0.ListFailuresRequestSchema));
     return this.call(v0.Failures.method.listFailures, withTimestamps(filter), filter);
   }
 
   /** Waits until the job has finished, and returns it. Check its `status`. */
-  async wait(id: string, { followRetries, signal }: WaitOptions = {}): Promise<v0.Job> {
+  async wait(id: string, { followRetries, signal, ...others }: WaitOptions = {}): Promise<v0.Job> {
+    refuseUnknown("wait", others, ["followRetries", "signal"]);
     for (let pauseMs = limits.BACKOFF_MIN_MS; ; pauseMs = Math.min(pauseMs * 1.5, limits.BACKOFF_MAX_MS)) {
       const started = performance.now();
       const job = await this.call(rpc.getJob, { id, wait: `${limits.RENEW_AFTER_MS}ms` }, { signal }).catch((error) => {
@@ -144,6 +148,7 @@ export class Client extends Calls {
 
   /** Yields each of these full ids once, as soon as its job has finished. `job` is absent if it does not exist. */
   async *waitAll(ids: Iterable<string>, options: WaitOptions = {}): AsyncGenerator<v0.WaitedJob> {
+    refuseUnknown("wait", options, ["followRetries", "signal"]);
     const { followRetries, signal } = options;
     const pending = new Set(ids);
     for (let failover = this.startFailover(signal); pending.size > 0; ) {
@@ -173,7 +178,9 @@ export class Client extends Calls {
   }
 
   /** Yields a job's output. Each line comes once and in order, even across a failover. */
-  async *logs(id: string, { follow = false, offset: first = 0, signal }: LogOptions = {}): AsyncGenerator<v0.LogLine> {
+  async *logs(id: string, options: LogOptions = {}): AsyncGenerator<v0.LogLine> {
+    refuseUnknown("log", options, ["follow", "offset", "signal"]);
+    const { follow = false, offset: first = 0, signal } = options;
     let offset = BigInt(first);
     for (let failover = this.startFailover(signal); ; ) {
       const [startOffset, started] = [offset, performance.now()];
@@ -209,7 +216,7 @@ export class Client extends Calls {
 
   /** Checks the names of a submission's options, and adds the caller's trace context. */
   #completed(options: SubmitOptions): SubmitOptions {
-    warnAboutUnknown("job", options, SUBMIT_OPTIONS);
+    refuseUnknown("job", options, SUBMIT_OPTIONS);
     if (options.traceparent || !this.injectTrace) return options;
     const carrier: Record<string, string> = {};
     this.injectTrace(carrier);

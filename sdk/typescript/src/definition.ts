@@ -4,7 +4,7 @@ import type { CallOptions } from "./calls.js";
 import type { Client, JobParameters, SubmitOptions } from "./client.js";
 import { NoRetry } from "./control.js";
 import { VERSION_MAX } from "./limits.js";
-import { toJson, warnAboutUnknown } from "./options.js";
+import { refuseUnknown, toJson } from "./options.js";
 import type { ServedRun } from "./run.js";
 import { onceDeployed } from "./undeclared.js";
 
@@ -54,7 +54,7 @@ export function defineJob<Payload = void, Output = void>(
   action: string,
   options: DefinitionOptions<Payload> = {},
 ): JobDefinition<Payload, Output> {
-  warnAboutUnknown("definition", options, ["parse", "parameters", "version"]);
+  refuseUnknown("definition", options, ["parse", "parameters", "version"]);
   const { version } = options;
   if (version !== undefined && !(Number.isInteger(version) && version >= 1 && version <= VERSION_MAX)) {
     throw new RangeError(`the version of ${action} must be an integer from 1 to ${VERSION_MAX}, not ${version}`);

@@ -13,11 +13,11 @@ import { Declarations } from "./gen/index.js";
 import { APPLICATION_REUSE } from "./limits.js";
 
 const USAGE =
-  "usage: deploy|declare [--watch] [--dry-run] [--prune] [--take-over] " +
+  "usage: deploy|declare [--watch] [--dry-run] [--prune|--keep] [--take-over] " +
   "[--directory DIR] [--node PROGRAM] [--revision TEXT] [--set NAME]";
 const FLAG = { type: "boolean" } as const;
 const TEXT = { type: "string" } as const;
-const FLAGS = { watch: FLAG, "dry-run": FLAG, prune: FLAG, "take-over": FLAG };
+const FLAGS = { watch: FLAG, "dry-run": FLAG, prune: FLAG, keep: FLAG, "take-over": FLAG };
 const TEXTS = { directory: TEXT, node: TEXT, revision: TEXT, set: TEXT };
 
 /** Runs the command in the program's arguments, and returns the exit code. */
@@ -31,7 +31,8 @@ export async function runCommand(application: Application): Promise<number> {
     console.log(text);
     return 0;
   }
-  const request = { text, dryRun: values["dry-run"], prune: values.prune, takeOver: values["take-over"] };
+  const { "dry-run": dryRun, prune, keep, "take-over": takeOver } = values;
+  const request = { text, dryRun, prune, keep, takeOver, application: application.name };
   const response = await new Client().call(Declarations.method.declare, request);
   for (const difference of response.differences) console.log(difference.text.trimEnd());
   if (response.leftOut) console.log(`and ${response.leftOut} more changes`);
@@ -68,7 +69,7 @@ function declarations({ name, jobs, defaults }: Application, given: { [key in ke
     if (Object.hasOwn(actions, action)) throw new Error(`two handlers have the action "${action}"`);
     actions[action] = { application: name, code_needs: version ? [`version ${version}`] : [], ...keys };
   }
-  return stringify({ set: given.set ?? name, exclusive: true, applications: { [name]: application }, actions });
+  return stringify({ set: given.set ?? name, applications: { [name]: application }, actions });
 }
 
 function fingerprint(): string {

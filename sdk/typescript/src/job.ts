@@ -8,7 +8,7 @@ import { directiveOf, isSnooze, NoRetry, Snooze } from "./control.js";
 import type { ActionHandler } from "./definition.js";
 import { Leftovers } from "./leftovers.js";
 import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_TURNS } from "./limits.js";
-import { warnAboutUnknown } from "./options.js";
+import { refuseUnknown } from "./options.js";
 import { currentRun, type Run, type ServedRun } from "./run.js";
 import { flushTransports } from "./transports.js";
 import { ownActions } from "./undeclared.js";
@@ -53,7 +53,7 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
   if (!process.env.STINT_RESULT) {
     throw new Error("STINT_RESULT is not set: run this program as the command of a stint action");
   }
-  warnAboutUnknown("serve", hooks, ["before", "around", "onFailure", "after"]);
+  refuseUnknown("serve", hooks, ["before", "around", "onFailure", "after"]);
   const leftovers = process.env.STINT_REUSE ? new Leftovers() : undefined;
   delete process.env.STINT_REUSE;
   let stop = new AbortController();
@@ -82,7 +82,7 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
 
 /** Runs the command in the program's arguments, `deploy` or `declare`, or else the worker's jobs, as `serve` does. */
 export async function serveApplication(application: Application, hooks: Hooks = {}): Promise<never> {
-  warnAboutUnknown("application", application, ["name", "jobs", "defaults"]);
+  refuseUnknown("application", application, ["name", "jobs", "defaults"]);
   if (process.argv.length <= 2 && (process.env.STINT_RESULT || process.env.STINT_DESCRIBE)) {
     for (const { action } of application.jobs) ownActions.add(action);
     return serve(application.jobs, hooks);

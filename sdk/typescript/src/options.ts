@@ -12,15 +12,11 @@ const HINTS = new Map([
   ["repeat", "declare a schedule"],
 ]);
 
-const warned = new Set<string>();
-
-/** Warns once about each option that is not `known`. An error would break programs that work today. */
-export function warnAboutUnknown(kind: string, options: object, known: readonly string[]): void {
-  for (const name of Object.keys(options).filter((each) => !known.includes(each))) {
-    const message = `stint ignores the unknown ${kind} option "${name}": ${HINTS.get(name) ?? `use ${known.join(", ")}`}`;
-    if (!warned.has(message)) process.emitWarning(message, { code: "STINT_UNKNOWN_OPTION" });
-    warned.add(message);
-  }
+/** Throws for an option that is not `known`, because the call would otherwise do something else than was asked. */
+export function refuseUnknown(kind: string, options: object, known: readonly string[]): void {
+  const name = Object.keys(options).find((each) => !known.includes(each));
+  if (name === undefined) return;
+  throw new TypeError(`unknown ${kind} option "${name}": ${HINTS.get(name) ?? `use ${known.join(", ")}`}`);
 }
 
 /** Returns a delay in the API's syntax. A negative number is a moment that has passed, so it means no delay. */

@@ -6,7 +6,7 @@ import { createSecureContext, type SecureContext } from "node:tls";
 import { parse, TomlError } from "smol-toml";
 import { ConfigurationError } from "./errors.js";
 import { TIMEOUT_MS } from "./limits.js";
-import { warnAboutUnknown } from "./options.js";
+import { refuseUnknown } from "./options.js";
 
 /** A local replica, and those of `stint dev`. */
 const DEFAULT_ADDRESSES = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403";
@@ -49,7 +49,7 @@ export interface Settings {
 type Context = Pick<ClientOptions, "addresses" | "token" | "ca">;
 
 export function resolveSettings(options: ClientOptions): Settings {
-  warnAboutUnknown("client", options, [
+  refuseUnknown("client", options, [
     "addresses",
     "context",
     "token",

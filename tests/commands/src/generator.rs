@@ -57,6 +57,7 @@ const MOVES: &[(u64, Feature, Move)] = &[
     (8, Feature::Families, |it| it.submit_child()),
     (3, Feature::Families, |it| it.grow_family()),
     (2, Feature::Families, |it| it.give_token()),
+    (3, Feature::Batches, |it| it.submit_child_again()),
     (10, Feature::Cancels, |it| it.cancel()),
     (5, Feature::Retries, |it| it.retry()),
     (7, Feature::Losses, |it| it.lose_worker()),

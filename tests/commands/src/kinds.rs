@@ -30,7 +30,7 @@ kinds! {
         PutCron DeleteCron Fire PauseCron ResumeCron RunCron Backfill
         PutActionConfig DeleteActionConfig Declare Report ReportConditions SetCheckSecret TestNotifier
         PutSettings Compact Close ResetAdmin ResetAfterRecovery CreateToken RevokeToken Secrets
-        Members RemoteWorkers RaiseLevel ResetTime RedateJobs ClaimExempt
+        Members RemoteWorkers RaiseLevel ResetTime RedateJobs ClaimExempt NumberChildren
     }
     backfill: BackfillChange { Start Extend Cancel Forget Dismiss }
     bulk: Bulk { Cancel Delete Retry Dismiss }
@@ -44,7 +44,7 @@ kinds! {
     remote_workers: RemoteWorkersChange { Invite Admit Enroll Revoke Readmit }
     report: Report { Start Success Failure }
     result: JobResult { Inline Reference }
-    rule: Rule { Notifier Pool Default Limits Alerts Exclusive Cluster Team Owner RenamedFrom }
+    rule: Rule { Notifier Pool Default Limits Alerts Exclusive Shared Cluster Team Owner RenamedFrom }
     rule_key: RuleKey { Notifier Pool Default Limits Alerts Exclusive Cluster Team Owner RenamedFrom }
     secrets: SecretsChange { Put RefuseOversized Delete ReplaceKey DropKey ReportLines }
     start: Start { After Resume Only }

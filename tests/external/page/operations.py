@@ -10,8 +10,8 @@ from cluster import IDS, Cluster, until
 
 def cancel_and_retry_affect_only_selected_rows(cluster, browser):
     waits = [cluster.submit("sleep", parameters={"seconds": "300", "batch": "choice"}, capacityMap={"gold": 1}) for _ in range(3)]
-    done = cluster.submit("noop", parameters={"batch": "choice"})
-    cluster.until_status(done, "done")
+    done = cluster.submit("noop", parameters={"batch": "choice"}, scheduledAt="2099-01-01T00:00:00Z")
+    cluster.call("POST", f"/jobs/{done}/cancel")
     browser.sign_in(cluster.url(0), cluster.secrets["operator"], "/jobs?text=choice")
     until("all four", lambda: len(browser.all("tbody tr")) == 4)
     for job in [*waits[:2], done]:

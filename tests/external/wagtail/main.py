@@ -24,7 +24,7 @@ EDITOR = str(Path(__file__).with_name("editor.py"))
 TIMEOUT = 600
 # A starved process must not look like a crashed one.
 REPLICA_SETTINGS = ["raft.heartbeat=300ms", "raft.election_min=2s", "raft.election_max=4s", "raft.request_timeout=30s"]
-WORKER_SETTINGS = ["worker.lease_ttl=60s", "worker.finish_limit=5m", 'worker.pass_environment=["PG*", "CMS_*"]']
+WORKER_SETTINGS = ["worker.lease_ttl=60s", 'worker.pass_environment=["PG*", "CMS_*"]']
 
 wait_until = partial(harness.wait_until, seconds=TIMEOUT, pause=0.5)
 

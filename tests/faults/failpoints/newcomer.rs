@@ -49,7 +49,7 @@ impl Driver {
                 if !is_removing {
                     let address = self.cluster.replicas[via].address.clone();
                     newcomer.removal = Some(std::thread::spawn(move || {
-                        let path = format!("/api/v0/meta/members/{id}");
+                        let path = format!("/api/v0/meta/members/{id}?force=true");
                         // The member list shows whether the removal worked.
                         drop(http::request(&address, "DELETE", &path, None, None));
                     }));

@@ -65,15 +65,11 @@ fn assert_stopped_runs_are_gone(refused: &[&str]) {
 }
 
 #[test]
-fn required_fencing_keeps_jobs_from_a_worker_without_it() {
-    for (features, key) in
-        [("timer_create", "require_fencing"), ("timer_settime", "containers.require_fencing")]
-    {
+fn a_worker_that_fails_the_fencing_test_gets_no_jobs() {
+    for features in ["timer_create", "timer_settime"] {
         let cluster = cluster();
-        let config = format!(
-            "[worker]\ndeclared_actions = true\n{key} = true\n[actions.own]\nshell = 'true'"
-        );
-        let _remote = RemoteWorker::new(&cluster, &config).without(features).start(&cluster);
+        let config = "[worker]\ndeclared_actions = true\n[actions.own]\nshell = 'true'";
+        let _remote = RemoteWorker::new(&cluster, config).without(features).start(&cluster);
         cluster.apply("actions.declared.shell = 'true'");
 
         for action in ["own", "declared"] {
@@ -87,7 +83,7 @@ fn a_worker_that_cannot_kill_says_so() {
     let cluster = cluster();
     // The process ends when the test removes its directory.
     let config = format!(
-        "actions.stray.shell = 'while [ -d {} ]; do sleep 1; done > /dev/null 2>&1 &'",
+        "worker.require_fencing = false\nactions.stray.shell = 'while [ -d {} ]; do sleep 1; done > /dev/null 2>&1 &'",
         cluster.dir().display()
     );
     let features = "cgroups,unshare,kill,pidfd_send_signal";

@@ -28,7 +28,9 @@ impl Setup {
         let cluster = Cluster::for_remote_workers(options).start_replicas();
         let heartbeats = Heartbeats::new(cluster.dir());
         let remote = |label: &str| {
-            let worker = format!("[worker]\nlease_ttl = '{lease_ttl}'\nlabels.{label} = ''\n");
+            let worker = format!(
+                "[worker]\nlease_ttl = '{lease_ttl}'\nfinish_limit = '0s'\nlabels.{label} = ''\n"
+            );
             RemoteWorker::new(&cluster, &(worker + &heartbeats.action()))
         };
         let victim = |i: usize| {

@@ -148,7 +148,10 @@ impl CellRunner {
     /// Tries to add a fourth replica during the fault, or to remove it if there is one.
     fn change_members(&mut self, caller: &Caller, deadline: Instant) -> Change {
         if self.deployment.count() == 4 {
-            let path = format!("/api/v0/meta/members/{}", self.deployment.cluster.replicas[3].id);
+            let path = format!(
+                "/api/v0/meta/members/{}?force=true",
+                self.deployment.cluster.replicas[3].id
+            );
             caller.retry_until(deadline, "DELETE", &path, "");
             return Change::Leave;
         }

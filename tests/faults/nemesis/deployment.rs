@@ -46,11 +46,12 @@ impl Deployment {
             spare_hosts: 3,
             data_dirs: disks.iter().map(|disk| disk.mount.join("data")).collect(),
             lease_ttl: "2s",
+            worker: "finish_limit = '0s'",
             ..Options::default()
         };
         let cluster = Cluster::start(&options);
         let file = format!(
-            "[worker]\nlease_ttl = \"2s\"\nlabels.machine = \"\"\ncapacity = {}\n{}",
+            "[worker]\nlease_ttl = \"2s\"\nfinish_limit = \"0s\"\nlabels.machine = \"\"\ncapacity = {}\n{}",
             options.capacity, options.actions
         );
         let remotes = [4, 5]

@@ -130,16 +130,16 @@ fn a_secret_split_by_an_upgrade_is_masked() {
 }
 
 #[test]
-fn apply_warns_of_placeholders_in_shell() {
+fn apply_refuses_placeholders_in_shell() {
     let cluster = Cluster::start(&Options::one_replica());
     cluster.wait_for_newest_level();
     let file = cluster.dir().join("jobs.toml");
     let text = "[actions]\na.shell = 'login {secret:db}'\nb.shell = 'scan {param:image}'\n\
                 c.shell = 'echo ${secret:-none} ${param:1}'\nd.command = ['sh', '-c', '{secret:db}']";
     fs::write(&file, text).unwrap();
-    let applied = cluster.stint(&["apply", "--yes", path(&file)]).assert_code(0);
-    let warnings: Vec<_> = applied.err.lines().filter(|line| line.contains("literal")).collect();
-    assert_eq!(warnings.len(), 2, "{applied:?}");
-    assert!(warnings[0].contains("action a: {secret:db} stays literal"), "{applied:?}");
-    assert!(warnings[1].contains("action b: {param:image} stays literal"), "{applied:?}");
+    let refused = cluster.stint(&["apply", "--yes", path(&file)]).assert_code(1);
+    let errors: Vec<_> = refused.err.lines().filter(|line| line.contains("literal")).collect();
+    assert_eq!(errors.len(), 2, "{refused:?}");
+    assert!(errors[0].contains("a.shell: {secret:db} is not filled in"), "{refused:?}");
+    assert!(errors[1].contains("b.shell: {param:image} is not filled in"), "{refused:?}");
 }

@@ -117,8 +117,8 @@ fn lost_workspace_fails_the_next_step() {
 
     let resumed = run_until(&cluster, &format!("job resume {run}"), "error");
 
-    assert!(resumed.to_string().contains("retry the whole run"), "{resumed}");
-    run_until(&cluster, &format!("job retry {run}"), "done");
+    assert!(resumed.to_string().contains("--again"), "{resumed}");
+    run_until(&cluster, &format!("job retry --again {run}"), "done");
 }
 
 #[test]
@@ -205,6 +205,6 @@ fn one_step_runs_alone() {
     let run = run_until(&cluster, "job submit load --only second -p file=a.csv", "done");
 
     assert_eq!(cluster.stint_ok(&["job", "logs", text(&run["id"])]).out, "second | a.csv\n");
-    run_until(&cluster, &format!("job retry {}", text(&run["id"])), "done");
+    run_until(&cluster, &format!("job retry --again {}", text(&run["id"])), "done");
     assert!(cluster.stint(&["status"]).assert_code(1).out.contains("stint job resume"));
 }

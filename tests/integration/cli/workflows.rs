@@ -137,7 +137,7 @@ fn cluster_reports_a_bad_step_with_its_line() {
         ("[actions.w.steps.a]\naction = 'typo'", 2, "there is no such action"),
         ("\n[actions.w.steps.a]\naction = 'w'", 2, "contain each other"),
         ("[actions.w.steps.a]\naction = 'etl.load'", 2, "is a step of the workflow"),
-        ("[actions.'etl.load']\nshell = 'true'", 1, "is a step of the workflow"),
+        ("set = 'etl'\n[actions.'etl.load']\nshell = 'true'", 2, "is a step of the workflow"),
         (
             "[actions.w.steps.a]\nshell = 'true'\nuses = 'db'",
             3,
@@ -149,7 +149,7 @@ fn cluster_reports_a_bad_step_with_its_line() {
             "both use the limit",
         ),
     ] {
-        let error = cluster.try_apply(text, &["--yes"]).assert_code(1).err;
+        let error = cluster.try_apply(text, &["--yes", "--keep"]).assert_code(1).err;
         assert!(
             error.contains(&format!("jobs.toml:{line}:")) && error.contains(expected),
             "{error}"
@@ -242,11 +242,7 @@ fn the_items_of_an_older_fan_out_are_on_the_first_page() {
 fn a_file_is_checked_without_a_cluster() {
     for (text, code, expected) in [
         (GATED, 0, "the file is valid"),
-        (
-            "actions.w.steps.a = { for_each = 'a,b', shell = 'true' }",
-            0,
-            "WARNING: action w: step a",
-        ),
+        ("actions.w.steps.a = { for_each = 'a,b', shell = 'true' }", 1, "steps.a"),
         ("actions.w.steps.a = { after = 'z', shell = 'true' }", 1, "there is no step"),
     ] {
         let run = stint_with_stdin(&["apply", "--offline", "-"], text).assert_code(code);

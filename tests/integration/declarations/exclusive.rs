@@ -1,4 +1,4 @@
-//! Name conflicts between declaration sets: `exclusive`, `--take-over`, and the warning when neither is used.
+//! Name conflicts between declaration sets: `--take-over`, and `exclusive = false`.
 
 use serde_json::json;
 
@@ -31,9 +31,8 @@ fn name_conflict_with_an_exclusive_set_needs_take_over() {
     let mut cluster = cluster();
     assert_applies(&cluster, &backup("web", ""), &[]);
     for options in [&[][..], &["--dry-run"]] {
-        let run = cluster.try_apply(&backup("db", "exclusive = true"), options);
-        let expected_text =
-            "jobs.toml:3:10: action backup belongs to the set \"web\", and the set \"db\" is";
+        let run = cluster.try_apply(&backup("db", "exclusive = false"), options);
+        let expected_text = "jobs.toml:3:10: action backup belongs to the set \"web\": rename it";
         assert!(run.code == Some(1) && run.err.contains(expected_text), "{run:?}");
     }
     let taken = assert_applies(&cluster, &backup("db", "exclusive = true"), &["--take-over"]);
@@ -54,19 +53,20 @@ fn name_conflict_with_an_exclusive_set_needs_take_over() {
     assert_eq!(post(true), 200);
     assert!(export(&cluster, "web").contains("backup web"));
 
-    for (keys, options) in [("exclusive = false", &[][..]), ("", &["--prune"])] {
-        assert_applies(&cluster, "set = 'db'\nexclusive = true", &[]);
-        let run = assert_applies(&cluster, &format!("set = 'db'\n{keys}"), options);
-        assert_eq!(run.out, "~ set db\n    - exclusive = true\n");
-        assert_eq!(export(&cluster, "db"), "set = \"db\"\n");
-    }
+    let run = assert_applies(&cluster, "set = 'db'\nexclusive = false", &[]);
+    assert_eq!(run.out, "~ set db\n    - exclusive = true\n    + exclusive = false\n");
+    assert_eq!(export(&cluster, "db"), "set = \"db\"\nexclusive = false\n");
+    assert_applies(&cluster, "set = 'db'", &["--prune"]);
+    assert_eq!(export(&cluster, "db"), "set = \"db\"\n");
 }
 
 #[test]
-fn other_sets_take_over_with_a_warning() {
+fn a_set_takes_over_only_if_neither_is_exclusive() {
     let cluster = cluster();
-    assert!(!assert_applies(&cluster, &backup("web", ""), &[]).err.contains("WARNING"));
-    let run = assert_applies(&cluster, &backup("db", ""), &[]);
+    let shared = "exclusive = false";
+    assert!(!assert_applies(&cluster, &backup("web", shared), &[]).err.contains("WARNING"));
+    cluster.try_apply(&backup("db", ""), &[]).assert_code(1);
+    let run = assert_applies(&cluster, &backup("db", shared), &[]);
     let expected_text = "WARNING: the set \"db\" takes over from the set \"web\"";
     assert!(run.err.contains(expected_text) && run.err.contains("action backup"), "{run:?}");
     assert!(export(&cluster, "db").contains("backup db"));
@@ -75,7 +75,7 @@ fn other_sets_take_over_with_a_warning() {
 #[test]
 fn exclusive_sets_share_only_identical_declarations() {
     let cluster = cluster();
-    let shared = "exclusive = true\nlimits.lock.max_running = 1\ncalendars.off.dates = ['2030-01-01']\n\
+    let shared = "limits.lock.max_running = 1\ncalendars.off.dates = ['2030-01-01']\n\
                   notifiers.chat.webhook.url = 'https://chat.invalid/a'\n";
     let unshared = "checks.tape = {}\nactions.noop.max_running = 2\n\
                [[actions.noop.schedules]]\nschedule = '@yearly'";

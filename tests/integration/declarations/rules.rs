@@ -64,7 +64,7 @@ fn changes_to_rules_never_leave_dangling_references() {
         ("set = 'base'", "limit \"database\" would be removed, but is still needed by the action"),
         ("set = 'base'\nnotifiers.one.action = 'page'", "jobs.toml:2:15: notifiers.one.action: "),
         (&BASE.replace("param:event", "param:team"), "the parameter \"team\" is missing"),
-        ("[actions.page]\nshell = 'a'\nonly_declared = true", "\"one\" could never run \"page\""),
+        (&format!("{BASE}only_declared = true"), "could never run \"page\""),
         (&format!("{BASE}parameters.event.values = ['a']"), "\"event\" accepts none of failure"),
         (&SHOP.replace("uses = \"database", "concurrency_key = \"{param:a}"), "cannot be filled"),
     ] {
@@ -128,7 +128,8 @@ fn export_of_several_sets_keeps_their_notifiers() {
             });
             if counts == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
         });
-        let diff = apply_diff(&cluster, &cluster.stint_ok(&["export"]).out, &["--prune"]);
+        let diff =
+            apply_diff(&cluster, &cluster.stint_ok(&["export"]).out, &["--prune", "--take-over"]);
         assert_eq!(diff.is_empty(), round == 2, "{diff}");
     }
 }
@@ -146,7 +147,7 @@ fn prompt_repeats_if_the_plan_grew_meanwhile() {
         || lines.by_ref().take_while(|line| !line.contains("Type yes")).collect::<String>();
     assert!(read_prompt().contains("- check old"));
 
-    apply_diff(&cluster, "set = 'shop'\n[checks.new]", &[]);
+    apply_diff(&cluster, "set = 'shop'\n[checks.new]", &["--keep"]);
     (&pty).write_all(b"yes\n").expect("I/O error");
     assert!(read_prompt().contains("- check new"));
     assert!(

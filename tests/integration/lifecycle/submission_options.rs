@@ -35,7 +35,7 @@ fn a_delayed_submission_is_safe_to_repeat() {
 }
 
 #[test]
-fn only_a_batch_refuses_what_a_release_ignored() {
+fn invalid_values_are_refused() {
     let cluster = declared(INDEX);
     for (fields, expected) in [
         (r#""delay":"5min""#, "delay: "),
@@ -43,48 +43,24 @@ fn only_a_batch_refuses_what_a_release_ignored() {
         (r#""delay":"-1s""#, "delay: "),
         (r#""delay":"9999999w""#, "delay: "),
         (r#""delay":"1s","scheduledAt":"2099-01-01T00:00:00Z""#, "delay: "),
-        (r#""relay":"mail""#, "relay: "),
+        (r#""dealy":"5m""#, "dealy: "),
+        (r#""traceparent":"00""#, "traceparent: "),
+        (r#""uniqueUntil":"started""#, "uniqueKey: "),
+        (r#""uniqueKey":"a","uniqueUntil":"noon""#, "uniqueUntil: "),
         (r#""only":true"#, "only: "),
         (r#""traceparent":7"#, "traceparent: "),
         (r#""tracestate":[]"#, "tracestate: "),
         (r#""uniqueUntil":{}"#, "uniqueUntil: "),
     ] {
         let job = format!(r#"{{"action":"index",{fields}}}"#);
-        let answer = cluster.assert_post(0, "/api/v0/jobs", &job, 202).json();
-        let warning = answer["warnings"][0].as_str().unwrap_or_default();
-        assert!(warning.starts_with(&format!("ignored {expected}")), "{answer}");
         let batch = format!(r#"{{"jobs":[{job}]}}"#);
-        let error = cluster.assert_post(0, "/api/v0/jobs/batch", &batch, 400).json().to_string();
-        assert!(error.contains(expected), "{error}");
+        for (path, body) in [("/api/v0/jobs", job), ("/api/v0/jobs/batch", batch)] {
+            let error = cluster.assert_post(0, path, &body, 400).json().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
     }
-}
-
-#[test]
-fn only_an_ignored_option_causes_a_warning() {
-    let cluster = declared(INDEX);
-    for (name, value, is_ignored) in [
-        ("delay", "5m", false),
-        ("traceparent", "00", true),
-        ("tracestate", "a=b", true),
-        ("unique_until", "started", true),
-    ] {
-        let job = json!({"action": "index", name: value}).to_string();
-        let answer = cluster.assert_post(0, "/api/v0/jobs", &job, 202).json();
-        assert_eq!(answer.get("warnings").is_some(), is_ignored, "{answer}");
-    }
-}
-
-#[test]
-fn invalid_options_are_named() {
-    let cluster = declared(INDEX);
-    for (fields, expected) in [
-        (r#""uniqueUntil":"started""#, "uniqueKey: "),
-        (r#""uniqueKey":"a","uniqueUntil":"noon""#, "uniqueUntil: "),
-    ] {
-        let body = format!(r#"{{"action":"index",{fields}}}"#);
-        let error = cluster.assert_post(0, "/api/v0/jobs", &body, 400).json().to_string();
-        assert!(error.contains(expected), "{error}");
-    }
+    // The original v0 route ignores the fields of other programs.
+    cluster.assert_post(0, "/api/v0/jobs", r#"{"action":"index","relay":"mail"}"#, 202);
 }
 
 #[test]
@@ -103,13 +79,9 @@ fn a_trace_reaches_steps_follow_ups_and_retries() {
 #[test]
 fn a_valid_trace_context_comes_from_the_body_or_header() {
     let cluster = declared("[actions.show]\nshell = 'echo $STINT_TRACEPARENT $TRACESTATE'");
-    for (parent, state, expected) in [("00-bad", "a=b", ""), (PARENT, "a=\0", PARENT)] {
-        let job = finished(
-            &cluster,
-            &json!({"action": "show", "traceparent": parent, "tracestate": state}),
-        );
-        assert_eq!(output(&cluster, &job), expected);
-    }
+    let job =
+        finished(&cluster, &json!({"action": "show", "traceparent": PARENT, "tracestate": "a=\0"}));
+    assert_eq!(output(&cluster, &job), PARENT);
     let request = ureq::post(&format!("http://{}/api/v0/jobs", cluster.replicas[0].address));
     let request = request.header("traceparent", PARENT).header("content-type", "application/json");
     let job = request.send(r#"{"action":"show"}"#).unwrap().body_mut().read_to_string().unwrap();

@@ -108,7 +108,7 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
         if again.len() == 3 && is_new { Ok(()) } else { Err(again) }
     });
 
-    let single = job_command(&["retry", &done]);
+    let single = job_command(&["retry", "--again", &done]);
     assert_eq!(single["retryFromID"], done.as_str(), "{single}");
     let deleted = cluster.stint(&["job", "delete", "--status", "error"]);
     assert!(

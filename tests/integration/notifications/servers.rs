@@ -72,7 +72,7 @@ impl Receiver {
     }
 
     /// Returns the titles of the JSON messages so far.
-    pub(super) fn titles(&self) -> Vec<String> {
+    pub(crate) fn titles(&self) -> Vec<String> {
         let all = self.requests(0);
         all.iter().filter_map(|request| request.body["title"].as_str().map(str::to_owned)).collect()
     }

@@ -166,6 +166,11 @@ fn processes_and_clients_get_reasons_in_words() {
     let reason = "step \"load\" failed: exit code 3";
     let page = done("action=page&text=exit%20code", 1);
     assert_eq!([&page["result"], &page["parameters"]["detail"]], [reason; 2]);
-    cluster.assert_post(0, &format!("/api/v0/jobs/{}/retry", text(&page["id"])), "", 202);
+    cluster.assert_post(
+        0,
+        &format!("/api/v0/jobs/{}/retry?again=true", text(&page["id"])),
+        "",
+        202,
+    );
     assert_eq!(done("action=page", 2)["result"], reason);
 }

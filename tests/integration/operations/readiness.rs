@@ -25,6 +25,7 @@ fn stopping_replica_is_not_ready_but_still_responds() {
 command = ["sh", "-c", "trap '' TERM; echo deaf; while :; do sleep 0.1; done"]
 stop_timeout = "30s"
 "#,
+        worker: "finish_limit = '0s'",
         ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);

@@ -184,9 +184,10 @@ fn retry_job(cluster: &Cluster) -> Vec<Example> {
         "waitReason",
         "waitDetail",
     ];
+    let again = || ExampleRequest { id: Some(finished_job(cluster)), ..query([("again", "true")]) };
     vec![
-        separate(with_id(finished_job(cluster)), with_id(finished_job(cluster)))
-            .ignoring(generated),
+        separate(again(), again()).ignoring(generated),
+        both(with_id(finished_job(cluster))).fails_with("CONFLICT"),
         both(with_id(waiting_job(cluster))).fails_with("CONFLICT"),
         both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
         both(with_id("x")).fails_with("NO_SUCH_JOB"),

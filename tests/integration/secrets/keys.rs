@@ -120,7 +120,7 @@ fn backed_up() -> Cluster {
     let cluster = start(&options());
     set(&cluster, "", "db", VALUE);
     cluster.apply(SHOW);
-    let early = cluster.stint_ok(&["backup", path(&cluster.dir().join("early"))]);
+    let early = cluster.stint(&["backup", path(&cluster.dir().join("early"))]).assert_code(1);
     assert!(early.out.contains("1 secret cannot be restored"), "{early:?}");
     for name in ["old-key", "key"] {
         let key = cluster.stint_ok(&["secret", "rotate-key"]).out;

@@ -180,13 +180,10 @@ fn each_backup_problem_is_a_cluster_alert() {
     apply(RARELY, "copy = 'false; true'");
     back_up(&site).assert_code(1);
     expect("failure", "the last backup failed");
-    expect("failure", "backups have no recovery key");
 
-    site.admin(&["secret", "rotate-key"]).succeeds();
     apply(RARELY, "");
     site.admin(&["cron", "run", "cluster.backup"]).succeeds();
     expect("recovery", "the last backup failed");
-    expect("recovery", "backups have no recovery key");
 
     assert!(!site.admin(&["status"]).out.contains("overdue"));
     apply("@every 1s", "where = 'nowhere'");

@@ -144,7 +144,7 @@ fn a_user_reads_what_its_job_leads_to() {
     cluster.apply(&format!(
         "set = 'bills'\nteam = 'amber'\nactions.child.shell = 'true'\nactions.later.shell = 'true'\n\
          [actions.invoice]\nchildren = true\nsubmits = ['later']\nretries = 1\nbackoff = '1s'\n\
-         shell = '{submit} child && {submit} later && [ $STINT_RETRIES_LEFT = 0 ]'"
+         shell = '{submit} child -p n=$STINT_RETRIES_LEFT && {submit} later && [ $STINT_RETRIES_LEFT = 0 ]'"
     ));
     let actions = ["--action", "invoice", "--action", "child", "--action", "later"];
     let [ann, bob] = ["ann", "bob"].map(|name| User::with_options(&cluster, name, &actions));

@@ -157,6 +157,10 @@ pub(super) fn assert_superset(old: &Value, new: &Value, json_path: &str) {
                 assert_superset(old, new, &format!("{json_path}[{i}]"));
             }
         }
+        // An export states what the stored actions do where today's default differs.
+        (Value::String(old), Value::String(new)) => {
+            assert_eq!(*old, new.replace("only_declared = false\n", ""), "{json_path}");
+        }
         _ => assert_eq!(old, new, "{json_path}"),
     }
 }

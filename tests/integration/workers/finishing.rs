@@ -37,7 +37,8 @@ fn start_held_job(cluster: &Cluster) -> String {
 #[test]
 fn a_stopping_worker_finishes_only_its_running_jobs() {
     let cluster = small_cluster();
-    let mut remote = start_worker(&cluster, "1h");
+    let config = "[worker]\ndeclared_actions = true\nlease_ttl = '1m'";
+    let mut remote = RemoteWorker::new(&cluster, config).start(&cluster);
     let running = start_held_job(&cluster);
 
     remote.signal(Signal::TERM);
@@ -77,7 +78,7 @@ fn a_second_signal_ends_the_wait_for_jobs() {
 
 #[test]
 fn a_replica_serves_while_its_jobs_finish() {
-    let worker = "declared_actions = true\nfinish_limit = '1h'";
+    let worker = "declared_actions = true";
     let mut cluster =
         Cluster::start(&Options { worker, lease_ttl: "1m", ..Options::one_replica() });
     cluster.wait_for_newest_level();

@@ -12,9 +12,9 @@ fn jobs_of_a_departing_worker_move_without_overlap() {
     let cluster = small_cluster();
     let heartbeats = Heartbeats::new(cluster.dir());
     cluster.apply(&format!("{}stop_timeout = '1s'\n", heartbeats.action()));
-    let invited = cluster.invite_workers(&["--uses", "9"]);
+    let config = "[worker]\ndeclared_actions = true\nfinish_limit = '0s'";
     let [mut departing, other] =
-        [(); 2].map(|()| RemoteWorker::with_args(&invited).start(&cluster));
+        [(); 2].map(|()| RemoteWorker::new(&cluster, config).start(&cluster));
     for method in ["drain", "stop", "revoke"] {
         cluster.stint_with_retry(&["worker", "drain", &other.id()]);
         cluster.stint_with_retry(&["worker", "resume", &departing.id()]);

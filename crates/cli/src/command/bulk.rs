@@ -17,15 +17,21 @@ pub(super) enum Operation {
     ForceCancel,
     Delete,
     Retry,
+    /// Also repeats work that is done.
+    RetryAgain,
     Dismiss,
 }
 
 impl Operation {
+    pub(super) const fn retry(is_again: bool) -> Self {
+        if is_again { Self::RetryAgain } else { Self::Retry }
+    }
+
     const fn name(self) -> &'static str {
         match self {
             Self::Cancel | Self::ForceCancel => "cancel",
             Self::Delete => "delete",
-            Self::Retry => "retry",
+            Self::Retry | Self::RetryAgain => "retry",
             Self::Dismiss => "dismiss",
         }
     }
@@ -57,6 +63,7 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
         total.matched += page.matched;
         total.changed += page.changed;
         total.refused += page.refused;
+        total.undone += page.undone;
         for (reason, count) in page.skipped {
             *total.skipped.entry(reason).or_default() += count;
         }
@@ -65,8 +72,13 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
         }
         (total.operation, total.dry_run) = (page.operation, page.dry_run);
         if page.next.is_empty() {
-            caller.printer.bulk(&total)?;
-            return Ok(());
+            let printed = caller.printer.bulk(&total);
+            anyhow::ensure!(
+                total.undone == 0,
+                "the work of {} stays undone",
+                print::counted(total.undone, "skipped job")
+            );
+            return Ok(printed?);
         }
         request.next = page.next;
     }
@@ -81,8 +93,13 @@ async fn by_id(caller: &Caller, operation: Operation, many: &Many) -> anyhow::Re
             Operation::ForceCancel => caller.client.force_cancel_job(id).await?,
             Operation::Delete => caller.client.delete_job(id).await?,
             Operation::Dismiss => caller.client.dismiss_job(id).await?,
-            Operation::Retry if many.filter.failed => {
-                match caller.client.retry_failed_job(id).await {
+            Operation::Retry => {
+                let retried = if many.filter.failed {
+                    caller.client.retry_failed_job(id).await
+                } else {
+                    caller.client.retry_job(id, "").await
+                };
+                match retried {
                     // Work that needs no retry must not keep the other jobs from theirs.
                     Err(error) if error.code() == Some(&Code::Conflict) => {
                         if let Some(earlier) = conflict.replace(error) {
@@ -92,21 +109,12 @@ async fn by_id(caller: &Caller, operation: Operation, many: &Many) -> anyhow::Re
                     retried => caller.printer.submitted(&retried?)?,
                 }
             }
-            Operation::Retry => retry(caller, id).await?,
+            Operation::RetryAgain => {
+                caller.printer.submitted(&caller.client.run_job_again(id, "").await?)?;
+            }
         }
     }
     conflict.map_or(Ok(()), |error| Err(error.into()))
-}
-
-async fn retry(caller: &Caller, id: &str) -> anyhow::Result<()> {
-    let job = caller.client.retry_job(id, "").await?;
-    if !job.earlier_retry_id.is_empty() {
-        print::note(&format!(
-            "job {id} was already retried as job {}, and now runs again; --failed prevents that",
-            job.earlier_retry_id
-        ));
-    }
-    Ok(caller.printer.submitted(&job)?)
 }
 
 /// Builds the bulk request, or returns `None` if the jobs are given by ID.
@@ -131,6 +139,7 @@ fn request(operation: Operation, many: &Many) -> Result<Option<v0::BulkJobsReque
             filter: Some(filter),
             all: many.all,
             dry_run: many.dry_run,
+            again: operation == Operation::RetryAgain,
             next: String::new(),
             idempotency_key: String::new(),
         })),
@@ -178,7 +187,7 @@ mod tests {
         let (operation, many) = match command {
             job::Command::Cancel(args) => (Operation::Cancel, args.many),
             job::Command::Delete(many) => (Operation::Delete, many),
-            job::Command::Retry(many) => (Operation::Retry, many),
+            job::Command::Retry(args) => (Operation::retry(args.again), args.many),
             job::Command::Dismiss(many) => (Operation::Dismiss, many),
             job::Command::Submit(_)
             | job::Command::List(_)

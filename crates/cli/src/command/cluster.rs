@@ -27,10 +27,17 @@ pub(crate) async fn run(
     checks: ReplicaChecks,
 ) -> anyhow::Result<Exit> {
     match command {
-        Command::Status => {
+        Command::Status { strict } => {
             let view = gather_status(caller).await?;
             context::follow::update(global, &view.status).await;
-            caller.printer.cluster(&view)?;
+            let issues = &view.status.current_issues;
+            let exit =
+                if issues.iter().any(|it| it.critical || strict) || view.status.leader.is_empty() {
+                    Exit::Failed
+                } else {
+                    Exit::Done
+                };
+            return super::status::keep_exit(caller.printer.cluster(&view), exit);
         }
         Command::Drill(args) => return Box::pin(drill::run(global, caller, *args)).await,
         Command::Statistics { since } => {
@@ -55,9 +62,13 @@ pub(crate) async fn run(
         }
         Command::RotateAuthority { wait } => return rotate_authority(caller, wait).await,
         Command::ResetTime { yes } => return reset_time::run(caller, yes).await,
-        Command::Remove { id } => {
+        Command::Remove { id, force } => {
             let id = ids::worker(&id);
-            caller.client.remove_replica(&id).await?;
+            if force {
+                caller.client.force_remove_replica(&id).await?;
+            } else {
+                super::worker::remove_replica(caller, &id).await?;
+            }
             caller.printer.done(&format!("removed replica {id}"));
             warn_of_even_voters(caller, checks).await;
         }

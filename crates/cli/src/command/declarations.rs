@@ -50,14 +50,15 @@ pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> 
 }
 
 pub(crate) async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
-    let Apply { file, dry_run, yes, prune, take_over, set, offline: _ } = args;
+    let Apply { file, dry_run, yes, prune, keep, take_over, set, offline: _ } = args;
     let input = Input::load(&file).map_err(|problems| report_problems(&problems))?;
     let set = set.unwrap_or_default();
     duplicates::warn(caller, &input.sent, prune.then_some(set.as_str())).await;
     // A file typed on standard input needs no confirmation, and standard input is already at its end.
     let needs_confirmation = !dry_run && !yes && file != Path::new("-") && is_interactive();
     let text = input.sent.text.clone();
-    let request = v0::DeclareRequest { text, set, dry_run, prune, take_over, ..Default::default() };
+    let request =
+        v0::DeclareRequest { text, set, dry_run, prune, keep, take_over, ..Default::default() };
     send(caller, request, &input, needs_confirmation).await
 }
 
@@ -87,7 +88,16 @@ async fn send(
     } else if declared.changed && !dry_run {
         print::note(&format!("done: {}", summary(&declared)));
     }
+    check_decided(&declared)?;
     Ok(if dry_run && declared.changed { Exit::WouldChange } else { Exit::Done })
+}
+
+fn check_decided(planned: &v0::DeclareResponse) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !planned.needs_prune_or_keep,
+        "the set has scheduled actions that the file lacks; remove them with --prune, or leave them with --keep"
+    );
+    Ok(())
 }
 
 /// Shows the plan, asks for confirmation, and applies exactly that plan. Asks again if the plan has changed.
@@ -101,6 +111,7 @@ async fn apply_confirmed(
             input.declare(caller, v0::DeclareRequest { dry_run: true, ..request.clone() });
         let planned = planned.await.map_err(|error| input.explain(error))?;
         show(caller, &planned)?;
+        check_decided(&planned)?;
         if !planned.changed {
             return Ok(planned);
         }

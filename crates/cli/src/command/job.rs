@@ -2,6 +2,7 @@
 
 mod batch;
 mod file;
+mod journal;
 mod output;
 mod result;
 mod search;
@@ -56,7 +57,9 @@ pub(crate) async fn run(
             let id = ids::job(caller, &one.id).await?;
             caller.printer.notifications(&caller.client.list_job_notifications(&id).await?)?;
         }
-        Command::Retry(many) => bulk::run(caller, bulk::Operation::Retry, many).await?,
+        Command::Retry(args) => {
+            bulk::run(caller, bulk::Operation::retry(args.again), args.many).await?;
+        }
         Command::Dismiss(many) => bulk::run(caller, bulk::Operation::Dismiss, many).await?,
         Command::Failures(args) => failures(caller, args).await?,
         Command::Cancel(args) => {

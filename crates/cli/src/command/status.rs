@@ -17,20 +17,20 @@ pub(crate) async fn run(caller: &Caller, is_strict: bool) -> anyhow::Result<Exit
         Output::Table => failed_runs(caller, &found.items).await,
         Output::Json => BTreeSet::new(),
     };
-    match caller.printer.attention(&found, &runs) {
-        // A closed pipe, as with `head`, must not turn the exit code into a success.
-        Ok(()) | Err(print::Error::Closed) => {}
-        Err(error) => return Err(error.into()),
-    }
-    if is_strict && found.unresolved.as_ref().is_some_and(|work| work.total > 0) {
-        return Ok(Exit::Failed);
-    }
     // Waiting for a person is the normal course of a workflow, and must not fail a health check.
-    Ok(if found.items.iter().all(|item| item.kind == "approval") {
-        Exit::Done
-    } else {
-        Exit::Failed
-    })
+    let has_problem = found.items.iter().any(|item| item.kind != "approval")
+        || found.unresolved.as_ref().is_some_and(|work| work.total > 0)
+        || is_strict && !found.forecasts.is_empty();
+    let exit = if has_problem { Exit::Failed } else { Exit::Done };
+    keep_exit(caller.printer.attention(&found, &runs), exit)
+}
+
+/// Returns a verdict whose report was printed. A closed pipe, as with `head`, must not turn it into a success.
+pub(super) fn keep_exit(printed: Result<(), print::Error>, exit: Exit) -> anyhow::Result<Exit> {
+    match printed {
+        Ok(()) | Err(print::Error::Closed) => Ok(exit),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Returns the IDs of the failed jobs that are runs of workflows. They only choose a hint, so an error ends the search.

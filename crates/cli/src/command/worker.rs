@@ -116,6 +116,35 @@ async fn wait_until_idle(caller: &Caller, worker: &NamedWorker) -> anyhow::Resul
     }
 }
 
+/// Removes a replica. The first attempt drains its worker, and is refused for as long as that has work.
+pub(super) async fn remove_replica(caller: &Caller, id: &str) -> anyhow::Result<()> {
+    let started = Instant::now();
+    let (mut last_reported, mut was_idle) = (String::new(), false);
+    loop {
+        let error = match caller.client.remove_replica(id).await {
+            Err(error) if error.code() == Some(&stint_client::Code::Conflict) => error,
+            outcome => return Ok(outcome?),
+        };
+        let found = get(caller, id).await?.unwrap_or_default();
+        let status = remaining_work(&found);
+        let is_idle = status.is_empty() || found.status != "running";
+        // The last job may have finished since the refusal. A second refusal has another cause.
+        if !found.draining || is_idle && was_idle {
+            return Err(error.into());
+        }
+        was_idle = is_idle;
+        let waited = started.elapsed();
+        if caller.wait_timeout.is_some_and(|wait_timeout| waited >= wait_timeout) {
+            return Err(Error::StillWaiting { id: id.to_owned(), status, waited }.into());
+        }
+        if !is_idle && status != last_reported {
+            print::note(&format!("replica {id} is still {status}; --force does not wait"));
+            last_reported = status;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
 /// Describes the work of a draining worker, as the end of "the worker is still".
 fn remaining_work(worker: &v0::Worker) -> String {
     let mut parts = Vec::new();

@@ -85,6 +85,7 @@ async fn apply(caller: &Caller, path: &Path, files: &[PathBuf]) -> anyhow::Resul
         offline: false,
         yes: true,
         prune: true,
+        keep: false,
         take_over: true,
     };
     declarations::try_apply(caller, args).await.map(drop)

@@ -168,9 +168,23 @@ impl Client {
     ///
     /// # Errors
     /// [`NoSuchMember`](crate::Code::NoSuchMember) if the replica is not a member, and
-    /// [`Conflict`](crate::Code::Conflict) if the cluster would have no quorum without it.
+    /// [`Conflict`](crate::Code::Conflict) if the cluster would have no quorum without it, or while it has jobs. It
+    /// then takes no new ones, so repeat the call.
     pub async fn remove_replica(&self, id: &str) -> Result<(), Error> {
-        let request = v0::RemoveReplicaRequest { id: id.to_owned() };
+        let request = v0::RemoveReplicaRequest { id: id.to_owned(), force: false };
+        self.call(rpc!(ClusterClient.remove_replica(request))).await.map(drop)
+    }
+
+    /// Like [`Client::remove_replica`], but does not wait for the replica's jobs, which run again elsewhere.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client, id: &str) -> Result<(), stint_client::Error> {
+    /// client.force_remove_replica(id).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn force_remove_replica(&self, id: &str) -> Result<(), Error> {
+        let request = v0::RemoveReplicaRequest { id: id.to_owned(), force: true };
         self.call(rpc!(ClusterClient.remove_replica(request))).await.map(drop)
     }
 

@@ -37,8 +37,24 @@ impl Client {
     /// # Errors
     /// [`Conflict`](crate::Code::Conflict) if the work has succeeded, is unfinished or was dismissed.
     pub async fn retry_failed_job(&self, id: &str) -> Result<v0::Job, Error> {
-        let mut request =
-            v0::RetryJobRequest { id: id.to_owned(), failed: true, ..Default::default() };
+        self.retry(v0::RetryJobRequest { id: id.to_owned(), failed: true, ..Default::default() })
+            .await
+    }
+
+    /// Runs a finished job from the beginning, even if it has succeeded or has a retry. Returns the new job.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// client.run_job_again("1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b", "").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn run_job_again(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
+        let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
+        self.retry(v0::RetryJobRequest { id, idempotency_key, failed: false, again: true }).await
+    }
+
+    pub(super) async fn retry(&self, mut request: v0::RetryJobRequest) -> Result<v0::Job, Error> {
         let policy = self.ensure_key(&mut request.idempotency_key);
         self.change(policy, rpc!(JobsClient.retry_job(request))).await
     }

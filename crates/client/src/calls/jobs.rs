@@ -162,7 +162,7 @@ impl Client {
         self.call(rpc!(JobsClient.list_job_attempts(request))).await
     }
 
-    /// Runs a finished job again, and returns the new job.
+    /// Runs the undone work of a finished job or of its latest retry, and returns the new job.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -175,12 +175,10 @@ impl Client {
     /// `idempotency_key` may be empty, and works as in [`Client::submit_job`].
     ///
     /// # Errors
-    /// [`Code::Conflict`] if the job is unfinished, and [`Code::NoSuchJob`] if it does not exist.
+    /// [`Code::Conflict`] if the work has succeeded or is unfinished, and [`Code::NoSuchJob`] if the job does not exist.
     pub async fn retry_job(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
-        let mut request = v0::RetryJobRequest { id, failed: false, idempotency_key };
-        let policy = self.ensure_key(&mut request.idempotency_key);
-        self.change(policy, rpc!(JobsClient.retry_job(request))).await
+        self.retry(v0::RetryJobRequest { id, idempotency_key, ..Default::default() }).await
     }
 
     /// Cancels, deletes, retries or dismisses one batch of the matching jobs. Call it again with the response's `next`

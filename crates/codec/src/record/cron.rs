@@ -62,7 +62,7 @@ record! {
     TickRecord => TickRecord { first: first_ms, last: last_ms, count, at: at_ms, fate: (reason, job), worker }
     TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, outcome, has_failed, repeats_success }
     TimeRange => TimeRange { after: after_ms, until: until_ms }
-    Pause => Pause { from: from_ms, until: until_ms }
+    Pause => Pause { from: from_ms, until: until_ms, is_declared }
     Passed => Passed { last: last_ms, count }
 }
 

@@ -1,9 +1,10 @@
 //! Encodes submissions, jobs and output lines.
 
 use stint_core::{
-    Attempt, AttemptEnd, Bulk, Children, CronLink, DefaultedField, DefaultedFields, Ending, Job,
-    JobExtra, JobResult, JobSpec, Line, Names, NewJob, NewJobExtra, Parent, Policy, Priority,
-    RetryChain, SeriesPlace, Status, Stream, Timestamp, TraceContext, UniqueUntil,
+    Attempt, AttemptEnd, Bulk, ChildSubmission, Children, CronLink, DefaultedField,
+    DefaultedFields, Ending, Job, JobExtra, JobResult, JobSpec, Line, Names, NewJob, NewJobExtra,
+    NumberedChild, Parent, Policy, Priority, RetryChain, SeriesPlace, Status, Stream, Timestamp,
+    TraceContext, UniqueUntil,
 };
 use stint_proto::log::v1 as pb;
 
@@ -82,6 +83,8 @@ record! {
     Attempt => Attempt { number, worker, host, epoch, lease, traits, started_at: started_at_ms, end, usage }
     SeriesPlace => SeriesPlace { first, has_slot, is_prefetched }
     Parent => Parent { job, lease }
+    ChildSubmission => ChildSubmission { id, work }
+    NumberedChild => NumberedChild { parent, submission as ChildSubmission { id, work }, number }
     Children => Children { total, left, failed }
     RetryChain => Former { first, attempts }
     CronLink => CronLink { id: cron, tick: tick_ms }

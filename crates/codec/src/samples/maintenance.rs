@@ -42,7 +42,7 @@ pub(crate) fn parts() -> Parts {
     job.submitter = Some(Arc::new("ann".to_owned()));
     job.extra_mut().flow = Some(Box::new(Flow { held_by: Some(ID), ..Flow::default() }));
     let mut cron = super::machines::cron();
-    cron.history.held = Some(Pause { from: START, until: None });
+    cron.history.held = Some(Pause { from: START, until: None, is_declared: false });
     cron.history.counts.skipped.insert(SkipReason::Maintenance, 3);
     let notify = Notify { after: NonZeroU32::new(3), ..Notify::default() };
     let rules = [

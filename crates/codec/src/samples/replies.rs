@@ -20,10 +20,11 @@ pub(crate) fn reply_number(reply: &Reply) -> usize {
         Reply::Renewed(_) => 8,
         Reply::SubmittedAll(_) => 9,
         Reply::Reconnected { .. } => 10,
+        Reply::Numbered(_) => 11,
     }
 }
 
-pub(crate) const REPLIES: usize = 11;
+pub(crate) const REPLIES: usize = 12;
 
 pub(crate) fn replies() -> Vec<Reply> {
     vec![
@@ -38,5 +39,6 @@ pub(crate) fn replies() -> Vec<Reply> {
         Reply::Renewed(vec![Err(Refusal::ClusterIsOpen), Ok(())]),
         Reply::SubmittedAll([true, false].map(|is_new| Accepted { id: JOB, is_new }).into()),
         Reply::Reconnected { last_lease: LeaseId(7) },
+        Reply::Numbered(vec![0, 2]),
     ]
 }

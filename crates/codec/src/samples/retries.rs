@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stint_core::{
-    AttemptEnd, Command, Detail, Epoch, ExitCause, JobSpec, LeaseId, Level, NewJob, NewJobExtra,
-    Parts, Policy, Span, TokenHash, TraceContext, UniqueUntil,
+    AttemptEnd, ChildSubmission, Command, Declare, DeclaredChange, Detail, Epoch, ExitCause,
+    JobSpec, LeaseId, Level, NewJob, NewJobExtra, NumberedChild, Parent, Parts, Pause, Policy,
+    Rule, Span, Timestamp, TokenHash, TraceContext, UniqueUntil,
 };
 
 use super::{JOB, exit, worker_id};
@@ -57,4 +58,21 @@ fn submits() -> BTreeSet<String> {
 
 fn trace() -> Arc<TraceContext> {
     Arc::new(TraceContext { parent: "00-1-2-01".to_owned(), state: "a=b".to_owned() })
+}
+
+/// Returns the commands and the checkpoint of level 9 with numbered children, a shared set and a declared pause.
+pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
+    let submission = ChildSubmission { id: JOB, work: [7; 16] };
+    let number = Command::NumberChildren {
+        run: Parent { job: JOB, lease: LeaseId(3) },
+        submissions: vec![submission],
+    };
+    let changes = vec![DeclaredChange::PutRule(Box::new(Rule::Shared("shop".into())))];
+    let share = Command::Declare(Box::new(Declare { set: "shop".into(), revision: 2, changes }));
+    let mut crons = vec![Arc::new(super::machines::cron())];
+    let pause = Pause { from: Timestamp::from_ms(4), until: None, is_declared: true };
+    Arc::make_mut(&mut crons[0]).pause = Some(pause);
+    let numbered_children = vec![NumberedChild { parent: JOB, submission, number: 1 }];
+    let parts = Parts { crons, numbered_children, level: Level::new(9), ..Parts::default() };
+    (vec![("number_children", number), ("share_set", share)], parts)
 }

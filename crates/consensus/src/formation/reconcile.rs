@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 
 use futures_util::StreamExt as _;
 use futures_util::future::{LocalBoxFuture, join};
-use stint_core::{Command, State, WorkerId, WorkerStatus};
+use stint_core::{Command, WorkerId};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
@@ -20,6 +20,7 @@ use super::transport::{PeerList, Transport};
 use crate::config::InitialMembers;
 use crate::error::Error;
 use crate::limits::formation::{CALLERS_MAX, COMPARE_INTERVAL, REMINDER_INTERVAL};
+use crate::members::draining::is_busy;
 use crate::members::group::Group;
 use crate::peers::warning::WarningKind;
 
@@ -118,13 +119,6 @@ async fn retire(
     }
     tracing::warn!(replica = %id, "removing a member that is not in cluster.peers");
     member.remove(id).await
-}
-
-fn is_busy(state: &State, id: WorkerId) -> bool {
-    state.worker(id).is_some_and(|worker| {
-        let has_workspace = state.workspaces_in_use().any(|(holder, _)| holder == id);
-        !worker.runs.is_empty() || (has_workspace && worker.status == WorkerStatus::Running)
-    })
 }
 
 /// Checks that the members outside `list` may be removed.

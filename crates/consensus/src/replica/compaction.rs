@@ -4,6 +4,8 @@
 //! stays until its outermost run is gone, and the next batch removes it. In the same way a run stays for as long as the
 //! run that resumes it, which has adopted its steps.
 //!
+//! Unresolved work stays, with its children, which its retry need not repeat if they have succeeded.
+//!
 //! The limit on the count passes over the jobs of a team that is within its reserve. Those collect at the start of
 //! history, so a batch remembers where they end.
 //!
@@ -101,7 +103,14 @@ fn select_jobs(
     loop {
         let page = applied.store().state.oldest_after(after, limit)?;
         for end in &page.first {
-            let Some(job) = find_job(applied, JobId::from_bytes(end.id))? else { continue };
+            let id = JobId::from_bytes(end.id);
+            // Every batch passes all the unresolved work, so avoid reading it.
+            if beyond.is_empty() && runs.is_unresolved(id) && (surplus > 0 || is_too_old(end.at)) {
+                surplus = surplus.saturating_sub(1);
+                is_in_prefix = false;
+                continue;
+            }
+            let Some(job) = find_job(applied, id)? else { continue };
             let owner =
                 applied.read().state.team_of_action(&job.spec.action).cloned().unwrap_or_default();
             let is_reserved = beyond.get(&owner) == Some(&0);
@@ -145,6 +154,10 @@ impl WorkflowRuns<'_> {
             let status = self.status_of(step.root)?;
             return Ok(status.is_none() || is_outdated && status == Some(Status::Deleted));
         }
+        if self.is_unresolved(job.id) || job.extra().parent.is_some_and(|id| self.is_unresolved(id))
+        {
+            return Ok(false);
+        }
         let Some(next) =
             job.extra().retried_by.filter(|_| is_outdated && job.workflow_run().is_some())
         else {
@@ -152,6 +165,10 @@ impl WorkflowRuns<'_> {
         };
         let next = find_job(self.applied, next)?.filter(|next| next.status != Status::Deleted);
         Ok(!next.is_some_and(|next| next.workflow_run().is_some_and(|run| run.is_resumed)))
+    }
+
+    fn is_unresolved(&self, job: JobId) -> bool {
+        self.applied.read().state.unresolved_cause(job).is_some()
     }
 
     fn status_of(&mut self, run: JobId) -> Result<Option<Status>, Error> {

@@ -91,6 +91,7 @@ impl SpaceClass {
             | Command::Claim { .. }
             | Command::ClaimExempt { .. }
             | Command::GiveToken { .. }
+            | Command::NumberChildren { .. }
             | Command::Finish { .. }
             | Command::Leave { .. }
             | Command::Expire { .. }

@@ -68,6 +68,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Drain { .. }
         | Command::Resume { .. }
         | Command::GiveToken { .. }
+        | Command::NumberChildren { .. }
         | Command::Register(_)
         | Command::Offer(_)
         | Command::Confirm { .. }

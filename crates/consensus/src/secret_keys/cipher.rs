@@ -112,7 +112,8 @@ impl Key {
 pub struct RecoveryKey(Key);
 
 impl RecoveryKey {
-    pub(crate) fn generate() -> Result<Self, Error> {
+    /// Creates a random key.
+    pub fn generate() -> Result<Self, Error> {
         Key::generate().map(Self)
     }
 

@@ -21,8 +21,12 @@ pub enum Command {
     /// Generates the IDs, the certificate authority, the configuration and the first admin token. Start the
     /// replica afterwards. It is safe to repeat the command after an interruption.
     Create(Box<Create>),
-    /// Show the replicas, the leader and replication lag.
-    Status,
+    /// Show the replicas, the leader and replication lag. Exits with 1 if there is no leader.
+    Status {
+        /// Also exit with 1 if there is any warning.
+        #[arg(long)]
+        strict: bool,
+    },
     /// Test failover: run canary jobs while you cause a fault, and report a verdict. Requires an admin token.
     ///
     /// The drill causes no fault itself, and removes its canaries afterwards. Ctrl-C ends it early with a report.
@@ -87,11 +91,14 @@ pub enum Command {
     Readdress(Readdress),
     /// Remove a live or dead replica. Its ID is never reused. Requires an admin token.
     ///
-    /// Its running jobs restart elsewhere when its lease expires, so drain a live replica first. The removed
-    /// replica logs the reason and exits.
+    /// A live replica first finishes its jobs, for which the command waits up to --timeout. The removed replica
+    /// logs the reason and exits.
     Remove {
         /// Replica ID (12 hexadecimal digits).
         id: String,
+        /// Do not wait for its jobs. They run again elsewhere.
+        #[arg(long)]
+        force: bool,
     },
     /// Transfer leadership to a replica. Requires an admin token.
     TransferLeader {

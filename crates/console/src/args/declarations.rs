@@ -16,7 +16,7 @@ pub struct Apply {
     #[arg(long)]
     pub dry_run: bool,
     /// Only check the file, without a cluster. Exits with 0 if it is valid, and 1 if not.
-    #[arg(long, conflicts_with_all = ["dry_run", "prune", "take_over"])]
+    #[arg(long, conflicts_with_all = ["dry_run", "prune", "keep", "take_over"])]
     pub offline: bool,
     /// Do not ask for confirmation.
     #[arg(long, short)]
@@ -24,7 +24,10 @@ pub struct Apply {
     /// Also remove declarations of this set that are no longer in the file.
     #[arg(long)]
     pub prune: bool,
-    /// Move declarations from other sets to this one, even if one of the sets is exclusive.
+    /// Leave the set's actions that the file lacks. A named set needs this or --prune if one of them has a schedule.
+    #[arg(long, conflicts_with = "prune")]
+    pub keep: bool,
+    /// Move declarations from other sets to this one.
     #[arg(long)]
     pub take_over: bool,
     /// Name of the set that owns these declarations. Overrides `set` in the file.

@@ -44,11 +44,11 @@ pub enum Command {
     Attempts(One),
     /// List the notifications sent about a job.
     Notifications(One),
-    /// Run finished jobs again as new jobs.
+    /// Run the undone work of finished jobs, as new jobs.
     ///
-    /// Give job IDs, in which case the new IDs are printed, or a filter such as --unresolved. A filter runs each piece of
-    /// work once, and skips the jobs that were already retried. A job ID always runs again, unless you add --failed.
-    Retry(Many),
+    /// Give job IDs, in which case the new IDs are printed, or a filter such as --unresolved. Work that has succeeded is
+    /// not repeated, including the steps of a workflow and the children of a parent. Exits with 1 if any stays undone.
+    Retry(Retry),
     /// Count the failed work that is unresolved, grouped by cause.
     Failures(Failures),
     /// Give up on failed work, so that it is no longer unresolved. The jobs stay in history.
@@ -152,8 +152,8 @@ pub struct Submit {
     ///
     /// Each line is a job in API format: {"action":"scan","parameters":{"image":"alpine"}}. ACTION and the
     /// other options supply defaults, but --after, --at, --expires, --unique, --only, --wait and --follow are
-    /// refused. The command is safe to repeat: jobs already submitted from a file with
-    /// the same name are skipped, unless --idempotency-key differs.
+    /// refused. Repeating an interrupted command continues it. With --idempotency-key, any repetition skips the
+    /// lines that were already submitted.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["after", "at", "expires", "unique", "wait", "follow"])]
     pub from: Option<PathBuf>,
     /// Run only on workers whose labels match, such as "gpu && zone != us". The action's own condition still
@@ -344,6 +344,16 @@ pub struct Many {
     pub dry_run: bool,
     #[command(flatten)]
     pub filter: Box<Filter>,
+}
+
+/// `stint job retry`.
+#[derive(Debug, Args)]
+pub struct Retry {
+    #[command(flatten)]
+    pub many: Many,
+    /// Also repeat work that has succeeded, or has a retry.
+    #[arg(long)]
+    pub again: bool,
 }
 
 /// Returns the options of [`Filter`]. clap leaves the group of a struct empty if the struct flattens another.

@@ -24,7 +24,7 @@ pub(crate) fn report(
         let bytes_max = limits::CONDITION_DETAIL_BYTES_MAX;
         at_most("description of a condition", detail.len(), bytes_max)?;
     }
-    let Some(names) = state.cluster_alerts().map(|alerts| alerts.notify.clone()) else {
+    let Some(names) = state.cluster_alerts().map(|alerts| alerts.notify) else {
         return Ok(Reply::Ok);
     };
     let open: Vec<_> = state.conditions().map(str::to_owned).collect();

@@ -6,8 +6,8 @@ use crate::change::calendar;
 use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
-    Answer, Cron, CronKey, CronPolicy, Event, Events, Firing, NewCron, OldRule, Refusal, Reply,
-    ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
+    Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, NewCron, OldRule, Refusal,
+    Reply, ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
 };
 use crate::state::State;
 
@@ -22,6 +22,7 @@ pub(crate) use fire::fire;
 /// history. Putting an identical cron does nothing, so a repeated deployment does not reset the schedule.
 pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> Answer {
     let previous = state.crons.get(&new.key()).cloned();
+    let is_declared = new.set.is_some() && state.level.supports(Feature::DeclaredPauses);
     let keeps = !state.level.replays(OldRule::PutResetsCron);
     let is_put = |previous: &Arc<Cron>| {
         previous.was_created_by(&new) || keeps && previous.is_up_to_date(&new)
@@ -80,7 +81,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
         }
     };
     if let Some(is_paused) = paused {
-        cron.set_paused(is_paused, state.now);
+        cron.set_paused(is_paused, is_declared, state.now);
     }
     state.last_generation = state.last_generation.max(cron.generation);
     let cron = Arc::new(cron);

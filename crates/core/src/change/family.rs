@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::record::bounds::at_most;
 use crate::record::{
-    Answer, Epoch, Job, JobId, LeaseId, Parent, Refusal, Reply, Status, TokenHash, TokenId,
-    WorkerId, limits,
+    Answer, ChildSubmission, Epoch, Job, JobId, LeaseId, Parent, Refusal, Reply, Status, TokenHash,
+    TokenId, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -31,6 +31,21 @@ pub(crate) fn give_token(
     state
         .change(id, |job| (job.extra_mut().token, job.extra_mut().submits) = (Some(hash), submits));
     Ok(Reply::Ok)
+}
+
+/// Numbers the submissions of a run that has a token. A repeated one keeps its number.
+pub(crate) fn number_children(state: &mut State, run: Parent, all: &[ChildSubmission]) -> Answer {
+    at_most("number of jobs in a batch", all.len(), limits::BATCH_MAX)?;
+    if submitter(state, run)?.extra().token.is_none() {
+        return Err(Refusal::StaleLease { job: run.job, lease: run.lease });
+    }
+    let total = state.family.numbers.len() + all.len();
+    at_most(
+        "number of children that running retries have submitted again",
+        total,
+        limits::NUMBERED_CHILDREN_MAX,
+    )?;
+    Ok(Reply::Numbered(all.iter().map(|one| state.family.numbers.number(run.job, *one)).collect()))
 }
 
 /// Checks that the parent may have another child.

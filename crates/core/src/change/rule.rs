@@ -63,6 +63,7 @@ fn rate_of(state: &State, key: &RuleKey) -> Option<Rate> {
         | Rule::Default(..)
         | Rule::Alerts(..)
         | Rule::Exclusive(_)
+        | Rule::Shared(_)
         | Rule::RenamedFrom(..)
         | Rule::Team(..)
         | Rule::Owner(..)

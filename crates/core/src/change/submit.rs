@@ -8,8 +8,8 @@ use crate::change::offer::{self, action_is_known, action_is_open};
 use crate::change::{failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
-    Adopted, Answer, ConsequenceKind, Event, Events, Job, JobExtra, JobId, NewJob, OldRule, Origin,
-    Quota, Refusal, Reply, ScheduledTime, Start, limits,
+    Adopted, Answer, ConsequenceKind, Event, Events, Feature, Job, JobExtra, JobId, NewJob,
+    OldRule, Origin, Quota, Refusal, Reply, ScheduledTime, Start, limits,
 };
 use crate::state::{Shape, State};
 
@@ -68,6 +68,12 @@ pub(crate) fn insert_job(
     if let Some(job) = retried {
         events.push(Event::Retried { job, by: new.id });
         failures::retried(state, events, &mut new);
+        // The retried job was the child of an earlier try, so this parent has not counted it.
+        if let Some(parent) = new.extra().parent
+            && state.level.supports(Feature::NumberedChildren)
+        {
+            state.change(parent, |parent| parent.extra_mut().children.total += 1);
+        }
     }
     if new.after().is_some() {
         state.consequences.defer(ConsequenceKind::Review.of(new.id));

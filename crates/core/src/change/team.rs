@@ -98,7 +98,8 @@ fn check_rule(state: &State, team: &TeamName, rule: &Rule) -> Result<(), Refusal
         Rule::Alerts(Subject::Check(_), _)
         | Rule::Pool(..)
         | Rule::Default(..)
-        | Rule::Exclusive(_) => {}
+        | Rule::Exclusive(_)
+        | Rule::Shared(_) => {}
     }
     let is_foreign = |key: &RuleKey| state.team_of_rule(key).is_some_and(|owner| owner != team);
     rule.needs()

@@ -120,6 +120,17 @@ pub struct ClusterAlerts {
     pub heartbeat_every: Span,
 }
 
+impl ClusterAlerts {
+    pub const DEFAULT: Self = Self {
+        notify: BTreeSet::new(),
+        // Long enough for an election or the restart of a replica, so that a rolling upgrade sends no message.
+        grace: Span::from_ms(30_000),
+        heartbeat: None,
+        // The shortest period that heartbeat services commonly offer.
+        heartbeat_every: Span::from_ms(60_000),
+    };
+}
+
 impl Subject {
     /// Returns the name of the subject's action, or `None` for a check.
     pub fn action(&self) -> Option<&str> {

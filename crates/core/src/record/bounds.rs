@@ -144,7 +144,11 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
             at_most("bytes of notifier parameters", bytes, most)?;
             parameters_within_limits(Some(&notifier.parameters))
         }
-        Rule::Pool(..) | Rule::Exclusive(_) | Rule::RenamedFrom(..) | Rule::Owner(..) => Ok(()),
+        Rule::Pool(..)
+        | Rule::Exclusive(_)
+        | Rule::Shared(_)
+        | Rule::RenamedFrom(..)
+        | Rule::Owner(..) => Ok(()),
         Rule::Team(_, team) => {
             let most = team.users.len().max(team.groups.len());
             at_most("number of users or groups of a team", most, TEAM_MEMBERS_MAX)

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, Compaction, CronKey,
-    Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing, Incarnation, JobId,
-    JobResult, JobSpec, LeaseId, Level, LineBatch, MaintenanceId, MembersChange, NewCron,
-    NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parent, Policy, Previous, Profile,
-    Progress, RemoteWorkersChange, Report, RetryChain, RunOptions, Saturation, SecretsChange,
-    SettingsChange, Span, Start, TeamName, TimeReset, Timestamp, TokenHash, TokenId, Usage,
-    WorkerId,
+    ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, ChildSubmission,
+    Compaction, CronKey, Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing,
+    Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, LineBatch, MaintenanceId,
+    MembersChange, NewCron, NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parent,
+    Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain, RunOptions,
+    Saturation, SecretsChange, SettingsChange, Span, Start, TeamName, TimeReset, Timestamp,
+    TokenHash, TokenId, Usage, WorkerId,
 };
 
 mod level;
@@ -112,6 +112,8 @@ pub enum Command {
         /// The actions that the run may submit as independent jobs.
         submits: BTreeSet<String>,
     },
+    /// Numbers a run's submissions of the same work from 0, so that each takes the place of another earlier child.
+    NumberChildren { run: Parent, submissions: Vec<ChildSubmission> },
     /// Reports the outcomes of a worker's runs.
     Finish { worker: WorkerId, epoch: Epoch, runs: Vec<Finished> },
     /// Reports that a worker's host is saturated, or no longer is.

@@ -98,6 +98,8 @@ pub struct Pause {
     pub from: Timestamp,
     /// When it was resumed, or `None` if it is still paused.
     pub until: Option<Timestamp>,
+    /// Whether a jobs file began it, and so ends it by dropping `paused`.
+    pub is_declared: bool,
 }
 
 impl NewCron {
@@ -150,16 +152,21 @@ impl Cron {
     }
 
     /// Pauses or resumes the cron at `now`. Does nothing if it is already in that state.
-    pub(crate) fn set_paused(&mut self, is_paused: bool, now: Timestamp) {
+    pub(crate) fn set_paused(&mut self, is_paused: bool, is_declared: bool, now: Timestamp) {
         self.pause = match self.pause {
-            Some(Pause { from, until: None }) if !is_paused => {
-                Some(Pause { from, until: Some(now) })
+            Some(pause @ Pause { until: None, .. }) if !is_paused => {
+                Some(Pause { until: Some(now), ..pause })
             }
             None | Some(Pause { until: Some(_), .. }) if is_paused => {
-                Some(Pause { from: now, until: None })
+                Some(Pause { from: now, until: None, is_declared })
             }
             pause => pause,
         };
+    }
+
+    /// Checks whether it is paused, and only because its file says so.
+    pub fn is_paused_by_file(&self) -> bool {
+        self.pause.is_some_and(|pause| pause.until.is_none() && pause.is_declared)
     }
 
     pub fn is_paused(&self) -> bool {
@@ -176,7 +183,8 @@ impl Cron {
         let due = self.next_run.map(|tick| self.with_jitter(tick));
         let continued = self.history.held.filter(|held| held.until.is_none() || due <= held.until);
         let from = continued.map_or(now, |held| held.from);
-        self.history.held = Some(Pause { from, until: (!is_held).then_some(now) });
+        self.history.held =
+            Some(Pause { from, until: (!is_held).then_some(now), is_declared: false });
     }
 
     /// Returns the next tick plus jitter, or `None` if the cron is paused or held, or its schedule has ended.
@@ -213,12 +221,12 @@ impl Cron {
 
     /// Returns the skip reason for a missed tick.
     pub(crate) fn why_missed(&self, tick: Timestamp) -> SkipReason {
-        let was_paused = self.pause.is_some_and(|Pause { from, until }| {
+        let was_paused = self.pause.is_some_and(|Pause { from, until, .. }| {
             let due = self.with_jitter(tick);
             from <= due && until.is_none_or(|until| due <= until)
         });
         // This includes a tick that could still have fired when the hold began.
-        let was_held = self.history.held.is_some_and(|Pause { from, until }| {
+        let was_held = self.history.held.is_some_and(|Pause { from, until, .. }| {
             let due = self.with_jitter(tick);
             from <= due.plus(self.policy.window()) && Some(due) <= until
         });

@@ -10,6 +10,23 @@ pub struct Parent {
     pub lease: LeaseId,
 }
 
+/// A child that a retried parent asks for, and that an earlier try has asked for too.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChildSubmission {
+    /// The id that its job would get. A repeated request has the same one.
+    pub id: JobId,
+    /// A hash of its action and parameters.
+    pub work: [u8; 16],
+}
+
+/// The position of a submission among those of one run for the same work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NumberedChild {
+    pub parent: JobId,
+    pub submission: ChildSubmission,
+    pub number: u32,
+}
+
 /// The child counts of a job, over all its attempts. A child's retry replaces the child and is not counted
 /// again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

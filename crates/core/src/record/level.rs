@@ -21,13 +21,26 @@ pub enum Feature {
     DedicatedWorkers,
     /// The record of revoked tokens and replaced secrets, which are never accepted again.
     RetiredCredentials,
+    /// Alerts about the cluster that go to the default failure notifiers.
+    DefaultClusterAlerts,
+    /// The record of whether a schedule was paused by its file.
+    DeclaredPauses,
+    /// The marker of a set that is not exclusive.
+    SharedSets,
+    /// The numbering of a retried parent's children.
+    NumberedChildren,
 }
 
 impl Feature {
     /// Returns the level that added the feature. A released level never gains or loses features.
     pub const fn level(self) -> Level {
         match self {
-            Self::DedicatedWorkers | Self::RetiredCredentials => Level(9),
+            Self::DedicatedWorkers
+            | Self::RetiredCredentials
+            | Self::DefaultClusterAlerts
+            | Self::DeclaredPauses
+            | Self::SharedSets
+            | Self::NumberedChildren => Level(9),
         }
     }
 }

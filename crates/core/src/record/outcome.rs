@@ -61,6 +61,8 @@ pub enum Reply {
     Renewed(Vec<Result<(), Refusal>>),
     /// One result for each job in a [`crate::Command::SubmitAll`], in order.
     SubmittedAll(Vec<Accepted>),
+    /// The number of each submission in a [`crate::Command::NumberChildren`], in order.
+    Numbered(Vec<u32>),
 }
 
 /// The result for one job of a batch.

@@ -24,9 +24,11 @@ pub enum Rule {
     Limits(ActionName, ActionLimits),
     /// The alerts of an action, schedule or check. This rule is what defines a check.
     Alerts(Subject, Alerts),
-    /// Marks the set of this name as exclusive. The gateway refuses to move declarations to or from such a set,
-    /// unless the caller asks to take them over.
+    /// Records that the set of this name says `exclusive = true`, which is the default.
     Exclusive(SetName),
+    /// Marks the set of this name as not exclusive. The gateway moves declarations only between two such sets, unless
+    /// the caller asks to take them over.
+    Shared(SetName),
     /// Alerts about the cluster itself. A cluster has at most one such rule.
     Cluster(ClusterAlerts),
     /// A team.
@@ -87,7 +89,7 @@ impl Rule {
             Self::Default(set, _) => RuleKey::Default(set.clone()),
             Self::Limits(action, _) => RuleKey::Limits(action.clone()),
             Self::Alerts(subject, _) => RuleKey::Alerts(subject.clone()),
-            Self::Exclusive(set) => RuleKey::Exclusive(set.clone()),
+            Self::Exclusive(set) | Self::Shared(set) => RuleKey::Exclusive(set.clone()),
             Self::Cluster(_) => RuleKey::Cluster,
             Self::Team(name, _) => RuleKey::Team(name.clone()),
             Self::Owner(set, _) => RuleKey::Owner(set.clone()),
@@ -115,7 +117,7 @@ impl Rule {
             Self::Notifier(name, notifier) => (vec![name, &notifier.action], Vec::new()),
             Self::Pool(name, _) => (vec![name], Vec::new()),
             Self::RenamedFrom(subject, name) => (names_of(subject), vec![name]),
-            Self::Exclusive(set) => (vec![set], Vec::new()),
+            Self::Exclusive(set) | Self::Shared(set) => (vec![set], Vec::new()),
             Self::Owner(set, team) => (vec![set, team], Vec::new()),
             Self::Team(name, team) => {
                 (vec![name], team.users.iter().chain(team.groups.keys()).collect())
@@ -140,6 +142,7 @@ impl Rule {
             Self::Notifier(..)
             | Self::Pool(..)
             | Self::Exclusive(_)
+            | Self::Shared(_)
             | Self::RenamedFrom(..)
             | Self::Team(..) => Vec::new(),
             Self::Owner(_, team) => vec![RuleKey::Team(team.clone())],

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use crate::record::{Job, JobId, TokenHash, TokenId, limits};
 use crate::state::State;
+use crate::state::child_numbers::ChildNumbers;
 use crate::state::maps::{decrement, remove_member};
 
-/// The parent and child indexes, all derived from the jobs.
+/// The parent and child indexes, all derived from the jobs except for `numbers`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Family {
     /// The live children of each live job that has some.
@@ -18,6 +19,7 @@ pub(crate) struct Family {
     pub(crate) ending: BTreeSet<JobId>,
     /// The jobs whose current run has a token.
     pub(crate) tokens: BTreeMap<TokenId, JobId>,
+    pub(crate) numbers: ChildNumbers,
 }
 
 impl Family {
@@ -51,6 +53,7 @@ impl Family {
         if token != job.extra().token {
             if let Some(hash) = token {
                 self.tokens.remove(&TokenId::of(hash));
+                self.numbers.forget(job.id);
             }
             self.index_token(job);
         }

@@ -267,7 +267,13 @@ fn check_family(state: &State) -> Result<(), Violation> {
     }
     let has_token =
         |job: &JobId| state.jobs.get(job).is_some_and(|job| job.extra().token.is_some());
-    let without = state.family.tokens.values().copied().find(|job| !has_token(job));
+    let without = state
+        .family
+        .tokens
+        .values()
+        .copied()
+        .chain(state.family.numbers.parents())
+        .find(|job| !has_token(job));
     without.map_or(Ok(()), |job| Err(Violation::RunToken(job)))
 }
 

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
     DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId,
-    Level, Maintenance, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName, Settings,
-    SharedSecretLines, StoredSecret, Storm, Subject, TeamAccount, TimeJump, Timestamp, Token,
-    Worker, WorkerId, WorkerInvitation,
+    Level, Maintenance, NumberedChild, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName,
+    Settings, SharedSecretLines, StoredSecret, Storm, Subject, TeamAccount, TimeJump, Timestamp,
+    Token, Worker, WorkerId, WorkerInvitation,
 };
+use crate::state::child_numbers::ChildNumbers;
 use crate::state::invariant::{self, Violation};
 use crate::state::maintenance::Maintenances;
 use crate::state::{
@@ -34,6 +35,7 @@ pub struct Parts {
     pub jobs: Vec<Arc<Job>>,
     /// The work that entries have left to later ones.
     pub consequences: Vec<Consequence>,
+    pub numbered_children: Vec<NumberedChild>,
     pub workers: Vec<Arc<Worker>>,
     /// The paused queues, by action.
     pub paused: Vec<(ActionName, QueuePause)>,
@@ -110,6 +112,7 @@ impl State {
             due_cursor: self.due_cursor,
             jobs: self.jobs.values().map(Arc::clone).collect(),
             consequences: self.consequences.pending.iter().copied().collect(),
+            numbered_children: self.family.numbers.parts(),
             workers: self.workers.values().map(Arc::clone).collect(),
             paused: self
                 .paused
@@ -215,6 +218,7 @@ impl State {
         {
             state.family.insert(state.root_of(child), parent, child);
         }
+        state.family.numbers = ChildNumbers::from_parts(parts.numbered_children);
         parts.healths.into_iter().for_each(|health| state.healths.put(health));
         for storm in parts.storms {
             state.storms.put(storm);

@@ -259,6 +259,7 @@ fn renamed_rule(mut rule: Rule, names: &NewNames) -> Rule {
         Rule::Pool(..)
         | Rule::Default(..)
         | Rule::Exclusive(_)
+        | Rule::Shared(_)
         | Rule::Cluster(_)
         | Rule::Team(..)
         | Rule::Owner(..) => {}

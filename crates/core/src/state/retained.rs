@@ -147,6 +147,7 @@ impl State {
             Rule::Alerts(Subject::Check(_) | Subject::Condition(_), _)
             | Rule::Default(..)
             | Rule::Exclusive(_)
+            | Rule::Shared(_)
             | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)

@@ -5,8 +5,8 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionLimits, ActionName, Alerts, Bucket, ClusterAlerts, DeclaredRule, Job, KeyPart, Limit,
-    LongRun, Notification, Notifier, Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX,
+    ActionLimits, ActionName, Alerts, Bucket, ClusterAlerts, DeclaredRule, Feature, Job, KeyPart,
+    Limit, LongRun, Notification, Notifier, Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX,
     SET_DEFAULT, Slow, Span, Subject, Timestamp, limits,
 };
 use crate::state::limiters::Limiters;
@@ -33,10 +33,32 @@ impl State {
         if let Rule::Notifier(_, notifier) = rule { Some(notifier) } else { None }
     }
 
-    /// Returns the `[cluster]` table, if it is declared.
-    pub fn cluster_alerts(&self) -> Option<&ClusterAlerts> {
-        let rule = &self.rule(&RuleKey::Cluster)?.rule;
-        if let Rule::Cluster(alerts) = rule { Some(alerts) } else { None }
+    /// Returns the `[cluster]` table, if it is declared or its notifiers have a default.
+    pub fn cluster_alerts(&self) -> Option<ClusterAlerts> {
+        let declared = self.rule(&RuleKey::Cluster).map(|it| &it.rule);
+        let mut alerts = if let Some(Rule::Cluster(own)) = declared {
+            own.clone()
+        } else {
+            ClusterAlerts::DEFAULT
+        };
+        if alerts.notify.is_empty() && self.level.supports(Feature::DefaultClusterAlerts) {
+            alerts.notify = self.default_failure_notifiers();
+        }
+        (declared.is_some() || !alerts.notify.is_empty()).then_some(alerts)
+    }
+
+    /// Returns the failure notifiers in the `[defaults]` of the cluster's own sets. A team's must not learn about the
+    /// hosts and jobs of others.
+    fn default_failure_notifiers(&self) -> BTreeSet<String> {
+        let defaults = self.rules.range(RuleKey::Default("".into())..).map_while(|(_, it)| {
+            if let Rule::Default(set, notify) = &it.rule { Some((set, notify)) } else { None }
+        });
+        let own = defaults.filter(|(set, _)| self.team_of_set(set).is_none());
+        let names = own.filter_map(|(_, notify)| notify.get(&Occasion::Failure)).flatten();
+        let is_own =
+            |name: &&String| self.team_of_rule(&RuleKey::Notifier((*name).clone())).is_none();
+        let names: BTreeSet<_> = names.filter(is_own).collect();
+        names.into_iter().take(limits::NOTIFY_NAMES_MAX).cloned().collect()
     }
 
     /// Returns whether no rule is declared or retained.
@@ -247,6 +269,7 @@ impl State {
             | Rule::Default(..)
             | Rule::Alerts(..)
             | Rule::Exclusive(_)
+            | Rule::Shared(_)
             | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)

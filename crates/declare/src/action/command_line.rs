@@ -123,22 +123,6 @@ impl CommandLine {
         }
     }
 
-    /// Returns the first `{secret:NAME}`, `{param:NAME}` or `{scheduled:NAME}` in a script, where it stays literal text.
-    pub fn unfilled_placeholder(&self) -> Option<&str> {
-        let (_, script) = self.as_script()?;
-        script.match_indices('{').find_map(|(start, _)| {
-            let (before, rest) = script.split_at(start);
-            let name = ["{secret:", "{param:", "{scheduled:"]
-                .into_iter()
-                .find_map(|prefix| rest.strip_prefix(prefix))?;
-            let after =
-                name.trim_start_matches(|c: char| c.is_alphanumeric() || "._-+|%/".contains(c));
-            // `${secret:-default}` is shell syntax.
-            let is_placeholder = after.starts_with('}') && !before.ends_with('$');
-            rest.get(..=rest.len() - after.len()).filter(|_| is_placeholder)
-        })
-    }
-
     /// Returns the names of the parameters in its placeholders.
     pub fn parameters(&self) -> impl Iterator<Item = &str> {
         self.arguments.iter().flat_map(|element| &element.0).filter_map(|part| match part {

@@ -20,7 +20,14 @@ use crate::schema::{Strings, Table as _};
 ///
 /// # Errors
 /// Returns all errors, in the order in which they were found.
-pub fn action(name: &str, raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
+pub fn action(name: &str, mut raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
+    super::shebang::follow(&format!("actions.{name}"), raw.get_mut())
+        .map_err(|error| vec![error])?;
+    stored(name, raw)
+}
+
+/// Validates a definition that the cluster has stored. Its `#!` line was followed before that, or never.
+pub(super) fn stored(name: &str, raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
     let mut errors = Errors::new(format!("actions.{name}"));
     let command = command(&mut errors, &raw);
     validate(errors, command, raw.into_inner())

@@ -129,8 +129,8 @@ fn parse_schedule(
 }
 
 fn check_copy(script: &str) -> Result<(), String> {
-    let command = CommandLine::script("sh", script).map_err(|error| error.to_string())?;
-    command.unfilled_placeholder().map_or(Ok(()), |placeholder| {
+    CommandLine::script("sh", script).map_err(|error| error.to_string())?;
+    crate::action::literal::placeholder_in_script(script).map_or(Ok(()), |placeholder| {
         Err(format!(
             "{placeholder} would stay literal text; use a variable, as in environment.NAME = \"{{secret:name}}\" \
              and \"$NAME\""

@@ -68,8 +68,12 @@ pub fn differences(now: &File, wanted: &File, prune: bool) -> Vec<Difference> {
         let workflow = subject.action().and_then(|action| now.workflow_of_step(action));
         workflow.is_some_and(|workflow| wanted.actions.contains_key(workflow))
     };
-    let each = differ.filter(|(subject, (_, wanted))| {
-        prune || *wanted != Table::default() || is_of_wanted_workflow(subject)
+    let is_of_wanted_table = |subject: &Subject| matches!(subject, Subject::Schedule { action, .. } if wanted.has_table(action));
+    let each = differ.filter(|(subject, (_, keys))| {
+        prune
+            || *keys != Table::default()
+            || is_of_wanted_workflow(subject)
+            || is_of_wanted_table(subject)
     });
     each.map(|(subject, (now, wanted))| Difference::new(subject, now, wanted)).collect()
 }

@@ -74,12 +74,7 @@ impl File {
     fn workspace_problem(&self, workflow: &Workflow, step: &Step) -> Option<&'static str> {
         let action = self.actions.get(&step.action)?;
         let is_inside = action.dir_in_workspace().is_some();
-        if !workflow.has_workspace() {
-            return is_inside.then_some(
-                "`working_dir` names the workspace; add `workspace = true` to the workflow",
-            );
-        }
-        if step.when != When::Always {
+        if !workflow.has_workspace() || step.when != When::Always {
             return None;
         }
         let command = action.command.elements().join(" ");

@@ -31,6 +31,7 @@ use crate::{Action, Sender};
 mod applications;
 pub(super) mod defaults;
 mod definition;
+mod mistakes;
 mod rule_tables;
 mod sets;
 mod workflow;
@@ -72,6 +73,8 @@ struct Reader {
     actions: BTreeMap<ActionName, (Action, Location)>,
     /// The names of all `[actions.NAME]` tables, including those with only rules or schedules.
     tables: BTreeMap<String, Location>,
+    /// The actions that declare parameters, and lack `only_declared`.
+    closed_by_default: std::collections::BTreeSet<ActionName>,
     schedules: BTreeMap<(ActionName, Option<ScheduleName>), (Schedule, Location)>,
     known: schedule::ScheduleCache,
     action_configs: BTreeMap<ActionName, (Parameters, Location)>,
@@ -213,10 +216,16 @@ impl Reader {
         };
         let rules = split_off(&mut value, ACTION_RULE_KEYS);
         let has_keys = value.get_ref().as_table().is_none_or(|table| !table.is_empty());
+        let declared = value.get_ref().get("parameters").and_then(|it| it.get_ref().as_table());
+        if declared.is_some_and(|it| !it.is_empty())
+            && value.get_ref().get("only_declared").is_none()
+        {
+            self.closed_by_default.insert(name.get_ref().into());
+        }
         let action = if value.get_ref().get("steps").is_some() {
             self.workflow(name, value, errors)
         } else if has_keys || schedules.is_none() && rules.is_none() {
-            definition::action(name, name.get_ref(), value, &self.defaults, errors)
+            definition::action(name, name.get_ref(), value, &self.defaults, false, errors)
         } else {
             None
         };
@@ -389,9 +398,11 @@ impl Reader {
         self.check_step_names();
         self.inherit_alarms();
         self.limit_applications();
+        self.close_parameters();
         // Schedules cannot be validated against an action that failed to parse.
         if self.errors.is_empty() && self.problems.is_empty() {
             self.check_references();
+            self.check_mistakes();
         }
         // Truncate first, because computing each line number scans the source.
         self.errors.sort_by_key(|(source, err)| (*source, err.place.start));

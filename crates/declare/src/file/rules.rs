@@ -130,6 +130,7 @@ pub(super) fn keys(rule: &Rule) -> String {
         Rule::Owner(_, owner) => keys.add("team", line(owner)),
         Rule::RenamedFrom(_, name) => keys.add("renamed_from", line(name)),
         Rule::Exclusive(_) => keys.add("exclusive", true.to_string()),
+        Rule::Shared(_) => keys.add("exclusive", false.to_string()),
     }
     keys.into_text()
 }

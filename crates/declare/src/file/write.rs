@@ -7,7 +7,7 @@ use stint_core::{ActionName, CronKey, Rule, RuleKey, StepKind, Subject};
 use super::backup::BACKUP_ACTION;
 use super::read::ActionConfig;
 use super::{File, rules};
-use crate::action::StepTable;
+use crate::action::{StepTable, literal};
 use crate::schema::Table as _;
 use crate::toml_text::{Keys, key, line};
 use crate::{APPLICATION_LIMIT_PREFIX, Sender};
@@ -63,6 +63,7 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
             Rule::Team(name, _) => table(&header("teams", name), &keys()),
             Rule::Default(..)
             | Rule::Exclusive(_)
+            | Rule::Shared(_)
             | Rule::RenamedFrom(..)
             | Rule::Owner(..)
             | Rule::Alerts(Subject::Condition(_), _) => {}
@@ -81,6 +82,25 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
     write_actions(file, actions, backup.is_some(), table);
 }
 
+/// Writes a definition for a file. Unlike a stored definition, a file accepts only declared parameters by default.
+fn definition_keys(
+    file: &File,
+    name: &ActionName,
+    action: &crate::Action,
+    has_item: bool,
+) -> String {
+    let mut action = literal::escaped(action, has_item);
+    let notifies = |rule: &Rule| matches!(rule, Rule::Notifier(_, it) if it.action == *name);
+    if action.declarations.parameters.is_empty()
+        || action.application.describes
+        || file.rules.values().any(notifies)
+    {
+        return action.keys();
+    }
+    let is_closed = std::mem::take(&mut action.declarations.is_closed);
+    action.keys() + if is_closed { "" } else { "only_declared = false\n" }
+}
+
 /// Writes the tables of actions with their steps and schedules, except for what `[cluster.backup]` has declared.
 fn write_actions(
     file: &File,
@@ -92,22 +112,26 @@ fn write_actions(
     let keys_of = |key: RuleKey| file.rules.get(&key).map(rules::keys);
     let schedules = file.schedules.iter().filter(|it| it.name.is_some() || !is_written(&it.action));
     let mut schedules = schedules.peekable();
-    let action_keys = |name: &ActionName| {
+    let action_keys = |name: &ActionName, has_item: bool| {
         let action = file.actions.get(name).filter(|_| !is_written(name));
-        let mut keys = action.map(crate::Action::keys).unwrap_or_default();
+        let mut keys =
+            action.map(|it| definition_keys(file, name, it, has_item)).unwrap_or_default();
         keys.extend(keys_of(RuleKey::RenamedFrom(Subject::Action(name.clone()))));
         keys.extend(keys_of(RuleKey::Limits(name.clone())));
         keys.extend(keys_of(RuleKey::Alerts(Subject::Action(name.clone()))));
         keys
     };
     for name in actions {
-        let keys = action_keys(name);
+        let keys = action_keys(name, false);
         if !keys.is_empty() && file.workflow_of_step(name).is_none() {
             table(&header("actions", name), &keys);
         }
         for step in file.actions.get(name).map_or(&[][..], crate::Action::steps) {
             let mut keys = StepTable::write(step).into_text();
-            keys.extend((step.kind == StepKind::Command).then(|| action_keys(&step.action)));
+            keys.extend(
+                (step.kind == StepKind::Command)
+                    .then(|| action_keys(&step.action, step.for_each.is_some())),
+            );
             table(&format!("[actions.{}.steps.{}]", key(name), step.name), &keys);
         }
         while let Some(schedule) = schedules.next_if(|schedule| schedule.action == *name) {

@@ -240,7 +240,9 @@ proptest! {
         prop_assert_eq!(differences(&wanted, &wanted, true), vec![]);
         let all = differences(&now, &wanted, true);
         let kept = differences(&now, &wanted, false);
-        prop_assert!(kept.iter().all(|one| one.wanted.is_some() && all.contains(one)));
+        // The table of an action is complete, so only its schedules go without pruning.
+        let is_schedule = |subject: &stint_declare::Subject| matches!(subject, stint_declare::Subject::Schedule { .. });
+        prop_assert!(kept.iter().all(|one| (one.wanted.is_some() || is_schedule(&one.subject)) && all.contains(one)));
         let gone = now.actions.keys().filter(|name| !wanted.actions.contains_key(*name)).count();
         let is_gone = |subject: &stint_declare::Subject| matches!(subject, stint_declare::Subject::Action(_));
         let removed = all.iter().filter(|one| one.wanted.is_none() && is_gone(&one.subject)).count();

@@ -180,14 +180,14 @@ fn the_newest_keys_of_a_step_need_level_seven() {
 }
 
 #[test]
-fn steps_that_cannot_work_get_a_warning() {
+fn steps_that_cannot_work_are_reported() {
     let crossed = "uses = ['db']\nsteps.a = { uses = ['api'], shell = 'a' }\n[actions.v]\nuses = ['api']\nsteps.a.shell = 'a'";
     for (text, expected) in [
         (
             "steps.a = { environment.D = '{scheduled:date}', shell = 'a' }",
-            Some("environment.D stays literal"),
+            Some("environment.D: {scheduled:date} is not filled in"),
         ),
-        ("steps.a = { for_each = '[1]', shell = 'echo {item}' }", Some("{item} stays literal")),
+        ("steps.a = { for_each = '[1]', shell = 'echo {item}' }", Some("{item} is not filled in")),
         ("steps.a = { for_each = '[1]', shell = 'echo ${item}' }", None),
         ("steps.a = { for_each = 'a,b', shell = 'a' }", Some("is not a JSON array")),
         (
@@ -198,10 +198,18 @@ fn steps_that_cannot_work_get_a_warning() {
             "steps.a.action = 'v'\nsteps.b = { parameters.x = '{result:a}', shell = 'a' }\n[actions.v]\nsteps.a.shell = 'a'",
             Some("has no result"),
         ),
+        ("steps.a.shell = 'ls $STINT_WORKSPACE'", Some("add `workspace = true`")),
+        (
+            "workspace = true\nsteps.a.action = 'v'\n[actions.v]\nsteps.a.shell = 'ls $STINT_WORKSPACE'",
+            None,
+        ),
         (crossed, None),
         (&format!("{crossed}\nsteps.a.uses = ['db']"), Some("limits api, db: runs can deadlock")),
     ] {
-        let warnings: Vec<_> = parse(&format!("[actions.w]\n{text}")).unwrap().warnings().collect();
+        let warnings: Vec<_> = match parse(&format!("[actions.w]\n{text}")) {
+            Ok(file) => file.warnings().collect(),
+            Err(error) => vec![error],
+        };
         assert_eq!(warnings.len(), usize::from(expected.is_some()), "{text}: {warnings:?}");
         assert!(warnings.concat().contains(expected.unwrap_or_default()), "{warnings:?}");
     }

@@ -4,7 +4,6 @@
 //! item.
 
 mod cluster;
-mod forecasts;
 mod held;
 mod holes;
 mod runs;
@@ -33,6 +32,7 @@ struct Attention {
     items: BTreeMap<ItemKind, Vec<AttentionItem>>,
     left_out: BTreeMap<String, u64>,
     unresolved: Option<v0::ListFailuresResponse>,
+    forecasts: Vec<String>,
     at: Timestamp,
     /// `None` if the caller sees the whole cluster.
     actions: Option<Arc<BTreeSet<ActionName>>>,
@@ -109,7 +109,6 @@ impl Api {
             found.retain(|it| view.is_all() || matches!(it.kind, ProblemKind::NoLeader));
             self.replica.with_state(|state| all.add_problems(state, &found));
         }
-        let forecasts = if view.is_all() { forecasts::full_disks(&status) } else { Vec::new() };
         // Released clients count an item of an unknown kind as a problem.
         let maintenance = all.items.remove(&ItemKind::Maintenance).unwrap_or_default();
         let items = all.items.into_values().flatten().collect();
@@ -119,7 +118,7 @@ impl Api {
             left_out: all.left_out,
             unresolved: all.unresolved,
             at: Some(timestamp(all.at)),
-            forecasts,
+            forecasts: all.forecasts,
         })
     }
 
@@ -145,6 +144,7 @@ impl Attention {
             items: BTreeMap::new(),
             left_out: BTreeMap::new(),
             unresolved: None,
+            forecasts: Vec::new(),
             at,
             actions: None,
         }

@@ -147,8 +147,16 @@ impl Api {
             if job.extra().parent == Some(own) || caller.has_submitted(&job) {
                 return Ok(());
             }
-            let Some(parent) = job.extra().parent else { break };
+            // An earlier try's child, or a retry of it by hand, may stand for one that this run has submitted.
+            let mut parent = job.extra().parent;
+            if parent.is_none() && caller.retried_parent().is_some() {
+                parent = self.stored(Some(job.first())).await?.and_then(|it| it.extra().parent);
+            }
+            let Some(parent) = parent else { break };
             next = self.replica.applied_job(parent).await.map_err(ApiError::from_read_error)?;
+            if next.as_ref().is_some_and(|parent| caller.is_try_of(parent)) {
+                return Ok(());
+            }
         }
         let message = format!("job {id} is not a descendant of job {own}, which owns this token");
         Err(ApiError::NotAuthorized(message))

@@ -82,15 +82,23 @@ impl Api {
         caller: &Caller,
         batch: Batch,
     ) -> Result<Vec<Accepted>, ApiError> {
-        let keyed = batch.keyed().collect();
-        let jobs = Arc::new(if batch.jobs.len() <= SMALL_BATCH_MAX {
+        let mut keyed: Vec<_> = batch.keyed().collect();
+        let mut jobs = if batch.jobs.len() <= SMALL_BATCH_MAX {
             self.checked(caller, batch)?
         } else {
             let _slot = self.acquire_page_slot(caller).await?;
             in_place(|| self.checked(caller, batch))?
-        });
+        };
         let mut all: Vec<_> =
             jobs.iter().map(|job| Accepted { id: job.id, is_new: true }).collect();
+        if caller.retried_parent().is_some() {
+            let found = Box::pin(self.match_earlier_children(caller, &mut jobs)).await?;
+            for (accepted, job) in all.iter_mut().zip(found) {
+                *accepted = job.map_or(*accepted, |job| Accepted { id: job.id, is_new: false });
+            }
+            keyed.retain(|index| all.get(*index).is_some_and(|job| job.is_new));
+        }
+        let jobs = Arc::new(jobs);
         for index in self.existing_indexes(caller, &jobs, keyed).await? {
             all.get_mut(index).expect("the index is within the batch").is_new = false;
         }

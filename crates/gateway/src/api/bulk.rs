@@ -5,14 +5,15 @@
 //! from the operation's id and the original job's.
 //!
 //! A retry skips every job that has one, and the state refuses the second of two simultaneous ones. Each piece of work
-//! therefore runs once, however many of its attempts match and however many people ask.
+//! therefore runs once, however many of its attempts match and however many people ask. It goes from the oldest job
+//! to the newest, so that the newest update stays.
 
 use std::sync::Arc;
 
 use stint_consensus::{List, PageStart};
 use stint_core::{
-    BackfillChange, Bulk, Command, Filter, Job, JobId, NewJob, Refusal, Reply, Start, State,
-    Status, limits::BULK_MAX,
+    BackfillChange, Bulk, Command, Filter, Job, JobId, Order, Refusal, Reply, State, Status,
+    limits::BULK_MAX,
 };
 use stint_proto::v0;
 use tokio::time::Instant;
@@ -30,12 +31,18 @@ enum BulkOperation {
     Cancel,
     Delete,
     Retry,
+    /// A retry that also repeats work that is done.
+    Repeat,
     Dismiss,
 }
 
 impl BulkOperation {
-    fn from_name(name: &str) -> Result<Self, ApiError> {
+    fn from_name(name: &str, is_again: bool) -> Result<Self, ApiError> {
         match name {
+            "retry" if is_again => Ok(Self::Repeat),
+            _ if is_again => {
+                Err(ApiError::field("operation", "retry, because `again` is set", quoted(name)))
+            }
             "cancel" => Ok(Self::Cancel),
             "delete" => Ok(Self::Delete),
             "retry" => Ok(Self::Retry),
@@ -44,6 +51,10 @@ impl BulkOperation {
                 Err(ApiError::field("operation", "cancel, delete, retry or dismiss", quoted(name)))
             }
         }
+    }
+
+    const fn runs_jobs(self) -> bool {
+        matches!(self, Self::Retry | Self::Repeat)
     }
 
     /// Returns the reason why the operation does not apply to a job, if there is one.
@@ -57,8 +68,10 @@ impl BulkOperation {
             Self::Cancel | Self::Delete => return None,
             _ if !job.is_finished() => "not finished",
             _ if job.step().is_some() => "a step, which is part of its workflow run",
-            _ if extra.retried_by.is_some() => "already retried",
             _ if extra.is_dismissed => "dismissed",
+            Self::Repeat => return None,
+            _ if extra.retried_by.is_some() => "already retried",
+            Self::Retry if job.status == Status::Done => "succeeded; --again repeats it",
             Self::Dismiss if !retries::is_undone(state, job) => "did not fail",
             Self::Retry | Self::Dismiss => return None,
         })
@@ -109,7 +122,7 @@ impl Api {
     ) -> Result<v0::BulkJobsResponse, ApiError> {
         let started = Instant::now();
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
-        let operation = BulkOperation::from_name(&request.operation)?;
+        let operation = BulkOperation::from_name(&request.operation, request.again)?;
         let mut filter = request.filter.unwrap_or_default();
         self.resolve_worker(caller, &mut filter.worker)?;
         if selection::is_empty(&filter) && !request.all {
@@ -190,51 +203,51 @@ impl Api {
         filter: &Filter,
         view: &mut v0::BulkJobsResponse,
     ) -> Result<Option<PageStart>, ApiError> {
-        let list =
-            List { filter: filter.clone(), from: cursor.from, limit: BULK_MAX, ..List::default() };
+        let order = if operation.runs_jobs() { Order::OldestFirst } else { Order::NewestFirst };
+        let list = List { filter: filter.clone(), order, from: cursor.from, limit: BULK_MAX };
         // The state knows of every retry from this point on, and the list of every earlier one.
         let generated = self.replica.with_state(State::sequence);
         let (listed, rest) = {
             let _slot = self.acquire_page_slot(caller).await?;
             self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?
         };
-        let mut jobs = Vec::new();
-        for job in listed {
-            let is_retry = operation == BulkOperation::Retry;
-            if is_retry && job.extra().retried_by == Some(cursor.retry_id(&job)) {
-                // This call repeats one whose response was lost.
-                record(view, &[job]);
-                view.changed += u64::from(!view.dry_run);
-            } else if let Some(reason) =
-                self.replica.with_state(|state| operation.obstacle(state, &job))
-            {
-                skip(view, reason);
-            } else if is_retry && self.is_repeated_by_parent(filter, &job).await? {
-                skip(view, "a child, which the retry of its parent repeats");
-            } else {
-                jobs.push(job);
-            }
-        }
+        let jobs = self.select_for_bulk(operation, cursor, filter, listed, view).await?;
         record(view, &jobs);
         if view.dry_run {
             return Ok(rest);
         }
-        let retry = |job: &Arc<Job>| self.only_retry(job, cursor.retry_id(job), generated);
-        let resumes = operation == BulkOperation::Retry && filter.needs_unresolved();
-        let (runs, jobs): (Vec<_>, Vec<_>) =
-            jobs.into_iter().partition(|job| resumes && job.workflow_run().is_some());
-        for run in &runs {
-            self.bulk_resume(caller, run, retry(run), view).await?;
-        }
+        let retry = |job: &Arc<Job>| {
+            let build = if operation == BulkOperation::Repeat {
+                Self::repetition
+            } else {
+                Self::only_retry
+            };
+            build(self, job, cursor.retry_id(job), generated)
+        };
+        // A resume has an entry to itself, because it carries the results of its steps.
+        let is_resumed =
+            |job: &Arc<Job>| operation == BulkOperation::Retry && retries::is_resumed_by_retry(job);
         let mut left = jobs.as_slice();
-        while !left.is_empty() {
-            let (now, later) = left.split_at(fit_in_one_entry(left));
-            left = later;
+        while let Some((first, others)) = left.split_first() {
+            if is_resumed(first) {
+                left = others;
+                match self.resumed(caller, first, retry(first)).await? {
+                    Ok(new) => self.propose_bulk(caller, Bulk::Retry(vec![new]), view).await?,
+                    Err(reason) => leave_undone(view, &reason),
+                }
+                continue;
+            }
+            let count =
+                fit_in_one_entry(left).min(left.iter().position(is_resumed).unwrap_or(usize::MAX));
+            let now;
+            (now, left) = left.split_at(count);
             let ids = || now.iter().map(|job| job.id).collect();
             let bulk = match operation {
                 BulkOperation::Cancel => Bulk::Cancel(ids()),
                 BulkOperation::Dismiss => Bulk::Dismiss(ids()),
-                BulkOperation::Retry => Bulk::Retry(now.iter().map(retry).collect()),
+                BulkOperation::Retry | BulkOperation::Repeat => {
+                    Bulk::Retry(now.iter().map(retry).collect())
+                }
                 BulkOperation::Delete => {
                     self.forget_periods(caller, now).await?;
                     Bulk::Delete(ids())
@@ -245,36 +258,58 @@ impl Api {
         Ok(rest)
     }
 
-    /// Checks whether the parent of a job was retried, or will be by this operation. A filter by parent asks for the children.
-    async fn is_repeated_by_parent(&self, filter: &Filter, job: &Job) -> Result<bool, ApiError> {
-        let (Some(id), None) = (job.extra().parent, filter.parent) else { return Ok(false) };
-        let parent = self.replica.applied_job(id).await.map_err(ApiError::from_read_error)?;
-        Ok(parent.is_some_and(|parent| {
-            let is_next = |state: &State| {
-                filter.matches(&parent)
-                    && filter.admits_finished(state, id)
-                    && BulkOperation::Retry.obstacle(state, &parent).is_none()
-            };
-            parent.extra().retried_by.is_some() || self.replica.with_state(is_next)
-        }))
-    }
-
-    /// Turns the retry of a run into a resume. It has an entry to itself, because it carries the results of its steps.
-    async fn bulk_resume(
+    /// Returns the listed jobs that the operation applies to, in the order for it, and counts the others in `view`.
+    async fn select_for_bulk(
         &self,
-        caller: &Caller,
-        run: &Job,
-        retry: NewJob,
+        operation: BulkOperation,
+        cursor: &Cursor,
+        filter: &Filter,
+        listed: Vec<Arc<Job>>,
         view: &mut v0::BulkJobsResponse,
-    ) -> Result<(), ApiError> {
-        match self.plain_resumption(caller, run).await? {
-            Ok((spec, resume)) => {
-                let new = NewJob { spec, start: Some(Box::new(Start::Resume(resume))), ..retry };
-                self.propose_bulk(caller, Bulk::Retry(vec![new]), view).await?;
+    ) -> Result<Vec<Arc<Job>>, ApiError> {
+        let is_selected = |job: &Job| {
+            self.replica.with_state(|state| {
+                filter.matches(job)
+                    && filter.admits_finished(state, job.id)
+                    && operation.obstacle(state, job).is_none()
+            })
+        };
+        let mut jobs = Vec::new();
+        for job in listed {
+            let obstacle = self.replica.with_state(|state| operation.obstacle(state, &job));
+            if !operation.runs_jobs() {
+                match obstacle {
+                    Some(reason) => skip(view, reason),
+                    None => jobs.push((None, job)),
+                }
+            } else if job.extra().retried_by == Some(cursor.retry_id(&job)) {
+                // This call repeats one whose response was lost.
+                record(view, &[job]);
+                view.changed += u64::from(!view.dry_run);
+            } else if let Some(reason) = obstacle {
+                skip(view, reason);
+                let run = self
+                    .stored(job.step().filter(|_| job.is_failed_work()).map(|it| it.root))
+                    .await?;
+                view.undone += u64::from(run.is_some_and(|run| {
+                    run.is_failed_work() && !run.extra().is_dismissed && !is_selected(&run)
+                }));
+            } else if self.stored(job.extra().retried_by).await?.is_some_and(|it| is_selected(&it))
+            {
+                skip(view, "already retried");
+            } else if operation == BulkOperation::Retry && self.is_repeated_by_parent(&job).await?
+                || self.stored(job.extra().parent).await?.is_some_and(|it| is_selected(&it))
+            {
+                skip(view, "a child, which the retry of its parent repeats");
+            } else {
+                // Backoffs shuffle the retries, so order the work by its first jobs.
+                let first = self.stored(Some(job.first()).filter(|id| *id != job.id)).await?;
+                let first = first.as_ref().unwrap_or(&job);
+                jobs.push((Some((first.scheduled_at, first.sequence)), job));
             }
-            Err(reason) => refuse(view, &reason),
         }
-        Ok(())
+        jobs.sort_by_key(|(place, _)| *place);
+        Ok(jobs.into_iter().map(|(_, job)| job).collect())
     }
 
     /// Proposes one entry, and counts its answers in `view`.
@@ -288,6 +323,7 @@ impl Api {
             Bulk::Cancel(ids) | Bulk::Delete(ids) | Bulk::Dismiss(ids) => ids.clone(),
             Bulk::Retry(all) => all.iter().map(|new| new.id).collect(),
         };
+        let is_retry = matches!(bulk, Bulk::Retry(_));
         let reply = self.propose(caller, Command::Bulk(Box::new(bulk))).await??;
         let Reply::Bulk(answers) = reply else { return Err(unexpected_reply(&reply)) };
         for (id, answer) in ids.into_iter().zip(answers) {
@@ -298,11 +334,17 @@ impl Api {
                 Err(Refusal::AlreadyHandled(_)) => {
                     refuse(view, "just retried or dismissed by another request");
                 }
+                Err(refusal) if is_retry => leave_undone(view, &refusal.to_string()),
                 Err(refusal) => refuse(view, &refusal.to_string()),
             }
         }
         Ok(())
     }
+}
+
+fn leave_undone(view: &mut v0::BulkJobsResponse, reason: &str) {
+    view.undone += 1;
+    refuse(view, reason);
 }
 
 fn refuse(view: &mut v0::BulkJobsResponse, reason: &str) {

@@ -23,6 +23,7 @@ mod leftovers;
 mod notify_defaults;
 mod ownership;
 mod plan;
+mod prune;
 mod references;
 mod refusals;
 mod renames;
@@ -32,35 +33,7 @@ mod sets;
 use current::CurrentDeclarations;
 use ownership::Request;
 use plan::Plan;
-
-/// Which declarations of a set are removed when the new file no longer has them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Prune {
-    Nothing,
-    /// Only those that belong to this action.
-    Action(String),
-    All,
-}
-
-impl Prune {
-    /// Converts the request fields `prune` and `action`. An empty action means all.
-    pub(crate) fn from_request(is_wanted: bool, action: String) -> Self {
-        match (is_wanted, action.is_empty()) {
-            (false, _) => Self::Nothing,
-            (true, true) => Self::All,
-            (true, false) => Self::Action(action),
-        }
-    }
-
-    /// Returns whether a declaration of this action, or of no action, may be pruned.
-    fn covers(&self, action: Option<&str>) -> bool {
-        match self {
-            Self::Nothing => false,
-            Self::Action(only) => Some(only.as_str()) == action,
-            Self::All => true,
-        }
-    }
-}
+use prune::Prune;
 
 /// The file name used in error messages.
 const NAME: &str = "text";
@@ -97,6 +70,7 @@ impl Api {
         caller: &Caller,
         request: v0::DeclareRequest,
     ) -> Result<v0::DeclareResponse, ApiError> {
+        let prune = Prune::of(&request)?;
         let v0::DeclareRequest { text, dry_run: is_dry_run, take_over, plan: agreed, .. } = request;
         let set = parse::label("set", &request.set)?;
         if text.is_empty() {
@@ -104,10 +78,7 @@ impl Api {
         }
         let (source, replica) = (Arc::new(SourceFile::of_text(NAME, &text)), self.replica.clone());
         let rollback_of = request.rollback_of.map(u64::from);
-        let (prune, view) = (
-            Prune::from_request(request.prune || rollback_of.is_some(), request.action),
-            caller.view().clone(),
-        );
+        let view = caller.view().clone();
         let parse = move || {
             guard::check_memory(&source.text, replica.memory())?;
             Ok(Arc::new(Request {
@@ -141,8 +112,17 @@ impl Api {
             self.barrier().await?;
             let (plan, warnings) = self.plan(caller, &request, is_dry_run).await?;
             let Plan {
-                set, revision, differences, left_out, fingerprint, changes, remaining, ..
+                set,
+                revision,
+                differences,
+                left_out,
+                fingerprint,
+                changes,
+                remaining,
+                undecided,
+                ..
             } = plan;
+            let needs_prune_or_keep = leftovers::check_decided(undecided, is_dry_run)?;
             // With no changes left, this may be a retry of a request whose response was lost.
             if !agreed.is_empty() && agreed != fingerprint && !changes.is_empty() {
                 return Err(ApiError::Conflict(PLAN_CHANGED.to_owned()));
@@ -156,6 +136,7 @@ impl Api {
                 plan: fingerprint,
                 warnings,
                 remaining,
+                needs_prune_or_keep,
             };
             if changes.is_empty() {
                 return Ok(self.add_refusals(wanted, declared).await);
@@ -255,6 +236,7 @@ fn checked_plan(
     copy_state: impl FnOnce() -> State,
 ) -> Result<(Plan, Vec<String>, BTreeSet<ActionName>), ApiError> {
     let request = &*revisions::with_current_owner(current, request);
+    let request = &*prune::with_members(current, request);
     let Request { file, source, prune, take_over, .. } = request;
     let mut owned = ownership::check(current, request)?;
     let renames = renames::find(current, request)?;
@@ -266,6 +248,8 @@ fn checked_plan(
     let current = after_renames.as_ref().unwrap_or(original);
     if request.rollback_of.is_some() {
         revisions::prepare_rollback(current, owned.wanted.to_mut());
+    } else {
+        leftovers::end_declared_pauses(current, &mut owned.wanted);
     }
     let mut checked = collisions::check(current, &owned.wanted, prune, *take_over, source)?;
     checked.warnings.extend(file.warnings().take(limits::WARNINGS_PER_KIND_MAX));
@@ -287,6 +271,7 @@ fn checked_plan(
     if !matches!(prune, Prune::Action(_)) {
         plan.remaining = leftovers::remaining(current, &kept, wanted);
     }
+    plan.undecided = leftovers::undecided(&kept, wanted, prune);
     checked.warnings.extend(leftovers::forgotten(current, &previous, wanted));
     checked.warnings.extend(renames::suggestions(current, [&previous, &kept], wanted));
     if !plan.changes.is_empty() {

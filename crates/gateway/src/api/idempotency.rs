@@ -62,7 +62,7 @@ impl IdempotencyKey {
 }
 
 /// Returns the first 128 bits of the SHA-256 of the parts.
-fn hash_parts(parts: &[&[u8]]) -> u128 {
+pub(super) fn hash_parts(parts: &[&[u8]]) -> u128 {
     let mut hash = Sha256::new();
     for part in parts {
         // The length prefix keeps the boundaries between parts unambiguous.

@@ -42,7 +42,7 @@ pub(crate) fn of_cluster(problems: &[Problem]) -> Vec<WarningDetail> {
     let groups = problems.chunk_by(|a, b| discriminant(&a.kind) == discriminant(&b.kind));
     for group in groups {
         let (kind, max, hint) = match group.first().map(|problem| &problem.kind) {
-            Some(ProblemKind::OfReplica(..)) => continue,
+            Some(ProblemKind::OfReplica(..) | ProblemKind::DiskForecast(_)) => continue,
             Some(
                 ProblemKind::PausedQueue(_) | ProblemKind::Stuck(_) | ProblemKind::Unoffered(_),
             ) => ("action", WARNINGS_PER_KIND_MAX, ""),

@@ -141,7 +141,14 @@ impl Api {
             || JobId::from_bytes(Uuid::now_v7().into_bytes()),
             |key| key.job_of(&caller.key_owner_for([new.spec.action.as_str()])),
         );
-        let new = new.into_job(caller, id, generated);
+        let mut new = new.into_job(caller, id, generated);
+        if caller.retried_parent().is_some() {
+            let found =
+                Box::pin(self.match_earlier_children(caller, std::slice::from_mut(&mut new)));
+            if let Some(job) = found.await?.pop().flatten() {
+                return Ok(JobView { is_existing: job.id != id, ..self.view(caller, job) });
+            }
+        }
         let view = if has_key {
             let job = Box::pin(self.submit_once_quickly(caller, new)).await?;
             JobView { is_existing: job.id != id, ..self.view(caller, job) }

@@ -132,7 +132,11 @@ impl Api {
         &self,
         caller: &Caller,
         id: WorkerId,
+        is_forced: bool,
     ) -> Result<(), ApiError> {
+        if !is_forced {
+            self.replica.drain_for_removal(&caller.origin(), id).await?;
+        }
         Ok(self.replica.remove(&caller.origin(), id).await?)
     }
 

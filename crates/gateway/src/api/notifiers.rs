@@ -169,7 +169,7 @@ pub(super) fn unrunnable_reason(state: &State, action: &str) -> Option<String> {
 
 /// Returns a warning if `[cluster]` is declared and no replica could send what only replicas can send.
 pub(super) fn outage_gap(state: &State, status: &ClusterStatus) -> Option<String> {
-    let alerts = state.cluster_alerts()?;
+    let alerts = state.rule(&RuleKey::Cluster).and_then(|_| state.cluster_alerts())?;
     let workers = || status.members.iter().filter_map(|member| state.worker(member.id));
     let actions = alerts.notify.iter().filter_map(|name| Some(&state.notifier(name)?.action));
     let mut senders = actions.filter(|action| action.starts_with(SENDER_PREFIX));

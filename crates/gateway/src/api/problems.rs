@@ -4,6 +4,7 @@
 //! are views of this list. Each selects by [`ProblemKind`], and none finds or words such a problem itself.
 
 pub(super) mod actions;
+mod forecasts;
 pub(super) mod replicas;
 #[cfg(test)]
 pub(super) mod tests;
@@ -49,6 +50,8 @@ pub enum ProblemKind {
     PeerList,
     /// A replica warns about itself. The text does not name it.
     OfReplica(WorkerId, WarningKind),
+    /// The disk of a replica will soon be full.
+    DiskForecast(WorkerId),
     /// A worker has lost its lease, or has runs whose end is unknown.
     DeadWorker(WorkerId),
     /// A worker takes no new jobs.
@@ -124,5 +127,6 @@ fn of_state(status: &ClusterStatus, state: &State, of_actions: Vec<Problem>) -> 
     let of_declarations = actions::calendars(state).chain(notifiers::outage_gap(state, status));
     all.extend(of_declarations.map(|text| ProblemKind::Declaration.with(text)));
     all.extend(secrets::warnings(state).map(|text| ProblemKind::Secrets.with(text)));
+    all.extend(forecasts::full_disks(status));
     all
 }

@@ -13,8 +13,8 @@ use super::{Api, ApiError, Caller, IdempotencyKey, JobView};
 use crate::limits::CHAIN_FOLLOWED_MAX;
 
 impl Api {
-    /// Runs a finished job again as a new job. Also returns the retry that it already had.
-    pub(crate) async fn retry_job(
+    /// Runs a finished job from the beginning, whatever became of its work. Also returns the retry that it already had.
+    pub(crate) async fn run_again(
         &self,
         caller: &Caller,
         original: JobId,
@@ -32,17 +32,20 @@ impl Api {
             )));
         }
         check_not_a_step(&job)?;
-        let view = self.submit_again(caller, &job, key, generated, None).await?;
+        let new = self.repetition(&job, new_id(caller, key.as_ref()), generated);
+        let view = self.submit_new(caller, new, key.is_some()).await?;
         let earlier = job.extra().retried_by.filter(|earlier| *earlier != view.job.id);
         Ok((view, earlier))
     }
 
-    /// Retries the latest job of some work, if that work is still unresolved. Of simultaneous calls, one succeeds.
-    pub(crate) async fn retry_failed_work(
+    /// Retries the latest job of some work, if that work is undone or, with `needs_failure`, unresolved. Of simultaneous
+    /// calls, one succeeds.
+    pub(crate) async fn retry_work(
         &self,
         caller: &Caller,
         asked: JobId,
         key: Option<IdempotencyKey>,
+        needs_failure: bool,
     ) -> Result<JobView, ApiError> {
         let generated = self.replica.with_state(State::sequence);
         let id = new_id(caller, key.as_ref());
@@ -51,10 +54,62 @@ impl Api {
         if job.id == id && id != asked {
             return Ok(self.view(caller, job));
         }
-        if let Some(how) = self.replica.with_state(|state| resolution(state, &job)) {
-            return Err(resolved(asked, &job, how));
+        let how = if needs_failure {
+            self.replica.with_state(|state| resolution(state, &job))
+        } else {
+            completion(&job)
+        };
+        let is_repeated = how.is_none() && self.is_repeated_by_parent(&job).await?;
+        if let Some(how) = how.or(is_repeated.then_some("is left to the retry of its parent")) {
+            let advice = if job.is_finished() {
+                ". To repeat it anyway, add --again (again in the API)"
+            } else {
+                ""
+            };
+            return Err(resolved(asked, &job, how, advice));
         }
-        self.submit_new(caller, self.only_retry(&job, id, generated), key.is_some()).await
+        // A dismissal excludes the only retry of a job, but one that names the job overrides it.
+        let new = if job.extra().is_dismissed {
+            self.new_retry(&job, id, generated)
+        } else {
+            self.only_retry(&job, id, generated)
+        };
+        let new = self.resumed(caller, &job, new).await?.map_err(|reason| {
+            ApiError::Conflict(format!(
+                "job {}: {reason}; --again starts it from the beginning",
+                job.id
+            ))
+        })?;
+        self.submit_new(caller, new, key.is_some()).await
+    }
+
+    /// Checks whether the work of a child is left to a retry of its parent. It is not if that has ended and left it unresolved.
+    pub(super) async fn is_repeated_by_parent(&self, job: &Job) -> Result<bool, ApiError> {
+        let Some(parent) = self.stored(job.extra().parent).await? else { return Ok(false) };
+        if parent.extra().retried_by.is_none() {
+            return Ok(false);
+        }
+        let is_unresolved =
+            self.replica.with_state(|state| state.unresolved_cause(job.id).is_some());
+        Ok(!is_unresolved || !self.follow_retries(parent, |_| false).await?.is_finished())
+    }
+
+    /// Turns the retry of a workflow's run into a resume, or returns why that is impossible. Other retries stay as they are.
+    pub(super) async fn resumed(
+        &self,
+        caller: &Caller,
+        job: &Job,
+        retry: NewJob,
+    ) -> Result<Result<NewJob, String>, ApiError> {
+        if !is_resumed_by_retry(job) {
+            return Ok(Ok(retry));
+        }
+        let found = self.plain_resumption(caller, job).await?;
+        Ok(found.map(|(spec, resume)| NewJob {
+            spec,
+            start: Some(Box::new(Start::Resume(resume))),
+            ..retry
+        }))
     }
 
     /// Gives up on the latest job of some work. Idempotent.
@@ -72,7 +127,7 @@ impl Api {
         let obstacle =
             |state: &State| if is_undone(state, &job) { None } else { resolution(state, &job) };
         if let Some(how) = self.replica.with_state(obstacle) {
-            return Err(resolved(asked, &job, how));
+            return Err(resolved(asked, &job, how, ""));
         }
         let reply =
             self.propose(caller, Command::Bulk(Box::new(Bulk::Dismiss(vec![job.id])))).await??;
@@ -88,21 +143,41 @@ impl Api {
 
     /// Follows the retries of a job up to a success, the job `until`, or the last one that still exists.
     async fn latest_of_work(&self, id: JobId, until: Option<JobId>) -> Result<Arc<Job>, ApiError> {
-        let mut job = self.existing(id).await?;
+        let job = self.existing(id).await?;
         if job.status == Status::Deleted {
             return Err(ApiError::NoSuchJob(id.to_string()));
         }
+        self.follow_retries(job, |job| Some(job.id) == until).await
+    }
+
+    /// Like [`Self::latest_of_work`], from the entries that this replica has applied.
+    pub(super) async fn follow_retries(
+        &self,
+        mut job: Arc<Job>,
+        is_last: impl Fn(&Job) -> bool + Send,
+    ) -> Result<Arc<Job>, ApiError> {
         for _ in 0..CHAIN_FOLLOWED_MAX {
-            let Some(next) = job.extra().retried_by else { break };
-            if job.status == Status::Done || Some(job.id) == until {
+            if job.status == Status::Done || is_last(&job) {
                 break;
             }
-            match self.replica.applied_job(next).await.map_err(ApiError::from_read_error)? {
-                Some(next) if next.status != Status::Deleted => job = next,
-                Some(_) | None => break,
-            }
+            let Some(next) = self.stored(job.extra().retried_by).await? else { break };
+            job = next;
         }
         Ok(job)
+    }
+
+    /// Returns a job that this replica knows, unless it was deleted.
+    pub(super) async fn stored(&self, id: Option<JobId>) -> Result<Option<Arc<Job>>, ApiError> {
+        let Some(id) = id else { return Ok(None) };
+        let job = self.replica.applied_job(id).await.map_err(ApiError::from_read_error)?;
+        Ok(job.filter(|job| job.status != Status::Deleted))
+    }
+
+    /// Builds the submission for `again`. That of a parent begins a new chain, so that it finds no earlier children.
+    pub(super) fn repetition(&self, job: &Job, id: JobId, generated: u64) -> NewJob {
+        let mut new = self.new_retry(job, id, generated);
+        new.retry_chain.take_if(|_| job.extra().attempts.iter().any(|run| run.traits.has_children));
+        new
     }
 
     /// Builds a retry that takes effect only if it is the job's first. `generated` is a state sequence number from before the
@@ -112,26 +187,24 @@ impl Api {
         NewJob { extra: Some(Box::new(extra)), ..self.new_retry(job, id, generated) }
     }
 
-    /// Submits a finished job again. `generated` is a state sequence number from before the job was read.
-    pub(super) async fn submit_again(
+    /// Resumes a finished run. `generated` is a state sequence number from before the job was read.
+    pub(super) async fn submit_resume(
         &self,
         caller: &Caller,
         job: &Job,
         key: Option<IdempotencyKey>,
         generated: u64,
-        resume: Option<(JobSpec, Resume)>,
+        (spec, resume): (JobSpec, Resume),
     ) -> Result<JobView, ApiError> {
         let has_key = key.is_some();
         let id = new_id(caller, key.as_ref());
-        let mut new = self.new_retry(job, id, generated);
-        if let Some((spec, resume)) = resume {
-            (new.spec, new.start) = (spec, Some(Box::new(Start::Resume(resume))));
-        }
+        let start = Some(Box::new(Start::Resume(resume)));
+        let new = NewJob { spec, start, ..self.new_retry(job, id, generated) };
         self.submit_new(caller, new, has_key).await
     }
 
     /// Builds the submission that reruns a job with its full number of retries.
-    fn new_retry(&self, job: &Job, id: JobId, generated: u64) -> NewJob {
+    pub(super) fn new_retry(&self, job: &Job, id: JobId, generated: u64) -> NewJob {
         let now = self.replica.now();
         let spec = self.replica.with_state(|state| state.retry_spec(job));
         // Rerunning a successful job starts a new chain of attempts.
@@ -176,20 +249,32 @@ pub(super) fn is_undone(state: &State, job: &Job) -> bool {
     job.is_failed_work() || state.unresolved_cause(job.id).is_some()
 }
 
+/// Checks whether a retry of the job keeps the steps that have succeeded.
+pub(super) fn is_resumed_by_retry(job: &Job) -> bool {
+    job.workflow_run().is_some() && job.only_step().is_none()
+}
+
+/// Like [`resolution`], for the reasons why a retry would repeat work.
+fn completion(job: &Job) -> Option<&'static str> {
+    if !job.is_finished() {
+        Some("has not finished")
+    } else if job.status == Status::Done {
+        Some("has succeeded")
+    } else {
+        job.extra().retried_by.map(|_| "has a retry that is no longer in history")
+    }
+}
+
 /// Returns the reason why the latest job of some work needs no retry, as the end of a sentence about it.
 fn resolution(state: &State, job: &Job) -> Option<&'static str> {
     let extra = job.extra();
     // A failure from before feature level 8 has no error, and a parent's work is left to its children.
     let was_unresolved =
         extra.last_error.is_some() && (extra.children.failed == 0 || job.workflow_run().is_some());
-    Some(if !job.is_finished() {
-        "has not finished"
-    } else if state.unresolved_cause(job.id).is_some() {
+    Some(if state.unresolved_cause(job.id).is_some() {
         return None;
-    } else if job.status == Status::Done {
-        "has succeeded"
-    } else if extra.retried_by.is_some() {
-        "has a retry that is no longer in history"
+    } else if let Some(how) = completion(job) {
+        how
     } else if extra.is_dismissed {
         "was dismissed"
     } else if !job.is_failed_work() {
@@ -203,11 +288,11 @@ fn resolution(state: &State, job: &Job) -> Option<&'static str> {
     })
 }
 
-fn resolved(asked: JobId, latest: &Job, how: &str) -> ApiError {
+fn resolved(asked: JobId, latest: &Job, how: &str, advice: &str) -> ApiError {
     let retried = if latest.id == asked {
         String::new()
     } else {
         format!("was already retried as job {}, which ", latest.id)
     };
-    ApiError::Conflict(format!("job {asked} {retried}{how}; nothing was changed"))
+    ApiError::Conflict(format!("job {asked} {retried}{how}; nothing was changed{advice}"))
 }

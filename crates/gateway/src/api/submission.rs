@@ -51,8 +51,7 @@ impl Submission {
                 "nothing",
             ));
         }
-        let trace = TraceParent::parse(&request.traceparent)
-            .map(|parent| trace_context(parent, &request.tracestate));
+        let trace = trace_of(&request.traceparent, &request.tracestate)?;
         let priority = parse::priority(request.priority)?;
         let expires_at = parse::instant("expiresAt", request.expires_at)?;
         let known = Prefer::ALL.map(|one| (one.name(), Some(one)));
@@ -77,31 +76,12 @@ impl Submission {
         Ok(Self { spec, retries, scheduled_at, delay, trace, policy, after, only, key, wait })
     }
 
-    pub(crate) fn delay_of(request: &v0::SubmitJobRequest) -> Result<Option<Span>, ApiError> {
+    fn delay_of(request: &v0::SubmitJobRequest) -> Result<Option<Span>, ApiError> {
         let delay = parse::timeout("delay", &request.delay)?.map(|delay| delay.span());
         if delay.is_some() && request.scheduled_at.is_some() {
             return Err(ApiError::field("delay", "either a delay or scheduledAt", "both"));
         }
         Ok(delay)
-    }
-
-    /// Returns the reason why a part of the request's trace context is dropped.
-    pub(crate) fn ignored_trace(request: &v0::SubmitJobRequest) -> Option<ApiError> {
-        let parent = TraceParent::parse(&request.traceparent);
-        if parent.is_none() && !request.traceparent.is_empty() {
-            return Some(ApiError::field(
-                "traceparent",
-                "a W3C trace context",
-                parse::quoted(&request.traceparent),
-            ));
-        }
-        let is_kept = request.tracestate.is_empty()
-            || parent.is_some() && is_trace_state(&request.tracestate);
-        (!is_kept).then(|| {
-            let expected =
-                format!("up to {TRACE_STATE_BYTES_MAX} bytes of ASCII, with a traceparent");
-            ApiError::field("tracestate", expected, parse::quoted(&request.tracestate))
-        })
     }
 
     /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
@@ -144,12 +124,26 @@ impl Submission {
     }
 }
 
-/// Builds a job's trace context, without `state` if that is invalid.
-fn trace_context(parent: TraceParent, state: &str) -> Arc<TraceContext> {
-    let state = if is_trace_state(state) { state } else { "" };
-    Arc::new(TraceContext { parent: parent.to_string(), state: state.to_owned() })
+/// Validates a trace context. A state that is only too long is dropped, as W3C Trace Context allows.
+fn trace_of(parent: &str, state: &str) -> Result<Option<Arc<TraceContext>>, ApiError> {
+    let parsed = TraceParent::parse(parent);
+    if parsed.is_none() && !parent.is_empty() {
+        return Err(ApiError::field("traceparent", "a W3C trace context", parse::quoted(parent)));
+    }
+    if !state.is_empty()
+        && (parsed.is_none() || !state.bytes().all(|byte| matches!(byte, b' '..=b'~')))
+    {
+        return Err(ApiError::field(
+            "tracestate",
+            "ASCII text, with a traceparent",
+            parse::quoted(state),
+        ));
+    }
+    Ok(parsed.map(|parent| trace_context(parent, state)))
 }
 
-fn is_trace_state(text: &str) -> bool {
-    text.len() <= TRACE_STATE_BYTES_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+/// Builds a job's trace context, without `state` if that is too long.
+fn trace_context(parent: TraceParent, state: &str) -> Arc<TraceContext> {
+    let state = if state.len() <= TRACE_STATE_BYTES_MAX { state } else { "" };
+    Arc::new(TraceContext { parent: parent.to_string(), state: state.to_owned() })
 }

@@ -116,7 +116,7 @@ impl Api {
             check_spec_size("request", &spec)?;
             Patterns::default().check(&self.replica, &spec)?;
         }
-        let submitted = self.submit_again(caller, run, key, generated, Some((spec, resume))).await;
+        let submitted = self.submit_resume(caller, run, key, generated, (spec, resume)).await;
         // If a simultaneous request has continued the run, only history knows the new run's id.
         if matches!(submitted, Err(ApiError::InvalidParameters(_)))
             && let Ok(Some(latest)) = self.replica.job(id).await
@@ -205,7 +205,8 @@ fn check_resumable(run: &Job, from: Option<&str>, keyed: Option<JobId>) -> Resul
     } else if !run.is_finished() {
         format!("it has not finished; its status is {}", run.status)
     } else if run.status == Status::Done && from.is_none() {
-        "it has succeeded; name the step to repeat from, or retry the whole run".to_owned()
+        "it has succeeded; name the step to repeat from, or retry the whole run with --again"
+            .to_owned()
     } else if let Some(next) =
         run.extra().retried_by.filter(|next| from.is_none() && Some(*next) != keyed)
     {

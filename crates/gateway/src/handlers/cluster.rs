@@ -121,7 +121,7 @@ impl Call {
         request: v0::RemoveReplicaRequest,
     ) -> Result<v0::RemoveReplicaResponse> {
         let (api, caller) = self.authorize(Resource::Cluster).await?;
-        api.remove_replica(caller, parse::member_id(&request.id)?).await?;
+        api.remove_replica(caller, parse::member_id(&request.id)?, request.force).await?;
         Ok(v0::RemoveReplicaResponse {})
     }
 

@@ -82,10 +82,15 @@ impl Call {
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
-        if request.failed {
-            return Ok(shape::job(&Box::pin(api.retry_failed_work(caller, id, key)).await?));
+        if !request.again {
+            return Ok(shape::job(
+                &Box::pin(api.retry_work(caller, id, key, request.failed)).await?,
+            ));
         }
-        let (view, earlier) = api.retry_job(caller, id, key).await?;
+        if request.failed {
+            return Err(crate::api::ApiError::field("again", "either again or failed", "both"));
+        }
+        let (view, earlier) = api.run_again(caller, id, key).await?;
         Ok(v0::Job { earlier_retry_id: parse::or_empty(earlier), ..shape::job(&view) })
     }
 

@@ -41,6 +41,12 @@ pub(super) async fn read(headers: &HeaderMap, body: Body, limit: usize) -> Resul
     collect(body, limit, readable).await
 }
 
+/// Checks whether a body says nothing, as those do that HTTP libraries send without being given one.
+pub(super) async fn is_blank(body: Body) -> Result<bool, ApiError> {
+    let bytes = collect(body, limits::BODY_BYTES_MAX, limits::BODY_BYTES_MAX).await?;
+    Ok(matches!(bytes.trim_ascii(), b"" | b"{}" | b"null"))
+}
+
 /// Reads a small URL-encoded browser form.
 pub(super) async fn read_form(request: Request) -> Result<String, ApiError> {
     let limit = limits::FORM_BYTES_MAX;

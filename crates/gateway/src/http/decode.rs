@@ -23,8 +23,9 @@ use fields::Fields;
 
 const IDEMPOTENCY_KEY: &str = "Idempotency-Key";
 
-/// The fields of a submission whose names older scripts may send with a meaning of their own.
-const LATER_JOB_FIELDS: &[&str] = &["delay", "only", "traceparent", "tracestate", "uniqueUntil"];
+/// The fields of a submission in the original v0 API, which ignores them outside the body.
+const V0_JOB_FIELDS: &[&str] =
+    &["action", "parameters", "scheduledAt", "retries", "capacityMap", "deadline", "stopTimeout"];
 
 /// The part of an HTTP request that carries a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +49,7 @@ impl Location {
             || operation == Operation::CancelJob
             || operation == Operation::RetryJob
             || operation == Operation::DeleteSecret
+            || operation == Operation::RemoveReplica
             || operation == Operation::SubmitJob && name == "wait"
             || name == "name" && path.starts_with("/crons/{id}")
         {
@@ -97,12 +99,19 @@ impl Input<'_> {
         self.with_body(body, M::FIELDS, Fields::into_request).await
     }
 
-    /// Decodes a submission, and also returns a warning for each field that it ignores.
-    pub(super) async fn submission(
-        &self,
-        body: Body,
-    ) -> Result<(Submission, Vec<String>), ApiError> {
-        self.with_body(body, v0::SubmitJobRequest::FIELDS, submission).await
+    /// Decodes a request whose fields are all outside the body, and checks that it has none there.
+    pub(super) async fn without_body<M: Request>(&self, body: Body) -> Result<M, ApiError> {
+        let request = self.read()?;
+        if !self.call.operation().ignores_unknown_fields() && !body::is_blank(body).await? {
+            let message = "this request takes no body; send its options in the query";
+            return Err(ApiError::InvalidParameters(message.to_owned()));
+        }
+        Ok(request)
+    }
+
+    pub(super) async fn submission(&self, body: Body) -> Result<Submission, ApiError> {
+        let convert = |fields: Fields| Submission::from_request(fields.into_request()?);
+        self.with_body(body, v0::SubmitJobRequest::FIELDS, convert).await
     }
 
     pub(super) async fn cron(&self, body: Body) -> Result<v0::PutCronRequest, ApiError> {
@@ -122,6 +131,7 @@ impl Input<'_> {
 
     pub(super) async fn batch(&self, body: Body) -> Result<Batch, ApiError> {
         let bytes = body::read(self.headers, body, limits::BATCH_BYTES_MAX).await?;
+        self.check_query(&[])?;
         Ok(body::parse(self.call, bytes, batch::batch).await?.with_key(self.key()?))
     }
 
@@ -149,6 +159,7 @@ impl Input<'_> {
 
     /// Collects the fields in the path, the headers and the query.
     fn outside_body(&self, known: &'static [Field]) -> Result<Fields, ApiError> {
+        self.check_query(known)?;
         let (mut fields, mut query) = (Fields::default(), None);
         for (index, field) in known.iter().enumerate() {
             let value = match Location::of(self.call.operation(), index, field.name) {
@@ -165,6 +176,18 @@ impl Input<'_> {
         Ok(fields)
     }
 
+    /// Refuses a query parameter that would have no effect.
+    fn check_query(&self, known: &'static [Field]) -> Result<(), ApiError> {
+        let operation = self.call.operation();
+        if self.query.is_empty()
+            || operation.ignores_unknown_fields() && operation != Operation::SubmitJob
+        {
+            return Ok(());
+        }
+        let query = Query::parse(self.query)?;
+        query.names().try_for_each(|name| check_place(operation, known, name, Location::Query))
+    }
+
     /// Parses the `Idempotency-Key` header. A repeated header is ambiguous and is rejected.
     fn key(&self) -> Result<Option<IdempotencyKey>, ApiError> {
         let mut values = self.headers.get_all(IDEMPOTENCY_KEY).iter();
@@ -174,6 +197,28 @@ impl Input<'_> {
         }
         IdempotencyKey::parse(IDEMPOTENCY_KEY, value.as_bytes()).map(Some)
     }
+}
+
+/// Refuses a name that was `sent` where the operation does not read it, unless a v0 client may have done that.
+fn check_place(
+    operation: Operation,
+    known: &[Field],
+    name: &str,
+    sent: Location,
+) -> Result<(), ApiError> {
+    let found = known.iter().enumerate().find(|(_, field)| field.json_name == name);
+    let place = found.map(|(index, field)| Location::of(operation, index, field.name));
+    let is_ours =
+        operation == Operation::SubmitJob && place.is_some() && !V0_JOB_FIELDS.contains(&name);
+    let problem = match place {
+        _ if place == Some(sent) || operation.ignores_unknown_fields() && !is_ours => return Ok(()),
+        None => "there is no such field",
+        Some(Location::Path) => "this field belongs in the path",
+        Some(Location::Header) => "this field belongs in the header Idempotency-Key",
+        Some(Location::Query) => "this field belongs in the query",
+        Some(Location::Body) => "this field belongs in the body",
+    };
+    Err(ApiError::invalid_value(crate::parse::shown(name), problem))
 }
 
 /// Parses the fields that the operation carries in its body.
@@ -194,9 +239,13 @@ fn body_fields(
     names.extend(
         read_only.iter().filter(|(of, _)| *of == operation).map(|(_, name)| (*name, Value::Null)),
     );
-    let lenient = if operation == Operation::SubmitJob { LATER_JOB_FIELDS } else { &[] };
     let is_omitted = bytes.is_empty() && is_body_optional(operation);
-    json::parse(if is_omitted { b"{}" } else { bytes }, Fields::new(names).with_lenient(lenient))
+    let fields = json::parse(if is_omitted { b"{}" } else { bytes }, Fields::new(names))?;
+    fields
+        .unknown
+        .iter()
+        .try_for_each(|name| check_place(operation, known, name, Location::Body))?;
+    Ok(fields)
 }
 
 /// Converts a query parameter to the value that the field would have in JSON. An empty one is absent.
@@ -225,19 +274,6 @@ fn query_value(query: &Query<'_>, field: &Field) -> Result<Value, ApiError> {
         Kind::Uint32 | Kind::Uint64 => query.number(name)?.into(),
         Kind::Other => query.text(name).into(),
     })
-}
-
-fn submission(mut fields: Fields) -> Result<(Submission, Vec<String>), ApiError> {
-    let mut request: v0::SubmitJobRequest = Request::read(&mut fields)?;
-    let mut ignored = fields.into_ignored();
-    // Releases ignored `delay`, so one that cannot apply must not fail the request.
-    if let Err(error) = Submission::delay_of(&request) {
-        ignored.push(error);
-        request.delay.clear();
-    }
-    ignored.extend(Submission::ignored_trace(&request));
-    let warnings = ignored.iter().map(|error| format!("ignored {error}")).collect();
-    Ok((Submission::from_request(request)?, warnings))
 }
 
 /// Decodes a cron. In JSON, `"retries": 0` disables retries, unless `noRetries` is false. That lets a client post back

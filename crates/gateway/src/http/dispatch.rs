@@ -32,7 +32,7 @@ pub(super) async fn dispatch(
     }
     macro_rules! respond {
         ($encode:ident, $handler:ident) => {
-            $encode(status, &call.$handler(input.read()?).await?)
+            $encode(status, &call.$handler(input.without_body(body).await?).await?)
         };
         ($encode:ident, $handler:ident, body) => {
             $encode(status, &call.$handler(input.json(body).await?).await?)
@@ -41,8 +41,7 @@ pub(super) async fn dispatch(
     Ok(match operation {
         Operation::ListJobs => jobs::page(call.list_jobs(input.read()?).await?).await?,
         Operation::SubmitJob => {
-            let (request, warnings) = input.submission(body).await?;
-            json(status, &Submitted { job: call.submit_job(request).await?, warnings })
+            json(status, &call.submit_job(input.submission(body).await?).await?)
         }
         Operation::SubmitJobs => json(status, &call.submit_jobs(input.batch(body).await?).await?),
         Operation::GetJob => respond!(json, get_job),
@@ -146,15 +145,6 @@ fn empty<T>(status: StatusCode, _response: &T) -> Response {
 
 fn run_id(headers: &HeaderMap) -> &[u8] {
     headers.get("stint-run-id").map_or(&[], HeaderValue::as_bytes)
-}
-
-/// The response to a submission: the job, and the reasons why fields were ignored.
-#[derive(Serialize)]
-struct Submitted {
-    #[serde(flatten)]
-    job: v0::Job,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
 }
 
 /// The response to a change of settings: all settings, and the unknown fields that were ignored.

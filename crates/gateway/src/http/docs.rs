@@ -82,13 +82,6 @@ pub(super) fn document() -> Value {
             "items": {"type": "string"},
         });
     }
-    if let Some(job) = definitions.get_mut("Job") {
-        job["properties"]["warnings"] = json!({
-            "type": "array",
-            "description": "In the response to a submission, why options were ignored. Absent if none were.",
-            "items": {"type": "string"},
-        });
-    }
     json!({
         "swagger": "2.0",
         "info": {

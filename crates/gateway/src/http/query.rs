@@ -7,7 +7,7 @@ use hex::FromHex as _;
 use crate::api::ApiError;
 use crate::parse::{self, quoted};
 
-/// The decoded pairs of a query string. Unknown parameters are ignored.
+/// The decoded pairs of a query string.
 #[derive(Debug)]
 pub(super) struct Query<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
@@ -27,6 +27,10 @@ impl<'a> Query<'a> {
     pub(super) fn text(&self, name: &str) -> &str {
         let found = self.0.iter().find(|(known, _)| known == name);
         found.map_or("", |(_, value)| value.as_ref())
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| name.as_ref())
     }
 
     /// Returns all values of a parameter.

@@ -26,3 +26,10 @@ pub(crate) const IDLE_RATE_WINDOW_MIN: Span = Span::from_ms(60_000);
 
 /// The time for which a queue must have shrunk to get an estimate, so that chance does not give a growing one any.
 pub(crate) const SHRINKING_MIN: Span = Span::from_ms(5_000);
+
+/// The retried parents whose earlier children a replica keeps in memory, at about 100 bytes each. Those of others are
+/// read again.
+pub(crate) const RETRIED_PARENTS_CACHED: usize = 16;
+
+/// The earlier children that are read from history in one step.
+pub(crate) const CHILDREN_READ_AT_ONCE: usize = 256;

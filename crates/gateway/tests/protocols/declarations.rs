@@ -110,9 +110,9 @@ async fn prune_affects_only_its_own_set() {
         r#"{"action":"backup","name":"mine","schedule":"@yearly","parameters":{"database":"x"}}"#;
     assert_eq!(cluster.post("/api/v0/crons", mine).await.status, 202);
 
-    assert_eq!(summaries(&declare(&cluster, BACKUP, &json!({})).await), [""; 0], "without prune");
-    let pruned = declare(&cluster, BACKUP, &json!({"prune": true})).await;
-    assert_eq!(summaries(&pruned), ["remove schedule backup weekly"]);
+    let fewer = declare(&cluster, BACKUP, &json!({})).await;
+    assert_eq!(summaries(&fewer), ["remove schedule backup weekly"]);
+    assert_eq!(summaries(&declare(&cluster, BACKUP, &json!({"prune": true})).await), [""; 0]);
 
     let mine = "[[actions.backup.schedules]]\nname = 'mine'\nschedule = '@yearly'\nparameters.database = 'x'";
     let taken = declare(&cluster, &[BACKUP, mine].concat(), &json!({"dryRun": true})).await;

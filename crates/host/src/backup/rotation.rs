@@ -39,12 +39,7 @@ pub(super) async fn run(caller: &Caller, dir: &Path, args: &Backup) -> anyhow::R
         copy(script, &file)?;
     }
     pruned?;
-    ensure!(
-        info.has_authority() != Some(false) || info.recovery_key_id().is_none(),
-        "{}: the backup lacks the certificate authority",
-        file.display()
-    );
-    Ok(Exit::Done)
+    super::check_restorable(&info, &file)
 }
 
 fn lock(dir: &Path) -> io::Result<File> {

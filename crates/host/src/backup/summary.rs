@@ -16,10 +16,7 @@ pub(crate) fn describe_backup(info: &BackupInfo) -> String {
     let secrets = match info.recovery_key_id() {
         _ if info.secrets.is_empty() => String::new(),
         Some(id) => format!("{count}, under the recovery key with id {}\n", hex::encode(id)),
-        None => format!(
-            "{count} cannot be restored, because there is no recovery key: run `stint secret rotate-key`, \
-             then make a new backup\n"
-        ),
+        None => format!("{count} cannot be restored\n"),
     };
     let authority = match (info.has_authority(), info.recovery_key_id()) {
         (None, _) => String::new(),

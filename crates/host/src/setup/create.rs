@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
+use stint_consensus::RecoveryKey;
 use stint_console::args::Output;
 use stint_console::args::setup::Create;
 use stint_console::contexts::{self, NewContext};
@@ -17,7 +18,7 @@ use stint_console::runtime::block_on;
 use stint_console::usage::Usage;
 use stint_core::{Span, limits};
 use stint_credentials::{Invitation, Secret};
-use stint_server::config::{Config, GeneratedConfig};
+use stint_server::config::{Config, GeneratedConfig, recovery_key};
 use stint_server::setup::bootstrap::{
     BootstrapOptions, JoinCredentials, bootstrap, generate_secret,
 };
@@ -52,10 +53,14 @@ pub(crate) fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
 
     host::create_dirs(host, &config)?;
     progress.save(host, &config)?;
+    let keeps_key = source.as_ref().is_some_and(BackupSource::keeps_recovery_key);
+    let key_file = (!keeps_key).then(|| recovery_key_file(args, &config));
+    let recovery_key = key_file.as_deref().map(save_recovery_key).transpose()?;
     let credentials = ownership::as_owner(&config.data_dir, || {
         let store = prepare(&config, source.as_ref())?;
         let options = BootstrapOptions {
             token,
+            recovery_key,
             is_restored: source.is_some(),
             replicas: args.replicas,
             workers: args.workers,
@@ -63,24 +68,37 @@ pub(crate) fn run(args: &Create, output: Output) -> anyhow::Result<Exit> {
         };
         bootstrap(&config, store, peers, &options)
     })?;
-    let steps = save_credentials(args, &config, &credentials, token, source.as_ref())?;
+    let mut steps = save_credentials(args, &config, &credentials, token, source.as_ref())?;
+    if let Some(file) = &key_file {
+        write!(
+            steps,
+            "\nMove this key off the cluster's hosts. Backups need it to restore secrets and the certificate \
+             authority:\n  {}\n",
+            file.display()
+        )?;
+    }
     register_credentials(args, &config);
     match output {
         Output::Table => print::text(&steps)?,
-        Output::Json => print::json(&summary(args, &config, &credentials, &steps))?,
+        Output::Json => {
+            print::json(&summary(args, &config, &credentials, key_file.as_deref(), &steps))?;
+        }
     }
     host::finish(host, &generated)?;
     Ok(Exit::Done)
 }
 
-/// Hides the token and the invitations from the jobs on this host.
+/// Hides the token, the recovery key and the invitations from the jobs on this host.
 fn register_credentials(args: &Create, config: &Config) {
     let invitations = args.invitations_dir.iter().flat_map(|dir| {
         let replicas = (2..=args.replicas).map(|number| format!("replica-{number}"));
         replicas.chain(["worker".to_owned()]).map(|name| dir.join(name))
     });
     let mut paths = config.private.clone();
-    paths.own = invitations.chain([token_file(args)]).flat_map(std::path::absolute).collect();
+    paths.own = invitations
+        .chain([token_file(args), recovery_key_file(args, config)])
+        .flat_map(std::path::absolute)
+        .collect();
     stint_server::config::private::register(&paths, "setup");
 }
 
@@ -149,9 +167,16 @@ fn prepare(config: &Config, source: Option<&BackupSource>) -> anyhow::Result<Sto
 }
 
 /// Returns the result for `--output json`. Like the text, it has no invitations that were written to files.
-fn summary(args: &Create, config: &Config, credentials: &JoinCredentials, steps: &str) -> Value {
+fn summary(
+    args: &Create,
+    config: &Config,
+    credentials: &JoinCredentials,
+    key_file: Option<&Path>,
+    steps: &str,
+) -> Value {
     let mut fields = vec![
         ("adminTokenFile", json!(token_file(args).to_string_lossy())),
+        ("recoveryKeyFile", json!(key_file.map(Path::to_string_lossy))),
         ("nextSteps", json!(steps)),
     ];
     if args.invitations_dir.is_none() {
@@ -222,16 +247,7 @@ fn save_credentials(
             token_file.display()
         )?;
     }
-    match source {
-        Some(source) => {
-            text += &source.remaining_steps(config, credentials.known_workers, &options);
-        }
-        None => write!(
-            text,
-            "\nCreate the key that backups need for secrets and the certificate authority, and keep it off these \
-             hosts:\n  (umask 077; stint{options} secret rotate-key > recovery.key)\n"
-        )?,
-    }
+    text.extend(source.map(|it| it.remaining_steps(config, credentials.known_workers, &options)));
     Ok(text)
 }
 
@@ -271,4 +287,20 @@ fn write_invitations(dir: &Path, credentials: &JoinCredentials) -> anyhow::Resul
 
 fn token_file(args: &Create) -> PathBuf {
     args.admin_token_file.clone().unwrap_or_else(|| args.host.config.with_file_name("admin.token"))
+}
+
+/// Returns a path beside the token. It names the cluster, so that it is never the key of another cluster's backups.
+fn recovery_key_file(args: &Create, config: &Config) -> PathBuf {
+    token_file(args).with_file_name(format!("recovery-{:.8}.key", hex::encode(config.cluster)))
+}
+
+/// Writes a new recovery key, or reads the one that an interrupted attempt has written.
+fn save_recovery_key(file: &Path) -> anyhow::Result<RecoveryKey> {
+    if file.exists() {
+        return recovery_key::read(file);
+    }
+    let key = RecoveryKey::generate()?;
+    host::create_parent(file)?;
+    replace_file(file, (key.reveal() + "\n").as_bytes(), 0o600)?;
+    Ok(key)
 }

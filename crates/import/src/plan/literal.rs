@@ -7,8 +7,23 @@
 use crate::plan::{Action, Value};
 use crate::shell;
 
-/// Moves variables that look like a reference to a secret out of `environment`.
+/// Keeps an action's script and variables from being read as placeholders, or being refused for looking like them.
 pub(crate) fn protect(action: &mut Action) {
+    move_references(action);
+    if let Some(Value::Text(script)) = action.keys.get_mut("shell") {
+        *script = stint_declare::escape_script(script);
+    }
+    if let Some(Value::Pairs(pairs)) = action.keys.get_mut("environment") {
+        let names: std::collections::BTreeSet<_> =
+            pairs.iter().map(|(name, _)| name.clone()).collect();
+        for (_, value) in pairs {
+            *value = stint_declare::escape_variable(value, &|name| names.contains(name));
+        }
+    }
+}
+
+/// Moves variables that look like a reference to a secret out of `environment`.
+fn move_references(action: &mut Action) {
     let is_reference = |(_, value): &(String, String)| value.contains("{secret:");
     let keys = &mut action.keys;
     let Some(Value::Pairs(pairs)) = keys.get_mut("environment") else { return };

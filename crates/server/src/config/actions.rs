@@ -65,10 +65,9 @@ pub(super) fn worker(
     if let Some(raw) = worker.containers {
         config.containers = containers(source, raw)?;
     }
-    // Each of the two keys is the default of the other.
-    let for_containers = config.containers.require_fencing;
-    config.requires_fencing = worker.require_fencing.or(for_containers).unwrap_or(false);
-    config.containers.require_fencing = for_containers.or(worker.require_fencing);
+    config.requires_fencing = worker.require_fencing.unwrap_or(config.requires_fencing);
+    config.containers.require_fencing =
+        config.containers.require_fencing.or(worker.require_fencing);
     config.requires_isolation = worker.require_isolation.unwrap_or(config.requires_isolation);
     config.capacity =
         capacity("worker.capacity", worker.capacity).map_err(|invalid| source.at(&invalid))?;

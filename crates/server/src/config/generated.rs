@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use stint_program::limits::FINISH_LIMIT_SUGGESTED;
 use stint_program::usage::Usage;
 use toml::{Table, Value};
 
@@ -22,7 +21,6 @@ impl GeneratedConfig {
     pub fn new(file: &Path) -> Self {
         let mut new = Self { file: file.to_owned(), table: Table::new() };
         new.put("worker", "declared_actions", true);
-        new.put("worker", "finish_limit", FINISH_LIMIT_SUGGESTED);
         new
     }
 

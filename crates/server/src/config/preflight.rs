@@ -24,8 +24,6 @@ pub struct PreflightReport {
     pub missing: Vec<Error>,
     /// Things that are valid but probably mistakes.
     pub warnings: Vec<Error>,
-    /// Whether an enabled worker has no `finish_limit`, not even one of zero.
-    pub lacks_finish_limit: bool,
 }
 
 /// Checks the actions of a configuration or an actions file against this host. Finds nothing if the worker is
@@ -44,7 +42,6 @@ pub fn preflight(layers: &Layers) -> Result<PreflightReport, Error> {
     if !worker.enabled.is_none_or(Spanned::into_inner) {
         return Ok(found);
     }
-    found.lacks_finish_limit = worker.finish_limit.is_none();
     found.check_actions(source, actions)?;
     found.check_secret_files(source, &webhook);
     if let Some(directory) = &worker.secrets_dir {

@@ -96,7 +96,7 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
 }
 
 fn declared(replica: &Replica) -> Option<ClusterAlerts> {
-    replica.with_state(|state| state.cluster_alerts().cloned())
+    replica.with_state(State::cluster_alerts)
 }
 
 /// Decrypts the cluster-wide secrets that a sender names. This needs no majority.

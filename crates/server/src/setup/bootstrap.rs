@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use stint_consensus::{Origin, Replica};
+use stint_consensus::{Origin, RecoveryKey, Replica};
 use stint_core::{Command, Labels, MembersChange, RemoteWorkersChange, Span};
 use stint_credentials::{Invitation, Secret};
 use stint_program::runtime::block_on;
@@ -21,6 +21,8 @@ use crate::setup::first_token;
 pub struct BootstrapOptions {
     /// The first admin token.
     pub token: Secret,
+    /// The key for backups, unless a restored cluster keeps its own.
+    pub recovery_key: Option<RecoveryKey>,
     /// Whether the data is from a backup, and so already has a first token.
     pub is_restored: bool,
     /// The planned number of replicas, including this one.
@@ -89,6 +91,10 @@ async fn commit(
     let origin = Origin { request_id: "cluster create".to_owned(), ..Origin::default() };
     first_token::activate(replica, options.token.hash(), options.is_restored.then_some(&origin))
         .await??;
+    if let Some(key) = &options.recovery_key {
+        // This is the only replica, so a secret key that it lacks is lost.
+        replica.use_recovery_key(&origin, key, true).await??;
+    }
     let managed = replica.managed_tls().context("tls.managed is not set")?;
     let authorities = managed.keyring().client_authorities();
     let invitation = || {

@@ -50,8 +50,10 @@ impl Agent {
 
     /// Ends the wait once the cluster has the results of all claimed jobs, or at the limit.
     pub(super) fn end_finishing(&mut self, now: Instant) {
-        let has_finished =
-            self.inventory.is_idle() && self.inventory.is_reported() && !self.expects_jobs();
+        // Without a lease, as when the whole cluster stops, no result can be reported and no job can arrive.
+        let is_settled =
+            self.phase.epoch().is_none() || self.inventory.is_reported() && !self.expects_jobs();
+        let has_finished = self.inventory.is_idle() && is_settled;
         if has_finished || self.finishing_due().is_some_and(|at| at <= now) {
             self.finishing.unanswered.clear();
         }

@@ -70,7 +70,6 @@ impl CompactionRun {
                 break;
             }
             self.removed.jobs += removed.jobs;
-            self.removed.unresolved += removed.unresolved;
             self.removed.tombstones += removed.tombstones;
             self.removed.lines += removed.lines;
             self.removed.bytes += removed.bytes;
@@ -84,10 +83,6 @@ impl CompactionRun {
                     break;
                 }
             }
-        }
-        if self.removed.unresolved > 0 {
-            let jobs = stint_text::counted(self.removed.unresolved, "failed job");
-            self.write_line(format!("unresolved work was removed: {jobs}")).await?;
         }
         let seconds = self.started.elapsed().as_secs_f64();
         let text = format!("{}, in {seconds:.1} s", summary(self.removed));

@@ -87,7 +87,10 @@ impl RequirementChecker {
             return Verdict::default();
         }
         if let Some(error) = &self.fencing_error {
-            let obstacle = format!("require_fencing is set, and the fencing test failed: {error}");
+            let obstacle = format!(
+                "the fencing test failed: {error}; runs of a job could overlap, so fix that and \
+                 restart, or set worker.require_fencing = false"
+            );
             return Verdict { obstacle: Some(obstacle), ..Verdict::default() };
         }
         // A container gets its users and namespaces from the engine.

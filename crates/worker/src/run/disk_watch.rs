@@ -231,7 +231,7 @@ impl Probe {
         }
         Some(format!(
             "the run's workspace was deleted, because the team \"{}\" was far over its share of {} on this worker \
-             ({written} bytes written, {free_bytes} left); write less, and retry the whole run",
+             ({written} bytes written, {free_bytes} left); write less, and retry the run with --again",
             self.files.team,
             TeamReserve::WorkspaceBytes
         ))

@@ -202,7 +202,7 @@ impl Workspaces {
         } else if !exists || record.join(LOST).exists() {
             if !link.is_optional {
                 return Err(io::Error::other(
-                    "it was deleted, with the files of earlier steps; retry the whole run",
+                    "it was deleted, with the files of earlier steps; retry the run with --again",
                 ));
             }
             fs::write(record.join(LOST), "")?;

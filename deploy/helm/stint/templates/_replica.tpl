@@ -26,7 +26,6 @@ format = "json"
 [worker]
 # Any other job could use up the replica's memory.
 declared_actions = "backup"
-finish_limit = "5m"
 {{ .Values.replicas.config }}
 {{- end }}
 

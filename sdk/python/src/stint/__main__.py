@@ -55,7 +55,9 @@ def main() -> int:
         found = application_functions(modules) if project else find_functions(modules)
         functions = {name: each.function for name, each in found.items()}
         with Client(args.address, context=args.context) as client:
-            changed = deploy(client, text, functions, dry_run=args.dry_run, prune=args.prune, take_over=args.take_over)
+            changed = deploy(
+                client, text, functions, dry_run=args.dry_run, prune=args.prune, keep=args.keep, take_over=args.take_over
+            )
     except (TypeError, ValueError, OSError, errors.Error) as error:
         # The cluster's line numbers refer to the generated file, which the user has not seen.
         sys.exit("error: " + re.sub(r"(?m)^text:\d+:\d+: ", "", str(error)))
@@ -89,7 +91,8 @@ def parser() -> argparse.ArgumentParser:
     apply = commands.add_parser("deploy", parents=[code], help="declare the functions, and retire outdated processes")
     apply.add_argument("--dry-run", action="store_true", help="only show the changes; exit with 2 if there are any")
     apply.add_argument("--watch", action=argparse.BooleanOptionalAction, help="deploy again whenever a file is saved")
-    apply.add_argument("--prune", action="store_true", help="remove the set's actions that no longer have a function")
+    apply.add_argument("--prune", action="store_true", help="remove everything of the set that the code lacks")
+    apply.add_argument("--keep", action="store_true", help="leave the actions that no longer have a function")
     apply.add_argument("--take-over", action="store_true", help="take actions that belong to another set")
     apply.add_argument("--address", metavar="HOST:PORT", help="the replicas (default: STINT_ADDRESS or the context)")
     apply.add_argument("--context", metavar="NAME", help="a context that `stint login` has saved")

@@ -139,9 +139,12 @@ class Declarations(Calls):
         dry_run: bool = False,
         plan: str = "",
         take_over: bool = False,
+        keep: bool = False,
+        application: str = "",
     ) -> v0.DeclareResponse:
         """Applies declarations in TOML. With the `plan` of a dry run, fails if the differences have changed since."""
         request = v0.DeclareRequest(text=text, set=set, prune=prune, dry_run=dry_run, plan=plan, take_over=take_over)
+        request.keep, request.application = keep, application
         return await self.call(rpc.Declarations.Declare, request, timeout=max(self._timeout, limits.DECLARE_TIMEOUT))
 
     async def export(self, *, set: str = "", action: str = "") -> str:

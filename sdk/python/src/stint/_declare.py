@@ -70,7 +70,7 @@ def declarations(
         process.keys["environment"] = {**common, **arguments, **own} if isinstance(own, Mapping) else own
         actions[name] = action(each.function, process)
     add_workflows(actions, modules, processes)
-    return tomli_w.dumps({"set": set, "exclusive": True, "actions": actions})
+    return tomli_w.dumps({"set": set, "actions": actions})
 
 
 def application_functions(modules: Sequence[ModuleType]) -> dict[str, Declared]:
@@ -118,7 +118,7 @@ def application_declarations(
     add_workflows(actions, modules, processes)
     tables = {"applications": {project.name: application}, "limits": shared_limits, "actions": actions}
     converted = {key: value for key, table in tables.items() if (value := to_toml(table, key))}
-    return tomli_w.dumps({"set": set, "exclusive": True, **converted})
+    return tomli_w.dumps({"set": set, **converted})
 
 
 def add_workflows(

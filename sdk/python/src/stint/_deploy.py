@@ -30,6 +30,7 @@ def deploy(
     *,
     dry_run: bool,
     prune: bool,
+    keep: bool,
     take_over: bool,
 ) -> bool:
     """Prints the differences and the warnings, and returns whether anything was changed, or would be."""
@@ -44,7 +45,8 @@ def deploy(
     for name, function in functions.items():
         if arguments := ", ".join(map(repr, function.signature.unannotated)):
             warnings.append(f"{name}: annotate {arguments}, or values arrive as plain JSON, such as a date as a string")
-    response = client.apply(text, dry_run=dry_run, prune=prune, take_over=take_over)
+    application = next(iter(wanted.get("applications", ())), "")
+    response = client.apply(text, dry_run=dry_run, prune=prune, keep=keep, take_over=take_over, application=application)
     changes = [each.text.rstrip("\n") for each in response.differences if not is_revision_only(each.text)]
     if count := len(response.differences) - len(changes):
         changes.append(f"~ the code of {count} {'action' if count == 1 else 'actions'}")

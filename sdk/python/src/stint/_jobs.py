@@ -87,9 +87,9 @@ class Jobs(Calls):
             if not refusal.is_repetition:
                 raise
 
-    async def retry(self, id: str, *, idempotency_key: str = "", failed: bool = False) -> v0.Job:
-        """Runs a finished job again, and returns the new job. With `failed`, resolved work raises `Conflict`."""
-        request = v0.RetryJobRequest(id=id, idempotency_key=idempotency_key, failed=failed)
+    async def retry(self, id: str, *, idempotency_key: str = "", failed: bool = False, again: bool = False) -> v0.Job:
+        """Runs a job's undone work, and returns the new job. Work that is done raises `Conflict`, unless `again`."""
+        request = v0.RetryJobRequest(id=id, idempotency_key=idempotency_key, failed=failed, again=again)
         return await self.call(rpc.Jobs.RetryJob, request)
 
     async def dismiss(self, id: str) -> None:

@@ -96,7 +96,10 @@ impl Generator<'_> {
                 SecretsChange::ReplaceKey { key, values: values.collect() }
             }
             (1, _) => SecretsChange::RefuseOversized { id },
-            (2, _) => SecretsChange::Delete { id },
+            (2 | 4, _) => {
+                let stored = self.pick(self.state().secrets()).filter(|_| !self.is_faulty(10));
+                SecretsChange::Delete { id: stored.map_or(id, |it| it.id.clone()) }
+            }
             (3, Some(key)) if !self.has_fresh_names => SecretsChange::DropKey { key },
             (_, Some(key)) => {
                 let bytes = self.count(1..=9, limits::SECRET_BYTES_MAX) + CIPHER_OVERHEAD;

@@ -217,7 +217,10 @@ impl Generator<'_> {
                 quotas: self.quotas(),
                 groups: members().map(|group| (group, self.one_of(&Role::ALL))).collect(),
             };
-            let exclusive = self.maybe(4, || Rule::Exclusive(set.as_str().into()));
+            let exclusive = self.maybe(4, || {
+                let is_shared = self.is_at(Level::new(9)) && self.one_in(2);
+                (if is_shared { Rule::Shared } else { Rule::Exclusive })(set.as_str().into())
+            });
             let rules =
                 [Rule::Team(name.as_str().into(), team), Rule::Owner(set.into(), name.into())];
             rules.into_iter().chain(exclusive).map(put).collect()

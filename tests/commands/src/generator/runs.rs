@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Bottleneck, Command, Compaction, Epoch, Exemption, Exit, ExitCause, Finished, Job, JobId,
-    JobResult, LeaseId, Line, LineBatch, NewLines, Progress, SATURATED_ACTIONS_MAX, Saturation,
-    Status, Stream, Usage, WorkerId, limits,
+    Bottleneck, ChildSubmission, Command, Compaction, Epoch, Exemption, Exit, ExitCause, Finished,
+    Job, JobId, JobResult, LeaseId, Level, Line, LineBatch, NewJob, NewLines, OutputChunk, Parent,
+    Progress, SATURATED_ACTIONS_MAX, Saturation, Status, Stream, Usage, WorkerId, limits,
 };
 
 use super::Generator;
@@ -178,11 +178,7 @@ impl Generator<'_> {
         }
         let (line_count, text_bytes) =
             (self.one_of(&[0, 2, 3, u32::MAX]), self.one_of(&[0, 9, u32::MAX]));
-        LineBatch::Compressed(stint_core::OutputChunk {
-            line_count,
-            text_bytes,
-            data: vec![0x78; 9],
-        })
+        LineBatch::Compressed(OutputChunk { line_count, text_bytes, data: vec![0x78; 9] })
     }
 
     pub(super) fn give_token(&mut self) {
@@ -198,6 +194,42 @@ impl Generator<'_> {
             hash: self.secret(12),
             submits,
         });
+    }
+
+    /// Does what the gateway does when the retry of a parent submits an earlier child.
+    pub(super) fn submit_child_again(&mut self) {
+        if !self.is_at(Level::new(9)) {
+            return;
+        }
+        let Held { worker, epoch, job, lease } = self.some_run();
+        let (hash, run) = (self.secret(12), Parent { job, lease });
+        if self.state().job(job).is_some_and(|it| it.extra().token.is_none()) && !self.is_faulty(10)
+        {
+            self.propose(Command::GiveToken {
+                worker,
+                epoch,
+                job,
+                lease,
+                hash,
+                submits: [].into(),
+            });
+        }
+        let submission = |_| ChildSubmission {
+            id: JobId::from_bytes([self.one_of(&[1, 2, 3, 4]); 16]),
+            work: [self.one_of(&[1, 2]); 16],
+        };
+        let submissions = (0..self.below(4)).map(submission).collect();
+        self.propose(Command::NumberChildren { run, submissions });
+        let is_undone = |job: &&Arc<Job>| job.is_failed_work() && job.step().is_none();
+        if let Some(earlier) = self.cluster.ended.iter().rev().take(20).find(is_undone).cloned() {
+            let id = JobId::from_bytes(self.id_bytes());
+            self.propose(Command::Submit(NewJob {
+                parent: Some(run),
+                retry_from: Some(earlier.id),
+                retry_chain: Some(earlier.chain_for_retry()),
+                ..NewJob::new(id, self.state().sequence(), earlier.spec.clone())
+            }));
+        }
     }
 
     pub(super) fn report(&mut self) {

@@ -104,6 +104,7 @@ impl Model {
             Command::Tick => Ok(Reply::Ok),
             Command::SubmitAll(_)
             | Command::Renew(_)
+            | Command::NumberChildren { .. }
             | Command::ForceCancel { .. }
             | Command::StartMaintenance(_)
             | Command::EndMaintenance { .. }

@@ -9,6 +9,7 @@ use stint_console::exit::Exit;
 use stint_core::limits::BATCH_MAX;
 
 use super::file::{self, WithLine};
+use super::journal::Journal;
 use crate::command::{Caller, JobParser};
 use crate::limits::BATCH_BYTES_MAX;
 use crate::print::{self, counted};
@@ -19,25 +20,37 @@ pub(super) async fn submit(
     defaults: &v0::SubmitJobRequest,
     parse: JobParser,
 ) -> anyhow::Result<Exit> {
-    let mut remaining = file::read(from, defaults, parse)?.into_iter();
+    let mut all = file::read(from, defaults, parse)?;
+    let first_batch = all.get(..batch_len(&all)).unwrap_or_default();
+    let journal = Journal::open(from, first_batch, &defaults.idempotency_key)?;
+    file::add_keys(&mut all, &journal.key);
+    let mut remaining = all.into_iter();
     let total = remaining.len();
     let mut jobs = Vec::with_capacity(total);
     while remaining.len() > 0 {
         let count = batch_len(remaining.as_slice());
         let (lines, batch): (Vec<_>, _) = remaining.by_ref().take(count).unzip();
         let batch = v0::SubmitJobsRequest { jobs: batch, ..Default::default() };
-        let answer = caller.client.submit_jobs_detailed(batch).await.map_err(|error| {
-            let (done, jobs) = (jobs.len(), counted(total, "job"));
-            print::note(&format!(
-                "stopped after {done} of {jobs}; run the same command again to submit the rest"
-            ));
-            with_line(error, from, &lines)
-        });
-        jobs.extend(answer?);
+        match caller.client.submit_jobs_detailed(batch).await {
+            Ok(submitted) => jobs.extend(submitted),
+            Err(error) => {
+                let is_refused = matches!(error.error, Error::Refused { is_repetition: false, .. });
+                if jobs.is_empty() && is_refused && !journal.is_continued {
+                    journal.close()?;
+                } else {
+                    let (done, total, key) = (jobs.len(), counted(total, "job"), journal.key);
+                    print::note(&format!(
+                        "stopped after {done} of {total}; to submit the rest, repeat the command with --idempotency-key {key}"
+                    ));
+                }
+                return Err(with_line(error, from, &lines).into());
+            }
+        }
         if remaining.len() > 0 {
             print::note(&format!("{} of {total} jobs", jobs.len()));
         }
     }
+    journal.close()?;
     let summary = summary(&jobs);
     // Print only now, so that a reader that exits early, such as `head`, cannot abort the submission.
     let printed = match caller.printer.0 {
@@ -83,8 +96,7 @@ fn summary(jobs: &[v0::SubmittedJob]) -> String {
     }
     // After a lost response, the retry finds the jobs that this same command has created.
     format!(
-        "{new}, {old} already submitted by an earlier run or a retried request; none is missing. \
-         To run every job a second time, use a new --idempotency-key"
+        "{new}, {old} already submitted by an earlier run or a retried request; none is missing"
     )
 }
 

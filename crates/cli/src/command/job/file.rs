@@ -1,7 +1,7 @@
 //! Parses a file of jobs: JSON Lines, a JSON array, or concatenated objects as printed by `jq`.
 //!
-//! A job without an idempotency key gets one from the file name, its content and the number of identical jobs
-//! before it. The line number is not included, so a file can be corrected, extended or sorted and then
+//! A job without an idempotency key gets one from the key of the submission, its content and the number of identical
+//! jobs before it. The line number is not included, so a file can be corrected, extended or sorted and then
 //! resubmitted.
 
 use std::collections::HashMap;
@@ -26,7 +26,7 @@ pub(super) fn name(file: &Path) -> String {
     if file.as_os_str() == "-" { "standard input".to_owned() } else { file.display().to_string() }
 }
 
-/// Reads all jobs, filling in `defaults` and idempotency keys.
+/// Reads all jobs, filling in `defaults`.
 pub(super) fn read(
     file: &Path,
     defaults: &SubmitJobRequest,
@@ -43,11 +43,7 @@ pub(super) fn read(
         let advice = if is_large { "; split it, for example with `split -C 60m`" } else { "" };
         Usage(format!("{name}: {error}{advice}"))
     })?;
-    let scope = match defaults.idempotency_key.as_bytes() {
-        [] => file.file_name().unwrap_or_default().as_encoded_bytes(),
-        key => key,
-    };
-    jobs(&stint_text::normalize_spaces(text.into()), defaults, scope, parse).map_err(|errors| {
+    jobs(&stint_text::normalize_spaces(text.into()), defaults, parse).map_err(|errors| {
         let shown = errors.iter().take(INVALID_JOBS_SHOWN);
         let shown: Vec<_> =
             shown.map(|(line, why)| format!("{name}:{line}: {}", plain(why))).collect();
@@ -62,27 +58,28 @@ pub(super) fn read(
 fn jobs(
     text: &str,
     defaults: &SubmitJobRequest,
-    scope: &[u8],
     parse: JobParser,
 ) -> Result<Vec<WithLine<SubmitJobRequest>>, Vec<WithLine<String>>> {
     let (mut jobs, mut errors) = (Vec::new(), Vec::new());
-    let mut duplicates: HashMap<u128, u32> = HashMap::new();
-    let scope = Sha256::new_with_prefix(Sha256::digest(scope));
     for (line, json) in objects(text).map_err(|errors| vec![errors])? {
         match parse(json).and_then(|job| with_defaults(&job, defaults)) {
-            Ok(job) if job.idempotency_key.is_empty() => {
-                let hash: [u8; 32] =
-                    scope.clone().chain_update(job.encode_to_vec()).finalize().into();
-                let hash = u128::from_be_bytes(*hash.first_chunk().expect("SHA-256 has 32 bytes"));
-                let number = duplicates.entry(hash).and_modify(|count| *count += 1).or_default();
-                let idempotency_key = format!("{hash:032x}.{number}");
-                jobs.push((line, SubmitJobRequest { idempotency_key, ..job }));
-            }
             Ok(job) => jobs.push((line, job)),
             Err(why) => errors.push((line, why)),
         }
     }
     if errors.is_empty() { Ok(jobs) } else { Err(errors) }
+}
+
+/// Gives each job that has no idempotency key one that follows from `key`.
+pub(super) fn add_keys(jobs: &mut [WithLine<SubmitJobRequest>], key: &str) {
+    let mut duplicates: HashMap<u128, u32> = HashMap::new();
+    let scope = Sha256::new_with_prefix(Sha256::digest(key));
+    for (_, job) in jobs.iter_mut().filter(|(_, job)| job.idempotency_key.is_empty()) {
+        let hash: [u8; 32] = scope.clone().chain_update(job.encode_to_vec()).finalize().into();
+        let hash = u128::from_be_bytes(*hash.first_chunk().expect("SHA-256 has 32 bytes"));
+        let number = duplicates.entry(hash).and_modify(|count| *count += 1).or_default();
+        job.idempotency_key = format!("{hash:032x}.{number}");
+    }
 }
 
 /// Splits a text into JSON objects, skipping whitespace, commas, comments and array brackets.
@@ -162,7 +159,8 @@ mod tests {
     use super::*;
 
     fn keys(text: &str, scope: &str) -> Vec<String> {
-        let jobs = jobs(text, &SubmitJobRequest::default(), scope.as_bytes(), job_of_json).unwrap();
+        let mut jobs = jobs(text, &SubmitJobRequest::default(), job_of_json).unwrap();
+        add_keys(&mut jobs, scope);
         jobs.into_iter().map(|(_, job)| job.idempotency_key).collect()
     }
 
@@ -192,7 +190,7 @@ mod tests {
             (r#"{"action":"a","where":"gpu &&"}"#, "where: "),
         ] {
             let text = format!("{{\"action\":\n\"a\"}}\n{text}");
-            let errors = jobs(&text, &SubmitJobRequest::default(), b"", job_of_json).unwrap_err();
+            let errors = jobs(&text, &SubmitJobRequest::default(), job_of_json).unwrap_err();
             assert!(matches!(&*errors, [(3, why)] if why.contains(expected)), "{text}: {errors:?}");
         }
     }

@@ -12,7 +12,6 @@ use stint_console::local;
 use stint_console::print::{Error, counted, json, line, note, shell_word};
 use stint_console::usage::Usage;
 use stint_credentials::Invitation;
-use stint_program::limits::FINISH_LIMIT_SUGGESTED;
 
 use crate::command::Caller;
 
@@ -62,12 +61,6 @@ fn print_command(invited: &v0::InviteWorkerResponse, ca: Option<&Path>) -> Resul
         line(&command)?;
     } else {
         line(&format!("{command} --insecure-plain-text"))?;
-    }
-    // Scripts pass the command to older workers, which reject this key.
-    if !is_managed {
-        note(&format!(
-            "to let jobs finish when the worker stops, add --set worker.finish_limit={FINISH_LIMIT_SUGGESTED}"
-        ));
     }
     if is_local {
         note("the replicas have loopback addresses, so this works only on their own host");

@@ -20,8 +20,11 @@ pub(crate) fn pause(
     let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     if cron.is_paused() != is_paused {
         let now = state.now;
-        let cron = state.crons.change(key, |cron| cron.set_paused(is_paused, now));
+        let cron = state.crons.change(key, |cron| cron.set_paused(is_paused, false, now));
         events.extend(cron.map(Event::CronChanged));
+    } else if cron.is_paused_by_file() {
+        // The pause is now also one by hand, which outlasts that of the file.
+        state.crons.change(key, |cron| cron.pause.iter_mut().for_each(|it| it.is_declared = false));
     }
     Ok(Reply::Ok)
 }

@@ -165,6 +165,7 @@ fn release_with_dependencies(state: &mut State, mut keys: Vec<RuleKey>) {
             Rule::Alerts(subject, _) => health::forget_if_gone(state, subject),
             Rule::Default(..)
             | Rule::Exclusive(_)
+            | Rule::Shared(_)
             | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)

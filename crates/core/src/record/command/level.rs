@@ -1,12 +1,21 @@
 //! The commands that need a feature level above the floor.
 
-use crate::record::{Command, Feature, SecretsChange};
+use crate::record::{Command, DeclaredChange, Feature, Rule, SecretsChange};
 
 impl Command {
     /// Returns the newest feature that the cluster must support before this command may enter the log. Versions
     /// without it would fail to decode the command, or would apply it differently.
     pub fn newer_feature(&self) -> Option<Feature> {
-        let reports_lines = matches!(self, Self::Secrets(change) if matches!(**change, SecretsChange::ReportLines(_)));
-        reports_lines.then_some(Feature::RetiredCredentials)
+        let shares_set = |change: &DeclaredChange| matches!(change, DeclaredChange::PutRule(rule) if matches!(**rule, Rule::Shared(_)));
+        if matches!(self, Self::Secrets(change) if matches!(**change, SecretsChange::ReportLines(_)))
+        {
+            Some(Feature::RetiredCredentials)
+        } else if matches!(self, Self::Declare(new) if new.changes.iter().any(shares_set)) {
+            Some(Feature::SharedSets)
+        } else if matches!(self, Self::NumberChildren { .. }) {
+            Some(Feature::NumberedChildren)
+        } else {
+            None
+        }
     }
 }

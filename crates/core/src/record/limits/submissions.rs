@@ -19,3 +19,7 @@ pub const SCHEDULED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The memory for parameters after which an entry defers the remaining ticks, so that the leader checks the replicas'
 /// memory in between. A tick is never split.
 pub const FIRED_BYTES_PER_ENTRY_MAX: u64 = 16 * 1024 * 1024;
+
+/// The most children that the running retries of all parents have submitted again. Each takes about 150 bytes of memory
+/// until its parent's process ends.
+pub const NUMBERED_CHILDREN_MAX: usize = 200_000;

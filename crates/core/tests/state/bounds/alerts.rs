@@ -44,7 +44,8 @@ fn a_condition_is_reported_once_at_its_start_and_its_end() {
     let report = |titles: &[&str]| {
         Command::ReportConditions(titles.iter().map(|it| ((*it).into(), (*it).into())).collect())
     };
-    assert_eq!(cluster.notifications(report(&["a"])), NOTHING);
+    assert_eq!(cluster.notifications(report(&["a"])), ["ops failure a"], "the default notifiers");
+    assert_eq!(cluster.notifications(report(&[])), ["ops recovery"]);
     let (notify, span) = (["ops".to_owned()].into(), Span::from_ms(1));
     let alerts = ClusterAlerts { notify, grace: span, heartbeat: None, heartbeat_every: span };
     cluster.rule([put(Rule::Cluster(alerts))]);
@@ -52,6 +53,7 @@ fn a_condition_is_reported_once_at_its_start_and_its_end() {
     assert_eq!(cluster.notifications(report(&["a"])), NOTHING);
     assert_eq!(cluster.notifications(report(&["b"])), ["ops recovery", "ops failure b"]);
     cluster.rule([DeclaredChange::RemoveRule(RuleKey::Cluster)]);
+    assert_eq!(cluster.notifications(report(&[])), ["ops recovery"]);
     assert_eq!(cluster.state.conditions().count(), 0);
 }
 

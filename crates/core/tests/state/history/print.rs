@@ -85,6 +85,7 @@ impl Names {
                 };
                 answers.iter().map(describe).collect::<Vec<_>>().join(", ")
             }
+            Reply::Numbered(numbers) => format!("ok: {numbers:?}"),
             Reply::SubmittedAll(jobs) => format!("ok: {} jobs", jobs.len()),
             Reply::Finished(answers) | Reply::Renewed(answers) => {
                 let describe = |answer: &Result<(), Refusal>| match answer {

@@ -7,17 +7,19 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::Action;
-use crate::action::{Defaults, Raw, WORKSPACE};
+use crate::action::{Defaults, Raw, WORKSPACE, literal};
 use crate::error::KeyError;
 use crate::file::rules::ACTION_RULE_KEYS;
 use crate::file::tables::{Read, table};
 
-/// Validates an action's definition, independently of any worker. `key` is its table's path below `actions`.
+/// Validates an action's definition, independently of any worker. `key` is its table's path below `actions`, and
+/// `has_item` says that it is a step with `for_each`.
 pub(super) fn action(
     name: &Spanned<String>,
     key: &str,
     value: Spanned<DeValue<'_>>,
     defaults: &Defaults,
+    has_item: bool,
     errors: &mut Vec<KeyError>,
 ) -> Option<Action> {
     let (place, path) = (name.span(), &format!("actions.{key}"));
@@ -33,6 +35,7 @@ pub(super) fn action(
     errors.iter_mut().skip(before).for_each(add_expected_rule_keys);
     let Read { mut value, is_partial } = read?;
     value.get_mut().inherit(defaults);
+    literal::unescape(path, value.get_mut(), has_item, errors);
     if let Some(dir) = value
         .get_ref()
         .working_dir

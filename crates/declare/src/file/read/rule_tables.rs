@@ -178,6 +178,7 @@ impl Reader {
             | Rule::Default(..)
             | Rule::Alerts(..)
             | Rule::Exclusive(_)
+            | Rule::Shared(_)
             | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)

@@ -169,7 +169,7 @@ impl Reader {
             let empty = Spanned::new(value.span(), DeValue::Table(DeTable::new()));
             let shared = split_off(&mut value, &keys).unwrap_or(empty);
             let own = Spanned::new(name.span(), Step::own_action(workflow, name.get_ref()));
-            self.own_command(&own, &key, value, errors);
+            self.own_command(&own, &key, value, is_fan_out, errors);
             value = shared;
         }
         let raw = table::<StepTable>(&path, value, errors)?.value;
@@ -185,6 +185,7 @@ impl Reader {
         name: &Spanned<String>,
         key: &str,
         mut value: Spanned<DeValue<'_>>,
+        has_item: bool,
         errors: &mut Vec<KeyError>,
     ) {
         let (path, before) = (format!("actions.{key}"), errors.len());
@@ -197,7 +198,8 @@ impl Reader {
         }
         let rules = split_off(&mut value, ACTION_RULE_KEYS);
         // A clash of names is reported when all sources are read.
-        if let Some(action) = definition::action(name, key, value, &self.defaults, errors) {
+        if let Some(action) = definition::action(name, key, value, &self.defaults, has_item, errors)
+        {
             self.actions.insert(name.get_ref().into(), (action, (self.number, name.span())));
         }
         if let Some(rules) = rules {

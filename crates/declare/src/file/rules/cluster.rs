@@ -1,8 +1,6 @@
 //! The `[cluster]` table: alerts about the cluster itself.
 
-use std::collections::BTreeSet;
-
-use stint_core::{ClusterAlerts, Span, limits};
+use stint_core::{ClusterAlerts, limits};
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -13,21 +11,8 @@ use crate::file::tables::table;
 use crate::notify::Names;
 use crate::schema::{self, Table as _};
 
-/// Long enough for an election or the restart of a replica, so that a rolling upgrade sends no message.
-const GRACE_DEFAULT: Span = Span::from_ms(30_000);
-
-/// The shortest period that heartbeat services commonly offer.
-const HEARTBEAT_EVERY_DEFAULT: Span = Span::from_ms(60_000);
-
-const DEFAULT: ClusterAlerts = ClusterAlerts {
-    notify: BTreeSet::new(),
-    grace: GRACE_DEFAULT,
-    heartbeat: None,
-    heartbeat_every: HEARTBEAT_EVERY_DEFAULT,
-};
-
 schema::table! {
-    pub(in crate::file) struct Raw for alerts: ClusterAlerts, default DEFAULT;
+    pub(in crate::file) struct Raw for alerts: ClusterAlerts, default ClusterAlerts::DEFAULT;
     notify: Option<Names<{ limits::NOTIFY_NAMES_MAX }>> => notify,
     grace: Option<Period> => grace,
     heartbeat: Option<Spanned<String>> => heartbeat,
@@ -58,5 +43,5 @@ pub(in crate::file) fn read(
         let what = "cluster.heartbeat_every: it needs a URL: add `heartbeat = \"https://...\"`";
         errors.push(KeyError::new(&every.span(), what));
     }
-    Some(raw.read(DEFAULT))
+    Some(raw.read(ClusterAlerts::DEFAULT))
 }

@@ -47,10 +47,12 @@ impl Attention {
                 | ProblemKind::PeerList
                 | ProblemKind::OfReplica(..)
                 | ProblemKind::Backup(_) => self.add(ItemKind::Warning, item),
-                // A deliberate cluster of one must be able to show as healthy, with or without backups. The problems of
-                // actions are merged with those of their jobs.
+                ProblemKind::DiskForecast(_) | ProblemKind::Secrets => {
+                    self.forecasts.push(problem.described());
+                }
+                // A deliberate cluster of one must be able to show as healthy. The problems of actions are merged with
+                // those of their jobs.
                 ProblemKind::SingleVoter
-                | ProblemKind::Secrets
                 | ProblemKind::PausedQueue(_)
                 | ProblemKind::Stuck(_)
                 | ProblemKind::Unoffered(_) => {}

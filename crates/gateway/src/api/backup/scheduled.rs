@@ -1,9 +1,7 @@
 //! The rights and the health of the action that `[cluster.backup]` declares.
 
 use stint_consensus::Replica;
-use stint_core::{
-    Cron, DeclaredAction, Job, Rule, RuleKey, Span, State, Subject, Timeout, Timestamp,
-};
+use stint_core::{Cron, DeclaredAction, Job, Rule, Span, State, Subject, Timeout, Timestamp};
 use stint_declare::{Action, BACKUP_ACTION, File, REPLICA_LABEL, is_backup};
 use stint_schedule::Schedule;
 
@@ -48,13 +46,14 @@ pub(in crate::api) fn warnings(replica: &Replica, file: &File) -> Vec<String> {
     if !file.has_backup() {
         return Vec::new();
     }
-    let has_notifier = if let Some(Rule::Cluster(alerts)) = file.rules.get(&RuleKey::Cluster) {
-        !alerts.notify.is_empty()
-    } else {
-        replica.with_state(|state| state.cluster_alerts().is_some_and(|it| !it.notify.is_empty()))
+    let notifies = |rule: &Rule| {
+        matches!(rule, Rule::Cluster(alerts) if !alerts.notify.is_empty())
+            || matches!(rule, Rule::Default(_, notify) if notify.get(&stint_core::Occasion::Failure).is_some())
     };
-    let unreported =
-        "a failed or overdue backup sends no cluster alert until [cluster] has `notify`";
+    let has_notifier = file.rules.values().any(notifies)
+        || replica
+            .with_state(|state| state.cluster_alerts().is_some_and(|it| !it.notify.is_empty()));
+    let unreported = "a failed or overdue backup sends no cluster alert until [cluster] or [defaults] has `notify`";
     let of_key = missing_key(replica).map(|problem| problem.described());
     of_key.into_iter().chain((!has_notifier).then(|| unreported.to_owned())).collect()
 }

@@ -47,7 +47,11 @@ impl CronRuns {
 
     /// Describes a cron as it was written, because another client has deleted it since.
     pub(super) fn deleted(new: NewCron) -> Self {
-        let pause = (new.paused == Some(true)).then_some(Pause { from: new.anchor, until: None });
+        let pause = (new.paused == Some(true)).then_some(Pause {
+            from: new.anchor,
+            until: None,
+            is_declared: false,
+        });
         let cron = Cron { pause, ..Cron::new(new, Generation::default()) };
         // It is not worth evaluating its calendars.
         let next_run = cron.due().filter(|_| !cron.policy.has_calendars());

@@ -1,4 +1,4 @@
-//! Declarations that a file would take from other sets: refused if either set is exclusive, and otherwise reported.
+//! Declarations that a file would take from other sets: refused unless both sets say `exclusive = false`.
 //!
 //! The check runs here and not in the log. That is safe because the changes carry the revision that they were
 //! planned from, and the log refuses them if any declaration has changed since.
@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Rule, RuleKey};
+use stint_core::{Feature, Rule, RuleKey};
 use stint_declare::{File, SourceFile, Subject};
 use stint_schedule::day_of;
 
@@ -20,7 +20,7 @@ const NAMED_MAX: usize = 5;
 
 /// A file that has passed the collision check.
 pub(super) struct Checked<'a> {
-    /// The file with the rule that marks an exclusive set, and without the declarations that stay with other sets.
+    /// The file with the rule for its key `exclusive`, and without the declarations that stay with other sets.
     pub(super) wanted: Cow<'a, File>,
     pub(super) warnings: Vec<String>,
 }
@@ -33,7 +33,7 @@ pub(super) fn check<'a>(
     take_over: bool,
     source: &SourceFile,
 ) -> Result<Checked<'a>, ApiError> {
-    let stays_exclusive = current.is_exclusive(&wanted.set) && *prune != Prune::All;
+    let stays_exclusive = current.is_exclusive(&wanted.set) || *prune == Prune::All;
     let is_exclusive = wanted.exclusive.unwrap_or(stays_exclusive);
     let taken = if take_over { BTreeSet::new() } else { taken(current, wanted, prune) };
     let (mut file, mut refused) = (Cow::Borrowed(wanted), Vec::new());
@@ -44,10 +44,9 @@ pub(super) fn check<'a>(
         } else if is_shared(current, wanted, subject) {
             remove_subject(file.to_mut(), subject);
         } else {
-            let exclusive = if current.is_exclusive(owner) { owner } else { wanted.set.as_str() };
             let what = format!(
-                "{subject} belongs to the set \"{owner}\", and the set \"{exclusive}\" is exclusive: rename \
-                 it, or move it to \"{}\" with --take-over (takeOver in the API)",
+                "{subject} belongs to the set \"{owner}\": rename it, or move it to \"{}\" with --take-over \
+                 (takeOver in the API)",
                 wanted.set
             );
             refused.push((keys_of(subject), what));
@@ -57,8 +56,14 @@ pub(super) fn check<'a>(
         return Err(problems_error(&source.problems(refused)));
     }
     let warnings = warnings(&wanted.set, &moved);
-    if wanted.exclusive == Some(true) {
-        let marker = Rule::Exclusive(wanted.set.clone());
+    let marker = match wanted.exclusive {
+        Some(true) => Some(Rule::Exclusive(wanted.set.clone())),
+        Some(false) if current.level.supports(Feature::SharedSets) => {
+            Some(Rule::Shared(wanted.set.clone()))
+        }
+        Some(false) | None => None,
+    };
+    if let Some(marker) = marker {
         file.to_mut().rules.insert(marker.key(), marker);
     }
     Ok(Checked { wanted: file, warnings })
@@ -148,7 +153,7 @@ fn warnings(set: &str, moved: &BTreeMap<&str, Vec<&Subject>>) -> Vec<String> {
         }
         format!(
             "the set \"{set}\" takes over from the set \"{owner}\", and replaces its version of: {}. If both are \
-             meant to exist, rename one and apply both files again. `exclusive = true` next to `set` prevents this",
+             meant to exist, rename one and apply both files again. Remove `exclusive = false` to prevent this",
             names.join(", ")
         )
     };

@@ -22,6 +22,7 @@ pub(super) struct CurrentDeclarations {
     /// Lets the state machine detect changes made after the snapshot.
     pub(super) revision: u64,
     pub(super) now: Timestamp,
+    pub(super) level: stint_core::Level,
     actions: Vec<Arc<DeclaredAction>>,
     crons: Vec<Arc<Cron>>,
     configs: Vec<Arc<ActionConfig>>,
@@ -52,6 +53,7 @@ impl CurrentDeclarations {
         Self {
             revision: state.revision(),
             now: state.now(),
+            level: state.level(),
             actions,
             crons: state.crons().cloned().collect(),
             configs: state.action_configs().cloned().collect(),
@@ -82,7 +84,7 @@ impl CurrentDeclarations {
     }
 
     /// Returns the action whose table declares `action`: the workflow for a step, and otherwise the action itself.
-    fn table_of<'a>(&self, action: &'a str) -> &'a str {
+    pub(super) fn table_of<'a>(&self, action: &'a str) -> &'a str {
         self.workflow_of_step(action).unwrap_or(action)
     }
 
@@ -90,6 +92,11 @@ impl CurrentDeclarations {
         let wanted = (key.action.as_str(), key.name.as_deref());
         let at = self.crons.binary_search_by(|cron| cron_sort_key(cron).cmp(&wanted));
         at.ok().and_then(|at| self.crons.get(at))
+    }
+
+    pub(super) fn crons_of(&self, action: &str) -> impl Iterator<Item = &Arc<Cron>> {
+        let first = self.crons.partition_point(|cron| cron.spec.action.as_str() < action);
+        self.crons.iter().skip(first).take_while(move |cron| cron.spec.action == action)
     }
 
     /// Returns the warnings about the file's waits for schedules that it does not declare itself.
@@ -128,7 +135,11 @@ impl CurrentDeclarations {
     }
 
     pub(super) fn is_exclusive(&self, set: &str) -> bool {
-        self.rule(&RuleKey::Exclusive(set.into())).is_some()
+        self.says_exclusive(set) != Some(false)
+    }
+
+    fn says_exclusive(&self, set: &str) -> Option<bool> {
+        self.rule(&RuleKey::Exclusive(set.into())).map(|it| matches!(it.rule, Rule::Exclusive(_)))
     }
 
     /// Returns the number of unfinished jobs of an action, or of one of its crons.
@@ -172,7 +183,7 @@ impl CurrentDeclarations {
         // Calendars belong to no action.
         let is_in = |one: &&Arc<Calendar>| set.is_none_or(|set| one.set == set);
         if action.is_none() {
-            file.exclusive = self.is_exclusive(&file.set).then_some(true);
+            file.exclusive = self.says_exclusive(&file.set);
             file.team = self.team_of_set(&file.set).cloned();
             file.calendars =
                 self.calendars.iter().filter(is_in).map(|one| calendar_entry(one)).collect();
@@ -181,7 +192,7 @@ impl CurrentDeclarations {
             let is_foreign_default =
                 matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
             if !is_foreign_default
-                && !matches!(declared.rule, Rule::Exclusive(_) | Rule::Owner(..))
+                && !matches!(declared.rule, Rule::Exclusive(_) | Rule::Shared(_) | Rule::Owner(..))
                 && (action.is_none()
                     || Subject::from(&declared.rule.key()).action().map(|it| self.table_of(it))
                         == action)
@@ -241,7 +252,9 @@ impl CurrentDeclarations {
         }
         let desired_keys: BTreeSet<_> = wanted.schedules.iter().map(schedule_sort_key).collect();
         let is_in_set = |cron: &Cron| {
-            prune.covers(Some(&cron.spec.action)) && cron.set.as_ref() == Some(&wanted.set)
+            let action = &cron.spec.action;
+            cron.set.as_ref() == Some(&wanted.set)
+                && (prune.covers(Some(action)) || wanted.has_table(action))
         };
         let crons = self.crons.iter();
         let crons =
@@ -297,7 +310,8 @@ impl CurrentDeclarations {
             return is_ours && wanted.exclusive == Some(false);
         }
         if let Subject::Schedule { action, name } = &subject {
-            return wanted.schedule(action, name.as_deref()).is_some();
+            return wanted.schedule(action, name.as_deref()).is_some()
+                || is_ours && wanted.has_table(action);
         }
         let Subject::Action(name) = subject else { return false };
         if wanted.actions.contains_key(self.table_of(&name)) {

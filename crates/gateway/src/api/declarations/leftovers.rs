@@ -1,8 +1,9 @@
 //! Describes what a set has and its file lacks: what stays without a prune, and what a prune forgets.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use stint_core::SENDER_PREFIX;
+use stint_core::{SENDER_PREFIX, SET_DEFAULT};
 use stint_declare::{File, Subject};
 
 use super::Prune;
@@ -31,6 +32,40 @@ pub(super) fn kept(
     kept.rules.retain(|key, _| !previous.rules.contains_key(key));
     kept.senders.retain(|name, _| !previous.senders.contains_key(name));
     Ok(kept)
+}
+
+/// Resumes the schedules that an earlier version of their file has paused.
+pub(super) fn end_declared_pauses(current: &CurrentDeclarations, wanted: &mut Cow<'_, File>) {
+    let is_over = |it: &stint_declare::Schedule| {
+        it.paused.is_none() && current.cron(&it.key()).is_some_and(|cron| cron.is_paused_by_file())
+    };
+    if wanted.schedules.iter().any(is_over) {
+        for schedule in wanted.to_mut().schedules.iter_mut().filter(|it| is_over(it)) {
+            schedule.paused = Some(false);
+        }
+    }
+}
+
+/// Returns why the caller must choose between pruning and keeping. Unrelated files share the default set, so it is exempt.
+pub(super) fn undecided(kept: &File, wanted: &File, prune: &Prune) -> Option<String> {
+    if !prune.is_undecided() || wanted.set == SET_DEFAULT {
+        return None;
+    }
+    let actions: BTreeSet<_> = kept.schedules.iter().map(|it| &it.action).collect();
+    Some(format!(
+        "the set \"{}\" has scheduled actions that the file lacks: {}; remove them with --prune, or leave them with \
+         --keep (prune and keep in the API)",
+        wanted.set,
+        listed(actions.into_iter())?
+    ))
+}
+
+/// Refuses a request for the reason that [`undecided`] gives. A dry run only learns that there is one.
+pub(super) fn check_decided(undecided: Option<String>, is_dry_run: bool) -> Result<bool, ApiError> {
+    match undecided {
+        Some(reason) if !is_dry_run => Err(ApiError::InvalidParameters(reason)),
+        reason => Ok(reason.is_some()),
+    }
 }
 
 /// Returns the ways in which the cluster differs from the file even after it is applied.

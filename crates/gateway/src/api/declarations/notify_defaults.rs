@@ -102,6 +102,7 @@ fn notify(rule: &Rule) -> Option<&Notify> {
         | Rule::Pool(..)
         | Rule::Limits(..)
         | Rule::Exclusive(_)
+        | Rule::Shared(_)
         | Rule::RenamedFrom(..)
         | Rule::Team(..)
         | Rule::Owner(..)

@@ -34,6 +34,8 @@ pub(super) struct Plan {
     pub(super) actions: BTreeSet<ActionName>,
     /// The ways in which the cluster will still differ from the file.
     pub(super) remaining: Vec<String>,
+    /// Why the caller must choose between pruning and keeping, if so.
+    pub(super) undecided: Option<String>,
 }
 
 impl Plan {
@@ -48,7 +50,7 @@ impl Plan {
         now: Timestamp,
     ) -> Result<Self, ApiError> {
         // `exclusive = false` and `team = ""` remove a rule without pruning.
-        let removes = *prune != Prune::Nothing
+        let removes = !matches!(prune, Prune::Nothing | Prune::Undecided)
             || wanted.exclusive == Some(false)
             || wanted.is_given_to_cluster();
         let found = differences(previous, wanted, removes);
@@ -105,6 +107,7 @@ impl Plan {
             changes,
             actions,
             remaining: Vec::new(),
+            undecided: None,
         })
     }
 }

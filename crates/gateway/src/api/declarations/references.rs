@@ -45,6 +45,7 @@ pub(super) fn check(
     }
     for (name, action) in &wanted.actions {
         check.needs_own_name(name);
+        check.accepts_stored_parameters(name);
         for step in action.steps() {
             match &step.kind {
                 StepKind::Action => check.step(name, step),
@@ -103,6 +104,7 @@ impl<'a> ReferenceCheck<'a> {
         let (table, notify) = match rule {
             Rule::Pool(..)
             | Rule::Exclusive(_)
+            | Rule::Shared(_)
             | Rule::RenamedFrom(..)
             | Rule::Team(..)
             | Rule::Owner(..)
@@ -193,6 +195,27 @@ impl<'a> ReferenceCheck<'a> {
                 "its command needs the name \"{name}\", which an action of the set \"{set}\" has; rename the step"
             );
             self.report(&["actions", workflow, "steps", step], &message);
+        }
+    }
+
+    /// Checks that an action accepts the parameters of its config and of the schedules that stay in the cluster.
+    fn accepts_stored_parameters(&mut self, action: &'a str) {
+        if !self.wanted.actions.get(action).is_some_and(|it| it.declarations.is_closed) {
+            return;
+        }
+        let (declared, config) = self.parameters(action);
+        let stays = |cron: &&std::sync::Arc<stint_core::Cron>| {
+            self.previous.schedule(action, cron.name.as_deref()).is_none()
+        };
+        let of_crons =
+            self.current.crons_of(action).filter(stays).flat_map(|it| &it.spec.parameters);
+        let mut names = of_crons.chain([&config]).flat_map(Parameters::keys);
+        if let Some(name) = names.find(|name| !declared.parameters.contains_key(*name)) {
+            let message = format!(
+                "its action config or another schedule passes \"{name}\"; declare that parameter, or set \
+                 only_declared = false"
+            );
+            self.report(&["actions", action], &message);
         }
     }
 
@@ -359,7 +382,7 @@ fn accepts_notifications(
     if declared.is_closed && !unknown.is_empty() {
         let unknown = unknown.join(", ");
         return Err(format!(
-            "it accepts only declared parameters, but notifications also pass {unknown}"
+            "it accepts only declared parameters, but notifications also pass {unknown}; set only_declared = false"
         ));
     }
     let events = Occasion::DECLARED.map(Occasion::name);

@@ -60,7 +60,8 @@ pub(super) fn find(
     let mut finder = Finder { current, file, old_names: BTreeMap::new() };
     let keys: BTreeMap<_, _> =
         file.rules.values().filter_map(Rule::rename).map(|(from, to)| (to, from)).collect();
-    let undone = current.past_renames.keys().filter(|_| request.prune == Prune::All);
+    let is_complete = matches!(request.prune, Prune::All | Prune::Application(..));
+    let undone = current.past_renames.keys().filter(|_| is_complete);
     let targets: std::collections::BTreeSet<_> = undone.chain(keys.keys().copied()).collect();
     let mut renames = Vec::new();
     for to in targets {
@@ -73,8 +74,7 @@ pub(super) fn find(
                         .problems([(keys_of(&table), format!("{table}: renamed_from: {problem}"))]),
                 )
             })?;
-        let is_unclaimed =
-            |from: &Subject| request.prune == Prune::All && !keys.values().any(|it| it == from);
+        let is_unclaimed = |from: &Subject| is_complete && !keys.values().any(|it| it == from);
         let Some(from) = asked.flatten().or_else(|| finder.undone(to).filter(is_unclaimed)) else {
             continue;
         };

@@ -125,7 +125,10 @@ pub(super) fn whole_set(current: &CurrentDeclarations, kept: File, wanted: &File
             file.action_configs.entry(name.clone()).or_insert_with(|| config.clone());
         }
     }
-    file.exclusive = file.rules.contains_key(&RuleKey::Exclusive(file.set.clone())).then_some(true);
+    file.exclusive = file
+        .rules
+        .get(&RuleKey::Exclusive(file.set.clone()))
+        .map(|it| matches!(it, Rule::Exclusive(_)));
     if let Some(Rule::Owner(_, team)) = file.rules.get(&RuleKey::Owner(file.set.clone())) {
         file.team = Some(team.clone());
     }

@@ -27,6 +27,7 @@ struct Trial {
     bytes: usize,
     fingerprints: Sha256,
     new_names: BTreeSet<ActionName>,
+    undecided: Option<String>,
 }
 
 impl Api {
@@ -40,8 +41,9 @@ impl Api {
         self.barrier().await?;
         let replica = self.replica.clone();
         let work = move || Trial::run(replica.with_state(State::clone), &request, replica.now());
-        let Trial { changed, mut response, new_names, .. } =
+        let Trial { changed, mut response, new_names, undecided, .. } =
             self.run_blocking(caller, work).await?;
+        response.needs_prune_or_keep = super::leftovers::check_decided(undecided, is_dry_run)?;
         self.check_no_history(new_names).await?;
         if !agreed.is_empty() && agreed != response.plan && !changed.is_empty() {
             return Err(ApiError::Conflict(PLAN_CHANGED.to_owned()));
@@ -96,8 +98,17 @@ impl Trial {
         let current = CurrentDeclarations::from_state(state);
         let (plan, warnings, new_names) =
             checked_plan(&current, request, None, now, || state.clone())?;
-        let Plan { set, revision, differences, left_out, fingerprint, changes, remaining, .. } =
-            plan;
+        let Plan {
+            set,
+            revision,
+            differences,
+            left_out,
+            fingerprint,
+            changes,
+            remaining,
+            undecided,
+            ..
+        } = plan;
         if !changes.is_empty() {
             let command = Command::Declare(Box::new(Declare { set, revision, changes }));
             if let Err(refusal) = state.apply(now, command).reply {
@@ -110,6 +121,7 @@ impl Trial {
         self.new_names.extend(new_names);
         self.response.warnings.extend(warnings);
         self.response.remaining.extend(remaining);
+        self.undecided = self.undecided.take().or(undecided);
         self.response.changed |= !differences.is_empty();
         self.response.left_out += left_out;
         for difference in differences {

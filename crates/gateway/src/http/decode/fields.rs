@@ -21,20 +21,12 @@ pub(super) struct Fields {
     values: Vec<(&'static str, Value)>,
     /// Unknown field names, up to [`limits::UNKNOWN_FIELDS_MAX`].
     pub(super) unknown: Vec<String>,
-    /// The string fields that a release ignored as unknown. Near misses and values of other types are still ignored.
-    lenient: &'static [&'static str],
-    /// The problems with lenient fields that have been read.
-    ignored: Vec<ApiError>,
 }
 
 impl Fields {
     /// Creates the fields from their JSON names and initial values.
     pub(super) fn new(values: Vec<(&'static str, Value)>) -> Self {
-        Self { values, unknown: Vec::new(), lenient: &[], ignored: Vec::new() }
-    }
-
-    pub(super) fn with_lenient(self, lenient: &'static [&'static str]) -> Self {
-        Self { lenient, ..self }
+        Self { values, unknown: Vec::new() }
     }
 
     /// Adds a field that was not in the body.
@@ -64,29 +56,17 @@ impl Fields {
         self.values.iter().map(|(name, _)| *name)
     }
 
-    /// Rejects a near miss, which is probably a typo. Other unknown names may come from another version.
+    /// Rejects a near miss, which is probably a typo.
     pub(super) fn check_misspellings(&self, place: &str) -> Result<(), ApiError> {
         // In a cron that is sent as a job, `expires` is no misspelling of `expiresAt`.
         let is_cron = self.unknown.iter().any(|name| name == "schedule");
         for sent in self.unknown.iter().filter(|name| !is_cron || name.as_str() != "expires") {
-            let strict = self.names().filter(|name| !self.lenient.contains(name));
-            if let Some(meant) = Self::closest_name(strict, sent) {
+            if let Some(meant) = Self::closest_name(self.names(), sent) {
                 let problem = format!("there is no such field; do you mean {place}{meant}?");
                 return Err(ApiError::invalid_value(format!("{place}{sent}"), problem));
             }
         }
         Ok(())
-    }
-
-    /// Returns the errors that the lenient fields and their near misses would otherwise have caused.
-    pub(super) fn into_ignored(mut self) -> Vec<ApiError> {
-        for sent in &self.unknown {
-            if let Some(meant) = Self::closest_name(self.lenient.iter().copied(), sent) {
-                let problem = format!("there is no such field; do you mean {meant}?");
-                self.ignored.push(ApiError::invalid_value(sent, problem));
-            }
-        }
-        self.ignored
     }
 
     /// Returns the field that an unknown name is probably a misspelling of.
@@ -104,7 +84,7 @@ impl Fields {
             // Short names tolerate fewer edits, or they would match unrelated words.
             let max_edits = match name.len() {
                 0..4 => 0,
-                4..8 => 1,
+                4..8 => usize::from(name.get(..1) == sent.get(..1)),
                 _ => 2,
             };
             strsim::osa_distance(&name, &sent) <= max_edits
@@ -136,12 +116,6 @@ impl FieldSource for Fields {
     type Error = ApiError;
 
     fn string(&mut self, field: &Field) -> Result<Option<String>, ApiError> {
-        if self.lenient.contains(&field.json_name) {
-            return self.take(field, string).or_else(|error| {
-                self.ignored.push(error);
-                Ok(None)
-            });
-        }
         self.take(field, |name, value| {
             if field.rule.accepts_bool && value.is_boolean() {
                 Ok(value.to_string())
@@ -212,7 +186,7 @@ impl FieldSource for Fields {
             }
             inner.check_misspellings(&format!("{name}."))?;
             let message = M::read(&mut inner)?;
-            let Some(sent) = inner.unknown.first().filter(|_| field.rule.closed) else {
+            let Some(sent) = inner.unknown.first() else {
                 return Ok(message);
             };
             let expected =

@@ -10,8 +10,8 @@ fn read(body: &str) -> Result<Submission, ApiError> {
 }
 
 pub(super) fn job(body: &[u8]) -> Result<Submission, ApiError> {
-    submission(body_fields(Operation::SubmitJob, v0::SubmitJobRequest::FIELDS, body)?)
-        .map(|(job, _)| job)
+    let fields = body_fields(Operation::SubmitJob, v0::SubmitJobRequest::FIELDS, body)?;
+    Submission::from_request(fields.into_request()?)
 }
 
 pub(super) fn put_cron(body: &[u8]) -> Result<v0::PutCronRequest, ApiError> {

@@ -254,6 +254,9 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
     if message.descriptor.field.len() > elsewhere.len() {
         let is_optional = is_body_optional(operation);
         let schema = definitions.reference(name, Usage::Body, &elsewhere);
+        if !operation.ignores_unknown_fields() {
+            definitions.close(&schema);
+        }
         all.push(json!({"name": "body", "in": "body", "required": !is_optional, "schema": schema}));
     }
     all

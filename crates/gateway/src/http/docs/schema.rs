@@ -95,6 +95,14 @@ impl<'a> Definitions<'a> {
         json!({"$ref": format!("#/definitions/{name}")})
     }
 
+    /// Marks the definition behind a reference as accepting no other fields.
+    pub(super) fn close(&mut self, reference: &Value) {
+        let name = reference["$ref"].as_str().and_then(|path| path.rsplit('/').next());
+        if let Some(schema) = name.and_then(|name| self.made.get_mut(name)) {
+            schema["additionalProperties"] = false.into();
+        }
+    }
+
     fn object(&mut self, message: &'a Message, usage: Usage, elsewhere: &[&str]) -> Value {
         let (mut required, mut properties) = (Vec::new(), Map::new());
         for (field, comment) in self.package.fields(message) {

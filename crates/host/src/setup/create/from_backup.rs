@@ -31,6 +31,11 @@ impl BackupSource {
         Ok(Self { file, info, key, authority: given.or(unlocked) })
     }
 
+    /// Checks whether the given recovery key also fits the new cluster's backups.
+    pub(super) fn keeps_recovery_key(&self) -> bool {
+        self.key.as_ref().is_some_and(|key| Some(key.id()) == self.info.recovery_key_id())
+    }
+
     pub(super) fn summary(&self) -> String {
         format!(
             "Restored the backup of cluster {} from {}.\n\n\
@@ -79,11 +84,6 @@ impl BackupSource {
                      stop each one, and run on its host:\n  stint worker join --keep-id INVITATION"
                 )
             });
-        }
-        if self.key.as_ref().is_none_or(|key| Some(key.id()) != self.info.recovery_key_id()) {
-            steps.push(format!(
-                "Create a recovery key for the next backups:\n  (umask 077; stint{options} secret rotate-key > new-recovery.key)"
-            ));
         }
         steps.push(format!("Tokens that were revoked after the backup are valid again. Check them:\n  stint{options} token list"));
         format!("\n{}\n", steps.join("\n\n"))

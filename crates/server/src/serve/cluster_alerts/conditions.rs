@@ -66,6 +66,7 @@ fn title(state: &State, kind: &ProblemKind) -> Option<String> {
         ProblemKind::Unreachable(id) => unreachable(*id),
         ProblemKind::Clock(id) => format!("replica {id} has a wrong clock"),
         ProblemKind::OfReplica(id, kind) => format!("replica {id} {}", of_warning(*kind)?),
+        ProblemKind::DiskForecast(id) => format!("replica {id} will soon have a full disk"),
         ProblemKind::PeerList => "cluster.peers differs from the members".to_owned(),
         ProblemKind::DeadWorker(id) => of_worker(state.worker(*id)?)?,
         ProblemKind::Backup(title) => (*title).to_owned(),

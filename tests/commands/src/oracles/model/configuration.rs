@@ -60,9 +60,9 @@ pub(super) fn waits(cron: &Cron) -> bool {
 }
 
 /// Pauses or resumes the cron. `None` leaves it as it is.
-pub(super) fn wait(cron: &mut Cron, is_wanted: Option<bool>, now: Timestamp) {
+pub(super) fn wait(cron: &mut Cron, is_wanted: Option<bool>, is_declared: bool, now: Timestamp) {
     match (is_wanted, waits(cron)) {
-        (Some(true), false) => cron.pause = Some(Pause { from: now, until: None }),
+        (Some(true), false) => cron.pause = Some(Pause { from: now, until: None, is_declared }),
         (Some(false), true) => {
             cron.pause = cron.pause.map(|pause| Pause { until: Some(now), ..pause });
         }
@@ -93,6 +93,7 @@ impl Model {
             }
         }
         self.cron_within_limits(new)?;
+        let is_declared = new.set.is_some() && self.level >= 9;
         let now = Timestamp::from_ms(self.now);
         if let Some(previous) = previous.map(|c| &mut self.configuration.crons[c])
             && stays
@@ -100,7 +101,7 @@ impl Model {
         {
             (previous.spec, previous.policy) = (cron.spec, cron.policy);
             (previous.retries, previous.set) = (cron.retries, cron.set);
-            wait(previous, new.paused, now);
+            wait(previous, new.paused, is_declared, now);
             let changed = Arc::new(previous.clone());
             self.events.push(Event::CronChanged(changed));
             return Ok(Reply::Ok);
@@ -126,7 +127,7 @@ impl Model {
             }
             self.configuration.ticks.insert(cron.generation, ticks);
         }
-        wait(&mut cron, new.paused, now);
+        wait(&mut cron, new.paused, is_declared, now);
         self.configuration.cron_count += 1;
         if let Some(previous) = previous {
             let previous = self.configuration.crons.remove(previous);

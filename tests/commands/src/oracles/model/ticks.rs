@@ -128,7 +128,7 @@ impl Model {
         let why = |tick: Timestamp| {
             let due = cron.with_jitter(tick);
             match cron.pause {
-                Some(Pause { from, until: Some(until) }) if from <= due && due <= until => {
+                Some(Pause { from, until: Some(until), .. }) if from <= due && due <= until => {
                     SkipReason::Paused
                 }
                 _ => SkipReason::Missed,
@@ -316,9 +316,10 @@ impl Model {
         let now = Timestamp::from_ms(self.now);
         let cron = &mut self.configuration.crons[c];
         if waits(cron) == is_paused {
+            cron.pause.iter_mut().filter(|_| is_paused).for_each(|pause| pause.is_declared = false);
             return Ok(Reply::Ok);
         }
-        wait(cron, Some(is_paused), now);
+        wait(cron, Some(is_paused), false, now);
         let cron = cron.clone();
         self.events.push(Event::CronChanged(Arc::new(cron)));
         Ok(Reply::Ok)

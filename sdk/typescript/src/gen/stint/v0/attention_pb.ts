@@ -171,8 +171,8 @@ export type GetAttentionResponse = Message<"stint.v0.GetAttentionResponse"> & {
   at?: Timestamp | undefined;
 
   /**
-   * Problems that are expected soon, in plain text: disks that will be full within two weeks. Absent if there are
-   * none, and for a team.
+   * Problems that are expected soon, in plain text: disks that will be full within two weeks, and secrets that are
+   * lost or that a backup could not restore. Absent if there are none, and for a team.
    *
    * @generated from field: repeated string forecasts = 4;
    */
