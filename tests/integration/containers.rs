@@ -57,7 +57,7 @@ impl Engine {
     fn cluster(&self, dir: &Path, options: &Options) -> Cluster {
         let (socket, dir) = (&self.socket, dir.to_str().expect("invalid path"));
         let worker = format!(
-            "secrets_dir = 'secrets'\ndeclared_actions = true\n\
+            "secrets_dir = 'secrets'\ndeclared_actions = true\nfinish_limit = '0s'\n\
              containers = {{ socket = '{socket}', volumes = ['{dir}'], networks = ['bridge'] }}"
         );
         let actions = options.actions.replace("$IMAGE", self.image).replace("$DIR", dir);

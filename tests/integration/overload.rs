@@ -44,7 +44,7 @@ const WITHOUT_CGROUPS: &str =
     r#"exec unshare --mount sh -c 'umount -R /sys/fs/cgroup && exec "$@"' -"#;
 
 fn one_replica() -> Options {
-    Options { actions: ACTIONS, ..Options::one_replica() }
+    Options { actions: ACTIONS, worker: "finish_limit = '0s'", ..Options::one_replica() }
 }
 
 fn jobs(cluster: &Cluster, action: &str, status: &str) -> Vec<Value> {

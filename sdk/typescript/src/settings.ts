@@ -49,15 +49,7 @@ export interface Settings {
 type Context = Pick<ClientOptions, "addresses" | "token" | "ca">;
 
 export function resolveSettings(options: ClientOptions): Settings {
-  refuseUnknown("client", options, [
-    "addresses",
-    "context",
-    "token",
-    "ca",
-    "serverName",
-    "timeoutMs",
-    "injectTrace",
-  ]);
+  refuseUnknown("client", options, ["addresses", "context", "token", "ca", "serverName", "timeoutMs", "injectTrace"]);
   const variable = (name: string) => (options.context ? undefined : process.env[name]?.trim() || undefined);
   const given = options.addresses ?? variable("STINT_ADDRESS");
   // An address alone means another cluster, which must not get the context's token.

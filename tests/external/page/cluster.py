@@ -20,6 +20,7 @@ IS_LONG = "STINT_PAGE_LONG" in os.environ
 
 CONFIG = """
 lease_ttl = "6s"
+finish_limit = "0s"
 capacity = { scan = 2, memory = 4 }
 
 [actions.talk]

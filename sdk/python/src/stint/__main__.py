@@ -56,7 +56,13 @@ def main() -> int:
         functions = {name: each.function for name, each in found.items()}
         with Client(args.address, context=args.context) as client:
             changed = deploy(
-                client, text, functions, dry_run=args.dry_run, prune=args.prune, keep=args.keep, take_over=args.take_over
+                client,
+                text,
+                functions,
+                dry_run=args.dry_run,
+                prune=args.prune,
+                keep=args.keep,
+                take_over=args.take_over,
             )
     except (TypeError, ValueError, OSError, errors.Error) as error:
         # The cluster's line numbers refer to the generated file, which the user has not seen.
