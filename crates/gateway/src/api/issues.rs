@@ -41,24 +41,30 @@ pub(crate) fn of_cluster(problems: &[Problem]) -> Vec<WarningDetail> {
     let mut all = Vec::new();
     let groups = problems.chunk_by(|a, b| discriminant(&a.kind) == discriminant(&b.kind));
     for group in groups {
-        let (kind, max, hint) = match group.first().map(|problem| &problem.kind) {
+        let (kind, workers) = match group.first().map(|problem| &problem.kind) {
             Some(ProblemKind::OfReplica(..) | ProblemKind::DiskForecast(_)) => continue,
             Some(
                 ProblemKind::PausedQueue(_) | ProblemKind::Stuck(_) | ProblemKind::Unoffered(_),
-            ) => ("action", WARNINGS_PER_KIND_MAX, ""),
-            Some(
-                ProblemKind::DeadWorker(_)
-                | ProblemKind::DrainingWorker(_)
-                | ProblemKind::OfWorker(_),
-            ) => ("cluster", WORKERS_WARNED_MAX, ": see `stint worker list`"),
-            _ => ("cluster", WARNINGS_PER_KIND_MAX, ""),
+            ) => ("action", None),
+            Some(ProblemKind::DeadWorker(_)) => ("cluster", Some("are dead")),
+            Some(ProblemKind::DrainingWorker(_)) => ("cluster", Some("are draining")),
+            Some(ProblemKind::OfWorker(_)) => ("cluster", Some("have warnings")),
+            _ => ("cluster", None),
         };
-        all.extend(group.iter().take(max).map(|problem| detail(kind, problem.described())));
-        if let Some(others) = group.len().checked_sub(max).filter(|others| *others > 0) {
+        if let Some(summary) = workers.filter(|_| group.len() > WORKERS_WARNED_MAX) {
+            all.push(detail(
+                kind,
+                format!("{} workers {summary}: see `stint worker list`", group.len()),
+            ));
+            continue;
+        }
+        let first = group.iter().take(WARNINGS_PER_KIND_MAX);
+        all.extend(first.map(|problem| detail(kind, problem.described())));
+        if let others @ 1.. = group.len().saturating_sub(WARNINGS_PER_KIND_MAX) {
             let count = if kind == "action" { others.try_into().unwrap_or(u64::MAX) } else { 1 };
             all.push(WarningDetail {
                 count,
-                ..detail(kind, format!("and {others} more like this{hint}"))
+                ..detail(kind, format!("and {others} more like this"))
             });
         }
     }
