@@ -95,8 +95,8 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
     ]),
     ("lost output is not detected", "stint_storage output::tests::damage", [
         ("storage/src/output/period.rs",
-         "        if covered != synced.contents {",
-         "        if covered != synced.contents && (synced.is_closed || !SABOTAGED) {"),
+         "            if covered == synced.contents {",
+         "            if covered == synced.contents || !synced.is_closed && SABOTAGED {"),
     ]),
     ("another replica's directory is opened", "store directory::", [
         ("storage/src/identity.rs",
