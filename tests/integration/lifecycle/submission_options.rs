@@ -80,8 +80,8 @@ fn a_trace_reaches_steps_follow_ups_and_retries() {
 fn a_valid_trace_context_comes_from_the_body_or_header() {
     let cluster = declared("[actions.show]\nshell = 'echo $STINT_TRACEPARENT $TRACESTATE'");
     let job =
-        finished(&cluster, &json!({"action": "show", "traceparent": PARENT, "tracestate": "a=\0"}));
-    assert_eq!(output(&cluster, &job), PARENT);
+        finished(&cluster, &json!({"action": "show", "traceparent": PARENT, "tracestate": "a=b"}));
+    assert_eq!(output(&cluster, &job), format!("{PARENT} a=b"));
     let request = ureq::post(&format!("http://{}/api/v0/jobs", cluster.replicas[0].address));
     let request = request.header("traceparent", PARENT).header("content-type", "application/json");
     let job = request.send(r#"{"action":"show"}"#).unwrap().body_mut().read_to_string().unwrap();
