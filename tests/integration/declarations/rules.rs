@@ -101,7 +101,8 @@ fn changes_to_rules_never_leave_dangling_references() {
     );
 
     assert!(
-        apply_diff(&cluster, BASE, &["--set", "shop"]).starts_with("~ notifier chat\n    - set")
+        apply_diff(&cluster, BASE, &["--set", "shop", "--take-over", "--keep"])
+            .starts_with("~ notifier chat\n    - set")
     );
     assert_eq!(apply_diff(&cluster, "set = 'base'", &["--prune"]), "");
     apply_diff(&cluster, "set = 'shop'", &["--prune"]);
