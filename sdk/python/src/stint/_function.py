@@ -148,10 +148,8 @@ class Function(Generic[P, R, C]):
         return (await self._once_deployed(client, lambda: client.submit(self.name, parameters, **options))).id
 
     async def _submit_and_wait(self, client: AsyncClient, parameters: dict[str, str]) -> R:
-        job = await self._send(
-            client,
-            [parameters],
-            lambda calls: client.submit_and_wait(self.name, calls[0], follow_retries=True, **self._options),
+        job = await self._once_deployed(
+            client, lambda: client.submit_and_wait(self.name, parameters, follow_retries=True, **self._options)
         )
         handle: AsyncHandle[R] = AsyncHandle(job.id, client, self.signature.result.decode)
         return await handle._result_of(job)
