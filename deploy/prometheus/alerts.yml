@@ -168,9 +168,9 @@ groups:
       - alert: StintTicksSkipped
         expr: >
           sum by (action, reason) (
-            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining"}
+            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining|merged|covered"}
               unless stint_cron_ticks_skipped_total{job="stint"} offset 15m)
-            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining"}[15m])) > 0
+            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining|merged|covered"}[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Ticks of {{ $labels.action }} were skipped: {{ $labels.reason }}, {{ $value | humanize }} times"

@@ -9,7 +9,10 @@ use crate::support::{Cluster, Options, wait_for};
 
 mod children;
 mod files;
+mod ledgers;
+mod names;
 mod operations;
+mod periods;
 mod requests;
 mod retries;
 

@@ -9,8 +9,6 @@ from company import Company
 from judges import judge_history
 
 NEW_NAMES = {"report": "summary", "receipt": "confirmation", "bystander": "onlooker", "reminder": "nudge"}
-# The cluster refuses to rename more unfinished jobs in one apply.
-RENAMED_JOBS_MAX = 100_000
 
 
 def rename_and_roll_back(company: Company) -> None:
@@ -26,21 +24,14 @@ def rename_and_roll_back(company: Company) -> None:
     cluster.cli("queue", "pause", "receipt")
     receipts = [company.order("receipt") for _ in range(40)]
     company.submit_keyed(receipts[:20])
-    try:
-        cluster.apply(tomli_w.dumps(renamed))
-    except RuntimeError as refusal:
-        unfinished = sum(len(company.ledger.open[name]) for name in NEW_NAMES)
-        if unfinished <= RENAMED_JOBS_MAX or "keep the old action" not in str(refusal):
-            raise
-        # Only the reminders can be too many. The company follows the refusal's advice.
-        renamed["actions"]["reminder"] = renamed["actions"]["nudge"] = company.declarations["actions"]["reminder"]
-        cluster.apply(tomli_w.dumps(renamed))
+    cluster.apply(tomli_w.dumps(renamed))
     # The application still uses the old name, and repeats its first call.
     company.submit_keyed(receipts)
     if (waiting := len(list(company.client.jobs(action="confirmation", status=["waiting"])))) != len(receipts):
         company.report("ledger", f"{waiting} of {len(receipts)} receipts wait in the renamed queue")
     if cluster.call("/crons/summary/stats?name=nightly")["runs"] != runs:
         company.report("ledger", "the renamed schedule has lost its statistics")
+    reuse_name(company, "bystander")
     company.pass_night()
     company.wait("ledger", lambda: list(company.ledger.open["report"]))
 
@@ -48,3 +39,12 @@ def rename_and_roll_back(company: Company) -> None:
     cluster.cli("revision", "rollback", str(revision), "--set=default", "--yes")
     cluster.cli("queue", "resume", "receipt")
     judge_history(company, company.client, 40)
+
+
+def reuse_name(company: Company, name: str) -> None:
+    """Lets another action have a former name for a moment. It must get nothing of the renamed one."""
+    cluster = company.cluster
+    cluster.call("/declarations", {"text": f"set = 'reuse'\nactions.{name}.shell = 'true'"})
+    if list(company.client.jobs(action=name)) or cluster.call(f"/actions/{name}/stats").get("runs"):
+        company.report("ledger", f"the new {name} has the history of the renamed one")
+    cluster.call("/declarations", {"text": "set = 'reuse'", "prune": True})

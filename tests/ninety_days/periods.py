@@ -63,7 +63,7 @@ def declare(company: Company, action: str, role: str, **schedule: str) -> None:
         "working_dir": model["working_dir"],
         "reuse": model["reuse"],
         "where": f"role == {role}",
-        "schedules": [{"missed": "all", **schedule}],
+        "schedules": [{"parameters": {"at": "{scheduled:time}"}, **schedule}],
     }
     company.cluster.apply(tomli_w.dumps({"set": action, "actions": {action: table}}))
 

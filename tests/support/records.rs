@@ -154,6 +154,7 @@ fn job(received: &v0::Job) -> Arc<Job> {
         ..JobExtra::default()
     };
     Arc::new(Job {
+        is_delayed: false,
         id: parse_id(&received.id),
         retry_from: parse_id(&received.retry_from_id),
         spec: JobSpec {

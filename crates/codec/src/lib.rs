@@ -45,8 +45,8 @@ pub use limits::{
     PROPOSAL_BYTES_MAX, SECRET_NAMES_BYTES_MAX, STATS_BYTES_MAX,
 };
 pub use lines::{
-    add_batch_time, compress_lines, decode_lines, decode_timed_lines, encode_batch, encode_lines,
-    expand_lines, is_chunk,
+    add_batch_time, batch_time, compress_lines, decode_lines, decode_timed_lines, encode_batch,
+    encode_lines, expand_lines, is_chunk,
 };
 pub use record::revision::{RevisionBody, decode_revisions, encode_revisions};
 pub use record::secret::{describe_secrets, secret_key_of};

@@ -56,6 +56,11 @@ pub fn add_batch_time(bytes: &mut Vec<u8>, at: Timestamp) {
     time.encode_raw(bytes);
 }
 
+/// Returns the time of a stored batch without decompressing it.
+pub fn batch_time(bytes: &[u8]) -> Option<Timestamp> {
+    pb::LineBatch::decode(bytes).ok()?.at_ms.map(Timestamp::from_ms)
+}
+
 /// Compresses lines, unless they are too small to gain from it or too large for a chunk.
 pub fn compress_lines(lines: &[Line]) -> LineBatch {
     compress(lines).map_or_else(|| lines.to_vec().into(), LineBatch::Compressed)

@@ -390,6 +390,7 @@ pub(crate) fn job() -> Job {
         usage: None,
     };
     Job {
+        is_delayed: false,
         id: JOB,
         retry_from: JobId::from_bytes([1; 16]),
         spec: spec(),

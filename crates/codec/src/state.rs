@@ -154,6 +154,7 @@ impl Restored {
         extend(&mut parts.retired_credentials, chunk.retired_credentials)?;
         extend(&mut parts.shared_secrets, chunk.shared_secrets)?;
         extend(&mut parts.numbered_children, chunk.numbered_children)?;
+        extend(&mut parts.identities, chunk.identities)?;
         extend(&mut parts.secrets, chunk.secrets)?;
         extend(&mut parts.paused, chunk.paused)?;
         extend(&mut parts.maintenances, chunk.maintenances)?;
@@ -276,6 +277,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.retired_credentials, |chunk| &mut chunk.retired_credentials),
         section(parts.shared_secrets, |chunk| &mut chunk.shared_secrets),
         section(parts.numbered_children, |chunk| &mut chunk.numbered_children),
+        section(parts.identities, |chunk| &mut chunk.identities),
     ];
     let chunks = std::iter::from_fn(move || {
         let mut encoded = encode_jobs(&mut jobs);

@@ -45,6 +45,7 @@ mod notify;
 mod offer;
 mod ownership;
 mod pause;
+mod period;
 mod progress;
 mod quota;
 mod recovery;
@@ -93,6 +94,7 @@ impl State {
         // shared limit.
         declare::retain::release(self, &events);
         self.update_reservations(before, &mut events);
+        self.jobs.update_some();
         self.meter = Meter::default();
         Outcome { reply, events }
     }

@@ -55,6 +55,6 @@ mod state;
 
 pub use record::*;
 pub use state::{
-    Dedications, Filter, ListKey, Order, Parts, RetainedRule, Scan, Shared, State, Stuck,
-    TeamUsage, WaitReason, Waits, invariant,
+    CronKinds, Dedications, Filter, Identities, ListKey, Order, Parts, RetainedRule, Scan, Shared,
+    State, Stuck, TeamUsage, WaitReason, Waits, invariant,
 };

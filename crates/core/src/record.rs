@@ -90,7 +90,7 @@ pub use command::{Bulk, Command, Exit, ExitCause, Finished, NewJob, Offer, Regis
 pub use compaction::{COMPACTION_ACTION, Compaction, Retention};
 pub use consequence::{Budget, Consequence, ConsequenceKind};
 pub use cron::{
-    Cron, CronKey, CronPolicy, Firing, Holes, Missed, NewCron, Overlap, Passed, Pause,
+    Cron, CronKey, CronKind, CronPolicy, Firing, Holes, Missed, NewCron, Overlap, Passed, Pause,
     PeriodOutcome, Periods, Shift, Skip, SkipReason, TickCounts, TickHistory, TickOutcome,
     TickPeriod, TickRecord, Ticked, TimeRange,
 };

@@ -17,6 +17,7 @@ mod calendars;
 mod child_numbers;
 mod consequences;
 mod credentials;
+mod cron_kinds;
 mod crons;
 mod deadlock;
 mod declared;
@@ -27,8 +28,10 @@ mod family;
 mod flows;
 mod former_names;
 mod healths;
+mod identities;
 mod index;
 pub mod invariant;
+mod jobs;
 mod limiters;
 mod load;
 mod maintenance;
@@ -95,7 +98,9 @@ pub(crate) use shape::{Runner, Shape};
 use storms::Storms;
 use teams::Teams;
 
+pub use cron_kinds::CronKinds;
 pub use dedication::Dedications;
+pub use identities::Identities;
 pub use parts::Parts;
 pub use query::{Filter, ListKey, Order, Scan};
 pub use retained::RetainedRule;
@@ -115,7 +120,7 @@ pub struct State {
     pub(crate) sequence: u64,
     pub(crate) last_lease: LeaseId,
     pub(crate) last_job: u64,
-    pub(crate) jobs: BTreeMap<JobId, Arc<Job>>,
+    pub(crate) jobs: jobs::Jobs,
     /// The total size of the parameters in `jobs`.
     pub(crate) parameter_bytes: u64,
     /// The load of the jobs of each action, unless it is zero.
@@ -164,6 +169,7 @@ pub struct State {
     pub(crate) revision: u64,
     pub(crate) last_revisions: BTreeMap<SetName, LastRevision>,
     pub(crate) former_names: FormerNames,
+    pub(crate) identities: Identities,
     pub(crate) settings: Settings,
     pub(crate) tokens: BTreeMap<TokenId, Arc<Token>>,
     /// Whether the cluster has ever had a token.
@@ -186,7 +192,9 @@ impl State {
             [due, expires, overdue, missing, self.storms.first_end(), self.limiters.next_opening()];
         let of_workers = [self.next_reservation_check(), self.next_forgotten().map(|(at, _)| at)];
         let times_out = self.flows.timeouts.first().map(|(at, _)| *at);
-        let has_work = self.has_pending_work() || self.next_run_to_start().is_some();
+        let has_work = self.has_pending_work()
+            || self.jobs.has_old_records()
+            || self.next_run_to_start().is_some();
         let of_flows = [times_out, has_work.then_some(self.now)];
         let backfill = self.running_backfills().any(|one| one.has_work()).then_some(self.now);
         all.into_iter()
@@ -289,8 +297,8 @@ impl State {
         self.flows.insert(&job);
         self.alarms.update(Alarm::Off, &job);
         self.count_load(&job.spec.action, Load::default(), Load::of(&job));
-        let previous = self.jobs.insert(job.id, Arc::clone(&job));
-        assert!(previous.is_none(), "job {}: created twice", job.id);
+        let is_new = self.jobs.insert(Arc::clone(&job));
+        assert!(is_new, "job {}: created twice", job.id);
         if let Some(parent) = job.extra().parent {
             self.family.insert(self.root_of(job.id), parent, job.id);
             self.change(parent, |parent| {
@@ -309,7 +317,7 @@ impl State {
     /// Updates a live job, and keeps the indexes and the queue in sync. Returns `None` if the job has ended, which any
     /// consequence of an earlier change may have caused.
     pub(crate) fn change(&mut self, id: JobId, f: impl FnOnce(&mut Job)) -> Option<Arc<Job>> {
-        let slot = self.jobs.get_mut(&id)?;
+        let slot = self.jobs.get_mut(id)?;
         let (worker, was_claimable) = (slot.extra().worker, slot.is_claimable());
         let before = (slot.extra().token, slot.extra().ending.is_some());
         let (status, alarm, had_run) = (slot.status, slot.extra().alarm, slot.holds_slot());
@@ -396,7 +404,7 @@ impl State {
         self.teams.move_run(&job, teams::lease_holder(&job), None);
         self.flows.remove(&job);
         self.consequences.remove(id, job.extra().retried_by);
-        self.jobs.remove(&id);
+        self.jobs.remove(id);
         if let Some(parent) = job.extra().parent {
             self.family.remove(root, parent, id);
         }

@@ -15,6 +15,43 @@ const ARRAY_BYTES: u64 = 224;
 /// The first allocation of a table, which is a whole B-tree node.
 const TABLE_BYTES: u64 = 1_200;
 
+/// The memory for each byte of a selector, which every action parses several times into its own tree.
+const SELECTOR_BYTES: u64 = 32;
+
+/// The selectors of a text. Any of them may be a default, which every action without its own inherits.
+#[derive(Default)]
+struct Selectors {
+    is_next: bool,
+    has_defaults: bool,
+    longest: u64,
+    total: u64,
+    count: u64,
+    commands: u64,
+}
+
+impl Selectors {
+    fn add(&mut self, word: &str) {
+        if std::mem::take(&mut self.is_next) {
+            let bytes = u64::try_from(word.len()).unwrap_or(u64::MAX);
+            self.longest = self.longest.max(bytes);
+            self.total += bytes;
+            self.count += 1;
+        }
+        match word.trim_matches(['"', '\'']) {
+            "where" | "prefer" => self.is_next = true,
+            "defaults" | "applications" => self.has_defaults = true,
+            "shell" | "command" | "container" => self.commands += 1,
+            _ => {}
+        }
+    }
+
+    fn memory(&self) -> u64 {
+        let inherited =
+            if self.has_defaults { self.commands * self.count.min(2) * self.longest } else { 0 };
+        (self.total + inherited) * SELECTOR_BYTES
+    }
+}
+
 /// Returns about how many bytes of memory [`read`](crate::read) needs for a text.
 ///
 /// # Errors
@@ -26,7 +63,12 @@ pub fn memory_to_read(text: &str) -> Result<u64, String> {
     let (mut header, mut position) = (Vec::new(), 0);
     // The opening bracket of a header pays for its first new table.
     let mut is_paid = false;
+    let mut selectors = Selectors::default();
     for token in toml_parser::Source::new(text).lex() {
+        let word = text.get(token.span().start()..token.span().end());
+        if token.kind() == TokenKind::Atom || token.kind().encoding().is_some() {
+            selectors.add(word.unwrap_or_default());
+        }
         bytes += TOKEN_BYTES;
         let is_header = depth > 0 && !is_value;
         match token.kind() {
@@ -44,24 +86,23 @@ pub fn memory_to_read(text: &str) -> Result<u64, String> {
             }
             TokenKind::Dot if !is_header => bytes += TABLE_BYTES,
             TokenKind::Atom | TokenKind::BasicString | TokenKind::LiteralString if is_header => {
-                let key = text.get(token.span().start()..token.span().end());
-                if header.get(position) != Some(&key) {
+                if header.get(position) != Some(&word) {
                     bytes += if std::mem::take(&mut is_paid) { 0 } else { TABLE_BYTES };
                     header.truncate(position);
-                    header.push(key);
+                    header.push(word);
                 }
                 position += 1;
             }
             _ => {}
         }
-        if bytes > READ_MEMORY_MAX {
+        if bytes + selectors.memory() > READ_MEMORY_MAX {
             return Err(format!(
                 "the file has too many keys and values: parsing would need more than {} MiB of memory; split it into smaller sets",
                 READ_MEMORY_MAX >> 20
             ));
         }
     }
-    Ok(bytes)
+    Ok(bytes + selectors.memory())
 }
 
 /// Returns whether one parsed declaration is small enough to be copied while it is checked.

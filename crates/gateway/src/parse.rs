@@ -134,10 +134,14 @@ pub(crate) fn cron_policy(request: &v0::PutCronRequest) -> Result<CronPolicy, Ap
     if expires.as_ref().is_some_and(|it| it.span().as_ms() == 0) {
         return Err(ApiError::field("expires", "a duration above zero", quoted(&request.expires)));
     }
+    let missed =
+        if request.is_missed_auto && request.missed == "one" { "" } else { &request.missed };
+    let overlap =
+        if request.is_overlap_auto && request.overlap == "allow" { "" } else { &request.overlap };
     let policy = CronPolicy {
-        missed: one_of("missed", Missed::ALL.map(|one| (one.name(), one)), &request.missed)?,
+        missed: one_of("missed", Missed::ALL.map(|one| (one.name(), one)), missed)?,
         window: timeout("missedWindow", &request.missed_window)?,
-        overlap: one_of("overlap", Overlap::ALL.map(|one| (one.name(), one)), &request.overlap)?,
+        overlap: one_of("overlap", Overlap::ALL.map(|one| (one.name(), one)), overlap)?,
         jitter: timeout("jitter", &request.jitter)?,
         except: request.except.iter().cloned().collect(),
         only: request.only.iter().cloned().collect(),

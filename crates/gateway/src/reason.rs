@@ -63,7 +63,7 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
             "no_worker_offers"
         }
         WaitReason::NoWorkerHas(_) => "no_worker_has",
-        WaitReason::CapacityInUse { .. } => "capacity_in_use",
+        WaitReason::CapacityInUse { .. } | WaitReason::Reserved { .. } => "capacity_in_use",
         WaitReason::Draining(_) => "draining",
         WaitReason::Saturated { .. } => "saturated",
         WaitReason::Paused(_) => "paused",

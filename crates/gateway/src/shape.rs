@@ -274,6 +274,9 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
             job_ids: by.iter().map(ToString::to_string).collect(),
             ..detail
         },
+        WaitReason::Reserved { by } => {
+            v0::WaitDetail { job_ids: by.iter().map(ToString::to_string).collect(), ..detail }
+        }
         WaitReason::Draining(workers) | WaitReason::Saturated { workers, .. } => v0::WaitDetail {
             worker_ids: workers.iter().map(ToString::to_string).collect(),
             ..detail

@@ -156,6 +156,27 @@ impl Schedule {
         first.ok_or_else(|| ScheduleError::Ended(truncated(self.text.trim())))
     }
 
+    /// Returns the anchor for a cron that gets this schedule at `now`. It is earlier if moving a daily tick to an hour that
+    /// has passed would lose that date.
+    pub fn anchor_after(&self, previous: Option<&stint_core::Cron>, now: Timestamp) -> Timestamp {
+        let owed = previous.and_then(|cron| self.owed_tick(cron, now));
+        owed.map_or(now, |tick| Timestamp::from_ms(tick.as_ms().saturating_sub(1)))
+    }
+
+    /// Returns the tick that this schedule has had by `now` on the date of the next tick of `previous`.
+    fn owed_tick(&self, previous: &stint_core::Cron, now: Timestamp) -> Option<Timestamp> {
+        let is_due = previous.history.periods.kind == Some(stint_core::CronKind::Dates)
+            && !previous.is_paused();
+        let next = previous.next_run.filter(|next| is_due && *next > now)?;
+        let day =
+            Self::parse_stored(&previous.schedule, previous.time_zone.as_deref()).ok()?.day(next);
+        let start = self.before(day).filter(|_| !matches!(self.ticks, Ticks::Every(_)))?;
+        let tick = self.next_after(start, start)?;
+        let is_owed = tick <= now && Some(tick) > previous.last_tick && self.day(tick) == day;
+        (is_owed && Timeline::new(self.clone(), start, None).is_alone_on_its_date(tick))
+            .then_some(tick)
+    }
+
     /// Returns the source text, without any time zone prefix.
     pub fn text(&self) -> &str {
         &self.text

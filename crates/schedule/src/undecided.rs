@@ -32,6 +32,7 @@ pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, Schedule
         next = after(tick);
     }
     Ok(Some(Firing {
+        kind: None,
         cron: cron.key(),
         generation: cron.generation,
         cursor,

@@ -59,7 +59,7 @@ export function ticksOf({ ticks, timeZone, inWords: words }) {
 function written(it) {
   const keys = {
     schedule: it.schedule, time_zone: it.timeZone, capacity: it.capacityMap, retries: it.retries, deadline: it.deadline, stop_timeout: it.stopTimeout,
-    missed: it.missed, missed_window: it.missedWindow ?? "10s", overlap: it.overlap, jitter: it.jitter, expires: it.expires, shift: it.shift, paused: it.paused || undefined,
+    missed: it.isMissedAuto ? "auto" : it.missed, missed_window: it.missedWindow ?? "10s", overlap: it.isOverlapAuto ? "auto" : it.overlap, jitter: it.jitter, expires: it.expires, shift: it.shift, paused: it.paused || undefined,
     except: it.except?.length ? it.except : undefined, only: it.only?.length ? it.only : undefined, everywhere: it.everywhere || undefined,
   };
   const said = Object.entries(keys).filter(([, value]) => value !== undefined && value !== null && value !== "");
@@ -100,9 +100,9 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     h("label.check", h("input", { type: "checkbox", name: "everywhere", checked: cron?.everywhere }), " Everywhere: one job per worker that can run the action"),
     h("fieldset", h("legend", "Next ten runs"), preview),
     h("details", h("summary", "More: parameters, missed runs, overlap"), h("div.grid",
-      select("missed", "Missed runs", cron?.missed ?? "one", [["one", "run once"], ["skip", "skip"], ["all", "run each"]]),
+      select("missed", "Missed runs", cron && !cron.isMissedAuto ? cron.missed : "auto", [["auto", "as the action needs"], ["one", "run once"], ["skip", "skip"], ["all", "run each"]]),
       field("missedWindow", "Missed after", cron?.missedWindow, { placeholder: "10s" }),
-      select("overlap", "On overlap", cron?.overlap ?? "allow", [["allow", "run anyway"], ["skip", "skip the new run"], ["replace", "cancel the previous job"], ["wait", "wait for the previous job"]]),
+      select("overlap", "On overlap", cron && !cron.isOverlapAuto ? cron.overlap : "auto", [["auto", "as the action needs"], ["allow", "run anyway"], ["skip", "skip the new run"], ["replace", "cancel the previous job"], ["wait", "wait for the previous job"]]),
       field("expires", "Skip if not started within", cron?.expires, { placeholder: "no limit" }),
       field("jitter", "Jitter", cron?.jitter, { placeholder: "none" }),
       field("except", "Skip days in these calendars", cron?.except?.join(", "), { placeholder: "holidays" }),

@@ -197,7 +197,7 @@ function one() {
       row("Success expected by", cron.health?.expectedBy && time(cron.health.expectedBy)),
       row("Tags", tagLinks("/crons", cron.tags)), row("When", [h("code", cron.schedule), h("span.why", cron.inWords)]), row("Time zone", cron.timeZone || "UTC"),
       row("Everywhere", cron.everywhere && "one job per worker that can run the action"),
-      row("Missed runs", { one: "run once", skip: "skip", all: "run each" }[cron.missed]), row("Missed after", cron.missedWindow),
+      row("Needs", cron.needsEveryPeriod ? "every period" : "only the latest"), row("Missed runs", cron.isMissedAuto && cron.needsEveryPeriod ? "run each, in order" : { one: "run once", skip: "skip", all: "run each" }[cron.missed]), row("Missed after", cron.missedWindow),
       row("On overlap", { allow: "run anyway", skip: "skip the new run", replace: "cancel the previous job", wait: "wait for the previous job" }[cron.overlap]), row("Jitter", cron.jitter),
       row("Skips days in", cron.except?.join(", ")), row("Only days in", cron.only?.join(", ")),
       row("On an excluded day", cron.shift && `run on the ${cron.shift} allowed day`), row("Expires after", cron.expires),

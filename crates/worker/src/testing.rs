@@ -27,6 +27,7 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
     let id = JobId::from_bytes([7; 16]);
     let worker = WorkerId::new(42).expect("42 is a valid worker ID");
     Arc::new(Job {
+        is_delayed: false,
         id,
         retry_from: id,
         spec: JobSpec { parameters: Some(pairs.collect::<Parameters>()), ..JobSpec::of(action) },

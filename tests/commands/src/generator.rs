@@ -24,7 +24,7 @@ mod workflows;
 
 use std::cell::RefCell;
 
-use stint_core::{Command, Level, NewJob, State, Timestamp};
+use stint_core::{Command, Level, NewJob, Overlap, State, Timestamp};
 use stint_test_rng::Rng;
 
 pub(crate) use self::actions::PROCESSES;
@@ -214,7 +214,16 @@ impl<'a> Generator<'a> {
 
     #[expect(clippy::needless_pass_by_value, reason = "callers build the command in place")]
     fn propose(&mut self, command: Command) {
-        self.cluster.propose(&command);
+        if self.plan.scale != crate::plan::Scale::Modeled || !self.may_block(&command) {
+            self.cluster.propose(&command);
+        }
+    }
+
+    /// Checks whether `overlap` may make the command's job wait for another, which the naive model cannot follow.
+    fn may_block(&self, command: &Command) -> bool {
+        let Command::RunCron { cron, .. } = command else { return false };
+        let overlap = self.state().cron(cron).map(|it| it.policy.overlap);
+        self.is_at(Level::new(9)) && !matches!(overlap, None | Some(Overlap::Allow | Overlap::Auto))
     }
 
     fn state(&self) -> &State {

@@ -33,7 +33,7 @@ fn changing_a_cron_prompts_only_on_a_terminal() {
 
     let change = with_address(&["cron", "set", "noop", "0 4 * * *"]);
     let (output, code) = run_on_terminal(&change, "no\n");
-    assert!(output.contains("overlap: skip becomes allow"), "{output}");
+    assert!(output.contains("overlap: skip becomes auto"), "{output}");
     assert_eq!(code, Some(1), "{output}");
     assert!(schedule().contains("0 3 * * *"), "{}", schedule());
     let (output, code) = run_on_terminal(&change, "yes\n");

@@ -60,3 +60,18 @@ fn a_team_can_undo_the_prune_of_its_whole_set() {
     amber.submit("dump");
     assert_eq!(amber.get("/revisions").json()["revisions"][0]["user"], "admin");
 }
+
+#[test]
+fn a_new_team_reads_no_revision_of_a_removed_one() {
+    let cluster = cluster();
+    let first = User::of_team(&cluster, "amber", "admin");
+    first.apply("set = 'a'\nactions.dump.shell = 'true'", &[]).assert_code(0);
+    first.apply("set = 'a'", &["--prune"]).assert_code(0);
+    cluster.try_apply("set = 'teams'", &["--prune"]).assert_code(0);
+    cluster.apply(super::TEAMS);
+
+    let second = User::of_team(&cluster, "amber", "admin");
+    second.apply("set = 'b'\nactions.own.shell = 'true'", &[]).assert_code(0);
+
+    assert_eq!(["a", "b"].map(|set| second.get(&format!("/revisions/{set}")).status), [404, 200]);
+}

@@ -95,6 +95,8 @@ fn preview(args: Next) -> v0::PreviewScheduleRequest {
 fn put_request(args: Put) -> Result<v0::PutCronRequest, Usage> {
     let job = args.options.into_request()?;
     Ok(v0::PutCronRequest {
+        is_missed_auto: false,
+        is_overlap_auto: false,
         action: args.action,
         schedule: args.schedule,
         retries: job.retries.unwrap_or(0),

@@ -1,7 +1,7 @@
 //! Encodes crons: their commands, their checkpoint records and their due ticks.
 
 use stint_core::{
-    Cron, CronKey, CronPolicy, Firing, Holes, Missed, NewCron, Overlap, Passed, Pause,
+    Cron, CronKey, CronKind, CronPolicy, Firing, Holes, Missed, NewCron, Overlap, Passed, Pause,
     PeriodOutcome, Periods, Shift, Skip, SkipReason, TickCounts, TickHistory, TickOutcome,
     TickPeriod, TickRecord, TimeRange,
 };
@@ -44,7 +44,7 @@ record! {
             counts as TickCounts { fired, skipped },
             fired_early,
             held,
-            periods as Periods { all: periods, end: periods_end_ms, holes },
+            periods as Periods { all: periods, end: periods_end_ms, holes, kind },
         },
     }
     Firing => Firing {
@@ -57,6 +57,7 @@ record! {
         next_run: next_run_ms,
         day,
         times,
+        kind,
     }
     CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, shift, expires, everywhere }
     TickRecord => TickRecord { first: first_ms, last: last_ms, count, at: at_ms, fate: (reason, job), worker }
@@ -68,9 +69,10 @@ record! {
 
 numbered! {
     PeriodOutcome, "period outcome" { Succeeded = 0, Failed = 1, Canceled = 2, Unfinished = 3 }
-    Missed, "missed tick policy" { One = 0, Skip = 1, All = 2 }
+    Missed, "missed tick policy" { Auto = 0, Skip = 1, All = 2, One = 3 }
+    CronKind, "kind of schedule" { Latest = 0, Periods = 1, Dates = 2 }
     Shift, "shift" { Next = 0, Previous = 1 }
-    Overlap, "overlap policy" { Allow = 0, Skip = 1, Replace = 2, Wait = 3 }
+    Overlap, "overlap policy" { Auto = 0, Skip = 1, Replace = 2, Wait = 3, Allow = 4 }
     // Numbers start at 1, because 0 means that the tick created a job.
     SkipReason, "skip reason" {
         Missed = 1,
@@ -91,6 +93,8 @@ numbered! {
         NoWorker = 15,
         FiredEarly = 16,
         Expired = 17,
+        Merged = 25,
+        Covered = 26,
     }
 }
 

@@ -42,6 +42,7 @@ record! {
         retries_total,
         from_config,
         defaulted: left_out,
+        is_delayed,
         submitter,
         extra as JobExtra {
             worker,

@@ -1,8 +1,10 @@
 //! Encodes renames and the revisions of sets.
 
+use std::collections::BTreeMap;
+
 use prost::Message as _;
 use stint_core::limits::REVISION_BYTES_MAX;
-use stint_core::{LastRevision, NewRevision, Revision, RevisionNote, SetName, Subject};
+use stint_core::{ActionName, LastRevision, NewRevision, Revision, RevisionNote, SetName, Subject};
 use stint_proto::log::v1 as pb;
 use zlib_rs::{DeflateConfig, InflateConfig, ReturnCode};
 
@@ -17,13 +19,15 @@ pub struct RevisionBody {
     pub text: String,
     /// The differences, as `stint apply` has shown them.
     pub differences: String,
+    /// The identities of the set's actions, where they differ from the names.
+    pub identities: BTreeMap<ActionName, ActionName>,
 }
 
 record! {
     (Subject, Subject) => Rename (from, to)
     RevisionNote => RevisionNote { summary, actions, team, rollback_of, is_baseline }
-    Revision => Revision { set, number, at: at_ms, user, note, body_bytes }
-    RevisionBody => RevisionBody { text, differences }
+    Revision => Revision { set, number, at: at_ms, user, note, team_identity, body_bytes }
+    RevisionBody => RevisionBody { text, differences, identities }
 }
 
 convert! {
@@ -42,7 +46,7 @@ impl RevisionBody {
     /// Compresses the body to at most [`REVISION_BYTES_MAX`], if necessary without its text.
     pub fn encode(self) -> Vec<u8> {
         self.compress()
-            .or_else(|| Self { text: String::new(), ..self }.compress())
+            .or_else(|| Self { differences: self.differences, ..Self::default() }.compress())
             .unwrap_or_default()
     }
 
@@ -89,7 +93,11 @@ mod tests {
 
     #[test]
     fn a_body_that_is_too_large_keeps_its_differences() {
-        let body = |text: String| RevisionBody { text, differences: "+ action a".to_owned() };
+        let body = |text: String| RevisionBody {
+            text,
+            differences: "+ action a".to_owned(),
+            ..RevisionBody::default()
+        };
         let small = body("set = 'a'".to_owned());
         assert_eq!(RevisionBody::decode(&small.clone().encode()), Some(small));
         let large = body("x".repeat(REVISION_TEXT_BYTES_MAX));

@@ -28,7 +28,7 @@ record! {
     ClusterAlerts => ClusterAlerts { notify, grace: grace_ms, heartbeat, heartbeat_every: heartbeat_every_ms }
     (Occasion, BTreeSet<String>) => Notify (occasion, notifiers)
     Team => Team { workers, users, max_running, max_waiting, quotas, groups }
-    TeamAccount => TeamAccount { name, last_lease, actions, has_default_percent, capacities, messages_over_storage }
+    TeamAccount => TeamAccount { name, identity, last_lease, actions, has_default_percent, capacities, messages_over_storage }
     RetainedRule => RetainedRule { rule, crons }
     Bucket => Bucket { of, full_at_us, opens_at: opens_at_ms }
 }

@@ -43,6 +43,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let options = Some(Box::new(RunOptions { time: TIME, parameters, submitter: None }));
     let origin = Some(Box::new(Origin { cron: super::job().extra().cron, time: Some(TIME) }));
     let firing = Firing {
+        kind: None,
         cron: cron.clone(),
         generation,
         cursor: TIME.at,

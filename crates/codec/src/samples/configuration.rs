@@ -37,8 +37,9 @@ pub(super) fn settings() -> Vec<Command> {
     ]
 }
 
-fn firing() -> Firing {
+pub(crate) fn firing() -> Firing {
     Firing {
+        kind: None,
         cron: "encode".into(),
         generation: Generation(4),
         cursor: Timestamp::from_ms(1_700_000_000_000),

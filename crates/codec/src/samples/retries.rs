@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stint_core::{
-    AttemptEnd, ChildSubmission, Command, Declare, DeclaredChange, Detail, Epoch, ExitCause,
-    JobSpec, LeaseId, Level, NewJob, NewJobExtra, NumberedChild, Parent, Parts, Pause, Policy,
-    Rule, Span, Timestamp, TokenHash, TraceContext, UniqueUntil,
+    AttemptEnd, ChildSubmission, Command, CronKind, Declare, DeclaredChange, Detail, Epoch,
+    ExitCause, Firing, JobSpec, LeaseId, Level, Missed, NewJob, NewJobExtra, NumberedChild,
+    Overlap, Parent, Parts, Pause, Policy, Rule, Span, Subject, TeamAccount, Timestamp, TokenHash,
+    TraceContext, UniqueUntil,
 };
 
 use super::{JOB, exit, worker_id};
@@ -60,7 +61,8 @@ fn trace() -> Arc<TraceContext> {
     Arc::new(TraceContext { parent: "00-1-2-01".to_owned(), state: "a=b".to_owned() })
 }
 
-/// Returns the commands and the checkpoint of level 9 with numbered children, a shared set and a declared pause.
+/// Returns the commands and the checkpoint of level 9 with numbered children, a shared set, a declared pause, kinds
+/// and identities.
 pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
     let submission = ChildSubmission { id: JOB, work: [7; 16] };
     let number = Command::NumberChildren {
@@ -72,7 +74,27 @@ pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
     let mut crons = vec![Arc::new(super::machines::cron())];
     let pause = Pause { from: Timestamp::from_ms(4), until: None, is_declared: true };
     Arc::make_mut(&mut crons[0]).pause = Some(pause);
+    let cron = Arc::make_mut(&mut crons[0]);
+    (cron.policy.missed, cron.policy.overlap) = (Missed::One, Overlap::Allow);
+    cron.history.periods.kind = Some(CronKind::Dates);
+    let firing = Firing { kind: cron.history.periods.kind, ..super::configuration::firing() };
+    let identities = vec![(Subject::Action("a".into()), Subject::Action("b".into()))];
+    let teams = vec![TeamAccount { name: "data".into(), identity: 7, ..Default::default() }];
     let numbered_children = vec![NumberedChild { parent: JOB, submission, number: 1 }];
-    let parts = Parts { crons, numbered_children, level: Level::new(9), ..Parts::default() };
-    (vec![("number_children", number), ("share_set", share)], parts)
+    let parts = Parts {
+        crons,
+        identities,
+        teams,
+        numbered_children,
+        level: Level::new(9),
+        ..Parts::default()
+    };
+    (
+        vec![
+            ("number_children", number),
+            ("share_set", share),
+            ("fire", Command::Fire(vec![firing])),
+        ],
+        parts,
+    )
 }

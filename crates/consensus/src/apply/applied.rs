@@ -49,6 +49,8 @@ pub(crate) struct Applied {
     /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
     pub(crate) compacted: Notify,
     pub(super) output_queued: Notify,
+    /// The bytes of revisions that may be written before their limits are checked again.
+    pub(super) revision_bytes_left: AtomicU64,
     /// The end of the log when this process opened it.
     pub(super) last_index_at_start: Option<u64>,
     /// The total size of the entries applied since startup.
@@ -67,6 +69,7 @@ pub(crate) struct View {
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
     /// Finished jobs that have left the state and are not yet written to history.
+    /// They have identities in place of their names, like those in history.
     pub(crate) leaving: BTreeMap<JobId, Arc<Job>>,
     /// Audit records that are not yet written to disk, oldest first.
     pub(crate) audited: Vec<Audited>,
@@ -110,6 +113,7 @@ impl Applied {
             snapshot_installed: Notify::new(),
             compacted: Notify::new(),
             output_queued: Notify::new(),
+            revision_bytes_left: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
             bytes_checkpointed: AtomicU64::new(0),
             work: ReplayWork::default(),

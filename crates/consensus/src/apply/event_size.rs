@@ -95,6 +95,7 @@ fn of_event(event: &Event) -> usize {
 
 fn of_job(job: &Job) -> usize {
     let Job {
+        is_delayed: _,
         id: _,
         retry_from: _,
         spec,

@@ -47,7 +47,8 @@ impl Applied {
                     if job.status == Status::Deleted {
                         self.delete_output(job)?;
                     }
-                    buffer.push(record(job));
+                    let stored = self.read().leaving.get(&job.id).cloned();
+                    buffer.push(record(stored.as_ref().unwrap_or(job)));
                 }
                 Event::Deleted(id) => deleted.extend(self.delete_from_history(*id, buffer)?),
                 Event::Retried { job, by } | Event::Superseded { job, by } => {
@@ -154,7 +155,7 @@ impl Applied {
         self.delete_output(&job)?;
         job.status = Status::Deleted;
         buffer.push(record(&job));
-        Ok(Some(job.spec.action))
+        Ok(Some(self.read().state.name_of_stored_action(&job.spec.action)))
     }
 
     /// Flushes the buffer, so that history and state are at the same entry. Waits while the disk is full.

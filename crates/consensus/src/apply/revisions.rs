@@ -4,6 +4,7 @@
 //! the same or a higher number, so a replay of the log ends with the same rows.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use stint_codec::{Origin, decode_revisions, encode_revisions, shorten};
 use stint_core::limits::NAME_BYTES_MAX;
@@ -40,22 +41,50 @@ impl PendingRevision {
             let user = if note.is_baseline { String::new() } else { user.clone() };
             let body_bytes = size_of_body(&body);
             Self {
-                revision: Revision { set: new.set.clone(), number, at, user, note, body_bytes },
+                revision: Revision {
+                    set: new.set.clone(),
+                    number,
+                    at,
+                    user,
+                    note,
+                    team_identity: 0,
+                    body_bytes,
+                },
                 body,
             }
         });
         pending.collect()
     }
+
+    /// Adds the identity of its team, which the command may have created.
+    pub(super) fn with_team(mut self, after: &State) -> Self {
+        let identity =
+            self.revision.note.team.as_ref().and_then(|team| after.team_identities().remove(team));
+        self.revision.team_identity = identity.unwrap_or(0);
+        self
+    }
 }
 
 impl Applied {
     /// Writes the buffered revisions. The caller holds the history buffer, which pauses the applier.
-    pub(crate) fn try_flush_revisions(&self, _paused: &HistoryBuffer) -> Result<(), Error> {
+    pub(crate) fn try_flush_revisions(&self, paused: &HistoryBuffer) -> Result<(), Error> {
         let view = self.read();
         if view.revisions.is_empty() {
             return Ok(());
         }
         for PendingRevision { revision, body } in &view.revisions {
+            let bytes = revision.body_bytes
+                + size_of_body(&encode_revisions(std::slice::from_ref(revision)));
+            let spend = |left: u64| left.checked_sub(bytes);
+            if self
+                .revision_bytes_left
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend)
+                .is_err()
+            {
+                self.sweep_revisions(paused)?;
+                self.revision_bytes_left
+                    .store(SET_REVISIONS_BYTES_MAX.saturating_sub(bytes), Ordering::Relaxed);
+            }
             let mut all = self.revisions_of(&revision.set)?;
             let mut rows: Vec<_> = add(&mut all, revision.clone()).iter().map(removal).collect();
             rows.push(StatsRow { key: body_key(revision), body: body.clone() });
@@ -92,28 +121,27 @@ impl Applied {
         }
     }
 
-    /// Removes the revisions of the least recently changed sets of each owner that is over its limit.
-    pub(super) fn sweep_revisions(&self) -> Result<(), Error> {
+    /// Removes the revisions of the least recently changed sets of each owner, so that it stays within its limit until
+    /// [`SET_REVISIONS_BYTES_MAX`] more are written.
+    pub(super) fn sweep_revisions(&self, _paused: &HistoryBuffer) -> Result<(), Error> {
         let mut sets = Vec::new();
         self.visit_revisions(|mut all| {
             let bytes = bytes_of(&all) + size_of_body(&encode_revisions(&all));
-            sets.extend(all.pop().map(|last| (last.at, last.set, last.note.team, bytes)));
+            sets.extend(
+                all.pop()
+                    .map(|last| (last.at, last.set, (last.note.team, last.team_identity), bytes)),
+            );
         })?;
         sets.sort();
         let mut used = BTreeMap::new();
-        for (at, set, team, bytes) in sets.into_iter().rev() {
-            let used = used.entry(team).or_insert(0);
+        for (_, set, team, bytes) in sets.into_iter().rev() {
+            let used = used.entry(team).or_insert(SET_REVISIONS_BYTES_MAX);
             *used += bytes;
-            if *used <= OWNER_REVISIONS_BYTES_MAX {
-                continue;
-            }
-            let _paused = self.history_buffer();
-            let all = self.revisions_of(&set)?;
-            if all.last().is_some_and(|last| last.at == at) {
+            if *used > OWNER_REVISIONS_BYTES_MAX {
                 let list = StatsRow { key: list_key(&set), body: Vec::new() };
-                self.store()
-                    .state
-                    .put_stats(&all.iter().map(removal).chain([list]).collect::<Vec<_>>())?;
+                let rows: Vec<_> =
+                    self.revisions_of(&set)?.iter().map(removal).chain([list]).collect();
+                self.store().state.put_stats(&rows)?;
             }
         }
         Ok(())

@@ -38,9 +38,9 @@ impl StatsBuffer {
         let subject = state.subject_of(job);
         if matches!(subject, Subject::Schedule(_)) {
             let action = Subject::Action(job.spec.action.clone());
-            self.runs.entry(action).or_default().push((index, run));
+            self.runs.entry(state.identities().of(&action)).or_default().push((index, run));
         }
-        self.runs.entry(subject).or_default().push((index, run));
+        self.runs.entry(state.identities().of(&subject)).or_default().push((index, run));
         self.count += 1;
     }
 
@@ -99,20 +99,22 @@ impl Applied {
         subjects: &[Subject],
         with_archive: bool,
     ) -> Result<Vec<Stats>, Error> {
-        let mut all = self.stats_by_name(subjects, with_archive)?;
-        for (subject, stats) in subjects.iter().zip(&mut all) {
-            let former: Vec<_> = self.read().state.former_subjects(subject).cloned().collect();
-            if !former.is_empty() {
-                for other in self.stats_by_name(&former, with_archive)? {
-                    stats.merge(other);
-                }
-            }
-        }
-        Ok(all)
+        let keys: Vec<_> = {
+            let state = &self.read().state;
+            subjects.iter().map(|subject| state.stored_as(subject)).collect()
+        };
+        let mut found = self.stats_by_key(&keys.concat(), with_archive)?.into_iter();
+        let merged = |mut all: Stats, other| {
+            all.merge(other);
+            all
+        };
+        Ok(keys
+            .iter()
+            .map(|own| found.by_ref().take(own.len()).reduce(merged).unwrap_or_default())
+            .collect())
     }
 
-    /// Like [`Self::run_stats`], but without the jobs that finished under a former name.
-    fn stats_by_name(&self, subjects: &[Subject], with_archive: bool) -> Result<Vec<Stats>, Error> {
+    fn stats_by_key(&self, subjects: &[Subject], with_archive: bool) -> Result<Vec<Stats>, Error> {
         // Read the buffer first, so that a job that is flushed in between is found in at least one place.
         let (buffered, now) = {
             let view = self.read();
@@ -159,7 +161,7 @@ impl Applied {
             }
             MutexGuard::unlock_fair(paused);
         }
-        self.sweep_revisions()
+        self.sweep_revisions(&self.history_buffer())
     }
 }
 
@@ -195,9 +197,9 @@ fn decode(row: &StatsRow) -> Stats {
 }
 
 fn exists(state: &State, subject: &Subject) -> bool {
-    let subject = state.renamed_to(subject).unwrap_or(subject);
+    let subject = state.name_of_stored(subject);
     if let Subject::Schedule(cron) = subject {
-        return state.cron(cron.clone()).is_some();
+        return state.cron(cron).is_some();
     }
     subject.action().is_some_and(|action| state.offers(action))
 }

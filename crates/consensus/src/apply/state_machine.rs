@@ -115,7 +115,7 @@ impl StateMachine {
                 None => view.state.apply(at, command),
             };
             if outcome.reply.is_ok() {
-                view.revisions.extend(revisions);
+                view.revisions.extend(revisions.into_iter().map(|it| it.with_team(&view.state)));
             }
             shorten_answer(&mut outcome.reply);
             if let Some(mut audit) = audit {
@@ -274,7 +274,7 @@ impl RaftStateMachine<Types> for StateMachine {
 fn buffer_ended_jobs(view: &mut View, index: u64, events: &[Event]) {
     for event in events {
         if let Event::Ended(job) = event {
-            view.leaving.insert(job.id, Arc::clone(job));
+            view.leaving.insert(job.id, view.state.with_identities(Arc::clone(job)));
             view.stats.add(index, &view.state, job);
         }
     }

@@ -76,7 +76,7 @@ pub(crate) const REVISIONS_MAX: usize = 100;
 /// The size limit of the compressed bodies of a set's revisions, which fits 16 of the largest.
 pub(crate) const SET_REVISIONS_BYTES_MAX: u64 = 16 << 20;
 
-/// The size limit of the revisions of all sets of one team, or of the cluster. A sweep enforces it.
+/// The size limit of the revisions of all sets of one team, or of the cluster.
 pub(crate) const OWNER_REVISIONS_BYTES_MAX: u64 = 256 << 20;
 
 /// The most revisions that wait in memory for the next write of statistics.

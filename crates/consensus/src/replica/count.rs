@@ -29,7 +29,6 @@ impl Replica {
     ) -> Result<Option<JobCounts>, Error> {
         let requests = self.requests();
         requests.barrier().await?;
-        let actions = actions.map(|all| self.with_state(|state| state.with_former_names(&all)));
         let applied = Arc::clone(&requests.node.applied);
         requests.node.blocking(move || applied.count_jobs(actions.as_ref())).await
     }
@@ -48,6 +47,8 @@ impl Applied {
             Some(all) => all.iter().flat_map(|one| view.state.count_by_status_of(one)).collect(),
             None => view.state.count_by_status().iter().collect(),
         };
+        let stored = actions.map(|all| view.state.actions_stored_as(all));
+        let actions = stored.as_ref();
         let is_wanted = |action: &str| actions.is_none_or(|all| all.contains(action));
         let senders = view.state.busy_senders().filter(|name| is_wanted(name));
         let live_notifications: Vec<_> =

@@ -8,6 +8,7 @@ use stint_codec::decode_timed_lines;
 use stint_core::{Job, JobId, Line, ListKey, Scan, Status, Timestamp};
 use tokio::time::Instant;
 
+use crate::apply::missing_output::is_from_earlier_job;
 use crate::error::Error;
 use crate::limits::{GAPS_PER_READ_MAX, LINES_BYTES_MAX, LIST_LIVE_MAX};
 use crate::replica::Replica;
@@ -82,7 +83,6 @@ impl Replica {
         let requests = self.requests();
         self.barrier().await?;
         let mut list = list.clone();
-        self.with_state(|state| state.include_former_names(&mut list.filter));
         if list.filter.is_failed {
             list.filter.repairs = self.with_state(|state| {
                 state.crons().map(|cron| (cron.id, Arc::clone(cron))).collect()
@@ -100,8 +100,9 @@ impl Replica {
                 view.state.scan(filter, *order, from.after, enough, scan_max)
             };
             let leaving = view.leaving.values().filter(|job| job.status != Status::Deleted);
+            let stored = view.state.filter_for_history(filter.clone());
             let leaving = leaving
-                .filter(|job| filter.matches(job) && filter.admits_finished(&view.state, job.id));
+                .filter(|job| stored.matches(job) && filter.admits_finished(&view.state, job.id));
             let is_after_cursor = |job: &&Arc<Job>| {
                 from.after.is_none_or(|at| order.compare(&ListKey::of(job), &at).is_gt())
             };
@@ -109,11 +110,11 @@ impl Replica {
             live
         };
         live.jobs.sort_by(|a, b| order.compare(&ListKey::of(a), &ListKey::of(b)));
-        let state = requests.node.applied.store().state.clone();
-        let history = state.clone();
+        let history = requests.node.applied.store().state.clone();
         if list.filter.parent.is_some() {
             list.filter = self.narrow_to_items(list.filter).await?;
         }
+        list.filter = self.with_state(|state| state.filter_for_history(list.filter));
         let applied = Arc::clone(&requests.node.applied);
         let read = move || {
             let filter = &list.filter;
@@ -123,7 +124,7 @@ impl Replica {
             Ok(crate::requests::page::read(&history, &list, live, &admits))
         };
         let (found, rest) = requests.node.blocking(read).await??;
-        Ok(JobPage::new(state, found, rest))
+        Ok(JobPage::new(Arc::clone(&requests.node.applied), found, rest))
     }
 
     /// Loads a whole page at once, and returns it with the next cursor. Use this only for small pages.
@@ -134,8 +135,7 @@ impl Replica {
         let mut page = self.page_jobs(list).await?;
         let mut all = Vec::new();
         while !page.is_at_end() {
-            let jobs = page.next().await?.into_iter();
-            self.with_state(|state| all.extend(jobs.map(|job| state.with_current_names(job))));
+            all.extend(page.next().await?);
         }
         Ok((all, page.rest()))
     }
@@ -163,7 +163,7 @@ impl Replica {
     ) -> Result<Vec<(u64, Line, Option<Timestamp>)>, Error> {
         let requests = self.requests();
         let (period, id) = (job.output_day(), job.id.to_bytes());
-        let mut first = first;
+        let (mut first, created_at) = (first, job.created_at);
         // The job may count lines that the applier has yet to queue.
         let mut unpublished = requests.node.applied.unpublished_index();
         for _ in 0..GAPS_PER_READ_MAX {
@@ -175,7 +175,7 @@ impl Replica {
                 let local = output.read(period, &id, first, LINES_BYTES_MAX)?;
                 let local =
                     local.into_iter().map(|batch| (batch.first_line, batch.bytes)).collect();
-                let lines = decode_batches(local, first, lines_max);
+                let lines = decode_batches(local, created_at, first, lines_max);
                 let is_gap = lines.as_ref().is_ok_and(Vec::is_empty);
                 Ok((lines, if is_gap { output.next_line(period, &id, first)? } else { None }))
             };
@@ -185,7 +185,7 @@ impl Replica {
                 return Ok(lines);
             }
             let remote = requests.fetch_output(period, id, first).await;
-            let lines = decode_batches(remote.batches, first, lines_max)?;
+            let lines = decode_batches(remote.batches, created_at, first, lines_max)?;
             if !lines.is_empty() {
                 return Ok(lines);
             }
@@ -206,12 +206,16 @@ impl Replica {
 /// Decodes consecutive lines from `first` up to the first gap. It decompresses no batch beyond the limits.
 fn decode_batches(
     batches: Vec<(u64, Vec<u8>)>,
+    created_at: Timestamp,
     first: u64,
     lines_max: usize,
 ) -> Result<Vec<(u64, Line, Option<Timestamp>)>, Error> {
     let (mut next, mut text_bytes) = (first, 0);
     let mut found = Vec::new();
     for (number, bytes) in batches {
+        if is_from_earlier_job(&bytes, created_at) {
+            break;
+        }
         if number > next || found.len() >= lines_max || text_bytes >= LINES_BYTES_MAX {
             break;
         }

@@ -97,7 +97,9 @@ fn history_by_team(applied: &Applied) -> Result<BTreeMap<TeamName, u64>, Error> 
         let state = &applied.read().state;
         state
             .teams()
-            .map(|(name, _)| (name.clone(), state.actions_of_team(name).cloned()))
+            .map(|(name, _)| {
+                (name.clone(), state.actions_of_team(name).map(|all| state.actions_stored_as(all)))
+            })
             .collect()
     };
     let mut all = BTreeMap::new();

@@ -41,7 +41,7 @@ impl Replica {
         node.flush_history().await?;
         let state = node.applied.store().state.clone();
         let before = before.map(|(at, id)| Ended { at: at.as_ms(), id: id.to_bytes() });
-        let actions = actions.map(|all| self.with_state(|state| state.with_former_names(all)));
+        let actions = actions.map(|all| self.with_state(|state| state.actions_stored_as(all)));
         let actions = actions.map(|all| all.iter().map(String::from).collect());
         let query =
             Latest { actions, since: since.as_ms(), before, limit, bytes_max: FINISHED_PAGE_BYTES };

@@ -86,7 +86,6 @@ impl Replica {
                 return Ok(filter);
             };
             filter.action.get_or_insert_with(|| parent.spec.action.clone());
-            applied.read().state.include_former_names(&mut filter);
             let Some(mut until) = parent.finished_at() else { return Ok(filter) };
             // A retry that was canceled during its backoff is scheduled after the end.
             let failed =

@@ -2,13 +2,15 @@
 //!
 //! The records of its schedules decide that. Only an action that has no such record is judged by its latest job.
 //! Where one job is a whole date's work, a success by hand with the schedule's parameters can stand in for the tick.
+//! A step has to succeed for every tick of its workflow.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    ActionName, AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status, TimeRange, Timestamp,
+    ActionName, AllowedDays, AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status, TimeRange,
+    Timestamp,
 };
 use stint_schedule::Timeline;
 use stint_storage::{Filter, Key, StateStore};
@@ -24,6 +26,8 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The data for one check.
 struct DayCheck {
     awaited: AwaitedDay,
+    /// The schedules whose ticks count, with the days of their calendars.
+    crons: Vec<(Arc<Cron>, Option<AllowedDays>)>,
     /// The names under which history has the jobs of the action.
     names: BTreeSet<ActionName>,
     /// The action's jobs that are not in history yet.
@@ -46,6 +50,27 @@ struct DayTicks {
 impl Requests {
     /// Checks whether the steps that wait for this day can succeed. This reads local data.
     pub(crate) async fn has_succeeded(&self, awaited: AwaitedDay) -> Result<bool, Error> {
+        let workflow =
+            self.node.applied.read().state.owner_of_step(&awaited.action).map(ActionName::from);
+        let of_workflow =
+            workflow.map(|action| self.day_check(AwaitedDay { action, ..awaited.clone() }));
+        let own = self.day_check(awaited);
+        let decide = move || {
+            if let Some(runs) = of_workflow {
+                let ticks = runs.ticks()?;
+                if count_ticks(&ticks) > 1 {
+                    let done = own.succeeded_times()?;
+                    return ticks
+                        .iter()
+                        .try_fold(true, |all, it| Ok(all && runs.have_succeeded(it, &done)?));
+                }
+            }
+            own.has_succeeded(own.ticks()?)
+        };
+        self.node.blocking(move || Ok(decide())).await?
+    }
+
+    fn day_check(&self, awaited: AwaitedDay) -> DayCheck {
         let names = self.names_in_history(&awaited.action);
         let (crons, recent, everywhere, defaults) = {
             let (view, action) = (self.node.applied.read(), &awaited.action);
@@ -63,42 +88,54 @@ impl Requests {
             let everywhere = view.state.crons_of(action).find(|cron| cron.policy.everywhere);
             (crons, recent, everywhere.cloned(), view.state.default_parameters(action))
         };
-        let check = DayCheck {
-            awaited,
-            names,
-            recent,
-            store: self.node.applied.store().state.clone(),
-            everywhere,
-            defaults,
-        };
-        let decide = move || {
-            let mut all = Vec::new();
-            for (cron, days) in crons {
-                let timeline = Timeline::of(&cron, days).map_err(Error::failed)?;
-                all.push(match check.awaited.period {
-                    Some(TimeRange { after, until }) => DayTicks { cron, timeline, after, until },
-                    None => DayTicks::new(cron, timeline, check.awaited.day),
-                });
-            }
-            check.has_succeeded(all)
-        };
-        self.node.blocking(move || Ok(decide())).await?
+        let store = self.node.applied.store().state.clone();
+        DayCheck { awaited, crons, names, recent, store, everywhere, defaults }
     }
 }
 
+/// Counts the ticks up to two.
+fn count_ticks(all: &[DayTicks]) -> usize {
+    all.iter().flat_map(|it| it.timeline.ticks(it.after, it.until)).take(2).count()
+}
+
 impl DayCheck {
+    fn ticks(&self) -> Result<Vec<DayTicks>, Error> {
+        let of_cron = |(cron, days): &(Arc<Cron>, Option<AllowedDays>)| {
+            let timeline = Timeline::of(cron, days.clone()).map_err(Error::failed)?;
+            let cron = Arc::clone(cron);
+            Ok(match self.awaited.period {
+                Some(TimeRange { after, until }) => DayTicks { cron, timeline, after, until },
+                None => DayTicks::new(cron, timeline, self.awaited.day),
+            })
+        };
+        self.crons.iter().map(of_cron).collect()
+    }
+
+    /// Returns the scheduled times for which a job of the action has succeeded.
+    fn succeeded_times(&self) -> Result<BTreeSet<Timestamp>, Error> {
+        let mut times = BTreeSet::new();
+        self.visit_jobs(|job| {
+            times.extend(
+                (job.status == Status::Done && self.counts(job, None))
+                    .then(|| job.scheduled_time().at),
+            );
+            job.extra().retried_by
+        })?;
+        Ok(times)
+    }
+
     fn has_succeeded(&self, mut all: Vec<DayTicks>) -> Result<bool, Error> {
         if all.is_empty() {
             return self.latest_job(self.everywhere.as_deref());
         }
-        let count = all.iter().flat_map(|it| it.timeline.ticks(it.after, it.until)).take(2).count();
+        let count = count_ticks(&all);
         if count == 0 {
             all = all.into_iter().filter_map(|it| it.previous(&self.awaited)).collect();
             let latest = all.iter().map(|it| it.until).max();
             all.retain(|it| Some(it.until) == latest);
         }
         for ticks in &all {
-            if !self.have_succeeded(ticks)? {
+            if !self.have_succeeded(ticks, &BTreeSet::new())? {
                 let is_whole_date = count < 2 && self.awaited.period.is_none();
                 return Ok(is_whole_date && self.latest_job(Some(&ticks.cron))?);
             }
@@ -134,13 +171,16 @@ impl DayCheck {
         given.eq(declared.into_iter().map(|(name, value)| (name, time.expand(value))))
     }
 
+    /// Checks the ticks other than those in `done`.
     fn have_succeeded(
         &self,
         DayTicks { cron, timeline, after, until }: &DayTicks,
+        done: &BTreeSet<Timestamp>,
     ) -> Result<bool, Error> {
         let start = cron.history.periods.all.first().map(|first| first.after);
         let precedes_first_run = |at| self.awaited.is_own && start.is_none_or(|start| at <= start);
-        let mut ticks = timeline.times(*after, *until).peekable();
+        let mut ticks =
+            timeline.times(*after, *until).filter(|it| !done.contains(&it.at)).peekable();
         while ticks.peek().is_some() {
             let some: Vec<_> = ticks.by_ref().take(WAIT_JOBS_MAX).collect();
             let outcomes = CronJobs::outcomes(cron, &self.recent, &self.store, &self.names, &some)?;
@@ -162,6 +202,24 @@ impl DayCheck {
         if self.recent.iter().any(|job| !job.is_finished() && self.counts(job, cron)) {
             return Ok(false);
         }
+        let mut latest = BTreeMap::new();
+        self.visit_jobs(|job| {
+            if !self.counts(job, cron) {
+                return job.extra().retried_by.filter(|_| self.counts(job, None));
+            }
+            let is_done = job.status == Status::Done
+                && cron.is_none_or(|cron| cron.policy.everywhere || self.stands_in(job, cron));
+            // A canceled job says nothing about the work of another.
+            let own = ((job.status != Status::Cancel, job.sequence), is_done);
+            let known = latest.entry(job.extra().cron.and(job.policy.pinned_to())).or_insert(own);
+            *known = own.max(*known);
+            job.extra().retried_by
+        })?;
+        Ok(latest.values().map(|(_, has_succeeded)| *has_succeeded).min() == Some(true))
+    }
+
+    /// Visits the jobs that may be for the date or period, and the retries that `add` returns.
+    fn visit_jobs(&self, mut add: impl FnMut(&Job) -> Option<JobId>) -> Result<(), Error> {
         // A first job is listed at its scheduled time, which is within a day of the same date in UTC.
         let midnight = u64::try_from(self.awaited.day.0).unwrap_or(0) * DAY_MS;
         let mut ids = BTreeSet::new();
@@ -182,26 +240,13 @@ impl DayCheck {
                     .map(|key| JobId::from_bytes(key.id)),
             );
         }
-        let mut latest = BTreeMap::new();
-        let mut add = |job: &Job| {
-            if !self.counts(job, cron) {
-                return job.extra().retried_by.filter(|_| self.counts(job, None));
-            }
-            let is_done = job.status == Status::Done
-                && cron.is_none_or(|cron| cron.policy.everywhere || self.stands_in(job, cron));
-            // A canceled job says nothing about the work of another.
-            let own = ((job.status != Status::Cancel, job.sequence), is_done);
-            let known = latest.entry(job.extra().cron.and(job.policy.pinned_to())).or_insert(own);
-            *known = own.max(*known);
-            job.extra().retried_by
-        };
         ids.extend(self.recent.iter().filter_map(|job| add(job)));
         while let Some(id) = ids.pop_first() {
             if let Some(body) = self.store.get(&id.to_bytes())? {
                 ids.extend(add(&*decoded(&body)?));
             }
         }
-        Ok(latest.values().map(|(_, has_succeeded)| *has_succeeded).min() == Some(true))
+        Ok(())
     }
 }
 

@@ -13,6 +13,7 @@ use stint_core::{Detail, Filter, Job, JobId, ListKey, Order, Scan};
 use stint_storage::{Error as StorageError, HistoryView, Key, StateStore};
 
 use self::candidates::Candidates;
+use crate::apply::applied::Applied;
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::limits::PAGE_STEP_BYTES;
@@ -53,14 +54,18 @@ pub(crate) enum Found {
 
 /// A page of jobs whose records are loaded lazily, since a thousand records can take 250 MB.
 pub struct JobPage {
-    state: StateStore,
+    applied: Arc<Applied>,
     left: VecDeque<Found>,
     rest: Option<PageStart>,
 }
 
 impl JobPage {
-    pub(crate) fn new(state: StateStore, found: VecDeque<Found>, rest: Option<PageStart>) -> Self {
-        Self { state, left: found, rest }
+    pub(crate) fn new(
+        applied: Arc<Applied>,
+        found: VecDeque<Found>,
+        rest: Option<PageStart>,
+    ) -> Self {
+        Self { applied, left: found, rest }
     }
 
     /// Returns the cursor of the next page, or `None` at the end. The scan is bounded, so even a short or
@@ -85,9 +90,13 @@ impl JobPage {
         &mut self,
         map: impl FnOnce(Vec<Arc<Job>>) -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let (state, mut left) = (self.state.clone(), std::mem::take(&mut self.left));
+        let (applied, mut left) = (Arc::clone(&self.applied), std::mem::take(&mut self.left));
         let step = blocking(move || {
-            let jobs = take(&state, &mut left)?;
+            let jobs = take(&applied.store().state, &mut left)?.into_iter();
+            let jobs = {
+                let state = &applied.read().state;
+                jobs.map(|job| state.with_current_names(job)).collect()
+            };
             Ok::<_, Error>((map(jobs), left))
         });
         let (what, left) = step.await.map_err(|_| Error::ShuttingDown)??;

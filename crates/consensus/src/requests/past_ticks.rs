@@ -54,9 +54,9 @@ impl Requests {
         self.node.blocking(select).await?
     }
 
-    /// Returns the name of an action and its former names.
+    /// Returns the keys under which history has the jobs of an action.
     pub(super) fn names_in_history(&self, action: &ActionName) -> BTreeSet<ActionName> {
-        self.node.applied.read().state.with_former_names(&[action.clone()].into())
+        self.node.applied.read().state.actions_stored_as(&[action.clone()].into())
     }
 
     /// Returns the time before which retention has removed finished jobs, or `None` if it has removed none.

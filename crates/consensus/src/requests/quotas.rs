@@ -250,7 +250,8 @@ fn stored_bytes(applied: &Applied, team: &TeamName) -> Result<u64, stint_storage
     // No job moves from the state to history while the buffer is locked.
     let buffer = applied.history_buffer();
     let view = applied.read();
-    let actions = view.state.actions_of_team(team).cloned().unwrap_or_default();
+    let actions = view.state.actions_of_team(team).map(|all| view.state.actions_stored_as(all));
+    let actions = actions.unwrap_or_default();
     let buffered = view.leaving.values().filter(|job| actions.contains(&job.spec.action));
     let in_memory = view.state.amount_used(team, Quota::StorageBytes)
         + buffered.map(|job| job.extra().stored_bytes).sum::<u64>();

@@ -103,6 +103,19 @@ fn records(
     Ok((bodies, last))
 }
 
+/// Deletes the output of an earlier job with the same id.
+fn drop_earlier_output(
+    output: &stint_storage::Output,
+    job: &Job,
+) -> Result<(), stint_storage::Error> {
+    let (period, id) = (job.output_day(), job.id.to_bytes());
+    let first = output.read(period, &id, 0, 1)?;
+    if first.iter().any(|batch| missing_output::is_from_earlier_job(&batch.bytes, job.created_at)) {
+        output.delete(period, &id)?;
+    }
+    Ok(())
+}
+
 impl Requests {
     /// Schedules a sweep of all periods. A snapshot does not list the removed jobs whose output is still
     /// here.
@@ -120,9 +133,15 @@ impl Requests {
         let mut incomplete = BTreeSet::new();
         let live: Vec<Arc<Job>> = {
             let view = self.node.applied.read();
-            view.state.jobs().filter(|job| scope.contains(job)).map(Arc::clone).collect()
+            view.state.jobs().map(Arc::clone).collect()
         };
-        for job in live {
+        if matches!(scope, Scope::All) {
+            let (output, jobs) = (self.node.applied.store().output.clone(), live.clone());
+            self.node
+                .blocking(move || jobs.iter().try_for_each(|job| drop_earlier_output(&output, job)))
+                .await?;
+        }
+        for job in live.into_iter().filter(|job| scope.contains(job)) {
             self.refill_job(&job, &mut incomplete).await?;
         }
         self.node.flush_history().await?;
@@ -144,6 +163,9 @@ impl Requests {
                 remaining = remaining.saturating_sub(1);
                 let job = decoded(&body)?;
                 if scope.contains(&job) {
+                    let (output, own) =
+                        (self.node.applied.store().output.clone(), Arc::clone(&job));
+                    self.node.blocking(move || drop_earlier_output(&output, &own)).await?;
                     self.refill_job(&job, &mut incomplete).await?;
                 }
             }

@@ -71,6 +71,7 @@ async fn move_ticks(requests: &Requests) -> Result<(), Error> {
 pub(super) fn move_to(cron: &Cron, next_run: Option<Timestamp>) -> Option<Firing> {
     let cursor = cron.next_run.filter(|stored| Some(*stored) != next_run)?;
     Some(Firing {
+        kind: None,
         cron: cron.key(),
         generation: cron.generation,
         cursor,

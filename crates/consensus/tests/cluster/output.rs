@@ -69,6 +69,35 @@ async fn output_is_refilled_after_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_replaces_the_output_of_a_reused_id() {
+    let mut cluster = Cluster::start(timing(), SHORT).await;
+    let (follower, id) = (cluster.follower().await, stint_core::JobId::from_bytes([7; 16]));
+    let now = cluster.replica(follower).now();
+    let mut bytes = stint_codec::encode_lines(&[line(99)]);
+    stint_codec::add_batch_time(&mut bytes, stint_core::Timestamp::from_ms(now.as_ms() - 60_000));
+    let batch = stint_storage::Batch { first_line: 0, line_count: 1, bytes };
+    let earlier =
+        stint_storage::Append { period: now.day(), job: id.to_bytes(), batch, is_new: true };
+    cluster.node(follower).output.write(&[earlier]).expect("storage works");
+    let (absent, here, jobs) = lag(&mut cluster).await;
+    assert_eq!(absent, follower);
+    let replica = cluster.replica(here);
+    let fake = FakeWorker::register(replica, LONG).await;
+    let sequence = replica.with_state(stint_core::State::sequence);
+    propose(replica, Command::Submit(stint_core::NewJob::new(id, sequence, jobs[0].spec.clone())))
+        .await;
+    let lease = fake.claim_all(replica, id).await;
+    fake.print_numbers(replica, (id, lease), 0..3).await;
+    let job = read(replica, id).await;
+    run_jobs_on(&cluster, here).await;
+
+    cluster.start_one(absent).await;
+
+    read(cluster.replica(absent), id).await;
+    assert_all_lines(cluster.replica(absent), &job).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_refill_resumes_after_a_restart() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let (absent, here, jobs) = lag(&mut cluster).await;

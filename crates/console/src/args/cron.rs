@@ -158,7 +158,7 @@ pub struct Put {
     pub name: Name,
     #[command(flatten)]
     pub zone: Zone,
-    /// How to handle missed ticks: skip, one or all [default: one].
+    /// How to handle missed ticks: skip, one, all, or as the action needs [default: auto].
     #[arg(long, value_name = "POLICY")]
     pub missed: Option<String>,
     /// How late a tick can be before it counts as missed [default: 10s].
@@ -167,7 +167,7 @@ pub struct Put {
     /// Skip a tick whose job has not started within this time.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub expires: Option<String>,
-    /// What to do while the previous job is unfinished: allow, skip, wait or replace [default: allow].
+    /// What to do while the previous job is unfinished: allow, skip, wait or replace [default: auto].
     #[arg(long, value_name = "POLICY")]
     pub overlap: Option<String>,
     /// Delay ticks by up to this long. Each schedule gets its own offset.

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::change::period::{self, Way};
 use crate::change::{cancel, new_job, submit};
 use crate::record::bounds::at_most;
 use crate::record::{
@@ -140,9 +141,11 @@ pub(crate) fn start_jobs(state: &mut State, events: &mut Events) -> bool {
 
 /// Creates one job, skips one tick or ends the backfill. Returns whether it can go on.
 fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
-    let (Some(cron), Some(backfill)) = (state.crons.get(key), state.backfill(key)) else {
+    let Some((cron, backfill)) = state.crons.get(key).cloned().zip(state.backfill(key).cloned())
+    else {
         return false;
     };
+    let (cron, backfill) = (&*cron, &*backfill);
     let status = if !is_unchanged(cron, &backfill.request) {
         BackfillStatus::Stopped(SkipReason::Replaced)
     } else if backfill.is_complete() {
@@ -159,7 +162,11 @@ fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
         } else {
             periods.next_to_run(tick, rerun)
         };
-        let Some(time) = time else {
+        let is_admitted = |time: &ScheduledTime| {
+            let time = ScheduledTime { is_backfill: true, ..*time };
+            period::admit(state, events, cron, Way::Backfill(rerun), time, None).is_ok()
+        };
+        let Some(time) = time.filter(is_admitted) else {
             state.backfills.change(key, |backfill| {
                 backfill.pending.remove(0);
                 backfill.counts.skipped = backfill.counts.skipped.saturating_add(1);

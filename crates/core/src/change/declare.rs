@@ -27,17 +27,12 @@ use undo::Undo;
 /// The proposer computed the changes against a revision. If the declarations have changed since, the command
 /// is refused and the proposer recomputes it. This also makes a duplicate proposal harmless.
 pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> Answer {
-    if new.renames().next().is_none() {
-        return apply_changes(state, events, new);
+    if new.renames().next().is_some() {
+        // A rename touches most parts of the state and is rare, so a dry run takes the place of an undo log.
+        state.without_jobs().dry_run(new.clone())?;
+        rename::apply(state, events, &new)?;
     }
-    // A rename touches most parts of the state and is rare, so a copy takes the place of an undo log.
-    let before = (state.clone(), events.clone());
-    let answer =
-        rename::apply(state, events, &new).and_then(|()| apply_changes(state, events, new));
-    if answer.is_err() {
-        (*state, *events) = before;
-    }
-    answer
+    apply_changes(state, events, new)
 }
 
 /// Applies all changes other than renames, or none.

@@ -114,6 +114,13 @@ impl Expansion {
         total
     }
 
+    /// Returns the memory of the further copies of the defaults, for a job that [`Self::of_job`] has measured.
+    pub(crate) fn copies_with(self, job: &Job) -> u64 {
+        let defaults =
+            job.spec.parameters.iter().flatten().filter(|(name, _)| job.from_config.contains(name));
+        self.copied_bytes + Self::of_defaults(defaults, job.workflow_run().is_some()).copied_bytes
+    }
+
     pub(crate) const fn memory_bytes(self) -> u64 {
         self.bytes + self.defaults * limits::PARAMETER_OVERHEAD_BYTES
     }

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use crate::change::health;
 use crate::record::{
-    AttemptEnd, CauseId, EndKind, Event, Events, Exit, FailedJob, FailureGroup, FailureKey, Job,
-    JobId, JobResult, LastError, Level, NewJob, OldRule, Refusal, Span, Status, Subject, Timestamp,
-    limits,
+    AttemptEnd, CauseId, CronKind, EndKind, Event, Events, Exit, FailedJob, FailureGroup,
+    FailureKey, Feature, Job, JobId, JobResult, LastError, Level, NewJob, OldRule, Refusal, Span,
+    Status, Subject, Timestamp, limits,
 };
 use crate::state::State;
 
@@ -110,6 +110,9 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         && state.notification_of(job).is_none()
     {
         supersede(state, events, job);
+        if job.period().is_some() && state.level.supports(Feature::CronKinds) {
+            settle_schedule(state, job);
+        }
         add(state, job, Arc::clone(error));
     }
 }
@@ -125,8 +128,8 @@ fn add(state: &mut State, job: &Job, error: Arc<LastError>) {
     }
 }
 
-/// Settles the earlier failures of a successful job's schedule. A backfill is about particular periods, so its jobs
-/// settle, and are settled by, only jobs for the same period.
+/// Settles the failures in a finished job's period, for which it stands from now on. A success may also settle all
+/// earlier ones, except those of backfills.
 fn settle_schedule(state: &mut State, job: &Job) {
     if job.extra().cron.is_none() || !state.unresolved_counts().contains_key(&job.spec.action) {
         return;
@@ -138,9 +141,22 @@ fn settle_schedule(state: &mut State, job: &Job) {
     let time = job.scheduled_time();
     let previous = job.period().and_then(|period| period.previous);
     let start = previous.map_or(time.at, |previous| previous.plus(Span::from_ms(1)));
+    let is_exact =
+        key.is_backfill || job.status != Status::Done || leaves_earlier_periods(state, job, start);
     for is_backfill in [false, true] {
-        let from = if is_backfill || key.is_backfill { start } else { Timestamp::ZERO };
+        let from = if is_backfill || is_exact { start } else { Timestamp::ZERO };
         state.failures.settle(&FailureKey { is_backfill, ..key.clone() }, &(from..=time.at));
+    }
+}
+
+/// Checks whether the time before `start` still needs its own jobs. A cron that needs only the latest leaves it to the
+/// next tick.
+fn leaves_earlier_periods(state: &State, job: &Job, start: Timestamp) -> bool {
+    let Some(cron) = state.cron_of(job) else { return false };
+    match cron.history.periods.kind {
+        Some(CronKind::Periods | CronKind::Dates) => true,
+        Some(CronKind::Latest) => state.unresolved_since(cron).is_some_and(|since| since < start),
+        None => job.period().is_some() && state.level.supports(Feature::CronKinds),
     }
 }
 

@@ -27,6 +27,7 @@ pub(crate) fn waiting_job(
         sequence: 0,
         created_at: state.now,
         scheduled_at: state.now,
+        is_delayed: false,
         last_updated: state.now,
         retries_left: retries,
         retries_total: retries,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::change::expansion::Expansion;
 use crate::change::new_job::{self, find_duplicate, waiting_job};
 use crate::change::offer::{self, action_is_known, action_is_open};
+use crate::change::period::{self, Way};
 use crate::change::{failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
@@ -36,7 +37,15 @@ pub(crate) fn admit(
 ) -> Result<Arc<Job>, Refusal> {
     let retried = new.retry_from;
     let resume = new.start.take_if(|start| matches!(**start, Start::Resume(_)));
+    let way = if new.is_only_retry() { Way::Retry } else { Way::ByHand };
     let mut job = build_job(state, new)?;
+    if let Some((retried, cron)) = retried.zip(state.cron_of(&job).cloned()) {
+        let admitted =
+            period::admit(state, events, &cron, way, job.scheduled_time(), job.policy.pinned_to());
+        if let Some(after) = admitted.map_err(|_| Refusal::AlreadyHandled(retried))? {
+            workflow::after::block(state, &mut job, after)?;
+        }
+    }
     let adopted = match resume.map(|start| *start) {
         Some(Start::Resume(resume)) => {
             workflow::resume::mark(state, &mut job, &resume).map(|()| resume.steps)?
@@ -100,6 +109,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
         None => offer::complete(state, &mut new.spec, new.retries),
         Some(_) => (new.retries.unwrap_or(0), offer::AppliedDefaults::default()),
     };
+    let has_delay = new.extra.as_ref().is_some_and(|extra| extra.delay.is_some());
     let submitter = new.extra.as_mut().and_then(|extra| extra.submitter.take());
     let trace = new.extra.take().and_then(|extra| extra.trace);
     let trace = trace.or_else(|| state.jobs.get(&new.parent?.job)?.extra().trace.clone());
@@ -115,6 +125,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
     job.retry_from = new.retry_from.unwrap_or(new.id);
     job.submitter = submitter;
     job.scheduled_at = new.scheduled_at.unwrap_or(state.now);
+    job.is_delayed = has_delay && state.level.supports(Feature::RelativeDelays);
     job.extra = JobExtra {
         retry_chain: new.retry_chain,
         parent,
@@ -227,7 +238,9 @@ pub(crate) fn has_free_space(state: &State, job: &Job, size: Expansion) -> Resul
     {
         let what =
             "bytes of parameters that a schedule starts at once, with the defaults of all steps";
-        at_most(what, size.memory_bytes(), limits::SCHEDULED_BYTES_MAX)?;
+        let copies =
+            if state.level.supports(Feature::CountedCopies) { size.copies_with(job) } else { 0 };
+        at_most(what, size.memory_bytes() + copies, limits::SCHEDULED_BYTES_MAX)?;
     }
     fits_one_entry(size)
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    ActionName, CronPolicy, DeclaredAction, GRANTS_MAX, Grants, OldRule, Refusal, Rule, RuleKey,
-    Step, Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
+    ActionName, CronPolicy, DeclaredAction, Feature, GRANTS_MAX, Grants, OldRule, Refusal, Rule,
+    RuleKey, Step, Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
 };
 use crate::state::State;
 
@@ -172,8 +172,12 @@ pub(crate) fn take_effect(state: &mut State, number: u64) -> bool {
 fn accounts(state: &State) -> Vec<TeamAccount> {
     let names = state.teams().map(|(name, _)| name.clone());
     let has_default_percent = !state.level.replays(OldRule::NoQuotas);
+    let identity = if state.level.supports(Feature::Identities) { state.sequence } else { 0 };
     let account = |name: TeamName| {
-        (name.clone(), TeamAccount { name, has_default_percent, ..TeamAccount::default() })
+        (
+            name.clone(),
+            TeamAccount { name, identity, has_default_percent, ..TeamAccount::default() },
+        )
     };
     let mut all: BTreeMap<_, _> = names.map(account).collect();
     if !all.is_empty() {
@@ -193,6 +197,7 @@ fn accounts(state: &State) -> Vec<TeamAccount> {
         let Some(account) = all.get_mut(&previous.name) else { continue };
         let removed = previous.actions.iter().filter(|name| !owners.contains_key(name));
         (account.last_lease, account.actions) = (previous.last_lease, removed.cloned().collect());
+        account.identity = previous.identity;
         account.has_default_percent = previous.has_default_percent;
         account.messages_over_storage = previous.messages_over_storage;
         account.capacities.clone_from(&previous.capacities);

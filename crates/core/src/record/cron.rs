@@ -20,7 +20,7 @@ pub use firing::{Firing, Passed};
 pub use holes::{Holes, TimeRange};
 pub use key::CronKey;
 pub use periods::{PeriodOutcome, Periods, TickPeriod};
-pub use policy::{CronPolicy, Missed, Overlap, Shift};
+pub use policy::{CronKind, CronPolicy, Missed, Overlap, Shift};
 pub use tick::{Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickRecord, Ticked};
 
 /// A request to create or replace a cron.

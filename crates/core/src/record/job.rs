@@ -53,6 +53,8 @@ pub struct Job {
     pub created_at: Timestamp,
     /// The earliest time at which it can be claimed.
     pub scheduled_at: Timestamp,
+    /// Whether `scheduled_at` is a delay after `created_at`, and not a time that the client chose.
+    pub is_delayed: bool,
     /// The time of the last status change.
     pub last_updated: Timestamp,
     pub retries_left: u32,

@@ -29,6 +29,16 @@ pub enum Feature {
     SharedSets,
     /// The numbering of a retried parent's children.
     NumberedChildren,
+    /// The identities under which history knows actions, schedules and teams.
+    Identities,
+    /// The kinds of schedules, and one decision for every start of a schedule's work.
+    CronKinds,
+    /// Capacity and limits that are kept free for the job that is first in line.
+    Reservations,
+    /// Delays that follow a reset of log time.
+    RelativeDelays,
+    /// A limit of a tick's parameters that counts their copies.
+    CountedCopies,
 }
 
 impl Feature {
@@ -40,7 +50,12 @@ impl Feature {
             | Self::DefaultClusterAlerts
             | Self::DeclaredPauses
             | Self::SharedSets
-            | Self::NumberedChildren => Level(9),
+            | Self::NumberedChildren
+            | Self::Identities
+            | Self::CronKinds
+            | Self::Reservations
+            | Self::RelativeDelays
+            | Self::CountedCopies => Level(9),
         }
     }
 }

@@ -37,6 +37,8 @@ pub struct Revision {
     /// Empty if the cluster has no authentication.
     pub user: String,
     pub note: RevisionNote,
+    /// The [`crate::TeamAccount::identity`] of the note's team.
+    pub team_identity: u64,
     pub body_bytes: u64,
 }
 

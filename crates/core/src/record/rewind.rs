@@ -98,7 +98,7 @@ impl Rewind {
             job.extra_mut().first_day = Some(output_day);
         }
         // A retry has used up one of the retries of its chain, and waits for its backoff.
-        if job.retries_left < job.retries_total {
+        if job.retries_left < job.retries_total || job.is_delayed {
             self.deadline(&mut job.scheduled_at, created_at);
         } else if self.was_due_at_once(job, created_at) {
             job.scheduled_at = job.created_at;

@@ -75,6 +75,9 @@ impl Grants {
 pub struct TeamAccount {
     /// Empty for the jobs that belong to no team, which take turns like a team.
     pub name: TeamName,
+    /// The number of the command that created it, which distinguishes it from an earlier team of this name. Zero for a team
+    /// from before feature level 9.
+    pub identity: u64,
     /// The last lease that one of its jobs got. The team with the oldest one is served next.
     pub last_lease: LeaseId,
     /// Its actions. A removed action stays here, so that its history stays with the team.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    Backfill, Cron, CronKey, CronPeriod, Job, OldRule, PeriodOutcome, TickPeriod, limits,
+    Backfill, Cron, CronKey, CronPeriod, Job, OldRule, PeriodOutcome, TickPeriod, Timestamp, limits,
 };
 use crate::state::State;
 
@@ -84,6 +84,21 @@ impl State {
             repeats_success: false,
         };
         Some(CronPeriod { cron: self.cron_of(job)?.key(), period })
+    }
+
+    /// Returns the start of the first period of this schedule's ticks whose job is unresolved.
+    pub(crate) fn unresolved_since(&self, cron: &Cron) -> Option<Timestamp> {
+        let failed =
+            cron.history.periods.all.iter().filter(|it| it.outcome == PeriodOutcome::Failed);
+        let mut own = failed.filter(|it| it.until > cron.anchor);
+        own.find(|it| self.failures.has_tick(&cron.key(), it.until)).map(|it| it.after)
+    }
+
+    /// Checks whether other jobs of its schedule stand for the work of a finished job.
+    pub fn is_period_taken(&self, job: &Job) -> bool {
+        self.cron_of(job)
+            .zip(job.period())
+            .is_some_and(|(cron, time)| cron.history.periods.is_taken(time))
     }
 
     /// Records the period of a job that is new, or that has finished and has no retry.

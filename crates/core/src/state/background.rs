@@ -18,6 +18,7 @@ impl State {
 
     pub(super) fn blocks_tick(&self, job: &Job) -> bool {
         let is_blocked = |record: &TickRecord| match record.fate {
+            TickOutcome::Skipped(skip) if skip.reason == crate::record::SkipReason::Merged => false,
             TickOutcome::Skipped(skip) => skip.job.is_some_and(|id| self.is_or_follows(id, job.id)),
             TickOutcome::Fired(id) => id != job.id && self.is_or_follows(id, job.id),
         };

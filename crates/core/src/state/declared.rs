@@ -221,7 +221,7 @@ impl State {
     /// Counts the unfinished jobs of each action, and, with the cron's id, those of each of its crons.
     pub fn unfinished_jobs(&self) -> impl Iterator<Item = (&str, Option<CronId>, usize)> {
         self.index.actions().flat_map(|action| {
-            let all = self.index.keys(Some(action), None).iter().map(|keys| keys.len()).sum();
+            let all = self.count_by_status_of(action).map(|(_, count)| count).sum();
             let of_crons = self.index.of_crons(action).map(|(cron, jobs)| (Some(cron), jobs.len()));
             of_crons.chain([(None, all)]).map(|(cron, jobs)| (action.as_str(), cron, jobs))
         })

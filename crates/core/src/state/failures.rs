@@ -4,23 +4,24 @@
 //! number of jobs, and an entry can count or settle them without I/O. `change/failures.rs` has the rules.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, CauseId, FailedJob, FailureGroup, FailureKey, JobId, LastError, RemovedWork,
-    Rewind, Timestamp, limits,
+    ActionName, CauseId, CronKey, FailedJob, FailureGroup, FailureKey, JobId, LastError,
+    RemovedWork, Rewind, Timestamp, limits,
 };
 use crate::state::State;
 
 const LOWEST_ID: JobId = JobId::from_bytes([0; 16]);
 
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Eq, Default)]
 pub(crate) struct Failures {
-    /// No group is empty.
-    groups: BTreeMap<Arc<FailureKey>, FailureGroup>,
+    /// No group is empty. Its number stays the same through a rename.
+    groups: BTreeMap<u64, FailureGroup>,
+    numbers: BTreeMap<FailureKey, u64>,
     /// The group of each job, and its [`FailedJob::at`].
-    by_job: BTreeMap<JobId, (Arc<FailureKey>, Timestamp)>,
+    by_job: BTreeMap<JobId, (u64, Timestamp)>,
     /// The jobs that are retries, by the first job of their chain.
     by_first: BTreeMap<JobId, JobId>,
     /// Pairs of an unfinished ancestor and a job.
@@ -28,6 +29,17 @@ pub(crate) struct Failures {
     counts: BTreeMap<ActionName, usize>,
     by_count: BTreeSet<(usize, ActionName)>,
     pub(super) removed: BTreeMap<ActionName, RemovedWork>,
+}
+
+/// Ignores the numbers of the groups, which are different after a restart.
+impl PartialEq for Failures {
+    fn eq(&self, other: &Self) -> bool {
+        self.in_order(..).eq(other.in_order(..))
+            && self.by_job.keys().eq(other.by_job.keys())
+            && (&self.by_first, &self.by_parent) == (&other.by_first, &other.by_parent)
+            && (&self.counts, &self.by_count, &self.removed)
+                == (&other.counts, &other.by_count, &other.removed)
+    }
 }
 
 impl Failures {
@@ -42,10 +54,15 @@ impl Failures {
         all
     }
 
+    /// Returns a copy for checking declarations, without the jobs.
+    pub(crate) fn counts_only(&self) -> Self {
+        Self { counts: self.counts.clone(), ..Self::default() }
+    }
+
     /// Returns the groups for a checkpoint, with large ones in several parts.
     pub(super) fn parts(&self) -> Vec<FailureGroup> {
         let mut parts = Vec::new();
-        for group in self.groups.values() {
+        for group in self.in_order(..) {
             let mut rest = group.jobs.iter().copied().peekable();
             while rest.peek().is_some() {
                 let jobs = rest.by_ref().take(limits::FAILED_JOBS_PER_RECORD_MAX).collect();
@@ -62,33 +79,35 @@ impl Failures {
 
     /// Adds jobs to the group with the same key. Each replaces any other job of its work.
     pub(crate) fn add(&mut self, mut new: FailureGroup) {
-        let known = self.groups.get_key_value(&new.key).map(|(key, _)| Arc::clone(key));
-        let key = known.unwrap_or_else(|| Arc::new(new.key.clone()));
         for failed in std::mem::take(&mut new.jobs) {
             self.remove(failed.job);
             if let Some(other) = self.job_of_work(failed.first) {
                 self.remove(other);
             }
-            let group = self.groups.entry(Arc::clone(&key)).or_insert_with(|| new.clone());
+            let unused = self.groups.last_key_value().map_or(0, |(number, _)| number + 1);
+            let number = *self.numbers.entry(new.key.clone()).or_insert(unused);
+            let group = self.groups.entry(number).or_insert_with(|| new.clone());
             group.error = Arc::clone(&new.error);
             group.latest = new.latest;
             group.jobs.insert(failed);
-            self.by_job.insert(failed.job, (Arc::clone(&key), failed.at));
+            self.by_job.insert(failed.job, (number, failed.at));
             if failed.first != failed.job {
                 self.by_first.insert(failed.first, failed.job);
             }
             self.by_parent.extend(failed.parent.map(|parent| (parent, failed.job)));
-            self.recount(&key.action, |count| count + 1);
+            self.recount(&new.key.action, |count| count + 1);
         }
     }
 
     pub(crate) fn remove(&mut self, id: JobId) -> Option<FailedJob> {
         let failed = self.find(id)?;
-        let (key, _) = self.by_job.remove(&id)?;
-        let group = self.groups.get_mut(&key)?;
+        let (number, _) = self.by_job.remove(&id)?;
+        let group = self.groups.get_mut(&number)?;
+        let action = group.key.action.clone();
         group.jobs.remove(&failed);
         if group.jobs.is_empty() {
-            self.groups.remove(&key);
+            self.numbers.remove(&group.key);
+            self.groups.remove(&number);
         }
         if failed.first != id {
             self.by_first.remove(&failed.first);
@@ -96,7 +115,7 @@ impl Failures {
         if let Some(parent) = failed.parent {
             self.by_parent.remove(&(parent, id));
         }
-        self.recount(&key.action, |count| count - 1);
+        self.recount(&action, |count| count - 1);
         Some(failed)
     }
 
@@ -130,7 +149,7 @@ impl Failures {
         };
         // The schedules and workers of an action have their own groups, and must not split a cause.
         let first = || self.groups_of(&key.action).take(max);
-        self.groups.contains_key(key)
+        self.numbers.contains_key(key)
             || first().count() < max
             || first().any(|group| group.key.cause == key.cause)
     }
@@ -139,13 +158,26 @@ impl Failures {
     pub(crate) fn settle(&mut self, like: &FailureKey, times: &RangeInclusive<Timestamp>) {
         let [first, last] =
             [0, u64::MAX].map(|id| FailureKey { cause: CauseId(id), ..like.clone() });
-        let settled = self.groups.range::<FailureKey, _>(first..=last).flat_map(|(_, group)| {
+        let settled = self.in_order(first..=last).flat_map(|group| {
             let later = group.jobs.range(FailedJob::lowest(*times.start(), LOWEST_ID)..);
             later.take_while(|failed| failed.at <= *times.end()).map(|failed| failed.job)
         });
         for id in settled.collect::<Vec<_>>() {
             self.remove(id);
         }
+    }
+
+    /// Checks whether a job of this schedule's tick is unresolved.
+    pub(crate) fn has_tick(&self, cron: &CronKey, tick: Timestamp) -> bool {
+        let is_own =
+            |key: &FailureKey| key.is_scheduled && !key.is_backfill && key.schedule == cron.name;
+        self.groups_of(&cron.action).filter(|group| is_own(&group.key)).any(|group| {
+            group
+                .jobs
+                .range(FailedJob::lowest(tick, LOWEST_ID)..)
+                .next()
+                .is_some_and(|it| it.at == tick)
+        })
     }
 
     /// Returns the jobs whose [`FailedJob::parent`] is this one.
@@ -184,19 +216,33 @@ impl Failures {
         action: &ActionName,
         new_key: impl Fn(&FailureKey) -> Option<FailureKey>,
     ) {
-        let moved = self
-            .groups_of(action)
-            .filter_map(|old| Some(FailureGroup { key: new_key(&old.key)?, ..old.clone() }));
-        for group in moved.collect::<Vec<_>>() {
-            self.add(group);
+        let keys =
+            self.groups_of(action).filter_map(|old| Some((old.key.clone(), new_key(&old.key)?)));
+        for (old, key) in keys.collect::<Vec<_>>() {
+            let Some((number, group)) =
+                self.numbers.get(&old).and_then(|it| Some((*it, self.groups.get_mut(it)?)))
+            else {
+                continue;
+            };
+            if self.numbers.contains_key(&key) {
+                let joined = FailureGroup { key, ..group.clone() };
+                self.add(joined);
+                continue;
+            }
+            let jobs = group.jobs.len();
+            group.key = key.clone();
+            self.recount(action, |count| count - jobs);
+            self.recount(&key.action, |count| count + jobs);
+            self.numbers.remove(&old);
+            self.numbers.insert(key, number);
         }
     }
 
     pub(super) fn rewind(&mut self, by: Rewind) {
-        let Self { groups, mut removed, .. } = std::mem::take(self);
+        let Self { mut groups, numbers, mut removed, .. } = std::mem::take(self);
         by.events(removed.values_mut().map(|removed| &mut removed.at));
         self.removed = removed;
-        for mut group in groups.into_values() {
+        for mut group in numbers.values().filter_map(|number| groups.remove(number)) {
             by.events([&mut group.since, &mut group.latest]);
             let jobs =
                 group.jobs.iter().map(|it| FailedJob { at: it.at.min(by.to), ..*it }).collect();
@@ -216,11 +262,14 @@ impl Failures {
     fn groups_of(&self, action: &ActionName) -> impl Iterator<Item = &FailureGroup> + use<'_> {
         let action = action.clone();
         let first = FailureKey { action: action.clone(), ..FailureKey::default() };
-        let later = self.groups.range::<FailureKey, _>(first..).map(|(_, group)| group);
-        later.take_while(move |group| group.key.action == action)
+        self.in_order(first..).take_while(move |group| group.key.action == action)
     }
 
-    fn recount(&mut self, action: &ActionName, change: fn(usize) -> usize) {
+    fn in_order(&self, keys: impl RangeBounds<FailureKey>) -> impl Iterator<Item = &FailureGroup> {
+        self.numbers.range(keys).filter_map(|(_, number)| self.groups.get(number))
+    }
+
+    fn recount(&mut self, action: &ActionName, change: impl FnOnce(usize) -> usize) {
         let before = self.counts.remove(action).unwrap_or(0);
         self.by_count.remove(&(before, action.clone()));
         let after = change(before);
@@ -234,7 +283,7 @@ impl Failures {
 impl State {
     /// Returns the cause of a finished job, if its work is unresolved.
     pub fn unresolved_cause(&self, id: JobId) -> Option<CauseId> {
-        self.failures.by_job.get(&id).map(|(key, _)| key.cause)
+        self.failures.group_of(id).map(|group| group.key.cause)
     }
 
     /// Returns the number of unresolved jobs of each action that has some.

@@ -1,15 +1,13 @@
-//! Remembers the former names of actions and schedules.
+//! Remembers the former names of actions and schedules, for submissions under an alias and for undoing a rename.
 //!
-//! A rename does not rewrite history or statistics, whose size has no useful bound. Readers look under the former names
-//! as well, and give the jobs that they find their current name. A name that is used again is no longer a former one.
+//! A name that is used again is no longer a former one. History has `identities.rs` instead, which begins with these names.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 use crate::record::{
-    ActionName, BUILT_IN_ACTIONS, Event, Job, Rule, RuleKey, StepKind, Subject, limits,
+    ActionName, BUILT_IN_ACTIONS, Event, Rule, RuleKey, StepKind, Subject, limits,
 };
-use crate::state::{Filter, State};
+use crate::state::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct FormerNames {
@@ -19,6 +17,10 @@ pub(crate) struct FormerNames {
 }
 
 impl FormerNames {
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_former.is_empty()
+    }
+
     /// Returns each former name with the current one, in an order in which [`Self::add`] rebuilds them.
     pub(super) fn pairs(&self) -> impl Iterator<Item = (Subject, Subject)> {
         self.by_current
@@ -73,7 +75,7 @@ impl State {
     }
 
     /// Returns the former names of an action or schedule, oldest first.
-    pub fn former_subjects<'a>(
+    pub(super) fn former_subjects<'a>(
         &'a self,
         current: &Subject,
     ) -> impl Iterator<Item = &'a Subject> + use<'a> {
@@ -111,62 +113,19 @@ impl State {
         }
     }
 
-    /// Gives a finished job and its steps the names that their actions have now.
-    pub fn with_current_names(&self, mut job: Arc<Job>) -> Arc<Job> {
-        if self.former_names.by_former.is_empty() || !job.is_finished() {
-            return job;
-        }
-        if let Some(name) = self.new_name_of(&job.spec.action) {
-            Arc::make_mut(&mut job).spec.action.clone_from(name);
-        }
-        if let Some(graph) =
-            job.workflow_run().and_then(|run| run.workflow.renamed(|name| self.new_name_of(name)))
-        {
-            Arc::make_mut(&mut job).workflow_run_mut().workflow = Arc::new(graph);
-        }
-        job
-    }
-
-    /// Returns these actions with their former names.
-    pub fn with_former_names(&self, actions: &BTreeSet<ActionName>) -> BTreeSet<ActionName> {
-        actions
-            .iter()
-            .flat_map(|action| self.former_names(action))
-            .chain(actions)
-            .cloned()
-            .collect()
-    }
-
-    /// Extends a filter to the jobs that its actions finished under their former names.
-    pub fn include_former_names(&self, filter: &mut Filter) {
-        if self.former_names.by_former.is_empty() {
-            return;
-        }
-        if let Some(action) =
-            filter.action.take_if(|action| self.former_names(action).next().is_some())
-        {
-            let is_allowed = filter.actions.as_ref().is_none_or(|all| all.contains(&action));
-            filter.actions = Some(Arc::new(is_allowed.then_some(action).into_iter().collect()));
-        }
-        if let Some(all) = &mut filter.actions {
-            *all = Arc::new(self.with_former_names(all));
-        }
-    }
-
     /// Checks whether new jobs can have this action name.
     pub(crate) fn is_name_in_use(&self, name: &str) -> bool {
         BUILT_IN_ACTIONS.contains(&name)
             || self.offers(name)
             || self.is_leaving(name)
-            || self.is_name_of_step(name)
+            || self.owner_of_step(name).is_some()
     }
 
-    /// Checks whether the name is that of a step's own command, of an approval or of a `wait_for` step.
-    pub(crate) fn is_name_of_step(&self, name: &str) -> bool {
-        let workflow = name.rsplit_once('.').and_then(|(workflow, _)| self.workflow(workflow));
-        workflow.is_some_and(|it| {
-            it.steps().iter().any(|step| step.kind != StepKind::Action && step.action == name)
-        })
+    /// Returns the workflow if the name is that of a step's own command, of an approval or of a `wait_for` step.
+    pub fn owner_of_step<'a>(&self, name: &'a str) -> Option<&'a str> {
+        let (workflow, _) = name.rsplit_once('.')?;
+        let mut steps = self.workflow(workflow)?.steps().iter();
+        steps.any(|step| step.kind != StepKind::Action && step.action == name).then_some(workflow)
     }
 
     /// Drops the former names that these events have put to use again, or whose subject they have removed.

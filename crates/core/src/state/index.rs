@@ -1,8 +1,10 @@
 //! Secondary indexes and counters over the live jobs.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::record::{ActionName, CronId, Job, JobId, Status, WorkerId};
+use crate::record::{ActionName, CronId, Job, JobId, Status, WorkerId, Workflow};
 use crate::state::maps::{decrement, move_entry, remove_member};
 use crate::state::queue::keys_after;
 use crate::state::{ListKey, Shape};
@@ -16,6 +18,27 @@ fn pin_of(job: &Job) -> Option<Pin> {
     Some((job.policy.pinned_to()?, job.extra().cron.map(|cron| cron.id), job.id))
 }
 
+/// The graph of a run. Comparing one with itself costs nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Graph(pub(super) Arc<Workflow>);
+
+impl Ord for Graph {
+    fn cmp(&self, other: &Self) -> Ordering {
+        if Arc::ptr_eq(&self.0, &other.0) { Ordering::Equal } else { self.0.cmp(&other.0) }
+    }
+}
+
+impl PartialOrd for Graph {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+fn graph_of(job: &Job) -> Option<(ActionName, Graph)> {
+    let graph = Graph(Arc::clone(&job.workflow_run()?.workflow));
+    Some((job.spec.action.clone(), graph))
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Index {
     by_action: BTreeMap<ActionName, Keys>,
@@ -24,6 +47,8 @@ pub(crate) struct Index {
     by_cron: BTreeMap<ActionName, BTreeMap<CronId, BTreeSet<JobId>>>,
     /// The number of jobs by action and [`Shape::unpinned`].
     shapes: BTreeMap<ActionName, BTreeMap<Shape, usize>>,
+    /// The number of runs by action and graph.
+    graphs: BTreeMap<(ActionName, Graph), usize>,
     /// The jobs that are pinned to one worker.
     pinned: BTreeSet<Pin>,
     /// The jobs by action and unique key.
@@ -62,6 +87,9 @@ impl Index {
             crons.entry(cron.id).or_default().insert(job.id);
         }
         self.pinned.extend(pin_of(job));
+        if let Some(graph) = graph_of(job) {
+            *self.graphs.entry(graph).or_default() += 1;
+        }
         if !self.shapes.contains_key(&job.spec.action) {
             self.shapes.insert(job.spec.action.clone(), BTreeMap::new());
         }
@@ -81,6 +109,9 @@ impl Index {
         let key = ListKey::of(job);
         remove_member(&mut self.by_action, &job.spec.action, &key);
         self.set_worker(key, job.extra().worker, None);
+        if let Some(graph) = graph_of(job) {
+            decrement(&mut self.graphs, &graph);
+        }
         if let Some(pin) = pin_of(job) {
             self.pinned.remove(&pin);
         }
@@ -113,6 +144,46 @@ impl Index {
         move_entry(&mut self.unique, from, to);
         move_entry(&mut self.running, from, to);
         move_entry(&mut self.statuses_by_action, from, to);
+        let moved: Vec<_> = self.graphs.extract_if(.., |(action, _), _| action == from).collect();
+        self.graphs.extend(moved.into_iter().map(|((_, graph), runs)| ((to.clone(), graph), runs)));
+    }
+
+    /// Returns the graphs that runs have, each with its action.
+    pub(super) fn graphs(&self) -> impl Iterator<Item = &(ActionName, Graph)> {
+        self.graphs.keys()
+    }
+
+    pub(super) fn replace_graphs(&mut self, new: &BTreeMap<(ActionName, Graph), Arc<Workflow>>) {
+        let runs: Vec<_> = new.keys().map(|old| self.graphs.remove(old).unwrap_or(0)).collect();
+        for (((action, _), graph), runs) in new.iter().zip(runs) {
+            *self.graphs.entry((action.clone(), Graph(Arc::clone(graph)))).or_default() += runs;
+        }
+    }
+
+    /// Returns a copy for checking declarations. It has the counts by status, and only one job of each action and cron.
+    pub(crate) fn outline(&self) -> Self {
+        let first = |keys: &Keys| keys.first().copied().into_iter().collect();
+        let firsts = |crons: &BTreeMap<CronId, BTreeSet<JobId>>| {
+            crons
+                .iter()
+                .map(|(cron, jobs)| (*cron, jobs.first().copied().into_iter().collect()))
+                .collect()
+        };
+        Self {
+            by_action: self
+                .by_action
+                .iter()
+                .map(|(name, keys)| (name.clone(), first(keys)))
+                .collect(),
+            by_cron: self
+                .by_cron
+                .iter()
+                .map(|(name, crons)| (name.clone(), firsts(crons)))
+                .collect(),
+            graphs: self.graphs.clone(),
+            statuses_by_action: self.statuses_by_action.clone(),
+            ..Self::default()
+        }
     }
 
     /// Frees the unique key that the job has held until now.

@@ -72,6 +72,8 @@ pub struct Parts {
     pub last_revisions: BTreeMap<SetName, LastRevision>,
     /// The former names of actions and schedules, each with the current one.
     pub former_names: Vec<(Subject, Subject)>,
+    /// The identities of the actions and schedules that were renamed, each with its name.
+    pub identities: Vec<(Subject, Subject)>,
     pub settings: Settings,
     pub tokens: Vec<Arc<Token>>,
     /// See [`State::is_closed`].
@@ -141,6 +143,7 @@ impl State {
             revision: self.revision,
             last_revisions: self.last_revisions.clone(),
             former_names: self.former_names.pairs().collect(),
+            identities: self.identities.pairs().collect(),
             settings: self.settings.clone(),
             tokens: self.tokens.values().map(Arc::clone).collect(),
             is_closed: self.is_closed,
@@ -206,6 +209,7 @@ impl State {
             }
         }
         parts.former_names.into_iter().for_each(|(from, to)| state.former_names.add(from, to));
+        parts.identities.into_iter().for_each(|(it, name)| state.identities.insert(it, name));
         parts.backfills.into_iter().for_each(|backfill| state.backfills.put(backfill));
         for token in parts.tokens {
             if let Some(twin) = state.tokens.insert(token.id, token) {
@@ -220,9 +224,7 @@ impl State {
         }
         state.family.numbers = ChildNumbers::from_parts(parts.numbered_children);
         parts.healths.into_iter().for_each(|health| state.healths.put(health));
-        for storm in parts.storms {
-            state.storms.put(storm);
-        }
+        parts.storms.into_iter().for_each(|storm| state.storms.put(storm));
         state.preferences =
             Preferences { reserved: parts.reserved, last_workers: parts.last_workers };
         state.short_actions = parts.short_actions.into_iter().collect();
@@ -251,7 +253,7 @@ impl State {
         self.family.index_token(&job);
         self.family.index_ending(&job);
         self.count_load(&job.spec.action, Load::default(), Load::of(&job));
-        self.jobs.insert(job.id, job);
+        self.jobs.insert(job);
         Ok(())
     }
 }

@@ -9,12 +9,14 @@ use std::ops::Bound;
 use crate::record::{
     ActionName, BUILT_IN_ACTIONS, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp,
 };
+use crate::state::maps::move_entry;
 use crate::state::{Runner, Shape, State};
 
 mod exempt;
 mod keyed;
 mod open;
 mod pick;
+mod reservation;
 mod runs;
 mod turns;
 
@@ -168,6 +170,18 @@ impl Queue {
         let running = jobs.clone().filter(|job| job.holds_slot());
         self.keyed.extend(limit.map(|limit| (action.into(), Keyed::new(limit, running))));
         jobs.filter(|job| job.is_claimable()).for_each(|job| self.insert(job));
+    }
+
+    /// Moves the subqueues of an action to a name that has none.
+    pub(crate) fn rename(&mut self, from: &ActionName, to: &ActionName) {
+        move_entry(&mut self.shapes, from, to);
+        move_entry(&mut self.keyed, from, to);
+        move_entry(&mut self.counts, from, to);
+        for actions in [&mut self.workflows, &mut self.for_workers] {
+            if actions.remove(from) {
+                actions.insert(to.clone());
+            }
+        }
     }
 
     pub(crate) fn per_key(&self, action: &str) -> Option<&PerKey> {

@@ -1,18 +1,19 @@
 //! Moves everything in the state from the old name of an action or schedule to its new name.
 //!
 //! Running jobs are renamed too, so that limits, unique keys and `overlap` still count them. Their workers identify
-//! them by id and lease.
+//! them by id and lease. The indexes of jobs move as a whole, and `jobs.rs` updates the records later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::bounds::declared_within_limits;
 use crate::record::{
-    ActionName, Cron, CronKey, DeclaredAction, DeclaredRule, Event, Events, FailureKey, Health,
-    Job, JobRole, Refusal, Rule, RuleKey, Subject, Workflow,
+    ActionName, Cron, CronKey, DeclaredAction, DeclaredRule, Event, Events, FailureKey, Feature,
+    Health, Refusal, Rule, RuleKey, Subject, Workflow,
 };
+use crate::state::jobs::Rename;
 use crate::state::maps::move_entry;
-use crate::state::{ListKey, Retained, RetainedRule, State};
+use crate::state::{Retained, RetainedRule, State};
 
 /// The new names of actions, by their old names. No new name is in use.
 pub(crate) type NewNames = BTreeMap<ActionName, ActionName>;
@@ -33,6 +34,7 @@ impl State {
             }
         }
         for (from, to) in names {
+            self.move_identity(&Subject::Action(from.clone()), &Subject::Action(to.clone()));
             self.move_queue(from, to);
             self.move_settings(from, to);
             self.failures
@@ -65,7 +67,14 @@ impl State {
             (key.is_scheduled && key.schedule == from.name)
                 .then(|| FailureKey { schedule: to.name.clone(), ..key.clone() })
         });
+        self.move_identity(&Subject::Schedule(from.clone()), &Subject::Schedule(to.clone()));
         self.move_cron(from, to)
+    }
+
+    fn move_identity(&mut self, from: &Subject, to: &Subject) {
+        if self.level.supports(Feature::Identities) {
+            self.identities.rename(from, to);
+        }
     }
 
     fn rename_definitions(&mut self, names: &NewNames) -> Result<(), Refusal> {
@@ -97,31 +106,18 @@ impl State {
 
     /// Renames the records of jobs, including the graphs of runs and the actions that steps wait for.
     fn rename_jobs(&mut self, names: &NewNames) -> Result<(), Refusal> {
-        // The runs of a workflow share one graph, and must still do so afterwards.
-        let mut graphs: BTreeMap<Arc<Workflow>, Option<Arc<Workflow>>> = BTreeMap::new();
-        for job in self.jobs.values_mut() {
-            if let Some(name) = names.get(&job.spec.action) {
-                Arc::make_mut(job).spec.action.clone_from(name);
-            }
-            if let Some(old) = job.workflow_run().map(|run| Arc::clone(&run.workflow)) {
-                if !graphs.contains_key(&old) {
-                    graphs.insert(Arc::clone(&old), renamed_graph(&job.spec.action, &old, names)?);
-                }
-                if let Some(Some(graph)) = graphs.get(&old) {
-                    Arc::make_mut(job).workflow_run_mut().workflow = Arc::clone(graph);
-                }
-            }
-            if job.day_wait().is_some()
-                && let JobRole::Wait(wait) = &mut Arc::make_mut(job).flow_mut().role
-            {
-                rename(&mut wait.awaited.action, names);
-            }
+        let mut graphs = BTreeMap::new();
+        for key @ (action, old) in self.index.graphs() {
+            graphs.extend(renamed_graph(action, &old.0, names)?.map(|new| (key.clone(), new)));
         }
-        let waits = std::mem::take(&mut self.flows.waits).into_iter().map(|(mut awaited, id)| {
+        self.index.replace_graphs(&graphs);
+        self.jobs.rename(Rename { names: names.clone(), graphs });
+        let waits =
+            self.flows.waits.extract_if(.., |(awaited, _)| names.contains_key(&awaited.action));
+        for (mut awaited, id) in waits.collect::<Vec<_>>() {
             rename(&mut awaited.action, names);
-            (awaited, id)
-        });
-        self.flows.waits = waits.collect();
+            self.flows.waits.insert((awaited, id));
+        }
         self.consequences.memory_waiters.rename(names);
         Ok(())
     }
@@ -130,15 +126,7 @@ impl State {
     fn move_queue(&mut self, from: &ActionName, to: &ActionName) {
         self.index.rename(from, to);
         move_entry(&mut self.loads, from, to);
-        let per_key = self.queue.per_key(from).cloned();
-        self.queue.set_per_key(from, None, std::iter::empty());
-        let keys = self.index.keys(Some(to), None).into_iter().flatten();
-        let jobs = keys.filter_map(|key| self.jobs.get(&key.id)).map(Arc::<Job>::as_ref);
-        self.queue.set_per_key(
-            to,
-            per_key,
-            jobs.filter(|job| !self.later.contains(&ListKey::due(job))),
-        );
+        self.queue.rename(from, to);
     }
 
     fn move_settings(&mut self, from: &ActionName, to: &ActionName) {
@@ -208,7 +196,7 @@ impl State {
     /// Lets teams and tokens keep exactly the actions that they had. A grant for a new name is left over from a removed
     /// action, and is dropped.
     fn rename_in_rights(&mut self, names: &NewNames) {
-        let new_names: std::collections::BTreeSet<_> = names.values().collect();
+        let new_names: BTreeSet<_> = names.values().collect();
         for token in self.tokens.values_mut().filter(|token| !token.grants.actions.is_empty()) {
             let granted = &mut Arc::make_mut(token).grants.actions;
             let kept = granted.iter().filter(|name| !new_names.contains(name));
@@ -237,7 +225,7 @@ fn renamed_graph(
     graph: &Workflow,
     names: &NewNames,
 ) -> Result<Option<Arc<Workflow>>, Refusal> {
-    let Some(graph) = graph.renamed(|name| names.get(name)) else { return Ok(None) };
+    let Some(graph) = graph.renamed(|name| names.get(name).cloned()) else { return Ok(None) };
     match Workflow::new(graph.steps().to_vec()) {
         Ok(_) => Ok(Some(Arc::new(graph))),
         Err(error) => {

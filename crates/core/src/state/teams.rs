@@ -135,6 +135,11 @@ impl State {
         if let Rule::Team(_, team) = rule { Some(team) } else { None }
     }
 
+    /// Returns the identity of each team.
+    pub fn team_identities(&self) -> BTreeMap<TeamName, u64> {
+        self.teams.accounts().map(|account| (account.name.clone(), account.identity)).collect()
+    }
+
     /// Returns all teams, sorted by name.
     pub fn teams(&self) -> impl Iterator<Item = (&TeamName, &Team)> {
         self.rules.range(RuleKey::Team(TeamName::default())..).map_while(|(_, declared)| {

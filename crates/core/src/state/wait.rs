@@ -67,6 +67,11 @@ pub enum WaitReason {
         /// Up to [`limits::WAIT_NAMES_MAX`] jobs that hold some of it.
         by: Vec<JobId>,
     },
+    /// The capacity or limit that it needs is kept free for a job that is ahead of it.
+    Reserved {
+        /// That job, unless the caller may not see it.
+        by: Vec<JobId>,
+    },
     /// All workers that could run it are draining. Lists up to [`limits::WAIT_NAMES_MAX`] of them.
     Draining(Vec<WorkerId>),
     /// The workers that could run it have no CPU, memory or disk bandwidth to spare.
@@ -148,6 +153,7 @@ impl fmt::Display for WaitReason {
             }
             Self::NoWorkerHas(need) => write!(f, "no live worker has the capacity {}", Sum(need)),
             Self::CapacityInUse { need, .. } => write!(f, "the capacity {} is in use", Sum(need)),
+            Self::Reserved { .. } => f.write_str("what it needs is reserved for a job that is ahead in line"),
             Self::Draining(_) => f.write_str("the workers that could run it are draining"),
             Self::Saturated { bottleneck, .. } => {
                 write!(f, "the workers that could run it are saturated ({bottleneck})")
@@ -226,7 +232,11 @@ impl<'a> Waits<'a> {
                 | WaitReason::Saturated { .. }
         );
         let own = has_workers.then(|| state.why_no_code(job).or_else(|| state.why_limited(job)));
-        Some(own.flatten().unwrap_or_else(|| reason.clone()))
+        // A new job is not worth a trial claim.
+        let is_overdue =
+            *reason == WaitReason::Soon && job.has_process() && job.due_since() < state.now;
+        let own = own.flatten().or_else(|| is_overdue.then(|| state.why_reserved(job)).flatten());
+        Some(own.unwrap_or_else(|| reason.clone()))
     }
 }
 

@@ -13,6 +13,7 @@ mod memory;
 mod periods;
 mod pipelines;
 mod renames;
+mod reservations;
 mod results;
 mod resume;
 mod statistics;

@@ -43,9 +43,9 @@ table! {
     notify: Option<NotifyTable>,
 }
 
-variants!(MissedName => Missed { Skip, One, All });
+variants!(MissedName => Missed { Skip, One, All, Auto });
 variants!(ShiftName => Shift { Next, Previous });
-variants!(OverlapName => Overlap { Allow, Skip, Replace, Wait });
+variants!(OverlapName => Overlap { Allow, Skip, Replace, Wait, Auto });
 
 impl Schedule {
     /// Returns the canonical keys of its table, without its alerts.

@@ -24,6 +24,8 @@ pub(super) struct Sessions {
     /// The sessions that missed an update. They get nothing until they are resynchronized.
     behind: BTreeSet<SessionId>,
     queue: OfferQueue,
+    /// The minute in which all workers last looked for jobs. A reservation can end through the passing of time alone.
+    opened_minute: u64,
     is_closed: bool,
 }
 
@@ -72,6 +74,9 @@ impl Sessions {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect workers")]
     pub(super) fn handle_event(&mut self, state: &State, time: Timestamp, event: &Event) {
+        if ends_reservation(state, event) {
+            self.queue.open_all();
+        }
         match event {
             Event::Claimed(job) => {
                 self.notify_holder(job, |_| claimed(state, job));
@@ -135,6 +140,10 @@ impl Sessions {
 
     /// Resynchronizes the sessions that fell behind, once they have drained most of their queue.
     pub(super) fn catch_up(&mut self, state: &State, time: Timestamp) {
+        let minute = time.as_ms() / 60_000;
+        if std::mem::replace(&mut self.opened_minute, minute) != minute {
+            self.queue.open_all();
+        }
         for session in self.behind.clone() {
             let has_capacity = |Listener { updates, .. }: &Listener| {
                 updates.capacity() > updates.max_capacity() / 10 * 9
@@ -237,4 +246,11 @@ fn worker_state(worker: &Worker, time: Timestamp) -> Update {
     let stops_in =
         stops_at.map(|at| Duration::from_millis(at.as_ms().saturating_sub(time.as_ms())));
     Update::WorkerState(WorkerState { epoch: worker.epoch, status: worker.status, stops_in })
+}
+
+/// Checks whether a job that may have kept capacity or a limit from others no longer waits for it.
+fn ends_reservation(state: &State, event: &Event) -> bool {
+    matches!(event, Event::QueuePaused(_) | Event::HoldChanged(_))
+        || matches!(event, Event::Claimed(job) if state.may_reserve(job))
+        || matches!(event, Event::Ended(job) if job.status != Status::Done && state.may_reserve(job))
 }

@@ -72,6 +72,9 @@ impl BulkOperation {
             Self::Repeat => return None,
             _ if extra.retried_by.is_some() => "already retried",
             Self::Retry if job.status == Status::Done => "succeeded; --again repeats it",
+            Self::Retry if state.is_period_taken(job) => {
+                "another job of its schedule has its period"
+            }
             Self::Dismiss if !retries::is_undone(state, job) => "did not fail",
             Self::Retry | Self::Dismiss => return None,
         })

@@ -27,6 +27,7 @@ mod prune;
 mod references;
 mod refusals;
 mod renames;
+mod reuse;
 mod revisions;
 mod sets;
 
@@ -173,7 +174,7 @@ impl Api {
         request: &Arc<Request>,
         is_dry_run: bool,
     ) -> Result<(Plan, Vec<String>), ApiError> {
-        let current = self.replica.with_state(CurrentDeclarations::from_state);
+        let mut current = self.replica.with_state(CurrentDeclarations::from_state);
         let File { set, team, .. } = &request.file;
         if let Some(team) = team.as_ref().filter(|it| !it.is_empty() && current.team(it).is_none())
         {
@@ -186,11 +187,14 @@ impl Api {
             }
             return Err(Refusal::NoSuchTeam(team.to_string()).into());
         }
+        self.check_reuse(&mut current, request).await?;
         let of_backup = super::backup::scheduled::warnings(&self.replica, &request.file);
         let (now, request) = (self.replica.now(), Arc::clone(request));
         let replica = self.replica.clone();
         let plan = move || {
-            checked_plan(&current, &request, of_backup, now, || replica.with_state(State::clone))
+            checked_plan(&current, &request, of_backup, now, || {
+                replica.with_state(State::without_jobs)
+            })
         };
         let (plan, warnings, new_names) = self.run_blocking(caller, plan).await?;
         self.check_no_history(new_names).await?;
@@ -276,7 +280,7 @@ fn checked_plan(
     checked.warnings.extend(renames::suggestions(current, [&previous, &kept], wanted));
     if !plan.changes.is_empty() {
         let whole = revisions::whole_set(current, kept, wanted);
-        revisions::record(original, &mut plan, &whole, request.rollback_of)?;
+        revisions::record(original, current, &mut plan, &whole, request.rollback_of)?;
     }
     Ok((plan, checked.warnings, owned.new_names.clone()))
 }

@@ -125,7 +125,9 @@ impl Caller {
         state: &State,
         mut reason: Option<WaitReason>,
     ) -> Option<WaitReason> {
-        if let Some(WaitReason::CapacityInUse { by, .. }) = &mut reason {
+        if let Some(WaitReason::CapacityInUse { by, .. } | WaitReason::Reserved { by }) =
+            &mut reason
+        {
             by.retain(|id| state.job(*id).is_some_and(|job| self.may_see_id(state, job)));
         }
         reason

@@ -74,7 +74,7 @@ impl JobsReader {
                 let to_view = |job: Arc<Job>| JobView {
                     wait_reason: caller.wait_reason(state, waits.why(&job)),
                     hosts: Hosts::of(state, &job),
-                    ..JobView::new(state.with_current_names(job))
+                    ..JobView::new(job)
                 };
                 jobs.into_iter().map(to_view).collect()
             });

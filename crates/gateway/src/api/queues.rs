@@ -109,6 +109,7 @@ const fn lets_jobs_through(reason: &WaitReason) -> bool {
             | WaitReason::Rate { .. }
             | WaitReason::Team(_)
             | WaitReason::CapacityInUse { .. }
+            | WaitReason::Reserved { .. }
             | WaitReason::Saturated { .. }
     )
 }

@@ -59,6 +59,8 @@ impl Api {
         } else {
             completion(&job)
         };
+        let is_taken = self.replica.with_state(|state| state.is_period_taken(&job));
+        let how = how.or(is_taken.then_some("has left its period to a later job of its schedule"));
         let is_repeated = how.is_none() && self.is_repeated_by_parent(&job).await?;
         if let Some(how) = how.or(is_repeated.then_some("is left to the retry of its parent")) {
             let advice = if job.is_finished() {

@@ -1,7 +1,7 @@
 //! Converts crons, action configs, declarations and settings to messages.
 
 use stint_core::limits::WINDOW_DEFAULT;
-use stint_core::{ActionConfig, Status, TickOutcome, TickRecord};
+use stint_core::{ActionConfig, CronKind, Missed, Overlap, Status, TickOutcome, TickRecord};
 use stint_proto::v0;
 
 use super::{amounts, strings, text, timestamp};
@@ -12,6 +12,7 @@ pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
     let cron = &*runs.cron;
     let (spec, counts) = (&cron.spec, &cron.history.counts);
     let skipped = counts.skipped.iter().map(|(reason, count)| (reason.name().to_owned(), *count));
+    let is_overlap_auto = cron.policy.overlap == Overlap::Auto;
     v0::Cron {
         id: cron.id.to_string(),
         action: spec.action.to_string(),
@@ -23,12 +24,17 @@ pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
         stop_timeout: text(spec.stop_timeout.as_ref()),
         next_run: runs.next_run.map(timestamp),
         time_zone: cron.time_zone.clone().unwrap_or_default(),
-        missed: cron.policy.missed.name().to_owned(),
+        missed: cron.policy.missed_for(None).name().to_owned(),
+        is_missed_auto: cron.policy.missed == Missed::Auto,
+        is_overlap_auto,
+        needs_every_period: matches!(runs.kind, Some(CronKind::Periods | CronKind::Dates)),
         missed_window: cron.policy.window.as_ref().map_or_else(
             || format!("{}s", WINDOW_DEFAULT.as_ms() / 1_000),
             |set| set.text().to_owned(),
         ),
-        overlap: cron.policy.overlap.name().to_owned(),
+        overlap: if is_overlap_auto { Overlap::Allow } else { cron.policy.overlap }
+            .name()
+            .to_owned(),
         jitter: text(cron.policy.jitter.as_ref()),
         is_paused: cron.is_paused(),
         maintenance: runs.maintenance.as_deref().map(crate::api::hold),

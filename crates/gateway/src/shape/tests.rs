@@ -16,6 +16,7 @@ fn finished() -> Job {
     let worker = "000000000000".parse().unwrap();
     let sum = "1bacd3c8ccb1f15609a10bd4a403831d0ec0b354438ddbf644c95c5d54f8eb13";
     Job {
+        is_delayed: false,
         id,
         retry_from: id,
         spec: JobSpec {

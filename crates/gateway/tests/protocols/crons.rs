@@ -17,7 +17,7 @@ use crate::harness::TestCluster;
 /// The fields that follow the v0 ones in a cron with default options, before its first tick.
 const EXTRA_FIELDS: &str = "\"missed\":\"one\",\"missedWindow\":\"10s\",\"overlap\":\"allow\",\
     \"jitter\":\"\",\"isPaused\":false,\"fired\":0,\"skipped\":{},\"noRetries\":false,\
-    \"inWords\":\"at 03:54:57 every day\"}";
+    \"inWords\":\"at 03:54:57 every day\",\"isMissedAuto\":true,\"isOverlapAuto\":true}";
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -273,6 +273,7 @@ async fn crons_match_on_both_protocols() {
         "nextRun": json["nextRun"], "timeZone": "Asia/Tokyo", "missed": "one",
         "missedWindow": "10s", "overlap": "allow", "jitter": "", "isPaused": false, "fired": 0,
         "skipped": {}, "noRetries": false, "inWords": "at 03:00 every day",
+        "isMissedAuto": true, "isOverlapAuto": true,
     });
     assert_eq!(json, expected);
     let request = v0::DeleteCronRequest { action: "sleep".to_owned(), ..Default::default() };

@@ -71,6 +71,13 @@ impl Timeline {
         self.schedule.before(day)
     }
 
+    /// Checks whether no other tick has the date of this one.
+    pub fn is_alone_on_its_date(&self, tick: Timestamp) -> bool {
+        let day = self.day(tick);
+        let first = self.before(day).and_then(|start| self.next_after(start));
+        first == Some(tick) && self.next_after(tick).is_none_or(|next| self.day(next) != day)
+    }
+
     /// Returns the scheduled time of a job for `at`, which need not be a tick. Passing a recent earlier tick as
     /// `hint` only shortens the search for the previous one.
     pub fn time_of(&self, at: Timestamp, hint: Option<Timestamp>) -> ScheduledTime {

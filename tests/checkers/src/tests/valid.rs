@@ -264,6 +264,7 @@ fn run_cron(scenario: &mut Scenario) {
         }
         let generation = scenario.state.cron(CRON_ACTION).expect("the cron exists").generation;
         scenario.apply(Command::Fire(vec![Firing {
+            kind: None,
             cron: CRON_ACTION.into(),
             generation,
             cursor,

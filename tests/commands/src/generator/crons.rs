@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use stint_core::{
-    BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronKey, CronPolicy, Day,
-    Firing, Generation, Missed, NewBackfill, NewCron, Overlap, Passed, Rerun, RunOptions,
-    ScheduledTime, Shift, TimeRange, Timeout, Timestamp, limits,
+    BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronKey, CronKind,
+    CronPolicy, Day, Firing, Generation, Level, Missed, NewBackfill, NewCron, Overlap, Passed,
+    Rerun, RunOptions, ScheduledTime, Shift, TimeRange, Timeout, Timestamp, limits,
 };
 
 use super::Generator;
@@ -120,7 +120,7 @@ impl Generator<'_> {
             overlap: if self.uses(Feature::Overruns, 2) {
                 Overlap::Wait
             } else {
-                self.one_of(&[Overlap::Allow, Overlap::Skip, Overlap::Replace])
+                self.one_of(&[Overlap::Allow, Overlap::Auto, Overlap::Skip, Overlap::Replace])
             },
             jitter: span(if self.is_faulty(30) { "25h" } else { self.one_of(&["", "", "200ms"]) }),
             except: calendars(),
@@ -133,6 +133,7 @@ impl Generator<'_> {
             }),
             everywhere: self.uses(Feature::Placement, 3),
         }
+        .at_level(self.state().level())
     }
 
     pub(super) fn fire(&mut self) {
@@ -190,12 +191,22 @@ impl Generator<'_> {
         let passed =
             ticks.drain(..skipped).next_back().map(|last| Passed { last, count: wide(skipped) });
         let times = ticks.iter().filter(|_| self.has(Feature::Backfills));
+        let has_kind = are_due
+            && self.has(Feature::Holes)
+            && self.is_at(Level::new(9))
+            && !cron.policy.everywhere;
+        let time = |tick: &Timestamp| ScheduledTime {
+            previous: has_kind.then(|| at(tick.as_ms().saturating_sub(interval))),
+            ..ScheduledTime::utc(*tick)
+        };
         Firing {
+            kind: has_kind
+                .then(|| self.one_of(&[CronKind::Latest, CronKind::Periods, CronKind::Dates])),
             cron: cron.key(),
             generation: cron.generation,
             cursor,
             passed,
-            times: times.map(|tick| ScheduledTime::utc(*tick)).collect(),
+            times: times.map(time).collect(),
             ticks,
             has_more: self.one_in(5),
             next_run,

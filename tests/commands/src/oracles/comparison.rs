@@ -157,7 +157,7 @@ impl Comparison<'_> {
             }
         }
         for job in &all {
-            let reason = self.state.why_waiting(job);
+            let reason = self.wait_reason(job);
             same("why a job waits", &reason, &self.model.why_waiting(job))?;
             if let Some(reason) = reason {
                 coverage.see_wait(&reason);
@@ -180,6 +180,14 @@ impl Comparison<'_> {
         same("an action config", &self.state.action_config(action).map(AsRef::as_ref), &config)?;
         let unknown_job = self.state.job(JobId::from_bytes([1; 16]));
         same("an unknown job", &unknown_job, &None)
+    }
+
+    /// Returns why a job waits. The model applies reservations in claims, but does not explain them.
+    fn wait_reason(&self, job: &Job) -> Option<stint_core::WaitReason> {
+        use stint_core::WaitReason::{Reserved, Soon};
+        self.state
+            .why_waiting(job)
+            .map(|reason| if matches!(reason, Reserved { .. }) { Soon } else { reason })
     }
 }
 

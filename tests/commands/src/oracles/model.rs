@@ -328,6 +328,7 @@ impl Model {
         let now = Timestamp::from_ms(self.now);
         let submitted = spec.clone();
         let job = Job {
+            is_delayed: false,
             id,
             retry_from,
             spec,

@@ -56,9 +56,19 @@ fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
     let fields = [
         text("schedule", &existing.schedule, schedule, ""),
         text("time zone", &existing.time_zone, time_zone, "UTC"),
-        text("missed", &existing.missed, &wanted.missed, "one"),
+        text(
+            "missed",
+            if existing.is_missed_auto { "" } else { &existing.missed },
+            &wanted.missed,
+            "auto",
+        ),
         text("missed window", &existing.missed_window, &wanted.missed_window, "10s"),
-        text("overlap", &existing.overlap, &wanted.overlap, "allow"),
+        text(
+            "overlap",
+            if existing.is_overlap_auto { "" } else { &existing.overlap },
+            &wanted.overlap,
+            "auto",
+        ),
         text("expires", &existing.expires, &wanted.expires, "never"),
         text("shift", &existing.shift, &wanted.shift, "none"),
         text("jitter", &existing.jitter, &wanted.jitter, "none"),
@@ -108,6 +118,7 @@ mod tests {
             schedule: "0 30 3 * * *".into(),
             time_zone: "Europe/Berlin".into(),
             missed: "one".into(),
+            is_missed_auto: true,
             missed_window: "10s".into(),
             overlap: "skip".into(),
             except: vec!["closed".into(), "holidays".into()],
@@ -123,7 +134,7 @@ mod tests {
         let expected = [
             "  schedule: 0 30 3 * * * becomes 0 30 4 * * *",
             "  time zone: Europe/Berlin becomes UTC",
-            "  overlap: skip becomes allow",
+            "  overlap: skip becomes auto",
             "  except: closed, holidays becomes none",
             "  parameters: A=\u{fffd}b becomes none",
         ];

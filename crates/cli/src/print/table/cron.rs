@@ -70,8 +70,19 @@ pub(crate) fn cron(cron: &v0::Cron) -> String {
     }
     let everywhere = "one job on each worker that can run the action";
     fields.extend([
-        ("missed", Field::text(&format!("{}, within {}", cron.missed, cron.missed_window))),
-        ("overlap", Field::text(&cron.overlap)),
+        (
+            "needs",
+            Field::text(if cron.needs_every_period { "every period" } else { "only the latest" }),
+        ),
+        (
+            "missed",
+            Field::text(&format!(
+                "{}, within {}",
+                if cron.is_missed_auto { "auto" } else { &cron.missed },
+                cron.missed_window
+            )),
+        ),
+        ("overlap", Field::text(if cron.is_overlap_auto { "auto" } else { &cron.overlap })),
         ("everywhere", Field::text_if(cron.everywhere, everywhere)),
         ("expires", Field::text(&cron.expires)),
         ("jitter", Field::text(&cron.jitter)),

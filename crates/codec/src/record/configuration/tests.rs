@@ -156,6 +156,7 @@ fn a_checkpoint_restores_all_configuration() {
     let passed = Some(Passed { last: at(3_000), count: 2 });
     let (cron, cursor, ticks) = ("scan".into(), at(2_000), vec![at(4_000)]);
     let firing = Firing {
+        kind: None,
         cron,
         generation,
         cursor,

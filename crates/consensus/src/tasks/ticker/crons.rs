@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_CAUGHT_UP_MAX, TICKS_PER_ENTRY_MAX};
 use stint_core::{
-    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Day, Firing, Generation, JobSpec,
-    TeamName, Timestamp,
+    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, CronKind, CronKinds, Day, Feature,
+    Firing, Generation, JobSpec, State, TeamName, Timestamp,
 };
 use stint_failpoint::failpoint;
 use stint_schedule::{Schedule, ScheduleError, Timeline};
@@ -62,9 +62,10 @@ pub(super) async fn fire(
         }
         return LEASE_CHECK_INTERVAL;
     }
+    let kinds = kinds_of(&requests.node.applied.read().state, &due);
     let planned = blocking(move || {
         let mut plan = plan_firings(&due, now);
-        add_times(&mut plan.firings, &due);
+        add_times(&mut plan.firings, &due, &kinds);
         plan
     })
     .await;
@@ -188,11 +189,20 @@ fn plan_firing(
         next_run,
         day,
         times: Vec::new(),
+        kind: None,
     })
 }
 
-/// Adds the scheduled time of each tick. The firings are in the order of `due`.
-fn add_times(firings: &mut [Firing], due: &[Due]) {
+fn kinds_of(state: &State, due: &[Due]) -> BTreeMap<Generation, CronKind> {
+    if !state.level().supports(Feature::CronKinds) {
+        return BTreeMap::new();
+    }
+    let kinds = CronKinds::new(state);
+    due.iter().filter_map(|(cron, _)| Some((cron.generation, kinds.of(cron)?))).collect()
+}
+
+/// Adds the scheduled time of each tick, and the cron's kind. The firings are in the order of `due`.
+fn add_times(firings: &mut [Firing], due: &[Due], kinds: &BTreeMap<Generation, CronKind>) {
     let mut due = due.iter();
     for firing in firings {
         let Some((cron, days)) = due.find(|(cron, _)| cron.generation == firing.generation) else {
@@ -203,6 +213,10 @@ fn add_times(firings: &mut [Firing], due: &[Due]) {
         let mut hint = cron.last_tick;
         firing.times =
             firing.ticks.iter().map(|tick| timeline.time_of(*tick, hint.replace(*tick))).collect();
+        firing.kind = kinds.get(&cron.generation).copied();
+        if firing.kind == Some(CronKind::Dates) && !timeline.is_alone_on_its_date(firing.cursor) {
+            firing.kind = Some(CronKind::Periods);
+        }
     }
 }
 

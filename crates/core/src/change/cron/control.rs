@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use crate::change::period::{self, Way};
 use crate::change::{batch, everywhere, new_job, submit};
 use crate::record::{
-    Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, NewJobExtra, Origin, Refusal,
-    Reply, RunOptions,
+    Answer, Cron, CronKey, CronLink, Event, Events, Job, JobId, NewJob, NewJobExtra, Origin,
+    Refusal, Reply, RunOptions, ScheduledTime, Start, WorkerId,
 };
 use crate::state::State;
 
@@ -29,8 +30,7 @@ pub(crate) fn pause(
     Ok(Reply::Ok)
 }
 
-/// Creates a job from a cron now, ignoring its schedule, policies and pause state. Its ticks are not
-/// affected.
+/// Creates a job from a cron now, even if that is paused. Its ticks are not affected.
 pub(crate) fn run(
     state: &mut State,
     events: &mut Events,
@@ -45,7 +45,7 @@ pub(crate) fn run(
     if let Some(reply) = new_job::find_duplicate(state, id, id_sequence, is_same)? {
         return Ok(reply);
     }
-    let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
+    let cron = state.crons.get(key).cloned().ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     let mut spec = cron.spec.clone();
     if let Some(given) = options.map(|options| &options.parameters).filter(|it| !it.is_empty()) {
         let all = spec.parameters.iter().flatten().chain(given);
@@ -64,17 +64,30 @@ pub(crate) fn run(
         ..NewJob::new(id, id_sequence, spec)
     };
     if cron.policy.everywhere {
-        return run_everywhere(state, events, &new);
+        return run_everywhere(state, events, &cron, &new);
     }
-    submit::admit(state, events, new).map(Reply::Submitted)
+    let start = start_by_hand(state, events, &cron, None);
+    submit::admit(state, events, NewJob { start, ..new }).map(Reply::Submitted)
+}
+
+fn start_by_hand(
+    state: &mut State,
+    events: &mut Events,
+    cron: &Cron,
+    worker: Option<WorkerId>,
+) -> Option<Box<Start>> {
+    let time = ScheduledTime::utc(state.now);
+    let after = period::admit(state, events, cron, Way::ByHand, time, worker).ok()??;
+    Some(Box::new(Start::After(after)))
 }
 
 /// Creates one job for each available worker, all or none. The first job gets the requested id and is returned.
-fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob) -> Answer {
+fn run_everywhere(state: &mut State, events: &mut Events, cron: &Cron, new: &NewJob) -> Answer {
     let workers = everywhere::workers(state, &new.spec.action).into_iter();
     let jobs = workers.filter(|(_, reason)| reason.is_none()).map(|(worker, _)| {
         let id = new_job::free_id(state, new.id, state.now, format!("on {worker}"));
-        NewJob { id, policy: everywhere::policy(Some(worker)), ..new.clone() }
+        let start = start_by_hand(state, events, cron, Some(worker));
+        NewJob { id, start, policy: everywhere::policy(Some(worker)), ..new.clone() }
     });
     let mut jobs: Vec<_> = jobs.collect();
     jobs.first_mut().ok_or_else(|| Refusal::NoWorkerFor(new.spec.action.to_string()))?.id = new.id;

@@ -1,16 +1,18 @@
 //! Processes due ticks. Each tick either creates exactly one job or is skipped with a recorded reason.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::change::expansion::Expansion;
-use crate::change::{cancel, everywhere, expected, new_job, notify, submit, workflow};
+use crate::change::period::{self, Way, jobs_of};
+use crate::change::{everywhere, expected, new_job, notify, submit, workflow};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    After, Answer, Cron, CronLink, Detail, Event, Events, Firing, JobId, Missed, NewJob,
-    Notification, Occasion, OldRule, Origin, Overlap, Passed, Phrase, Policy, Predecessor, Reply,
-    ScheduledTime, Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, TimeRange, Timestamp,
-    When, WorkerId, limits,
+    Answer, Cron, CronKind, CronLink, Detail, Event, Events, Firing, JobId, Missed, NewJob,
+    Notification, Occasion, OldRule, Origin, Overlap, Passed, Phrase, Policy, Reply, ScheduledTime,
+    Skip, SkipReason, Start, Subject, TickOutcome, TickRecord, TimeRange, Timestamp, WorkerId,
+    limits,
 };
 use crate::state::State;
 
@@ -35,7 +37,10 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
         } else if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
             && budget.admits(state, &cron, &mut firing)
         {
-            execute(state, events, &cron, &firing);
+            let changed = (cron.history.periods.kind != firing.kind).then(|| {
+                state.crons.change(&firing.cron, |cron| cron.history.periods.kind = firing.kind)
+            });
+            execute(state, events, &changed.flatten().unwrap_or(cron), &firing);
         }
     }
     Ok(Reply::Ok)
@@ -44,13 +49,14 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
 fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) {
     let days = state.allowed_days(&cron.policy).zip(firing.day);
     let is_excluded = days.is_some_and(|(days, day)| !days.has(day));
-    let period_end =
-        firing.last().filter(|_| !is_excluded && !state.level.replays(OldRule::NoPeriods));
     let records = if is_excluded {
         excluded_ticks(firing, state.now).into_iter().collect()
     } else {
         decide(state, events, cron, firing)
     };
+    let ends_period =
+        !is_excluded && !records.iter().all(is_covered) && !state.level.replays(OldRule::NoPeriods);
+    let period_end = firing.last().filter(|_| ends_period);
     events.extend(records.iter().map(|record| cron.ticked(*record)));
     for record in &records {
         let Some(what) = skip_notification(state, cron, record) else { continue };
@@ -78,6 +84,11 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
     });
 }
 
+/// Checks whether a tick has left its time to the next one, because its date had a job.
+fn is_covered(record: &TickRecord) -> bool {
+    record.fate == TickOutcome::skip(SkipReason::Covered)
+}
+
 /// Returns the periods of the skipped ticks. A schedule that was paused before its first job has not begun yet.
 fn holes_of(cron: &Cron, firing: &Firing, records: &[TickRecord]) -> Vec<TimeRange> {
     let periods = &cron.history.periods;
@@ -89,7 +100,7 @@ fn holes_of(cron: &Cron, firing: &Firing, records: &[TickRecord]) -> Vec<TimeRan
     let start = periods.end.or_else(|| firing.time_of(firing.cursor)?.previous);
     let mut after = start.or(cron.last_tick).unwrap_or(cron.anchor);
     let mut holes = Vec::new();
-    for record in records {
+    for record in records.iter().filter(|record| !is_covered(record)) {
         if matches!(record.fate, TickOutcome::Skipped(skip) if is_hole(skip.reason)) {
             holes.push(TimeRange { after, until: record.last });
         }
@@ -108,6 +119,8 @@ fn skip_notification(state: &State, cron: &Cron, record: &TickRecord) -> Option<
             | SkipReason::Maintenance
             | SkipReason::WorkerDraining
             | SkipReason::FiredEarly
+            | SkipReason::Merged
+            | SkipReason::Covered
     ) {
         return None;
     }
@@ -136,11 +149,8 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
     let mut records = Vec::new();
     let now = state.now;
     if let Some(Passed { last, count }) = firing.passed {
-        let is_missed = cron.is_missed(last, now);
-        let reason = match cron.policy.missed {
-            Missed::Skip | Missed::One if is_missed => cron.why_missed(last),
-            Missed::Skip | Missed::One | Missed::All => SkipReason::TooMany,
-        };
+        let is_skipped = cron.is_missed(last, now) && policy_for(cron, last) != Missed::All;
+        let reason = if is_skipped { cron.why_missed(last) } else { SkipReason::TooMany };
         let fate = TickOutcome::skip(reason);
         records.push(TickRecord { first: firing.cursor, last, count, at: now, fate, worker: None });
     }
@@ -148,15 +158,18 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
     let is_last = missed == firing.ticks.len() && !firing.has_more;
     let mut before = firing.passed.map(|passed| passed.last).or(cron.history.periods.end);
     for (tick, number) in firing.ticks.iter().zip(1..) {
-        let fires = match cron.policy.missed {
+        let fires = match policy_for(cron, *tick) {
             _ if number > missed => true,
             Missed::Skip => false,
-            Missed::One => is_last && number == missed,
+            Missed::One | Missed::Auto => is_last && number == missed,
             Missed::All => true,
         };
-        let time = firing.time_of(*tick).map(|time| with_period(state, cron, time, before));
+        let mut time = firing.time_of(*tick).map(|time| with_period(state, cron, time, before));
+        if let Some(time) = time.as_mut().filter(|_| fires && firing.kind == Some(CronKind::Latest))
+        {
+            time.previous = time.previous.map(|at| undone_before(state, firing, &records, at));
+        }
         let tick = Tick { at: *tick, time };
-        before = Some(tick.at);
         let fates = match (fires, cron.policy.everywhere) {
             _ if cron.has_fired_early(tick.at) => {
                 vec![(None, TickOutcome::skip(SkipReason::FiredEarly))]
@@ -168,10 +181,32 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
         for (worker, fate) in fates {
             let record =
                 TickRecord { first: tick.at, last: tick.at, count: 1, at: now, fate, worker };
+            before = if is_covered(&record) { before } else { Some(tick.at) };
             add(&mut records, record);
         }
     }
     records
+}
+
+/// Returns the policy for a missed tick. Unless the cron says otherwise, a pause is not caught up on.
+fn policy_for(cron: &Cron, tick: Timestamp) -> Missed {
+    let was_paused = cron.why_missed(tick) == SkipReason::Paused;
+    cron.policy.missed_for(cron.history.periods.kind.filter(|_| !was_paused))
+}
+
+/// Returns where the covered time before `at` ends. `records` are the earlier ticks of this firing.
+fn undone_before(
+    state: &State,
+    firing: &Firing,
+    records: &[TickRecord],
+    at: Timestamp,
+) -> Timestamp {
+    let Some(cron) = state.crons.get(&firing.cron) else { return at };
+    let mut periods = Cow::Borrowed(&cron.history.periods);
+    for hole in holes_of(cron, firing, records) {
+        periods.to_mut().skip(hole);
+    }
+    periods.undone_before(state.unresolved_since(cron).map_or(at, |since| since.min(at)))
 }
 
 /// Starts the period of a tick where the last one ended. The leader knows only the current schedule and calendars.
@@ -236,11 +271,10 @@ fn start(
     if expires_at.is_some_and(|at| at <= state.now) {
         return TickOutcome::skip(SkipReason::Expired);
     }
-    let after = match apply_overlap_policy(state, events, cron, worker) {
+    let time = tick.time.unwrap_or_else(|| ScheduledTime::utc(tick.at));
+    let after = match period::admit(state, events, cron, Way::Tick, time, worker) {
         Ok(after) => after,
-        Err(job) => {
-            return TickOutcome::Skipped(Skip { reason: SkipReason::Overlap, job: Some(job) });
-        }
+        Err(skip) => return TickOutcome::Skipped(skip),
     };
     // The id is derived from the cron, its generation and the tick, so each tick maps to one job.
     let base = JobId::from_bytes(cron.id.to_bytes());
@@ -259,72 +293,6 @@ fn start(
         Ok(job) => TickOutcome::Fired(job.id),
         Err(refusal) => TickOutcome::skip(SkipReason::of(&refusal)),
     }
-}
-
-/// Applies the overlap policy to the cron's unfinished jobs, except backfills and trials. Returns the jobs that the
-/// tick waits for, or fails with a job that it is skipped for.
-fn apply_overlap_policy(
-    state: &mut State,
-    events: &mut Events,
-    cron: &Cron,
-    worker: Option<WorkerId>,
-) -> Result<Option<After>, JobId> {
-    if cron.policy.overlap == Overlap::Allow {
-        return Ok(None);
-    }
-    let max = limits::REPLACED_PER_TICK_MAX;
-    let pinned =
-        worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
-    let previous = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
-    let overlaps =
-        |id: &&JobId| state.jobs.get(id).is_some_and(|job| !job.is_backfill() && !job.is_trial());
-    let first = previous.iter().filter_map(|jobs| jobs.iter().find(overlaps)).min();
-    let Some(first) = first.copied() else { return Ok(None) };
-    if cron.policy.overlap == Overlap::Skip {
-        return Err(first);
-    }
-    let mut oldest: Vec<_> = previous
-        .iter()
-        .flat_map(|jobs| jobs.iter().filter(overlaps).take(max + 1))
-        .copied()
-        .collect();
-    let are_all = oldest.len() <= max;
-    oldest.sort_unstable();
-    if cron.policy.overlap == Overlap::Wait {
-        return after_all(state, &oldest).filter(|_| are_all).map(Some).ok_or(first);
-    }
-    for job in oldest.into_iter().take(max) {
-        // A job that is slow to stop would otherwise be canceled again by every later tick.
-        let is_canceled = state.jobs.get(&job).is_some_and(|job| job.extra().cancel_requested);
-        if !is_canceled || state.level.replays(OldRule::RepeatedCancels) {
-            // This cannot fail: each job was live, and canceling one does not end another.
-            drop(cancel::cancel(state, events, job));
-        }
-    }
-    if are_all { Ok(None) } else { Err(first) }
-}
-
-/// Returns the condition to start when these jobs have ended, or `None` if one of them still waits for its first start.
-fn after_all(state: &State, earlier: &[JobId]) -> Option<After> {
-    let has_started = |id: &JobId| {
-        state.jobs.get(id).is_some_and(|job| job.started_at().is_some() || job.retry_from != job.id)
-    };
-    let jobs = earlier.iter().map(|job| Predecessor { job: *job, conclusion: None });
-    (earlier.len() <= limits::PREDECESSORS_MAX && earlier.iter().all(has_started))
-        .then(|| After { jobs: jobs.collect(), when: When::Always })
-}
-
-/// Returns the live jobs of a cron. The unnamed cron also owns the jobs of deleted crons, so that deleting
-/// and recreating it does not allow an overlap.
-fn jobs_of<'a>(state: &'a State, cron: &Cron) -> Vec<&'a BTreeSet<JobId>> {
-    let action = cron.spec.action.as_str();
-    if cron.name.is_some() {
-        return state.index.of_cron(action, cron.id).into_iter().collect();
-    }
-    let named = state.crons.of_action(action).filter(|other| other.name.is_some());
-    let named: BTreeSet<_> = named.map(|other| other.id).collect();
-    let all = state.index.of_crons(action).filter(|(id, _)| *id == cron.id || !named.contains(id));
-    all.map(|(_, jobs)| jobs).collect()
 }
 
 /// The remaining budget of jobs and parameter bytes for the ticks of the current entry.

@@ -116,6 +116,7 @@ mod tests {
         let ticks = ahead.map(|n| at(n * 10)).collect();
         let (generation, cron) = (cron.generation, cron.key());
         let named = Firing {
+            kind: None,
             cron,
             generation,
             cursor,

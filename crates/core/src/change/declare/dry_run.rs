@@ -4,15 +4,21 @@ use crate::record::{Declare, Events, Refusal};
 use crate::state::State;
 
 impl State {
-    /// Returns a function that checks a declaration against this state, and changes nothing. The function owns a copy
-    /// of the parts that declarations read, so it can run without a lock on the state.
-    pub fn dry_run(&self) -> impl FnOnce(Declare) -> Result<(), Refusal> + Send + use<> {
-        let mut copy = Self {
+    /// Checks a declaration against this copy from [`Self::without_jobs`].
+    pub fn dry_run(mut self, new: Declare) -> Result<(), Refusal> {
+        self.try_renames(&new)?;
+        super::apply_all(&mut self, &mut Events::new(), new).map(drop)
+    }
+
+    /// Returns a copy of the parts that declarations read.
+    #[must_use]
+    pub fn without_jobs(&self) -> Self {
+        Self {
             now: self.now,
             level: self.level,
             revision: self.revision,
             last_generation: self.last_generation,
-            index: self.index.clone(),
+            index: self.index.outline(),
             workers: self.workers.clone(),
             roster: self.roster.clone(),
             crons: self.crons.clone(),
@@ -23,11 +29,13 @@ impl State {
             retained: self.retained.clone(),
             teams: self.teams.clone(),
             secrets: self.secrets.clone(),
+            tokens: self.tokens.clone(),
+            failures: self.failures.counts_only(),
+            paused: self.paused.clone(),
+            last_revisions: self.last_revisions.clone(),
+            former_names: self.former_names.clone(),
+            identities: self.identities.clone(),
             ..Self::default()
-        };
-        move |new| {
-            copy.try_renames(&new)?;
-            super::apply_all(&mut copy, &mut Events::new(), new).map(drop)
         }
     }
 

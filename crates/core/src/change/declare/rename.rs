@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    ActionName, CronKey, Declare, Event, Events, Refusal, RuleKey, SENDER_PREFIX, SetName, Step,
-    StepKind, Subject, limits,
+    ActionName, CronKey, Declare, Event, Events, Feature, Refusal, RuleKey, SENDER_PREFIX, SetName,
+    Step, StepKind, Subject, limits,
 };
 use crate::state::{NewNames, State};
 
-/// Renames the actions, and then the schedules. The caller discards the state after a refusal.
+/// Renames the actions, and then the schedules. A refusal leaves the state unusable, so a dry run comes first.
 pub(super) fn apply(state: &mut State, events: &mut Events, new: &Declare) -> Result<(), Refusal> {
     if new.revision != state.revision {
         return Err(Refusal::DeclarationsChanged { revision: state.revision });
@@ -40,6 +40,11 @@ pub(super) fn apply(state: &mut State, events: &mut Events, new: &Declare) -> Re
         events.extend(state.rename_schedule(from, to).map(Event::CronChanged));
     }
     rename_storms(state, &names, &schedules.into_iter().collect());
+    at_most(
+        "number of renamed actions and schedules",
+        state.identities.len(),
+        limits::IDENTITIES_MAX,
+    )?;
     at_most("bytes of all crons", state.crons.bytes(), limits::CRONS_BYTES_MAX)
 }
 
@@ -68,7 +73,7 @@ fn add_action(
     names: &mut NewNames,
 ) -> Result<(), Refusal> {
     let action = state.declared.get(from).ok_or_else(|| Refusal::NoSuchAction(truncated(from)))?;
-    if from.starts_with(SENDER_PREFIX) || state.is_name_of_step(from) {
+    if from.starts_with(SENDER_PREFIX) || state.owner_of_step(from).is_some() {
         return Err(refusal(from, "a step or a notifier cannot be renamed"));
     }
     let steps = action.offer.workflow.iter().flat_map(|workflow| workflow.steps());
@@ -85,6 +90,13 @@ fn add_action(
             return Err(refusal(
                 &to,
                 "a rename needs an unused name, but this one has an action, unfinished jobs, a schedule, rules or another owner",
+            ));
+        }
+        if state.level.supports(Feature::Identities) && state.unresolved_counts().contains_key(&to)
+        {
+            return Err(refusal(
+                &to,
+                "a removed action of this name has unresolved work; dismiss it first",
             ));
         }
         if names.insert(from.clone(), to).is_some() {
@@ -120,6 +132,7 @@ fn check_together(state: &State, names: &NewNames) -> Result<(), Refusal> {
     };
     let total: usize = names.keys().map(unfinished).sum();
     if total > limits::RENAMED_JOBS_MAX
+        && !state.level.supports(Feature::Identities)
         && let Some(busiest) = names.keys().max_by_key(|name| unfinished(name))
     {
         let problem = format!(
@@ -176,6 +189,11 @@ pub(super) fn adopt_former_name(state: &mut State, key: &RuleKey) {
     };
     if may_adopt && state.renamed_to(&from).is_none() {
         let to = to.clone();
+        if state.level.supports(Feature::Identities)
+            && state.identities.len() + 2 <= limits::IDENTITIES_MAX
+        {
+            state.identities.adopt(&from, &to);
+        }
         state.former_names.add(from, to);
     }
 }

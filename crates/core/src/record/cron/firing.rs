@@ -1,7 +1,7 @@
 //! The leader's proposal of due ticks.
 
 use crate::record::bounds::count;
-use crate::record::{Cron, CronKey, Day, Generation, ScheduledTime, Timestamp};
+use crate::record::{Cron, CronKey, CronKind, Day, Generation, ScheduledTime, Timestamp};
 
 /// The due ticks of one cron, as computed by the leader.
 ///
@@ -25,6 +25,8 @@ pub struct Firing {
     pub day: Option<Day>,
     /// The scheduled times for `ticks`, oldest first. Empty below level 6.
     pub times: Vec<ScheduledTime>,
+    /// `None` for a cron with `everywhere`, and below level 9.
+    pub kind: Option<CronKind>,
 }
 
 /// Consecutive ticks that are counted but not listed.

@@ -5,7 +5,9 @@
 
 use std::ops::RangeInclusive;
 
-use crate::record::{Day, Holes, Job, Rerun, ScheduledTime, Status, TimeRange, Timestamp, limits};
+use crate::record::{
+    CronKind, Day, Holes, Job, Rerun, ScheduledTime, Status, TimeRange, Timestamp, limits,
+};
 
 /// The periods of one cron. Empty below feature level 7.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -15,6 +17,8 @@ pub struct Periods {
     /// The last tick on a day that the calendars allowed, whether or not it ran. The next period starts here.
     pub end: Option<Timestamp>,
     pub holes: Holes,
+    /// The kind of its last firing.
+    pub kind: Option<CronKind>,
 }
 
 /// The time that one job covered, or several consecutive ones that succeeded or are unfinished.
@@ -74,6 +78,34 @@ impl Periods {
     /// Checks whether the whole period of a tick has succeeded or is unfinished.
     pub fn covers(&self, tick: ScheduledTime) -> bool {
         tick.previous.is_some() && self.next_to_run(tick, Rerun::Failed).is_none()
+    }
+
+    /// Checks whether other jobs stand for the period of a finished job: they cover it, or a later one has failed for it.
+    pub fn is_taken(&self, time: ScheduledTime) -> bool {
+        let contains = |it: &TickPeriod| {
+            it.outcome == PeriodOutcome::Failed
+                && Some(it.after) <= time.previous
+                && time.at < it.until
+        };
+        self.covers(time) || self.all.iter().any(contains)
+    }
+
+    /// Checks whether the date identifies the work, and an earlier tick on this date has a job.
+    pub(crate) fn has_date(&self, tick: ScheduledTime) -> bool {
+        let has_it = |it: &TickPeriod| {
+            it.day == tick.day && it.until < tick.at && it.outcome != PeriodOutcome::Canceled
+        };
+        self.kind == Some(CronKind::Dates) && self.all.iter().any(has_it)
+    }
+
+    /// Returns the start of the undone time that ends at `at`: holes, and periods that have failed.
+    pub(crate) fn undone_before(&self, mut at: Timestamp) -> Timestamp {
+        let failed = self.all.iter().filter(|it| Rerun::Failed.repeats(it.outcome));
+        let undone = failed.map(TickPeriod::range).chain(self.holes.all.iter().copied());
+        while let Some(range) = undone.clone().find(|it| it.after < at && at <= it.until) {
+            at = range.after;
+        }
+        at
     }
 
     /// Returns the end of the latest period that has failed, unless a later one has succeeded. Periods that a reset of

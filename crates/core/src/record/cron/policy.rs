@@ -2,7 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::record::{Span, Timeout, Timestamp, limits};
+use crate::record::{Feature, Level, Span, Timeout, Timestamp, limits};
+
+/// The time that a cron's jobs have to cover. The leader derives it from the declarations, and states it with each firing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CronKind {
+    /// One job stands for all time that is not covered yet.
+    Latest,
+    /// Each tick needs its own job.
+    Periods,
+    /// Like `Periods`, with one tick on a date. The date identifies the work, even if the tick moves.
+    Dates,
+}
 
 named_enum! {
     /// The policy for missed ticks. A tick is missed if it could not be processed within its window, or if the
@@ -12,10 +23,12 @@ named_enum! {
         /// Skip all missed ticks.
         Skip = "skip",
         /// Fire the last missed tick, unless a tick within the window fires.
-        #[default]
         One = "one",
         /// Fire every missed tick, up to the latest [`limits::TICKS_CAUGHT_UP_MAX`].
         All = "all",
+        /// Follow the [`CronKind`].
+        #[default]
+        Auto = "auto",
     }
 }
 
@@ -24,7 +37,6 @@ named_enum! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
     pub enum Overlap {
         /// Create the job anyway.
-        #[default]
         Allow = "allow",
         /// Skip the tick.
         Skip = "skip",
@@ -32,6 +44,9 @@ named_enum! {
         Replace = "replace",
         /// Create a job that waits for the earlier ones, unless one of those is waiting.
         Wait = "wait",
+        /// Like `Allow`, except that jobs which have not started are merged or ordered, as the [`CronKind`] needs.
+        #[default]
+        Auto = "auto",
     }
 }
 
@@ -67,6 +82,33 @@ pub struct CronPolicy {
 }
 
 impl CronPolicy {
+    /// Returns the policy as a cluster can store it. Without kinds, `one` and `allow` are the defaults.
+    #[must_use]
+    pub fn at_level(mut self, level: Level) -> Self {
+        if !level.supports(Feature::CronKinds) {
+            if self.missed == Missed::One {
+                self.missed = Missed::Auto;
+            }
+            if self.overlap == Overlap::Allow {
+                self.overlap = Overlap::Auto;
+            }
+        }
+        self
+    }
+
+    /// Returns the policy for missed ticks that applies to a cron of this kind. `replace` would cancel all but the last.
+    pub fn missed_for(&self, kind: Option<CronKind>) -> Missed {
+        match (self.missed, kind) {
+            (Missed::Auto, Some(CronKind::Periods | CronKind::Dates))
+                if self.overlap != Overlap::Replace =>
+            {
+                Missed::All
+            }
+            (Missed::Auto, _) => Missed::One,
+            (missed, _) => missed,
+        }
+    }
+
     /// Returns the names of all calendars that the policy refers to.
     pub fn calendars(&self) -> impl Iterator<Item = &String> {
         self.except.iter().chain(&self.only)

@@ -86,6 +86,10 @@ named_enum! {
         FiredEarly = "fired_early",
         /// The tick's job did not start within `expires`.
         Expired = "expired",
+        /// An earlier job had not started, and stands for this tick too.
+        Merged = "merged",
+        /// Another job has the tick's date or period.
+        Covered = "covered",
     }
 }
 
@@ -142,6 +146,11 @@ impl fmt::Display for Skip {
             (SkipReason::WorkerGone, _) => f.write_str("the worker was dead or stopped"),
             (SkipReason::WorkerDraining, _) => f.write_str("the worker was draining"),
             (SkipReason::FiredEarly, _) => f.write_str("it had fired before log time was reset"),
+            (SkipReason::Merged, Some(job)) => {
+                write!(f, "job {job} had not started, and stands for it")
+            }
+            (SkipReason::Merged, None) => f.write_str("an earlier job stands for it"),
+            (SkipReason::Covered, _) => f.write_str("its date already had a job"),
             (SkipReason::Expired, _) => f.write_str("it did not start before it expired"),
             (SkipReason::NoWorker, _) => {
                 f.write_str("no worker offered the action and matched its `where`")

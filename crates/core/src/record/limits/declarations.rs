@@ -9,7 +9,7 @@ pub const DECLARED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The most former names that an action or schedule keeps. Each adds an index range to a list of its jobs.
 pub const FORMER_NAMES_MAX: usize = 8;
 
-/// The most unfinished jobs that one entry renames, a fifth of a full queue.
+/// The most unfinished jobs that one declaration renames at feature level 8, whose replicas visit each of them.
 pub const RENAMED_JOBS_MAX: usize = 100_000;
 
 /// The most sets whose revisions are numbered, one for each declared action. The least recently changed one is dropped.
@@ -26,3 +26,6 @@ pub const REVISION_SUMMARY_BYTES_MAX: usize = 1024;
 
 /// The size limit of the action names in a revision, which fits a thousand usual ones.
 pub const REVISION_ACTIONS_BYTES_MAX: usize = 16 * 1024;
+
+/// The most actions and schedules that have ever been renamed. Each keeps an entry of a few hundred bytes.
+pub const IDENTITIES_MAX: usize = 65_536;

@@ -4,15 +4,15 @@ use crate::record::{ActionName, StepKind, Workflow};
 
 impl Workflow {
     /// Returns the graph with the names that `new_name` gives, or `None` if it gives none.
-    pub(crate) fn renamed<'a>(
+    pub(crate) fn renamed(
         &self,
-        new_name: impl Fn(&str) -> Option<&'a ActionName>,
+        new_name: impl Fn(&ActionName) -> Option<ActionName>,
     ) -> Option<Self> {
         let mut names = self
             .steps
             .iter()
             .flat_map(|step| step.named_action().into_iter().chain([&step.action]));
-        names.find_map(|name| new_name(name))?;
+        names.find_map(&new_name)?;
         let mut graph = self.clone();
         for step in &mut graph.steps {
             let awaited = if let StepKind::Wait { action, .. } = &mut step.kind {
@@ -22,7 +22,7 @@ impl Workflow {
             };
             for action in awaited.into_iter().chain([&mut step.action]) {
                 if let Some(name) = new_name(action) {
-                    action.clone_from(name);
+                    *action = name;
                 }
             }
         }

@@ -24,6 +24,6 @@ impl Filter {
 
     pub(super) fn is_repaired(&self, job: &Job) -> bool {
         let cron = job.extra().cron.and_then(|link| self.repairs.get(&link.id));
-        cron.zip(job.period()).is_some_and(|(cron, time)| cron.history.periods.covers(time))
+        cron.zip(job.period()).is_some_and(|(cron, time)| cron.history.periods.is_taken(time))
     }
 }

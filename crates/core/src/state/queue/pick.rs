@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::exempt::ExemptSlots;
+use super::reservation::Taken;
 use super::turns::Turns;
 use super::{QueuedJob, WaitingLine, WaitingLines};
-use crate::record::{ActionName, Exemption, JobId, SENDER_PREFIX, Worker, WorkerId, limits};
+use crate::record::{
+    ActionName, CapacityMap, Exemption, JobId, SENDER_PREFIX, Worker, WorkerId, limits,
+};
 use crate::state::limiters::Passed;
 use crate::state::run_slots::Selected;
 use crate::state::shares::ClaimShares;
@@ -15,23 +18,25 @@ impl State {
     /// Selects up to `max` jobs for a worker. With `max` of zero it selects only notifications, so that
     /// alerts still go out when all workers are busy.
     pub(crate) fn pick(&self, worker: &Worker, max: usize) -> Vec<JobId> {
-        self.pick_with(worker, max, None)
+        self.pick_with(worker, max, None).0
     }
 
     /// Selects the jobs that a busy worker does not hold back.
     pub(crate) fn pick_exempt(&self, worker: &Worker, exemption: Exemption) -> Vec<JobId> {
         let max = usize::try_from(exemption.max.min(limits::CLAIM_MAX)).unwrap_or(usize::MAX);
         self.pick_with(worker, max, Some(ExemptSlots::new(self, worker, exemption.first_runs_max)))
+            .0
     }
 
-    fn pick_with<'a>(
+    /// Returns the selected jobs, and those that have reserved capacity or limits.
+    pub(super) fn pick_with<'a>(
         &'a self,
         worker: &'a Worker,
         max: usize,
         exempt: Option<ExemptSlots<'a>>,
-    ) -> Vec<JobId> {
+    ) -> (Vec<JobId>, Vec<JobId>) {
         if worker.draining.is_some() && !self.takes_workspace_steps(worker) {
-            return Vec::new();
+            return (Vec::new(), Vec::new());
         }
         // Consider only the declared actions that have queued jobs.
         let queues =
@@ -49,14 +54,23 @@ impl State {
     }
 
     /// Selects up to `max` jobs of these actions, in claim order.
+    #[expect(
+        clippy::too_many_lines,
+        reason = "the subqueues' iterators have no type that a helper could name"
+    )]
     fn pick_of<'a>(
         &'a self,
         actions: impl Iterator<Item = &'a str>,
         worker: &Worker,
         max: usize,
         mut exempt: Option<ExemptSlots<'a>>,
-    ) -> Vec<JobId> {
-        let (capacity, mut in_use) = (worker.capacity(), worker.capacity_in_use.clone());
+    ) -> (Vec<JobId>, Vec<JobId>) {
+        let (capacity, unused) = (worker.capacity(), CapacityMap::default());
+        let mut taken = Taken {
+            capacity: worker.capacity_in_use.clone(),
+            passed: Passed::new(),
+            reservers: Vec::new(),
+        };
         let oversized = worker.saturated_at(self.now).map(|saturated| &saturated.report.oversized);
         let lacks_labels = self.lacks_labels(worker);
         let mut heads = Turns::new(self);
@@ -71,7 +85,7 @@ impl State {
             let limits = (action, self.limiters.of(action), keyed);
             for (shape, line) in lines_for(lines, worker) {
                 let mut rest = line.open.fitting(move |id| !self.lacks_code(worker, action, id));
-                if capacity.fits(&in_use, &shape.need)
+                if capacity.fits(&unused, &shape.need)
                     && self.holder_of_shape(action, shape.held_by).is_none()
                     && !(lacks_labels && shape.selector().is_some())
                     && let Some((order, job)) = rest.next()
@@ -80,7 +94,7 @@ impl State {
                 }
             }
         }
-        let (mut picked, mut passed, mut rooms) = (Vec::new(), Passed::new(), BTreeMap::new());
+        let (mut picked, mut rooms) = (Vec::new(), BTreeMap::new());
         let (is_outdated, mut skipped) = (self.is_outdated(worker), 0);
         let mut shares = ClaimShares::default();
         while picked.len() < max
@@ -89,12 +103,20 @@ impl State {
             let ((action, limiters, keyed), need) = (limits, &shape.need);
             let selected = Selected { all: picked.len(), of_team: heads.taken(self, action) };
             let runs = self.slots_used(worker) + picked.len();
+            let fits = capacity.fits(&taken.capacity, need)
+                && self.limiters.closed(limiters, &taken.passed, self.now).is_none();
             // Drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
-            if !capacity.fits(&in_use, need)
-                || self.limiters.closed(limiters, &passed, self.now).is_some()
-                || self.is_at_slot_share(worker, action, selected)
-                || shares.closed_limit(self, action, &passed).is_some()
-                || shares.closed_capacity(self, worker, action, need, &in_use).is_some()
+            if self.is_at_slot_share(worker, action, selected)
+                || shares.closed_limit(self, action, &taken.passed).is_some()
+                || shares
+                    .closed_capacity(
+                        self,
+                        worker,
+                        action,
+                        need,
+                        if fits { &taken.capacity } else { &unused },
+                    )
+                    .is_some()
                 || self.is_reserved_for_others(worker, runs, action, shape, id)
             {
                 continue;
@@ -102,6 +124,12 @@ impl State {
             let is_unfit = shape.opens_workspace() && self.step_unfit_for(id, worker).is_some();
             let is_too_new = is_outdated && self.is_too_new_for(id, worker);
             let is_skipped = is_unfit || is_too_new || self.lacks_code(worker, action, id);
+            if !fits {
+                if !is_skipped {
+                    self.reserve(worker, id, &picked, &mut taken);
+                }
+                continue;
+            }
             skipped +=
                 if is_unfit { limits::SKIPPED_WORKSPACE_WEIGHT } else { usize::from(is_skipped) };
             if is_skipped && skipped > limits::SKIPPED_PER_CLAIM_MAX {
@@ -116,11 +144,8 @@ impl State {
                 if exempt.as_mut().is_some_and(|slots| !slots.take(action)) {
                     continue;
                 }
-                in_use.take(need);
+                taken.take(need, limiters);
                 shares.take(self, action, need);
-                for limiter in limiters {
-                    *passed.entry(*limiter).or_default() += 1;
-                }
                 heads.take(self, action);
                 picked.push(id);
             }
@@ -128,7 +153,7 @@ impl State {
                 heads.insert(self, action, order, (job, shape, limits, rest));
             }
         }
-        picked
+        (picked, taken.reservers)
     }
 
     /// Checks whether a claim by this worker would get a job now. This is cheaper than a log entry.

@@ -214,6 +214,7 @@ impl Cluster {
         let cron = self.state.cron(ACTION).expect("the cron exists");
         let tick = cron.next_run.expect("the cron has a next tick");
         Firing {
+            kind: None,
             cron: ACTION.into(),
             generation: cron.generation,
             cursor: tick,

@@ -48,6 +48,7 @@ fn fire(cluster: &mut Cluster, name: Option<&str>) -> TickOutcome {
     let cursor = cron.next_run.expect("the cron has a next tick");
     cluster.now_ms = cluster.now_ms.max(cursor.as_ms());
     let firing = Firing {
+        kind: None,
         cron: cron.key(),
         generation: cron.generation,
         cursor,

@@ -125,7 +125,7 @@ impl Play {
     }
 
     /// Claims jobs, and checks that the claim starts with the first runnable job and stops only at `max` or
-    /// when none is left.
+    /// when none is left. Only a job that is ahead in line and needs several things may hold one back.
     fn claim(&mut self, which: u64) {
         let (worker, max) = (worker(which), nonzero(1 + self.rng.below(4)).get());
         let first = |play: &Self| {
@@ -134,14 +134,22 @@ impl Play {
             let may = may.filter(|job| play.limits.exceeded_limit(job).is_none());
             let behind_ms = |job: &Job| u64::from(100 - job.policy.priority.level()) * 36_000;
             let place = |job: &&Arc<Job>| (job.created_at.as_ms() + behind_ms(job), job.sequence);
-            (has.epoch, may.min_by_key(place).map(|job| job.id))
+            let first = may.min_by_key(place);
+            let mut ahead =
+                play.waiting().filter(|job| Some(place(job)) < first.as_ref().map(place));
+            (
+                has.epoch,
+                first.map(|job| job.id),
+                ahead.any(|job| play.cluster.state.may_reserve(job)),
+            )
         };
-        let (epoch, expected) = first(self);
+        let (epoch, expected, may_be_held) = first(self);
         let events = self.apply(Command::Claim { worker, epoch, max });
         let claimed: Vec<_> = events.iter().filter_map(Event::job).map(|job| job.id).collect();
-        assert_eq!(claimed.first().copied(), expected, "seed {}", self.seed);
+        assert!(may_be_held || claimed.first().copied() == expected, "seed {}", self.seed);
         let has_enough = number(claimed.len()) == u64::from(max);
-        assert!(has_enough || first(self).1.is_none(), "seed {}: more could run", self.seed);
+        let (_, left, may_be_held) = first(self);
+        assert!(has_enough || left.is_none() || may_be_held, "seed {}: more could run", self.seed);
     }
 
     fn finish(&mut self) {

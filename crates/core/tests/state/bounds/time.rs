@@ -2,8 +2,8 @@
 
 use stint_core::{
     ActionLimits, Alarm, Alerts, Command, CronPolicy, CronReset, Firing, Grants, Limit, Line,
-    Missed, NewCron, NewJob, NewToken, Passed, Rate, Refusal, Role, Rule, Slow, Span, Status,
-    Stream, TickRange, TimeReset, Timestamp, TokenHash, TokenId, limits,
+    Missed, NewCron, NewJob, NewJobExtra, NewToken, Passed, Rate, Refusal, Role, Rule, Slow, Span,
+    Status, Stream, TickRange, TimeReset, Timestamp, TokenHash, TokenId, limits,
 };
 
 use super::cluster::{ACTION, Cluster, exit, job, new_cron, new_job, put_cron, worker};
@@ -256,4 +256,16 @@ fn a_redate_is_limited_like_a_compaction() {
     let mut cluster = started(Cluster::with_worker(&[]));
     let jobs = vec![job(1); limits::COMPACTED_PER_ENTRY_MAX + 1];
     cluster.assert_over_limit("jobs to redate", Command::RedateJobs(jobs));
+}
+
+#[test]
+fn a_delay_keeps_its_length_through_a_reset() {
+    let mut cluster = started(watched(10));
+    cluster.set_clocks(YEAR_MS);
+    let extra = NewJobExtra { delay: Some(Span::from_ms(HOUR_MS)), ..NewJobExtra::default() };
+    let new = NewJob { extra: Some(Box::new(extra)), ..new_job(1) };
+    let id = new.id;
+    cluster.ok(Command::Submit(new));
+    cluster.reset_time(0);
+    assert_eq!(cluster.state.job(id).map(|job| job.scheduled_at), Some(at(HOUR_MS)));
 }

@@ -205,7 +205,7 @@ impl Cluster {
 
     pub(crate) fn try_declare(&mut self, changes: Vec<DeclaredChange>) -> Result<Reply, Refusal> {
         let declare = Declare { set: "etl".into(), revision: self.state.revision(), changes };
-        let predicted = self.state.dry_run()(declare.clone());
+        let predicted = self.state.without_jobs().dry_run(declare.clone());
         let reply = self.apply(Command::Declare(Box::new(declare)));
         assert_eq!(predicted, reply.clone().map(drop), "a dry run refuses the same");
         reply

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use stint_core::{
-    BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronPolicy, Day, Event,
-    Firing, Job, JobId, JobSpec, NewBackfill, NewCron, Occasion, Rerun, RunOptions, ScheduledTime,
-    Status, Step, Subject, Timestamp, limits,
+    BackfillChange, BackfillId, BackfillTicks, Command, Cron, CronId, CronKind, CronPolicy, Day,
+    Event, Firing, Job, JobId, JobSpec, NewBackfill, NewCron, Occasion, Rerun, RunOptions,
+    ScheduledTime, Status, Step, Subject, Timestamp, limits,
 };
 use stint_test_rng::Rng;
 
 use super::cluster::{Cluster, FLOW, WORK, parameter, put_script, put_workflow, step, template};
 
 mod holes;
+mod kinds;
 
 const INTERVAL_MS: u64 = 1_000;
 /// The start of the oldest backfill, a few ticks before the cron is created.
@@ -77,10 +78,15 @@ impl Cluster {
 
     /// Lets time pass, and returns the runs of the ticks in it.
     fn pass(&mut self, ms: u64) -> Vec<JobId> {
+        self.pass_as(None, ms)
+    }
+
+    fn pass_as(&mut self, kind: Option<CronKind>, ms: u64) -> Vec<JobId> {
         let (cron, times) = (self.cron(), self.ticks(self.now_ms, self.now_ms + ms));
         let ticks: Vec<_> = times.iter().map(|time| time.at).collect();
         self.now_ms += ms;
         self.ok(Command::Fire(vec![Firing {
+            kind,
             cron: cron.key(),
             generation: cron.generation,
             cursor: cron.next_run.expect("the schedule goes on"),

@@ -1,8 +1,8 @@
 //! Renames of actions that have unfinished jobs.
 
 use stint_core::{
-    Command, CronId, CronPolicy, DeclaredChange, JobSpec, NewCron, Refusal, Status, Subject,
-    Timeout, Timestamp, limits,
+    Command, CronId, CronPolicy, DeclaredChange, JobSpec, Level, NewCron, Refusal, Status, Subject,
+    Timeout, Timestamp, invariant, limits,
 };
 
 use super::cluster::{Cluster, FLOW, WORK, max_running, put_script, step};
@@ -78,13 +78,16 @@ fn a_refused_declaration_renames_nothing() {
 
 #[test]
 fn the_refusal_of_a_large_rename_names_a_way_out() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::at_level(Level::FLOOR);
+    cluster.declare(vec![put_script("dump", "a")]);
     cluster.is_checked = false;
     for _ in 0..=limits::RENAMED_JOBS_MAX {
         cluster.start("dump");
     }
     let message = cluster.try_declare(vec![rename("dump", "export")]).unwrap_err().to_string();
     assert!(message.contains("has 100001; rename fewer actions at once"), "{message}");
+    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
+    cluster.declare(vec![rename("dump", "export")]);
 }
 
 #[test]
@@ -128,4 +131,57 @@ fn an_action_keeps_its_last_unused_names() {
     cluster.declare(vec![put_script("19", "another")]);
     assert_eq!(cluster.state.former_names(&"20".into()).count(), limits::FORMER_NAMES_MAX - 1);
     assert_eq!(cluster.state.new_name_of("19"), None);
+}
+
+#[test]
+fn history_follows_its_action_through_a_swap() {
+    let mut cluster = cluster();
+    cluster.declare(vec![put_script("purge", "b")]);
+    let job = cluster.start("dump");
+    cluster.claim();
+    cluster.exit(job, 0, "");
+    let stored = cluster.state.with_identities(cluster.job(job));
+    for (from, to) in [("dump", "spare"), ("purge", "dump"), ("spare", "purge")] {
+        cluster.declare(vec![rename(from, to)]);
+    }
+    assert_eq!(cluster.state.with_current_names(stored).spec.action, "purge");
+}
+
+#[test]
+fn an_upgrade_keeps_the_history_of_former_names() {
+    let mut cluster = Cluster::at_level(Level::FLOOR);
+    cluster.declare(vec![put_script("dump", "a")]);
+    cluster.declare(vec![rename("dump", "export")]);
+    cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
+    cluster.declare(vec![put_script("dump", "b")]);
+    let stored = |name: &str| cluster.state.actions_stored_as(&[name.into()].into());
+    assert_eq!(stored("export"), ["dump".into(), "export".into()].into());
+    assert!(stored("dump").is_disjoint(&stored("export")));
+}
+
+#[test]
+fn a_long_queue_has_its_new_names_at_once() {
+    let mut cluster = Cluster::with(vec![step("a", &[])]);
+    cluster.is_checked = false;
+    cluster.declare(vec![put_script("dump", "a"), put_script("purge", "b")]);
+    let jobs: Vec<_> =
+        (0..9_000).map(|number| cluster.start(["dump", "purge", FLOW][number % 3])).collect();
+    for (from, to) in [("dump", "spare"), ("purge", "dump"), ("spare", "purge"), (WORK, "task")] {
+        cluster.declare(vec![rename(from, to)]);
+        assert_eq!(invariant::check(&cluster.state), Ok(()));
+    }
+    let names = |cluster: &Cluster| {
+        let last = jobs[8_997..].iter().map(|id| cluster.job(*id));
+        last.map(|job| {
+            job.workflow_run()
+                .map_or(&job.spec.action, |run| &run.workflow.steps()[0].action)
+                .to_string()
+        })
+        .collect::<Vec<_>>()
+    };
+    assert_eq!(names(&cluster), ["purge", "dump", "task"]);
+    assert!(cluster.state.next_deadline().is_some(), "the records are not all updated yet");
+    (0..100).for_each(|_| cluster.wait(1));
+    assert_eq!(names(&cluster), ["purge", "dump", "task"]);
+    assert_eq!(cluster.state.next_deadline(), None);
 }

@@ -1,22 +1,14 @@
 //! Converts the holes of a cron to the days that a backfill needs, and selects the crons for which they are a problem.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stint_consensus::{Error, blocking};
-use stint_core::{
-    Cron, Day, Holes, Missed, Parameters, ScheduledTime, State, Step, StepKind, TimeRange,
-    Timestamp,
-};
+use stint_core::{Cron, CronKind, CronKinds, Day, Holes, State, TimeRange, Timestamp};
 use stint_proto::v0;
 use stint_schedule::Timeline;
 
 use crate::api::{Api, ApiError};
 use crate::parse::timestamp;
-
-/// The texts by which a definition or a parameter refers to the period of its job.
-const PERIOD_NAMES: [&str; 3] =
-    ["STINT_SCHEDULED_", "STINT_PREVIOUS_SCHEDULED_AT", ScheduledTime::PLACEHOLDER_PREFIX];
 
 impl Api {
     pub(in crate::api) async fn holes_of(
@@ -35,7 +27,7 @@ impl Api {
     }
 }
 
-/// Returns those of the crons that have holes, and whose action uses its period or is waited for.
+/// Returns those of the crons that have holes, and need every period.
 pub(in crate::api) fn needing_attention<'a>(
     state: &State,
     crons: impl Iterator<Item = &'a Arc<Cron>>,
@@ -44,49 +36,13 @@ pub(in crate::api) fn needing_attention<'a>(
     if crons.is_empty() {
         return crons;
     }
-    let workflows = state.declared_actions().filter_map(|it| it.offer.workflow.as_ref());
-    let waits = workflows.flat_map(|it| it.steps()).filter(|step| step.only_waits());
-    let awaited: BTreeSet<_> = waits.filter_map(|step| step.named_action()).collect();
-    crons.retain(|cron| {
-        cron.policy.missed == Missed::All
-            || awaited.contains(&cron.spec.action)
-            || has_period(cron.spec.parameters.as_ref())
-            || uses_period(state, &cron.spec.action)
-    });
+    let kinds = CronKinds::new(state);
+    crons.retain(|cron| kinds.of(cron) != Some(CronKind::Latest));
     crons
 }
 
 fn has_holes(cron: &Cron) -> bool {
     !cron.history.periods.holes.all.is_empty() && !cron.policy.everywhere
-}
-
-/// Checks whether the declarations of an action, or of the actions of its steps, refer to the scheduled time.
-fn uses_period(state: &State, action: &str) -> bool {
-    let mut seen = BTreeSet::new();
-    let mut rest = vec![action];
-    while let Some(action) = rest.pop() {
-        let steps = state.workflow(action).map_or(&[][..], |it| it.steps());
-        let mut declared =
-            state.offer(action).into_iter().flat_map(|it| it.declarations.parameters.values());
-        if state.declared_action(action).is_some_and(|it| names_period(&it.definition))
-            || declared.any(|it| it.default.as_deref().is_some_and(names_period))
-            || state.action_config(action).is_some_and(|it| has_period(it.parameters.as_ref()))
-            || steps.iter().any(|step| matches!(step.kind, StepKind::Wait { .. }))
-            || steps.iter().flat_map(Step::templates).any(|(_, it)| names_period(it.text()))
-        {
-            return true;
-        }
-        rest.extend(steps.iter().map(|step| step.action.as_str()).filter(|it| seen.insert(*it)));
-    }
-    false
-}
-
-fn has_period(parameters: Option<&Parameters>) -> bool {
-    parameters.into_iter().flatten().any(|(_, value)| names_period(value))
-}
-
-fn names_period(text: &str) -> bool {
-    PERIOD_NAMES.iter().any(|name| text.contains(name))
 }
 
 /// Joins the holes on the same or consecutive days. A moment belongs to the day of the first tick at or after it.

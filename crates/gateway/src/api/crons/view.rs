@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Backfill, Cron, Generation, Health, JobId, Maintenance, NewCron, Pause, State, Status, Subject,
-    TickOutcome, TickRecord, Timestamp,
+    Backfill, Cron, CronKind, CronKinds, Generation, Health, JobId, Maintenance, NewCron, Pause,
+    State, Status, Subject, TickOutcome, TickRecord, Timestamp,
 };
 use stint_proto::v0;
 
@@ -14,6 +14,8 @@ use crate::api::{Api, ApiError, tags};
 #[derive(Debug, Clone)]
 pub(crate) struct CronRuns {
     pub(crate) cron: Arc<Cron>,
+    /// In lists, the kind of its last firing.
+    pub(crate) kind: Option<CronKind>,
     /// `None` while it is paused, and once the schedule has ended.
     pub(crate) next_run: Option<Timestamp>,
     /// The status of the most recent job, if known.
@@ -33,6 +35,7 @@ impl CronRuns {
     /// Wraps a cron without the last job's status or the cron's health.
     pub(crate) fn of(cron: Arc<Cron>, next_run: Option<Timestamp>) -> Self {
         Self {
+            kind: cron.history.periods.kind,
             cron,
             next_run,
             last: None,
@@ -95,6 +98,7 @@ impl Api {
             let tags = self.tags_of(&cron);
             let maintenance = self.maintenance_of(&cron);
             CronRuns {
+                kind: cron.history.periods.kind,
                 cron,
                 next_run,
                 last,
@@ -120,7 +124,19 @@ impl Api {
         let tags = self.tags_of(&cron);
         let maintenance = self.maintenance_of(&cron);
         let holes = self.holes_of(&cron).await?;
-        Ok(CronRuns { cron, next_run, last, health, backfill, maintenance, tags, ticks, holes })
+        let kind = self.replica.with_state(|state| CronKinds::new(state).of(&cron));
+        Ok(CronRuns {
+            cron,
+            kind,
+            next_run,
+            last,
+            health,
+            backfill,
+            maintenance,
+            tags,
+            ticks,
+            holes,
+        })
     }
 
     fn maintenance_of(&self, cron: &Cron) -> Option<Arc<Maintenance>> {

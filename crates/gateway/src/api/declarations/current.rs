@@ -39,6 +39,7 @@ pub(super) struct CurrentDeclarations {
     pub(super) tokens: Vec<Arc<Token>>,
     /// The current name for each former name of an action or schedule.
     pub(super) past_renames: BTreeMap<stint_core::Subject, stint_core::Subject>,
+    pub(super) identities: stint_core::Identities,
     pub(super) paused_queues: BTreeSet<ActionName>,
     /// The sets that have a revision.
     pub(super) revised_sets: BTreeSet<SetName>,
@@ -63,10 +64,23 @@ impl CurrentDeclarations {
             workers: state.workers().cloned().collect(),
             unfinished: unfinished.collect(),
             past_renames: state.past_renames().collect(),
+            identities: state.identities().clone(),
             paused_queues: state.paused().map(|(action, _)| action.into()).collect(),
             revised_sets: state.revised_sets().cloned().collect(),
             removed: teams::Removed::from_state(state),
             tokens: state.tokens().filter(|it| !it.grants.actions.is_empty()).cloned().collect(),
+        }
+    }
+
+    /// Takes the numbers of the schedules' jobs from `other`, because a copy of the state without jobs lacks them.
+    pub(super) fn count_jobs_of_crons_like(&mut self, other: &Self) {
+        let by_id: BTreeMap<_, _> = other
+            .unfinished
+            .iter()
+            .filter_map(|((_, cron), jobs)| Some(((*cron)?, *jobs)))
+            .collect();
+        for ((_, cron), jobs) in &mut self.unfinished {
+            *jobs = cron.and_then(|id| by_id.get(&id).copied()).unwrap_or(*jobs);
         }
     }
 

@@ -18,7 +18,8 @@ impl Api {
         }
         let Command::Declare(new) = command else { unreachable!("it was made above") };
         let replica = self.replica.clone();
-        self.run_blocking(caller, move || Ok(replica.with_state(State::dry_run)(*new))).await
+        self.run_blocking(caller, move || Ok(replica.with_state(State::without_jobs).dry_run(*new)))
+            .await
     }
 }
 

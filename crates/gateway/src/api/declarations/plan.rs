@@ -293,8 +293,11 @@ fn change(
                     DeclaredChange::DeleteCron { cron: key, undecided }
                 }
                 Some(schedule) => {
-                    let new = new_cron(schedule, previous.map(|cron| &**cron), anchor, first_runs);
-                    DeclaredChange::PutCron(Box::new(new?))
+                    let new = new_cron(schedule, previous.map(|cron| &**cron), anchor, first_runs)?;
+                    DeclaredChange::PutCron(Box::new(NewCron {
+                        policy: new.policy.at_level(current.level),
+                        ..new
+                    }))
                 }
             }
         }
@@ -315,11 +318,18 @@ fn new_cron(
         first_runs.entry((wanted.schedule.clone(), wanted.time_zone.clone())).or_insert_with(
             || stint_schedule::Schedule::parse(&wanted.schedule, zone)?.first_run(anchor),
         );
-    let next_run = *first.as_ref().map_err(|error| {
+    let mut next_run = *first.as_ref().map_err(|error| {
         ApiError::InvalidParameters(format!("actions.{}.schedules: {error}", wanted.action))
     })?;
     let is_other =
         |cron: &&Cron| cron.schedule != wanted.schedule || cron.time_zone.as_deref() != zone;
+    let undecided = previous.filter(is_other).and_then(|cron| undecided(cron, anchor));
+    let mut anchor = anchor;
+    if previous.as_ref().is_some_and(is_other) {
+        let schedule = stint_schedule::Schedule::parse(&wanted.schedule, zone)?;
+        anchor = schedule.anchor_after(previous, anchor);
+        next_run = schedule.first_run(anchor)?;
+    }
     let parameters = Some(wanted.parameters.clone()).filter(|parameters| !parameters.is_empty());
     let (spec, retries) = wanted.options.clone().into_spec(wanted.action.clone(), parameters);
     Ok(NewCron {
@@ -335,7 +345,7 @@ fn new_cron(
         policy: wanted.policy.clone(),
         anchor,
         next_run,
-        undecided: previous.filter(is_other).and_then(|cron| undecided(cron, anchor)),
+        undecided,
     })
 }
 

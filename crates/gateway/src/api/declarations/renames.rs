@@ -176,6 +176,7 @@ pub(super) fn apply(
     let mut after = CurrentDeclarations::from_state(&state);
     // The copy may be newer than the declarations that were checked. The log then refuses the plan.
     after.revision = current.revision;
+    after.count_jobs_of_crons_like(current);
     Ok(Some(after))
 }
 

@@ -16,6 +16,7 @@ use stint_proto::v0;
 use super::current::CurrentDeclarations;
 use super::ownership::Request;
 use super::plan::Plan;
+use crate::api::teams::View;
 use crate::api::{Api, ApiError, Caller};
 use crate::parse;
 
@@ -35,15 +36,14 @@ impl Api {
         let names = self.replica.with_state(|state| {
             set = set.take().or_else(|| Some(state.declared_action(action)?.set.clone()));
             let steps = state.workflow(action).into_iter().flat_map(|workflow| workflow.steps());
-            state.with_former_names(
+            state.actions_stored_as(
                 &steps.map(|step| step.action.clone()).chain([action.into()]).collect(),
             )
         });
         let has_action = !action.is_empty();
-        let view = caller.view().clone();
+        let is_visible = self.revisions_in(caller.view().clone());
         let is_wanted = move |it: &Revision| {
-            view.has_team(it.note.team.as_ref())
-                && !(has_action && it.note.actions.is_disjoint(&names))
+            is_visible(it) && !(has_action && it.note.actions.is_disjoint(&names))
         };
         let found =
             self.replica.revisions(set, is_wanted).await.map_err(ApiError::from_read_error)?;
@@ -58,18 +58,27 @@ impl Api {
         let v0::GetRevisionRequest { set, number } = request;
         let _slot = self.acquire_page_slot(caller).await?;
         self.barrier().await?;
-        let view = caller.view().clone();
-        let is_wanted = move |it: &Revision| {
-            view.has_team(it.note.team.as_ref()) && (number == 0 || it.number == u64::from(number))
-        };
+        let is_visible = self.revisions_in(caller.view().clone());
+        let is_wanted =
+            move |it: &Revision| is_visible(it) && (number == 0 || it.number == u64::from(number));
         let found = self.replica.revisions(Some(set.as_str().into()), is_wanted).await;
         let Some(found) = found.map_err(ApiError::from_read_error)?.into_iter().next() else {
             return Err(ApiError::NoSuchRevision { set: parse::shown(&set).to_owned(), number });
         };
         let revision = Some(describe(&found));
-        let RevisionBody { text, differences } =
+        let RevisionBody { text, differences, .. } =
             self.replica.revision_body(found).await.map_err(ApiError::from_read_error)?;
         Ok(v0::GetRevisionResponse { revision, differences, text })
+    }
+
+    /// Returns the test for the revisions that a caller may read. Those of a removed team belong to the cluster.
+    pub(super) fn revisions_in(&self, view: View) -> impl Fn(&Revision) -> bool + Send + use<> {
+        let teams = self.replica.with_state(stint_core::State::team_identities);
+        move |it| {
+            view.has_team(
+                it.note.team.as_ref().filter(|team| teams.get(*team) == Some(&it.team_identity)),
+            )
+        }
     }
 }
 
@@ -138,6 +147,7 @@ pub(super) fn whole_set(current: &CurrentDeclarations, kept: File, wanted: &File
 /// Adds its revision to a plan. A set that is older than its history first gets one for its present declarations.
 pub(super) fn record(
     before: &CurrentDeclarations,
+    renamed: &CurrentDeclarations,
     plan: &mut Plan,
     whole: &File,
     rollback_of: Option<u64>,
@@ -151,7 +161,12 @@ pub(super) fn record(
             is_baseline: true,
             ..RevisionNote::default()
         };
-        plan.changes.push(change(note, &before.file(Some(&plan.set), None)?, String::new()));
+        plan.changes.push(change(
+            before,
+            note,
+            &before.file(Some(&plan.set), None)?,
+            String::new(),
+        ));
     }
     let texts = plan.differences.iter().map(|it| it.text.as_str());
     let more = |count: u64| (count > 0).then(|| format!("and {count} more"));
@@ -165,12 +180,14 @@ pub(super) fn record(
     let team = whole.team.clone().or(owner).filter(|team| !team.is_empty());
     let note = RevisionNote {
         summary,
-        actions: first_names(&plan.actions),
+        actions: first_names(
+            &plan.actions.iter().map(|it| renamed.identities.of_action(it)).collect(),
+        ),
         team,
         rollback_of,
         is_baseline: false,
     };
-    plan.changes.push(change(note, whole, differences));
+    plan.changes.push(change(renamed, note, whole, differences));
     Ok(())
 }
 
@@ -183,7 +200,14 @@ fn first_names(all: &BTreeSet<ActionName>) -> BTreeSet<ActionName> {
     all.iter().take_while(fits).cloned().collect()
 }
 
-fn change(note: RevisionNote, set: &File, differences: String) -> DeclaredChange {
-    let body = RevisionBody { text: stint_declare::write(set), differences }.encode();
+fn change(
+    current: &CurrentDeclarations,
+    note: RevisionNote,
+    set: &File,
+    differences: String,
+) -> DeclaredChange {
+    let all = set.actions.keys().map(|name| (name.clone(), current.identities.of_action(name)));
+    let identities = all.filter(|(name, identity)| name != identity).collect();
+    let body = RevisionBody { text: stint_declare::write(set), differences, identities }.encode();
     DeclaredChange::AddRevision(Box::new(NewRevision { note, body }))
 }

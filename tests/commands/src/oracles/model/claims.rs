@@ -65,15 +65,50 @@ impl Model {
         // The sort is stable, so ties stay in order of creation.
         candidates.sort_by_key(|i| Self::place(&self.jobs[*i].job));
         let mut used = self.used_by(worker.id);
-        let mut chosen = Vec::new();
+        let mut chosen: Vec<usize> = Vec::new();
+        let mut blocked = Vec::new();
         for i in candidates {
             let job = &self.jobs[i].job;
-            if chosen.len() < max && Self::fits(worker, &used, job) {
+            let line = (&job.spec.action, job.need());
+            if chosen.len() >= max || blocked.contains(&line) {
+                continue;
+            }
+            if Self::fits(worker, &used, job) {
                 add(&mut used, job);
                 chosen.push(i);
+                continue;
+            }
+            blocked.push(line);
+            let follows = |i: &usize| Self::makes_room(&self.jobs[*i].job, job);
+            if !chosen.iter().any(follows) && self.reserves(worker, job) {
+                add(&mut used, job);
             }
         }
         chosen
+    }
+
+    fn makes_room(run: &Job, job: &Job) -> bool {
+        run.spec.action == job.spec.action
+            && need_of(job).iter().all(|(name, amount)| run.need().amount(name) >= *amount)
+    }
+
+    /// Checks whether a job that does not fit now keeps its capacity from later ones.
+    fn reserves(&self, worker: &Worker, job: &Job) -> bool {
+        let mut lasting = BTreeMap::new();
+        let runs = self
+            .live_jobs()
+            .filter(|it| it.running_attempt().is_some_and(|run| run.worker == worker.id));
+        for run in runs {
+            let since = run.running_attempt().map_or(self.now, |it| it.started_at.as_ms());
+            if run.extra().children.left > 0 || self.now >= since + 3_600_000 {
+                add(&mut lasting, run);
+            } else if Self::makes_room(run, job) {
+                return false;
+            }
+        }
+        self.level >= 9
+            && need_of(job).values().sum::<u64>() > 1
+            && Self::fits(worker, &lasting, job)
     }
 
     /// Checks whether the worker's release is known to be unable to decode the job.

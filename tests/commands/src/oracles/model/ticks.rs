@@ -156,7 +156,7 @@ impl Model {
             .map(|tick| {
                 !is_late(*tick)
                     || cron.policy.missed == Missed::All
-                    || cron.policy.missed == Missed::One
+                    || matches!(cron.policy.missed, Missed::One | Missed::Auto)
                         && *tick == last
                         && !in_time
                         && !firing.has_more

@@ -149,6 +149,7 @@ impl Teams {
         let generation = stored.expect("the cron exists").generation;
         let next_run = Some(tick.plus(Span::from_ms(1_000)));
         Ok(Firing {
+            kind: None,
             cron,
             generation,
             cursor: tick,

@@ -100,6 +100,7 @@ fn firing(words: &mut Words<'_>, state: &State, key: CronKey) -> Result<Firing, 
     let has_more = words.named("more").is_some();
     let ticks = words.plain.by_ref().map(instant).collect::<Result<_, _>>()?;
     Ok(Firing {
+        kind: None,
         cron: key,
         generation,
         cursor,
