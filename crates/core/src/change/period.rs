@@ -143,7 +143,7 @@ fn after_newest(state: &State, cron: &Cron, worker: Option<WorkerId>) -> Option<
 }
 
 /// Checks whether `overlap` and the order of ticks apply to a job.
-fn counts(job: &Job) -> bool {
+pub(crate) fn counts(job: &Job) -> bool {
     !job.is_backfill() && !job.is_trial()
 }
 

@@ -194,7 +194,8 @@ fn policy_for(cron: &Cron, tick: Timestamp) -> Missed {
     cron.policy.missed_for(cron.history.periods.kind.filter(|_| !was_paused))
 }
 
-/// Returns where the covered time before `at` ends. `records` are the earlier ticks of this firing.
+/// Returns where the covered time before `at` ends. A job that the tick replaces covers nothing. `records` are the
+/// earlier ticks of this firing.
 fn undone_before(
     state: &State,
     firing: &Firing,
@@ -206,7 +207,15 @@ fn undone_before(
     for hole in holes_of(cron, firing, records) {
         periods.to_mut().skip(hole);
     }
-    periods.undone_before(state.unresolved_since(cron).map_or(at, |since| since.min(at)))
+    let replaced = jobs_of(state, cron).into_iter().flatten();
+    let replaced = replaced
+        .take(if cron.policy.overlap == Overlap::Replace {
+            limits::REPLACED_PER_TICK_MAX
+        } else {
+            0
+        })
+        .filter_map(|id| state.jobs.get(id).filter(|job| period::counts(job))?.period()?.previous);
+    periods.undone_before(replaced.chain(state.unresolved_since(cron)).fold(at, Timestamp::min))
 }
 
 /// Starts the period of a tick where the last one ended. The leader knows only the current schedule and calendars.

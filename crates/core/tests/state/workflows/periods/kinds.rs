@@ -103,6 +103,15 @@ fn a_failure_behind_a_success_is_left_to_the_next_tick() {
 }
 
 #[test]
+fn a_tick_covers_the_time_of_the_job_that_it_replaces() {
+    let mut cluster = Cluster::with_script(Overlap::Replace);
+    for _ in 0..3 {
+        cluster.pass_as(LATEST, 1_000);
+    }
+    assert_eq!(cluster.round(0), [(0, 3)]);
+}
+
+#[test]
 fn an_explicit_overlap_gives_each_tick_its_job() {
     let mut cluster = Cluster::with_script(Overlap::Allow);
     for _ in 0..2 {
