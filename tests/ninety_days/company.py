@@ -3,6 +3,7 @@
 import math
 import random
 import re
+import subprocess
 import sys
 import time
 import tomllib
@@ -150,11 +151,19 @@ class Company:
         self.cluster.cli(kind, "resume", action)
         self.held.remove(action)
 
+    def fill_holes(self, action: str) -> None:
+        """Runs the backfills that `stint status` suggests."""
+        status = subprocess.run(self.cluster.command("status"), capture_output=True, text=True, check=False).stdout
+        for command in re.findall(rf"stint (cron backfill {action} .*)", status):
+            self.cluster.cli(*command.split())
+
     def pass_night(self, days: int = 1) -> None:
         """Moves the clock ahead under the running processes, and waits for the nightly schedules to fire."""
         day = self.host.today() + days
         self.host.move_to(day)
+        self.wait_for_ticks(day)
 
+    def wait_for_ticks(self, day: int) -> None:
         def unfired() -> list[str]:
             active = (it for it in self.client.crons() if it.action not in self.held)
             return [f"{it.action} has not fired" for it in active if it.next_run.seconds <= self.host.time_of(day)]

@@ -1,7 +1,5 @@
 """The operations after which each period of a schedule must be done once, or be listed as a hole."""
 
-import re
-import subprocess
 from datetime import datetime
 
 import tomli_w
@@ -28,9 +26,7 @@ def turn_host_off(company: Company) -> None:
     if listed != [company.host.time_of(today), company.host.time_of(today + 1)]:
         company.report("ledger", f"stocktake has not run on day {today + 1}, but its holes are {holes}")
     expect(company, "stocktake", today + 1)
-    status = subprocess.run(company.cluster.command("status"), capture_output=True, text=True, check=False).stdout
-    for command in re.findall(r"stint (cron backfill stocktake .*)", status):
-        company.cluster.cli(*command.split())
+    company.fill_holes("stocktake")
     retire(company, "stocktake")
 
 

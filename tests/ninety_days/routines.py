@@ -123,10 +123,15 @@ def forget_paused_queue(company: Company) -> Iterator[None]:
 
 
 def forget_paused_schedule(company: Company) -> Iterator[None]:
+    # A pause before the first tick leaves no hole.
+    while not company.cluster.call("/crons/report")["fired"]:
+        yield None
     company.settle()
     company.pause("cron", "report")
     yield from [None] * 3
     company.resume("cron", "report")
+    company.wait_for_ticks(company.host.today())
+    company.fill_holes("report")
 
 
 # How often each routine starts, on random days, or None for every working day.

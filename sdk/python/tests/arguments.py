@@ -172,7 +172,7 @@ def observe(value: Any) -> object:
 def send(hint: Any, value: object, on_change: Literal["error", "always"] = "error", *, is_exact: bool = False) -> Any:
     converter = Converter("the argument", hint, is_exact=is_exact)
     with warnings.catch_warnings(record=True, action=on_change, category=errors.ChangedArgumentWarning) as caught:
-        text = converter.to_parameter(value).text
+        text = converter.to_parameter(value)
     equal(len(caught), int(on_change == "always"))
     return converter.from_parameter(text)
 
@@ -197,7 +197,7 @@ def the_member_of_a_union_arrives(cluster: Cluster, client: Client) -> None:
     for hint, values in UNIONS:
         equal(observe([send(hint, value) for value in values]), observe(values))
     # An older worker reads only the JSON.
-    equal(json.loads(Converter("", str | date).to_parameter(DAY).text), "2027-01-04")
+    equal(json.loads(Converter("", str | date).to_parameter(DAY)), "2027-01-04")
 
 
 def exact_arguments_accept_equal_values(cluster: Cluster, client: Client) -> None:
@@ -273,7 +273,7 @@ def an_iterator_stays_an_iterator(cluster: Cluster, client: Client) -> None:
 
 def an_unset_field_keeps_the_callers_default(cluster: Cluster, client: Client) -> None:
     caller, worker = (create_model("Payment", mode=(str, mode)) for mode in ("live", "sandbox"))
-    received = Converter("", worker).from_parameter(Converter("", caller).to_parameter(caller()).text)
+    received = Converter("", worker).from_parameter(Converter("", caller).to_parameter(caller()))
     equal((received.mode, received.model_fields_set), ("live", set()))
 
 

@@ -128,8 +128,10 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
         ..Options::default()
     });
     for name in names {
-        // No worker has this capacity, because only the ticks matter.
-        let cron = json!({ "action": name, "schedule": "* * * * * *", "missed": name, "capacityMap": { "none": 1 } });
+        // No worker has this capacity, because only the ticks matter. By default, waiting ticks would be merged.
+        let cron = json!({
+            "action": name, "schedule": "* * * * * *", "missed": name, "overlap": "allow", "capacityMap": { "none": 1 },
+        });
         cluster.post_until(0, "/api/v0/crons", &cron.to_string(), 202);
     }
     wait_for("two ticks of each cron", || {

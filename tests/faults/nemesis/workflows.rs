@@ -26,7 +26,7 @@ impl WorkflowLoad {
     /// Submits a first run, so that every cell has one, and then starts the client.
     pub(super) fn start(cluster: &Cluster, caller: &Caller, seed: u64) -> Self {
         let mut rng = Rng::stream(seed, 1);
-        let file = json!({"text": random_workflows(&mut rng), "prune": true});
+        let file = json!({"text": random_workflows(&mut rng), "prune": true, "takeOver": true});
         cluster.post_until(0, "/api/v0/declarations", &file.to_string(), 200);
         let first_run = cluster.submit(0, &json!({"action": WORKFLOW}).to_string());
         let should_stop = Arc::new(AtomicBool::new(false));
@@ -59,7 +59,9 @@ fn send_requests(caller: &Caller, mut rng: Rng, mut last_run: String, should_sto
     let post = |path: &str, body: Value| {
         caller.retry_until(Instant::now(), "POST", &format!("/api/v0/{path}"), &body.to_string())
     };
-    let apply = |text: &str| drop(post("declarations", json!({"text": text, "prune": true})));
+    let apply = |text: &str| {
+        drop(post("declarations", json!({"text": text, "prune": true, "takeOver": true})));
+    };
     while !should_stop.load(Ordering::Relaxed) {
         match rng.below(8) {
             0 => apply(&random_workflows(&mut rng)),

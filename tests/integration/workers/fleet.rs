@@ -152,7 +152,7 @@ fn file(dir: &Path, has_schedules: bool) -> String {
                    }| {
         let schedule = format!(
             "[[actions.{action}.schedules]]\nschedule = '*/{period_seconds} * * * * *'\n\
-             missed_window = '10m'\neverywhere = {is_everywhere}\n"
+             missed_window = '10m'\noverlap = 'allow'\neverywhere = {is_everywhere}\n"
         );
         format!(
             "[actions.{action}]\nworking_dir = '{}'\nshell = '''beats={heartbeats}{SCRIPT}'''\n{placement}\n{}",

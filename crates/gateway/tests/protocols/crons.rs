@@ -79,7 +79,7 @@ async fn cron_lifecycle() {
         "stopTimeout": "1.50s", "nextRun": second["nextRun"], "timeZone": "Europe/Berlin",
         "missed": "one", "missedWindow": "10s", "overlap": "allow", "jitter": "",
         "isPaused": false, "fired": 0, "skipped": {}, "noRetries": false,
-        "inWords": "every 1 hour and 30 minutes",
+        "inWords": "every 1 hour and 30 minutes", "isMissedAuto": true, "isOverlapAuto": true,
     });
     assert_eq!(second, expected);
     assert_eq!(cluster.get("/api/v0/crons").await.json(), json!({"crons": [second]}));
