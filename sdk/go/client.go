@@ -31,6 +31,7 @@ type Client struct {
 	timeout  time.Duration
 	// current is the index of the replica at which calls start.
 	current atomic.Int32
+	hedging hedging
 }
 
 // Close closes all connections, and fails the calls in progress.
@@ -50,7 +51,8 @@ func (c *Client) Close() {
 func (c *Client) Invoke(ctx context.Context, method string, args, response any, options ...grpc.CallOption) (err error) {
 	request, key := withKey(args.(proto.Message))
 	// A value that cannot be encoded must not look like a failure of the network.
-	if _, err := proto.Marshal(request); err != nil {
+	encoded, err := proto.Marshal(request)
+	if err != nil {
 		return fmt.Errorf("invalid request: %w", err)
 	}
 	isRead, isListed := methods.IsRead[method]
@@ -67,11 +69,13 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 	}
 	f, unary, mayHaveApplied := c.startFailover(wait), call{method, request, wait > 0, options}, false
 	for err = ctx.Err(); err == nil; {
-		if !isSafe {
-			err = probe(ctx, f)
-		}
-		if err == nil {
-			err = f.attempt(ctx, shorter(timeout, time.Until(f.deadline)), unary, response, func() {})
+		// A late copy of any other write could undo a later call.
+		if isRead || key != "" {
+			extra := wait + time.Duration(len(encoded))*hedgeDelayPerByte
+			err = f.race(ctx, shorter(timeout, time.Until(f.deadline)), extra, unary, response.(proto.Message))
+			mayHaveApplied = mayHaveApplied || f.isCopied && !isRead
+		} else if err = probe(ctx, f); err == nil {
+			err = f.attempt(ctx, shorter(timeout, time.Until(f.deadline)), unary, response)
 		}
 		if refusal, ok := err.(*RefusedError); ok && mayHaveApplied && refusal.RetryAfter > 0 {
 			// A temporary refusal does not reveal whether the earlier attempt was applied.
@@ -96,7 +100,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 // probe detects a dead or frozen replica with a harmless call, before one that cannot be repeated.
 func probe(ctx context.Context, f *failover) error {
 	harmless := call{method: "/stint.v0.Tokens/GetCaller", request: &stintv0.GetCallerRequest{}}
-	err := f.attempt(ctx, shorter(attemptTimeout, time.Until(f.deadline)), harmless, &stintv0.Caller{}, func() {})
+	err := f.race(ctx, shorter(attemptTimeout, time.Until(f.deadline)), 0, harmless, &stintv0.Caller{})
 	if failure, ok := err.(*attemptError); ok {
 		return &attemptError{reason: failure.reason}
 	}
@@ -121,7 +125,7 @@ func withKey(request proto.Message) (proto.Message, string) {
 }
 
 // NewStream implements [grpc.ClientConnInterface]. It fails over until the first message has arrived. After that, a
-// failure is [ErrInterrupted]. [Client.Logs] and [Client.WaitAll] resume instead.
+// failure is [ErrInterrupted]. A watch, [Client.Logs] and [Client.WaitAll] resume instead.
 func (c *Client) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	return &stream{client: c, ctx: ctx, cancel: cancel, call: call{method: method, isLong: true, options: options}}, nil
@@ -134,15 +138,25 @@ type stream struct {
 	cancel context.CancelFunc
 	call   call
 	opened grpc.ClientStream
+	// The state of a watch: its stream, its replica, and the index and number of its last event.
+	watch watched
+	index int
+	seen  [2]uint64
 }
 
-func (s *stream) Context() context.Context     { return s.ctx }
-func (s *stream) SendMsg(request any) error    { s.call.request = request; return nil }
+func (s *stream) Context() context.Context { return s.ctx }
+func (s *stream) SendMsg(request any) error {
+	s.call.request = proto.Clone(request.(proto.Message))
+	return nil
+}
 func (s *stream) CloseSend() error             { return nil }
 func (s *stream) Header() (metadata.MD, error) { return nil, nil }
 func (s *stream) Trailer() metadata.MD         { return nil }
 
 func (s *stream) RecvMsg(response any) (err error) {
+	if request, ok := s.call.request.(*stintv0.WatchRequest); ok {
+		return s.nextEvent(request, response.(*stintv0.WatchResponse))
+	}
 	hasStarted := s.opened != nil
 	for f := s.client.startFailover(0); err == nil; {
 		if !hasStarted {

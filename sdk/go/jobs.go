@@ -143,7 +143,7 @@ func (c *Client) Wait(ctx context.Context, id string) (*stintv0.Job, error) {
 	for pause := backoffMin; ; pause = shorter(pause*3/2, backoffMax) {
 		// A replica that has too many waiters responds at once.
 		next := time.Now().Add(pause)
-		job, err := stintv0.NewJobsClient(c).GetJob(ctx, &stintv0.GetJobRequest{Id: id, Wait: renewAfter.String()})
+		job, err := stintv0.NewJobsClient(c).GetJob(ctx, &stintv0.GetJobRequest{Id: id, Wait: hold.String()})
 		switch {
 		case Code(err) == "TOO_MANY_REQUESTS": // The client's many other waits can exhaust its request rate.
 			next = time.Now().Add(backoffMax)
@@ -166,19 +166,19 @@ func (c *Client) WaitAll(ctx context.Context, ids []string) Seq[*stintv0.WaitedJ
 		for _, id := range ids {
 			pending[id] = true
 		}
-		for f := c.startFailover(0); err == nil && len(pending) > 0; {
+		for f, w := c.startFailover(0), new(watched); err == nil && len(pending) > 0; {
 			request, response := &stintv0.WaitJobsRequest{FollowRetries: true}, &stintv0.WaitJobsResponse{}
 			for _, id := range ids {
 				if pending[id] && len(request.Ids) < waitIDsMax {
 					request.Ids = append(request.Ids, id)
 				}
 			}
-			err = f.attempt(ctx, renewAfter, call{"/stint.v0.Waits/WaitJobs", request, true, nil}, response, func() {
+			err = w.each(ctx, f, call{"/stint.v0.Waits/WaitJobs", request, true, nil}, response, func() {
 				for _, job := range response.Jobs {
 					delete(pending, job.Id)
 					emit(job)
 				}
-				f = c.startFailover(renewAfter)
+				f.deadline = time.Now().Add(c.timeout)
 			})
 			if _, ok := err.(*attemptError); ok || Code(err) == "TOO_MANY_REQUESTS" {
 				err = f.advance(ctx, &attemptError{reason: err.Error()})
@@ -226,9 +226,10 @@ type LogOptions struct {
 // Logs yields a job's output. Each line comes once and in order, even across a failover.
 func (c *Client) Logs(ctx context.Context, id string, options LogOptions) Seq[*stintv0.LogLine] {
 	return newSeq(ctx, func(ctx context.Context, emit func(*stintv0.LogLine)) error {
+		w := new(watched)
 		for f, offset, response := c.startFailover(0), options.Offset, new(stintv0.GetJobLogsResponse); ; {
 			request, started := &stintv0.GetJobLogsRequest{Id: id, Stream: options.Follow, Offset: offset}, time.Now()
-			err := f.attempt(ctx, renewAfter, call{"/stint.v0.Jobs/GetJobLogs", request, true, nil}, response, func() {
+			err := w.each(ctx, f, call{"/stint.v0.Jobs/GetJobLogs", request, true, nil}, response, func() {
 				for _, line := range response.Lines {
 					if line.LineNum >= offset {
 						offset = line.LineNum + 1

@@ -31,11 +31,21 @@ const (
 	connectTimeout = 3 * time.Second
 	// keepaliveInterval is the shortest that grpc-go allows. It detects a frozen replica.
 	keepaliveInterval = 10 * time.Second
-	// The backoff between rounds over all replicas, and between polls of a job. An election takes about a second.
+	// The backoff between rounds over all replicas, and between polls of a job.
 	backoffMin = 50 * time.Millisecond
 	backoffMax = time.Second
-	// renewAfter limits waits and log streams, because a partitioned replica may keep them open in silence.
-	renewAfter = 15 * time.Second
+	// A read or a call with a key also goes to a second replica after hedgeFactor usual durations of a call, and no
+	// sooner than after hedgeDelayMin. Each byte of the request adds to that.
+	hedgeFactor       = 4
+	hedgeDelayMin     = 250 * time.Millisecond
+	hedgeDelayPerByte = 4 * time.Microsecond
+	// hedgeCost answers pay for a copy that did not help. hedgeBurst copies can be sent before they are paid for.
+	hedgeCost  = 10
+	hedgeBurst = 20
+	// streamIdleTimeout moves a silent stream to another replica. Replicas send a heartbeat every 500 ms.
+	streamIdleTimeout = 1200 * time.Millisecond
+	// hold is how long one request waits for a job. A silent replica is noticed only afterwards.
+	hold = 2 * time.Second
 	// submitWait is how long a submission waits for its job. It is short, because the caller has no id until then.
 	submitWait = 500 * time.Millisecond
 	// longCallsMax limits the waits and streams on one connection. A replica refuses more than 128.

@@ -23,11 +23,13 @@ type failover struct {
 	started, deadline time.Time
 	pause             time.Duration
 	failures          map[int]*attemptError
+	// isCopied reports whether the call was also sent to a second replica.
+	isCopied bool
 }
 
 func (c *Client) startFailover(extra time.Duration) *failover {
 	now := time.Now()
-	return &failover{c, int(c.current.Load()), 0, now, now.Add(c.timeout + extra), backoffMin, map[int]*attemptError{}}
+	return &failover{c, int(c.current.Load()), 0, now, now.Add(c.timeout + extra), backoffMin, map[int]*attemptError{}, false}
 }
 
 // advance moves to the next replica, and pauses after each round. It returns ErrUnreachable when time is up.
@@ -81,16 +83,14 @@ func (f *failover) open(ctx context.Context, c call) (grpc.ClientStream, error) 
 	return f.client.replicas[f.index].open(ctx, c)
 }
 
-// attempt sends the call to the current replica. It reads each response into message, and then calls handle.
-func (f *failover) attempt(ctx context.Context, timeout time.Duration, c call, message any, handle func()) error {
+// attempt sends the call to the current replica, and reads its response into message.
+func (f *failover) attempt(ctx context.Context, timeout time.Duration, c call, message any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	stream, err := f.open(ctx, c)
 	for err == nil {
 		if err = classify(stream.RecvMsg(message), true); err == io.EOF {
 			return nil
-		} else if err == nil {
-			handle()
 		}
 	}
 	return err

@@ -74,11 +74,11 @@ def methods(files: list[FileDescriptorProto]) -> str:
             lines.append(f"class {service.name}:")
             for m, method in enumerate(service.method):
                 comment = comments[file.SERVICE_FIELD_NUMBER, s, ServiceDescriptorProto.METHOD_FIELD_NUMBER, m]
-                # The last line of a method's comment is its HTTP route.
-                is_read = comment.strip().rpartition("\n")[2].strip().startswith("GET /")
+                level = method.options.idempotency_level
+                is_read, is_idempotent = level == method.options.NO_SIDE_EFFECTS, bool(level)
                 kind = "Streaming" if method.server_streaming else "Unary"
                 path = f"/{file.package}.{service.name}/{method.name}"
                 types = ", ".join(name.removeprefix(".stint.") for name in (method.input_type, method.output_type))
-                lines.append(f"    {method.name} = _method.{kind}({path!r}, {types}, {is_read=})")
+                lines.append(f"    {method.name} = _method.{kind}({path!r}, {types}, {is_read=}, {is_idempotent=})")
                 lines.append(f"    {comment.strip()!r}")
     return "\n".join(lines) + "\n"

@@ -96,6 +96,21 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 		return report(err, string(result))
 	case "logs":
 		return reportAll(client.Logs(ctx, subject, stint.LogOptions{Follow: true}), (*stintv0.LogLine).GetData)
+	case "watch":
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		events, err := stintv0.NewEventsClient(client).Watch(ctx, &stintv0.WatchRequest{Actions: []string{subject}})
+		for isFirst := true; err == nil; isFirst = false {
+			var event *stintv0.WatchResponse
+			if event, err = events.Recv(); isFirst {
+				err = report(err, event.GetKind())
+			} else if event.GetKind() == "job_submitted" {
+				err = report(err, event.Name)
+			} else if event.GetName() != "" {
+				break
+			}
+		}
+		return err
 	case "cancel":
 		return client.Cancel(ctx, subject)
 	case "run-cron":

@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Iterable
+from itertools import chain, takewhile
 
 from stint import Client, errors
 
@@ -31,6 +32,10 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
             return (f"{id} {job.status}" for id, job in client.wait_all(ids, follow_retries=True))
         case ["logs", id]:
             return (line.data for line in client.logs(id, follow=True))
+        case ["watch", action]:
+            events = client.watch(actions=action)
+            submitted = takewhile(lambda each: each.kind == "job_submitted", filter(lambda each: each.name, events))
+            return chain([next(events).kind], (each.name for each in submitted))
         case ["cancel", id]:
             client.cancel(id)
             return []

@@ -101,6 +101,20 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
                 println!("- {}", line.data);
             }
         }
+        ["watch", action] => {
+            let mut events = client
+                .watch(stint_client::WatchRange::default())
+                .of_actions(vec![action.to_owned()]);
+            println!("- {}", events.next().await?.kind);
+            loop {
+                let event = events.next().await?;
+                match event.kind.as_str() {
+                    "job_submitted" => println!("- {}", event.name),
+                    "bookmark" => {}
+                    _ => break,
+                }
+            }
+        }
         ["cancel", id] => client.cancel_job(id).await?,
         ["run-cron", action] => println!("- {}", client.run_cron(action).await?.id),
         _ => panic!("unknown command {words:?}"),

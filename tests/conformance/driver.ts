@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, JobFailedError, OutcomeUnknownError, RefusedError, UnreachableError } from "@stint/client";
 import { NoRetry, RetryAfter, type Run, type ServedRun, Snooze, serve } from "@stint/client/job";
-import { Crons } from "@stint/client/v0";
+import { Crons, Events } from "@stint/client/v0";
 
 async function* execute(client: Client, [command, subject = "", ...rest]: string[]): AsyncGenerator<string> {
   switch (command) {
@@ -44,6 +44,15 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
     case "logs":
       for await (const line of client.logs(subject, { follow: true })) yield line.data;
       return;
+    case "watch": {
+      let isFirst = true;
+      for await (const { kind, name } of client.stream(Events.method.watch, { actions: [subject] })) {
+        if (isFirst || kind === "job_submitted") yield name || kind;
+        else if (name) break;
+        isFirst = false;
+      }
+      return;
+    }
     case "cancel":
       return await client.cancel(subject);
     case "run-cron":

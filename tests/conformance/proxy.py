@@ -16,8 +16,8 @@ STREAMS = {"GetJobLogs", "WaitJobs"}
 class Proxy(grpc.GenericRpcHandler):
     """Forwards calls to one replica.
 
-    A `lossy` proxy drops the response to each write, and breaks each stream after its first message. A `plain` one only
-    counts the calls.
+    A `lossy` proxy drops the response to the first write of each kind, and breaks each stream after its first message.
+    A `plain` one only counts the calls.
     """
 
     def __init__(self, replica: str, kind: Literal["lossy", "plain"]) -> None:
@@ -39,16 +39,22 @@ class Proxy(grpc.GenericRpcHandler):
     def service(self, details: grpc.HandlerCallDetails) -> Any:
         name = details.method.rpartition("/")[2]
         self.calls[name] += 1
+        is_lost = self._kind == "lossy" and name in WRITES and self.calls[name] == 1
 
         def forward(request: bytes, context: grpc.ServicerContext) -> Iterator[bytes]:
             metadata = tuple(pair for pair in context.invocation_metadata() if pair[0] == "authorization")
             method: Any = self._channel.unary_stream(details.method)
             responses = method(request, metadata=metadata)
-            for response in responses:
-                if self._kind == "plain" or name not in WRITES:
-                    yield response
-                if self._kind == "lossy" and name in WRITES | STREAMS:
-                    responses.cancel()
-                    context.abort(grpc.StatusCode.UNAVAILABLE, "lost")
+            try:
+                for response in responses:
+                    if not is_lost:
+                        yield response
+                    if is_lost or (self._kind == "lossy" and name in STREAMS):
+                        responses.cancel()
+                        context.abort(grpc.StatusCode.UNAVAILABLE, "lost")
+            except grpc.RpcError as error:
+                trailers: Any = error.trailing_metadata()
+                context.set_trailing_metadata(trailers)
+                context.abort(error.code(), error.details() or "")
 
         return grpc.unary_stream_rpc_method_handler(forward)

@@ -3,26 +3,6 @@
     suite.py STINT PROGRAMS NAME=COMMAND...
 
 tests/external/sdks builds the drivers, and the guides' programs in the directory PROGRAMS.
-
-A driver creates one client from the environment, with its argument as the timeout in seconds, and executes one command
-for each line of input. It prints `- ITEM` for each item as it arrives, and then `ok` or `error CODE MESSAGE`. CODE is
-the API's, or else `unreachable`, `unknown` or `failed`.
-
-    submit ACTION KEY NAME=VALUE...    the id; the key `-` stands for a generated one
-    debounce ACTION KEY DELAY          the id of a delayed job that holds the unique key until it starts
-    batch ACTION COUNT                 the ids
-    get ID                             the status
-    list ACTION                        the ids
-    wait ID                            `STATUS RESULT` of the last retry
-    call ACTION TEXT                   the same for a new job with the parameter `text`, by submit-and-wait
-    call-unique ACTION KEY             `existing` of a submit-and-wait with this unique key: `true` or `false`
-    wait-all ID...                     `ID STATUS` for each
-    logs ID                            each line, until the job finishes
-    cancel ID                          nothing
-    run-cron ACTION                    the id
-
-The TypeScript and Go drivers also have `result ID`. With the argument `job`, they and the Rust driver are a job's
-process.
 """
 
 import faulthandler
@@ -33,15 +13,16 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from threading import Barrier
 
 from cluster import IDS, ROOT, TIMEOUT, Cluster, equal, raises, running_cluster
+from drivers import Driver, Failed, running_driver
 from proxy import Proxy
 
 from stint import Client, rpc, v0
@@ -67,29 +48,6 @@ HOUR = 3600
 MISSING = "00000000-0000-4000-8000-000000000000"
 
 
-class Failed(Exception):
-    """A driver reported an error."""
-
-
-class Driver:
-    def __init__(self, process: "subprocess.Popen[str]") -> None:
-        assert process.stdin and process.stdout
-        self._input, self._output = process.stdin, process.stdout
-
-    def __call__(self, *words: str) -> list[str]:
-        return list(self.start(*words))
-
-    def start(self, *words: str) -> Iterator[str]:
-        print(*words, file=self._input, flush=True)
-        return self._items()
-
-    def _items(self) -> Iterator[str]:
-        while (line := self._output.readline().removesuffix("\n")).startswith("- "):
-            yield line[2:]
-        if line != "ok":
-            raise Failed(line.removeprefix("error ") or "the driver has exited")
-
-
 @dataclass
 class Subject:
     """One of the clients under test, and what its checks share with the others."""
@@ -100,16 +58,8 @@ class Subject:
     client: Client
     everyone: Barrier
 
-    @contextmanager
-    def driver(self, timeout: int = TIMEOUT, **variables: str) -> Iterator[Driver]:
-        command, pipe = [*self.command, str(timeout)], subprocess.PIPE
-        with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=os.environ | variables) as process:
-            try:
-                yield Driver(process)
-                process.communicate(timeout=TIMEOUT)
-                equal(process.returncode, 0)
-            finally:
-                process.kill()
+    def driver(self, timeout: int = TIMEOUT, **variables: str) -> AbstractContextManager[Driver]:
+        return running_driver(self.command, timeout, **variables)
 
     def gated_job(self, name: str) -> tuple[str, Path]:
         """Starts a job that prints 50 lines, and 50 more once the returned file exists."""
@@ -188,12 +138,11 @@ def lost_responses(subject: Subject) -> None:
     action = f"lost-{subject.name}"
 
     def lose(method: str, *words: str) -> list[str]:
-        # A new client starts at its first address.
-        with closing(Proxy(direct, "lossy")) as proxy, subject.driver(STINT_ADDRESS=f"{proxy.address},{direct}") as run:
+        with closing(Proxy(direct, "lossy")) as proxy, subject.driver(STINT_ADDRESS=proxy.address) as run:
             try:
                 return run(*words)
             finally:
-                equal(proxy.calls[method], 1)
+                assert proxy.calls[method] > 1 or method == "RunCron", proxy.calls
 
     ids = lose("SubmitJob", "submit", action, "-") + lose("SubmitJobs", "batch", action, "2")
     equal(subject.ids("lost"), sorted(ids))

@@ -75,6 +75,27 @@ fn restarted_leader_passes() {
 }
 
 #[test]
+fn a_long_outage_and_a_missing_replica_fail() {
+    let mut cluster = Cluster::start(&Options { worker: WORKER, ..Options::default() });
+    let drill = start(&cluster, &["--max-outage=1s", "--settle=15s", "--job-time=1s"]);
+    cluster.kill(0);
+    cluster.kill(1);
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    cluster.spawn(0);
+    cluster.wait_until_ready(0);
+
+    let report = finish(drill, 1);
+    let summary = report["summary"].as_str().expect("no summary");
+    assert!(
+        summary.contains("exceeds --max-outage") && summary.contains("less healthy"),
+        "{report}"
+    );
+    let status = cluster.get_with_retry(0, "/api/v0/meta/cluster_status");
+    assert_eq!(report["cluster"], status["clusterID"]);
+    assert_eq!(report["replicas"].as_object().map(serde_json::Map::len), Some(3));
+}
+
+#[test]
 fn drill_without_a_fault_fails() {
     let cluster =
         Cluster::start(&Options { worker: WORKER, lease_ttl: "1m", ..Options::one_replica() });
@@ -100,14 +121,14 @@ fn cleanup_removes_only_the_canaries_of_drills() {
 
 #[test]
 #[ignore = "takes a minute"]
-fn local_drill_passes_three_faults() {
+fn local_drill_passes_four_faults() {
     // Stay below the ephemeral ports, and those of the other tests of `stint dev`.
     let base = 19_000 + std::process::id() % 150 * 6;
     let ports = [format!("--client-port={base}"), format!("--peer-port={}", base + 3)];
     let run = stint(&["--output=json", "dev", "--drill", &ports[0], &ports[1]]).assert_code(0);
     let report: Value = serde_json::from_str(&run.out).expect("invalid JSON");
-    assert!(faults(&report, "worker_lost") >= 3, "{run:?}");
-    assert!(faults(&report, "leader_changed") >= 3, "{run:?}");
+    assert!(faults(&report, "worker_lost") >= 4, "{run:?}");
+    assert!(faults(&report, "leader_changed") >= 4, "{run:?}");
     assert!(report["checks"]["repeated"]["count"].as_u64() > Some(0), "{run:?}");
     assert!(report["longestOutageMs"].as_u64() > Some(0), "{run:?}");
 }

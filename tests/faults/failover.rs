@@ -5,6 +5,7 @@ mod event_buffer;
 mod followers;
 mod isolation;
 mod leader_killed;
+mod links;
 mod repeated;
 mod watch;
 

@@ -89,6 +89,15 @@ impl Hosts {
         self.filter(i, &["-A", "OUTPUT", "-d", &self.host(to), "-j", "DROP"]);
     }
 
+    /// Drops the packets of connections that host `from` opens to this address of host `i`.
+    pub(crate) fn block_port(&self, i: usize, from: usize, address: &str) {
+        let (_, port) = address.rsplit_once(':').expect("no port");
+        self.filter(
+            i,
+            &["-A", "INPUT", "-s", &self.host(from), "-p", "tcp", "--dport", port, "-j", "DROP"],
+        );
+    }
+
     /// Drops each packet to host `i` with this probability, including packets from clients.
     pub(crate) fn drop_randomly(&self, i: usize, probability: &str) {
         let random = ["-m", "statistic", "--mode", "random", "--probability", probability];

@@ -9,8 +9,10 @@ use std::time::Duration;
 use futures_util::TryFutureExt as _;
 use futures_util::future::BoxFuture;
 use tonic::{Response, Status};
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_client::HealthClient;
 
-use crate::error::{Error, Failure};
+use crate::error::{Code, Error, Failure};
 use crate::limits;
 use crate::transport::bearer::{Authorized, Bearer};
 use crate::transport::endpoints::{Endpoint, Endpoints};
@@ -58,6 +60,11 @@ impl Client {
         Authorized::new(endpoint.channel(), self.inner.bearer.clone())
     }
 
+    /// Returns a channel whose streams get empty messages while they are quiet.
+    pub(crate) fn channel_with_heartbeats(&self, endpoint: &Endpoint) -> Authorized {
+        Authorized::new(endpoint.channel(), self.inner.bearer.with_heartbeats())
+    }
+
     pub(crate) fn failover(&self) -> Failover {
         Failover::begin(&self.inner.endpoints, self.inner.timeouts)
     }
@@ -65,7 +72,7 @@ impl Client {
     /// Returns the retry policy of a call with this idempotency key, which it generates if it is empty.
     pub(crate) fn ensure_key(&self, key: &mut String) -> Retry {
         if !key.is_empty() {
-            return Retry::Safe;
+            return Retry::Keyed;
         }
         let Some(generated) = self.inner.generates_keys.then(GeneratedKey::new).flatten() else {
             return Retry::Unsafe;
@@ -74,13 +81,13 @@ impl Client {
         Retry::Generated(generated)
     }
 
-    /// Sends a call that is safe to repeat, starting at the replica that responded last.
+    /// Sends a read, starting at the replica that responded last.
     pub(crate) async fn call<T, F>(&self, rpc: impl Fn(Authorized) -> F + Sync) -> Result<T, Error>
     where
         T: Send + 'static,
         F: Future<Output = Result<Response<T>, Status>> + Send,
     {
-        self.send(self.failover(), limits::ATTEMPT_TIMEOUT, Retry::Safe, rpc).await
+        self.send(self.failover(), limits::ATTEMPT_TIMEOUT, Retry::Keyed, rpc).await
     }
 
     /// Sends a write, starting at the leader.
@@ -107,11 +114,15 @@ impl Client {
         T: Send + 'static,
         F: Future<Output = Result<Response<T>, Status>> + Send,
     {
+        self.send(self.failover_for_write(), longest, policy, rpc)
+    }
+
+    pub(crate) fn failover_for_write(&self) -> Failover {
         let mut failover = self.failover();
         if self.inner.prefers_leader {
             failover.prefer_leader(self.endpoints());
         }
-        self.send(failover, longest, policy, rpc)
+        failover
     }
 
     /// Tries the replicas in turn until one responds, or until a retry would be unsafe.
@@ -144,12 +155,33 @@ impl Client {
         let endpoints = self.endpoints();
         // The latest attempt that may have taken effect.
         let mut lost: Option<Failure> = None;
+        let may_copy = matches!(policy, Retry::Keyed | Retry::Generated(_));
+        // A large call takes a replica longer.
+        let extra =
+            may_copy.then(|| failover.held + longest.saturating_sub(limits::ATTEMPT_TIMEOUT) / 8);
+        if !may_copy && endpoints.len() > 1 && !endpoints.hedging.is_busy() {
+            self.find_live_replica(&mut failover).await;
+        }
         let error = loop {
-            let endpoint = failover.endpoint(endpoints);
             let attempt_timeout = failover.attempt_timeout(longest);
-            let was_connected = endpoint.dialer.connection_probe();
-            let asked = rpc(self.channel(endpoint));
+            let was_connected = failover.endpoint(endpoints).dialer.connection_probe();
+            let (first, mut copies) = (failover.number, Vec::new());
+            let asked = self.race(&mut failover, extra, &mut copies, rpc);
             let answer = tokio::time::timeout(attempt_timeout, asked).await;
+            let endpoint = failover.endpoint(endpoints);
+            // A copy gets the same refusal as the original, unless the cause passes.
+            let is_final = |status: &Status| failover.number == first && is_final_refusal(status);
+            let is_other_open = if failover.number == first {
+                copies.iter().any(|was_connected| was_connected())
+            } else {
+                was_connected()
+            };
+            if is_other_open
+                && !answer.as_ref().is_ok_and(|it| it.as_ref().err().is_none_or(is_final))
+            {
+                let reason = "the call was also sent to another replica".to_owned();
+                lost = Some(Failure { endpoint: endpoint.url.clone(), reason });
+            }
             let failure = match answer {
                 Ok(Ok(response)) => {
                     failover.record_response(endpoints);
@@ -195,4 +227,78 @@ impl Client {
         }
         Err(error)
     }
+
+    /// Sends a call to the current replica and, if it is overdue by `extra`, to the next one that answers. If that is
+    /// first, `failover` moves there. `copies` tells whether each copy may have arrived.
+    async fn race<'a, 'b>(
+        &'b self,
+        failover: &mut Failover,
+        extra: Option<Duration>,
+        copies: &mut Vec<Box<dyn Fn() -> bool + Send + 'b>>,
+        rpc: &(dyn Fn(Authorized) -> AnyCall<'a> + Sync),
+    ) -> Result<Response<AnyMessage>, Status> {
+        let (endpoints, first) = (self.endpoints(), failover.number);
+        let ask = async |number| {
+            let began = tokio::time::Instant::now();
+            (rpc(self.channel(endpoints.get(number))).await, number, began.elapsed())
+        };
+        let copy = async {
+            if let Some(extra) = extra {
+                endpoints.hedging.overdue(extra).await;
+                // A single address may be a proxy, which chooses another replica.
+                for number in first + 1..first + endpoints.len().max(2) {
+                    copies.push(Box::new(endpoints.get(number).dialer.connection_probe()));
+                    let answer = ask(number).await;
+                    match answer
+                        .0
+                        .as_ref()
+                        .err()
+                        .filter(|it| !is_final_refusal(it))
+                        .map(AttemptError::of)
+                    {
+                        None => return answer,
+                        Some(AttemptError::Unknown(_)) => {}
+                        Some(_) => drop(copies.pop()),
+                    }
+                }
+            }
+            std::future::pending().await
+        };
+        let (answer, number, took) = tokio::select! {
+            biased;
+            answer = ask(first) => answer,
+            answer = copy => answer,
+        };
+        if answer.as_ref().err().is_none_or(is_final_refusal) {
+            endpoints
+                .hedging
+                .record(extra.filter(Duration::is_zero).map(|_| took), number != first);
+        }
+        if number != first {
+            failover.switch_to(endpoints, number);
+        }
+        answer
+    }
+
+    /// Moves past a silent replica with a harmless call, before one that must not be sent twice.
+    async fn find_live_replica(&self, failover: &mut Failover) {
+        let check = |channel| -> AnyCall<'_> {
+            let answer =
+                async { HealthClient::new(channel).check(HealthCheckRequest::default()).await };
+            Box::pin(answer.map_ok(|all| all.map(|one| -> AnyMessage { Box::new(one) })))
+        };
+        let (longest, mut copies) =
+            (failover.attempt_timeout(limits::HANDSHAKE_TIMEOUT) / 2, Vec::new());
+        drop(
+            tokio::time::timeout(
+                longest,
+                self.race(failover, Some(Duration::ZERO), &mut copies, &check),
+            )
+            .await,
+        );
+    }
+}
+
+fn is_final_refusal(status: &Status) -> bool {
+    matches!(AttemptError::of(status), AttemptError::Refused(code, _) if code != Code::TooManyRequests)
 }

@@ -9,6 +9,15 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 /// that response is worth waiting for.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 
+/// A read or a call with a key is also sent to a second replica after this many usual durations of a call.
+pub(crate) const HEDGE_FACTOR: u32 = 4;
+/// The least time before that. It is well below the time that replacing a silent leader takes.
+pub(crate) const HEDGE_DELAY_MIN: Duration = Duration::from_millis(250);
+/// The answers that pay for one copy which did not help. It bounds the extra load on a slow cluster.
+pub(crate) const HEDGE_COST: u32 = 10;
+/// The copies that can be sent before they are paid for.
+pub(crate) const HEDGE_BURST: u32 = 20;
+
 /// Attempt timeout for declarations, where many thousands may be parsed, compared and stored.
 pub(crate) const DECLARE_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -38,7 +47,7 @@ pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Initial backoff after all replicas have failed. It doubles with each round.
 pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// Maximum backoff. An election takes about a second.
+/// Maximum backoff.
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Initial polling interval when waiting for a job. It is short so that quick jobs return promptly, and grows
@@ -47,9 +56,8 @@ pub(crate) const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 /// Maximum polling interval, so the end of a long job is noticed within a second.
 pub(crate) const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
-/// How long one request asks a replica to wait for a job. With the replica's own 5 s it may exceed
-/// [`ATTEMPT_TIMEOUT`], but only when the replica has no leader and the next one should be tried anyway.
-pub(crate) const WAIT_PER_REQUEST: Duration = Duration::from_secs(4);
+/// How long one request asks a replica to wait for a job. A silent replica is noticed only afterwards.
+pub(crate) const WAIT_PER_REQUEST: Duration = Duration::from_secs(2);
 
 /// How long a submission asks a replica to wait for its job. It is short, because the caller has no id until then.
 pub(crate) const SUBMIT_WAIT: Duration = Duration::from_millis(500);
@@ -60,13 +68,8 @@ pub(crate) const WAIT_IDS_MAX: usize = 10_000;
 /// The most retries of one job that polling follows, as many as a replica does.
 pub(crate) const WAIT_RETRIES_MAX: usize = 2_000;
 
-/// After this long without a line, a client that follows output checks the job separately, because a
-/// partitioned replica keeps its streams open but silent.
-pub(crate) const LOGS_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// After this long without a message, a watch moves to another replica. Replicas send a bookmark every 10 s,
-/// after a freshness check that takes at most 5 s.
-pub(crate) const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// After this long without a message, a stream moves to another replica. Replicas send a heartbeat every 500 ms.
+pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_millis(1_200);
 
 /// Maximum response size. A page of 1,000 jobs with 256 KiB of parameters each exceeds it, and must be
 /// requested in smaller pages.

@@ -5,6 +5,7 @@ pub(crate) mod authority;
 pub(crate) mod bearer;
 pub(crate) mod dial;
 pub(crate) mod endpoints;
+pub(crate) mod hedge;
 pub(crate) mod leader;
 pub(crate) mod reason;
 pub(crate) mod retry;

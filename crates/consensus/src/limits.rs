@@ -11,10 +11,7 @@ pub(crate) use teams::{IDLE_TEAM_SAMPLE_ROUNDS, TEAM_EVENTS_BYTES};
 
 use std::time::Duration;
 
-pub(crate) use self::elections::{
-    EARLY_ELECTION_GRACE, EARLY_ELECTION_RETRY_DELAY, HANDOVER_TIMEOUT, LEADER_RETRY_DELAY,
-    OUTAGE_TIMEOUT_FACTOR,
-};
+pub(crate) use self::elections::*;
 
 /// The size of the cache of decoded entries. Replication and apply read recent entries from it instead of
 /// from disk.

@@ -11,6 +11,7 @@ pub(crate) mod draining;
 pub(crate) mod early_election;
 pub(crate) mod group;
 pub(crate) mod level;
+mod links;
 pub(crate) mod monitor;
 pub(crate) mod poll;
 mod promotion;

@@ -2,6 +2,7 @@
 
 pub(crate) mod build;
 pub(crate) mod condition;
+pub(crate) mod door;
 pub(crate) mod failures;
 pub(crate) mod inbound;
 pub(crate) mod routes;
@@ -17,6 +18,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use stint_proto::peer::v1::peer_client::PeerClient;
 use stint_tls::{Network, Socket, Stream};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
@@ -114,6 +116,17 @@ impl Peers {
             None => connect_tcp(&address).await.err(),
         };
         error.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
+    /// Opens a connection and ends it at once. Succeeds when the peer ends it too, which takes two round trips.
+    pub(crate) async fn probe(&self, peer: u64, recorded: &str) -> io::Result<()> {
+        let address = self.routes.resolve(peer, recorded);
+        let mut stream = match &self.network {
+            Some(network) => door::RawStream::Right(network.connect(&address).await?),
+            None => door::RawStream::Left(TcpStream::connect(address).await?),
+        };
+        stream.shutdown().await?;
+        stream.read(&mut [0]).await.map(drop)
     }
 
     /// Drops the clients for addresses that their members do not have.

@@ -9,6 +9,7 @@ pub(crate) mod leader_streams;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod node;
+pub(crate) mod silence;
 pub(crate) mod skipped;
 
 use std::collections::BTreeMap;

@@ -28,7 +28,7 @@ use stint_codec::Origin;
 use stint_core::{Command, Level, Refusal, Reply, State, TimeReset, Timestamp, WorkerId};
 use stint_proto::peer::v1::peer_server::PeerServer;
 use stint_storage::{Counter, Store};
-use stint_tls::{BoundListener, Listener, Managed};
+use stint_tls::Managed;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -48,6 +48,7 @@ use crate::members::rollback;
 use crate::members::status::ClusterStatus;
 use crate::memory::MemoryUsage;
 use crate::peer_service::PeerService;
+use crate::peers::door::Door;
 use crate::peers::table::PeerTable;
 use crate::peers::warning::WarningKind;
 use crate::peers::{Peers, inbound};
@@ -170,9 +171,9 @@ impl Replica {
         });
         let (requests, forward_queue, read_queues) = Requests::new(node, config.memory);
         let group = Arc::new(Group::new(requests, config.cluster, addresses, &store_log)?);
-        let (listener, tls) = (listen(config.peer_listener)?, config.peer_tls);
-        let mut running =
-            spawn(&group, listener, tls, config.retention, forward_queue, read_queues);
+        let (door, tls) =
+            (Door::open(config.peer_listener).map_err(Error::failed)?, config.peer_tls);
+        let mut running = spawn(&group, door, tls, config.retention, forward_queue, read_queues);
         let admission =
             rollback::run(Arc::clone(&group), config.initial_members, inviters, bootstraps);
         running.running.spawn(admission);
@@ -418,15 +419,9 @@ impl Replica {
     }
 }
 
-fn listen(bound: BoundListener) -> Result<Listener, Error> {
-    bound
-        .listen()
-        .map_err(|error| Error::Failed(format!("cannot listen on the peer address: {error}")))
-}
-
 fn spawn(
     group: &Arc<Group>,
-    listener: Listener,
+    door: Door,
     tls: Option<stint_tls::Peers>,
     retention: LogRetention,
     forward_queue: crate::requests::handle::ForwardQueues,
@@ -435,12 +430,7 @@ fn spawn(
     let (opened, incoming) = mpsc::channel(1);
     let incoming = tokio_stream::wrappers::ReceiverStream::new(incoming);
     let mut running = JoinSet::new();
-    running.spawn(inbound::accept(
-        listener,
-        Arc::clone(&group.node().peers.formation),
-        tls,
-        opened,
-    ));
+    running.spawn(inbound::accept(door, Arc::clone(&group.node().peers.formation), tls, opened));
     let service = PeerServer::new(PeerService(Arc::downgrade(group)))
         .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
@@ -471,6 +461,7 @@ fn spawn(
         Box::pin(members::monitor::refresh_condition(Arc::clone(group))),
         Box::pin(members::level::run(Arc::clone(group))),
         Box::pin(members::early_election::run(Arc::clone(group))),
+        Box::pin(raft::silence::watch(Arc::clone(group.node()))),
         Box::pin(raft::watch(Arc::clone(group.node()))),
         Box::pin(tasks::ticker::run(Arc::clone(&group.requests))),
         Box::pin(tasks::log_time::run(Arc::clone(&group.requests))),

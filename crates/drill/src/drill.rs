@@ -20,11 +20,11 @@ use crate::limits::{
     EXPIRY_MARGIN, OUTAGE_MIN_MS, POLL_INTERVAL, START_NOTICE_DELAY, WORKERS_INTERVAL_MS,
     WRITE_INTERVAL,
 };
-use crate::observer::Observer;
+use crate::observer::{Fault, FaultKind, Observer};
 use crate::options::{Options, Target};
 use crate::probes::{LONG_PREFIX, Probes};
 use crate::records::{Records, find_job};
-use crate::report::Report;
+use crate::report::{Impact, Report};
 use crate::timeline;
 use crate::witness::Witness;
 
@@ -226,10 +226,10 @@ impl Drill {
 
     /// Polls one address for faults and stale reads, until it is dropped.
     async fn observe(&self, address: &str) {
-        let mut responded = self.now();
+        let (mut responded, mut failed) = (self.now(), None);
         // After a failure, a new connection lets a balancer choose another replica.
         while let Ok(client) = self.probes.target.client_of(address) {
-            while self.poll(address, &client, &mut responded).await.is_ok() {
+            while self.poll(address, &client, &mut responded, &mut failed).await.is_ok() {
                 sleep(POLL_INTERVAL).await;
             }
             sleep(POLL_INTERVAL).await;
@@ -241,6 +241,7 @@ impl Drill {
         address: &str,
         client: &Client,
         responded: &mut i64,
+        failed: &mut Option<i64>,
     ) -> Result<(), stint_client::Error> {
         let status = client.cluster_status().await;
         match &status {
@@ -249,9 +250,14 @@ impl Drill {
             Err(_) => self.observer.lock().silence(*responded, address),
         }
         self.announce_faults();
-        status?;
+        let earlier = failed.take();
+        let has_leader = !status?.leader.is_empty();
         *responded = self.now();
-        self.probes.read(async |id| find_job(client, id).await).await?;
+        let read = self.probes.read(async |id| find_job(client, id).await).await;
+        // One failure is normal, because a partitioned replica needs some time to give up its leader.
+        *failed = (has_leader && read.is_err()).then(|| earlier.unwrap_or(*responded));
+        self.observer.lock().failing(failed.and(earlier), self.now(), address);
+        read?;
         let requested = self.now();
         if requested - self.observer.lock().workers_at >= WORKERS_INTERVAL_MS {
             let workers = client.list_workers().await?;
@@ -289,6 +295,7 @@ impl Drill {
             let ticks = self.ticks(first_tick);
             let evidence = &*self.probes.evidence.lock();
             if evidence.calls.is_empty()
+                && self.observer.lock().damage().is_none()
                 && self.observer.lock().workers_at > stopped + WORKERS_INTERVAL_MS
                 && (Judge { evidence, records, ticks, now }).findings().is_settled()
             {
@@ -339,20 +346,44 @@ impl Drill {
         let origin = first.map_or(0, |job| job.due - job.at);
         let mut faults = observer.faults.clone();
         faults.sort_by_key(|fault| fault.at_ms);
-        let verdict = findings.verdict(!faults.is_empty(), has_recovered);
+        let longest_outage_ms = outages.iter().map(Outage::length_ms).max().unwrap_or_default();
+        let (verdict, summary) = findings.conclude(&Impact {
+            has_fault: !faults.is_empty(),
+            has_tested: faults.iter().any(|fault| has_hit(fault, records, origin)),
+            has_recovered,
+            failure: self.failure(&observer, longest_outage_ms, now),
+        });
         Report {
             verdict,
-            summary: findings.summary(verdict),
+            summary,
+            cluster: observer.cluster.clone(),
+            replicas: observer.replicas.clone(),
             started_at: rfc3339(origin),
             duration_ms: now,
             faults,
-            longest_outage_ms: outages.iter().map(Outage::length_ms).max().unwrap_or_default(),
+            longest_outage_ms,
             lanes: timeline::lanes(&judge, &observer, &outages, origin),
             outages,
             reads: evidence.reads,
             findings,
             notes,
         }
+    }
+
+    fn failure(&self, observer: &Observer, longest_outage_ms: i64, now: i64) -> Option<String> {
+        let failing =
+            observer.faults.iter().filter(|fault| fault.kind == FaultKind::AddressFailing);
+        let longest = failing
+            .map(|it| it.until_ms.unwrap_or(now) - it.at_ms)
+            .fold(longest_outage_ms, i64::max);
+        let limit = ms(self.options.max_outage);
+        let outage = (longest > limit).then(|| {
+            format!("an outage of {} exceeds --max-outage ({})", seconds(longest), seconds(limit))
+        });
+        let damage = observer
+            .damage()
+            .map(|it| format!("the cluster ended less healthy than it began: {it}"));
+        outage.into_iter().chain(damage).reduce(|first, second| format!("{first}, and {second}"))
     }
 
     fn unwitnessed_advice(&self) -> String {
@@ -370,4 +401,17 @@ async fn with_background<T>(main: impl Future<Output = T>, background: impl Futu
         output = main => output,
         (_, never) = join(background, pending()) => never,
     }
+}
+
+/// Checks whether a fault is one of a replica, or of a worker that was running a canary. `origin` is the cluster time
+/// at which the drill began.
+fn has_hit(fault: &Fault, records: &Records, origin: i64) -> bool {
+    // The drill sees the fault of a worker only with its next list.
+    let (earliest, latest) = (origin + fault.at_ms - crate::limits::LATE_MS, origin + fault.at_ms);
+    let was_running = |attempt: &v0::Attempt| {
+        attempt.worker_id == fault.subject
+            && attempt.started_at.map(cluster_time) <= Some(latest)
+            && attempt.ended_at.is_none_or(|at| cluster_time(at) >= earliest)
+    };
+    !fault.is_of_worker() || records.jobs.values().flat_map(|job| &job.attempts).any(was_running)
 }

@@ -17,6 +17,7 @@ pub(crate) enum FaultKind {
     ReplicaAdded,
     ReplicaRemoved,
     AddressDown,
+    AddressFailing,
     WorkerLost,
     WorkerStopped,
     WorkerRestarted,
@@ -29,6 +30,8 @@ pub(crate) struct Fault {
     pub(crate) kind: FaultKind,
     /// The id of a replica or worker, or an address.
     pub(crate) subject: String,
+    /// The host of that replica or worker, if it is known.
+    pub(crate) host: String,
     pub(crate) at_ms: i64,
     /// `None` while the fault lasts. An event ends when it begins.
     pub(crate) until_ms: Option<i64>,
@@ -42,23 +45,35 @@ impl Fault {
             FaultKind::ReplicaAdded => ("replica", "was added"),
             FaultKind::ReplicaRemoved => ("replica", "was removed"),
             FaultKind::AddressDown => ("address", "did not respond"),
+            FaultKind::AddressFailing => ("address", "had a leader, but failed calls"),
             FaultKind::WorkerLost => ("worker", "lost its lease"),
             FaultKind::WorkerStopped => ("worker", "stopped"),
             FaultKind::WorkerRestarted => ("worker", "restarted"),
             FaultKind::WorkerDrained => ("worker", "was drained"),
         };
-        format!("{noun} {} {state}", self.subject)
+        let host = if self.host.is_empty() { String::new() } else { format!(" ({})", self.host) };
+        format!("{noun} {} {state}{host}", self.subject)
+    }
+
+    pub(crate) fn is_of_worker(&self) -> bool {
+        self.kind >= FaultKind::WorkerLost
     }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Observer {
+    pub(crate) cluster: String,
     pub(crate) faults: Vec<Fault>,
     /// Each leader, with the time at which it was first seen.
     pub(crate) leaders: Vec<(i64, String)>,
     pub(crate) workers: BTreeMap<String, v0::Worker>,
     /// The time at which `workers` arrived.
     pub(crate) workers_at: i64,
+    /// The client address of each replica that has been a member.
+    pub(crate) replicas: BTreeMap<String, String>,
+    /// The failures that the cluster tolerated according to its first and its latest leader.
+    tolerated: Option<(u32, u32)>,
+    hosts: BTreeMap<String, String>,
     term: u64,
     applied_index: u64,
     members: BTreeSet<String>,
@@ -73,6 +88,7 @@ impl Observer {
     /// Records that an address has not responded since `at`.
     pub(crate) fn silence(&mut self, at: i64, address: &str) {
         self.unreachable.remove(address);
+        self.failing(None, at, address);
         self.condition(at, FaultKind::AddressDown, address, true);
     }
 
@@ -85,6 +101,12 @@ impl Observer {
         let has_majority = voters().filter(is_down).count() * 2 < voters().count();
         if !has_majority || status.leader.is_empty() || status.term < self.term {
             return;
+        }
+        self.cluster.clone_from(&status.cluster_id);
+        self.replicas
+            .extend(status.members.iter().map(|it| (it.id.clone(), it.client_address.clone())));
+        if let Some(now) = status.failures_tolerated.filter(|_| status.replica == status.leader) {
+            self.tolerated = Some((self.tolerated.map_or(now, |(first, _)| first), now));
         }
         if status.term > self.term {
             if !self.leaders.is_empty() {
@@ -103,6 +125,35 @@ impl Observer {
             let holds = self.unreachable.values().any(|down| down.contains(&member.id));
             self.condition(at, FaultKind::ReplicaUnreachable, &member.id, holds);
         }
+    }
+
+    /// Records whether an address has been failing calls since some time, although it knows a leader.
+    pub(crate) fn failing(&mut self, since: Option<i64>, at: i64, address: &str) {
+        self.condition(since.unwrap_or(at), FaultKind::AddressFailing, address, since.is_some());
+    }
+
+    /// Describes what has become worse since the start, and still is.
+    pub(crate) fn damage(&self) -> Option<String> {
+        let lasts = |fault: &&Fault| {
+            fault.until_ms.is_none()
+                && (matches!(fault.kind, FaultKind::ReplicaUnreachable | FaultKind::AddressFailing)
+                    || fault.kind == FaultKind::WorkerLost
+                        && self.workers.contains_key(&fault.subject))
+        };
+        self.faults.iter().find(lasts).map(Fault::describe).or_else(|| {
+            let (first, last) = self.tolerated.filter(|(first, last)| last < first)?;
+            Some(format!("it tolerates {last} failures instead of {first}"))
+        })
+    }
+
+    fn fault(&mut self, kind: FaultKind, subject: &str, at_ms: i64, until_ms: Option<i64>) {
+        let host = self
+            .replicas
+            .get(subject)
+            .or_else(|| self.hosts.get(subject))
+            .cloned()
+            .unwrap_or_default();
+        self.faults.push(Fault { kind, subject: subject.to_owned(), host, at_ms, until_ms });
     }
 
     fn membership(&mut self, at: i64, members: BTreeSet<String>) {
@@ -129,6 +180,7 @@ impl Observer {
         running.retain(|_, worker| worker.status == "running");
         for worker in workers {
             let id = &worker.id;
+            self.hosts.insert(id.clone(), worker.labels.get("host").cloned().unwrap_or_default());
             if running.remove(id).is_some_and(|before| before.epoch != worker.epoch) {
                 self.event(at, FaultKind::WorkerRestarted, id);
             }
@@ -151,14 +203,14 @@ impl Observer {
     }
 
     fn event(&mut self, at_ms: i64, kind: FaultKind, subject: &str) {
-        self.faults.push(Fault { kind, subject: subject.to_owned(), at_ms, until_ms: Some(at_ms) });
+        self.fault(kind, subject, at_ms, Some(at_ms));
     }
 
     fn condition(&mut self, at_ms: i64, kind: FaultKind, subject: &str, holds: bool) {
         let key = (kind, subject.to_owned());
         if holds {
             if self.absent.remove(&key) {
-                self.faults.push(Fault { kind, subject: key.1, at_ms, until_ms: None });
+                self.fault(kind, subject, at_ms, None);
             }
         } else if self.absent.insert(key)
             && let Some(fault) =

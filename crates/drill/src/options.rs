@@ -29,6 +29,8 @@ pub struct Options {
     pub job_time: Duration,
     /// The time to wait for canaries, before and after the load.
     pub settle: Duration,
+    /// The longest outage with which the drill passes.
+    pub max_outage: Duration,
     /// The workers that may run canaries.
     pub selector: Option<String>,
     /// The local address for the canaries' reports.

@@ -18,7 +18,9 @@ pub enum Verdict {
     Passed,
     /// A promise broke.
     Broken,
-    /// The outcome of some calls, jobs or ticks is unknown.
+    /// An outage was too long, or the cluster ended less healthy than it began.
+    Failed,
+    /// The outcome of some calls, jobs or ticks is unknown, or no fault has hit a replica or a canary.
     Inconclusive,
     /// The drill saw no fault, so it tested nothing.
     NoFault,
@@ -32,6 +34,9 @@ pub struct Report {
     pub verdict: Verdict,
     /// The conclusion as a sentence.
     pub summary: String,
+    pub(crate) cluster: String,
+    /// The client address of each replica.
+    pub(crate) replicas: BTreeMap<String, String>,
     pub(crate) started_at: String,
     pub(crate) duration_ms: i64,
     pub(crate) faults: Vec<Fault>,
@@ -43,6 +48,16 @@ pub struct Report {
     pub(crate) notes: Vec<String>,
     #[serde(skip)]
     pub(crate) lanes: Vec<Lane>,
+}
+
+/// What the faults have done to the cluster, apart from its promises.
+pub(crate) struct Impact {
+    pub(crate) has_fault: bool,
+    /// Whether a fault has hit a replica, or a worker with a canary.
+    pub(crate) has_tested: bool,
+    pub(crate) has_recovered: bool,
+    /// Why the drill fails.
+    pub(crate) failure: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -121,39 +136,38 @@ impl Findings {
         is_known(CheckKind::Lost) && is_known(CheckKind::MissingTicks)
     }
 
-    pub(crate) fn verdict(&self, has_fault: bool, has_recovered: bool) -> Verdict {
-        if self.checks.values().any(|check| check.is_promise && check.count > 0) {
-            Verdict::Broken
-        } else if !self.is_settled() || !has_recovered {
-            Verdict::Inconclusive
-        } else if has_fault {
-            Verdict::Passed
-        } else {
-            Verdict::NoFault
-        }
-    }
-
-    pub(crate) fn summary(&self, verdict: Verdict) -> String {
+    /// Returns the verdict, and the sentence for it.
+    pub(crate) fn conclude(&self, impact: &Impact) -> (Verdict, String) {
         let list = |cases: fn(&Check) -> usize| {
             let checks = self.checks.values().filter(|check| check.is_promise && cases(check) > 0);
             checks.map(|check| check.label).collect::<Vec<_>>().join(", ")
         };
-        let unknown = list(|check| check.unknown);
-        let summary = match verdict {
-            Verdict::Passed if unknown.is_empty() => "PASSED: no promise broke".to_owned(),
-            Verdict::Passed => format!("PASSED, but the drill could not rule out {unknown}"),
-            Verdict::Broken => format!("BROKEN: the drill found {}", list(|check| check.count)),
-            Verdict::Inconclusive if self.is_settled() => {
-                "INCONCLUSIVE: calls still failed at the end".to_owned()
+        let (broken, unknown) = (list(|check| check.count), list(|check| check.unknown));
+        let inconclusive = |why: &str| (Verdict::Inconclusive, format!("INCONCLUSIVE: {why}"));
+        let (verdict, summary) = match &impact.failure {
+            _ if !broken.is_empty() => {
+                (Verdict::Broken, format!("BROKEN: the drill found {broken}"))
             }
-            Verdict::Inconclusive => {
-                format!("INCONCLUSIVE: the drill could not rule out {unknown}")
+            Some(failure) => (Verdict::Failed, format!("FAILED: {failure}")),
+            None if !self.is_settled() => {
+                inconclusive(&format!("the drill could not rule out {unknown}"))
             }
-            Verdict::NoFault => "NO FAULT: the drill saw none, so it tested no failover".to_owned(),
+            None if !impact.has_recovered => inconclusive("calls still failed at the end"),
+            None if !impact.has_fault => (
+                Verdict::NoFault,
+                "NO FAULT: the drill saw none, so it tested no failover".to_owned(),
+            ),
+            None if !impact.has_tested => {
+                inconclusive("no fault hit a replica or a running canary")
+            }
+            None if unknown.is_empty() => (Verdict::Passed, "PASSED: no promise broke".to_owned()),
+            None => {
+                (Verdict::Passed, format!("PASSED, but the drill could not rule out {unknown}"))
+            }
         };
         match self.checks.get(&CheckKind::Failed).map_or(0, |check| check.count) {
-            0 => summary,
-            failed => format!("{summary}; {} failed", counted(failed, "job")),
+            0 => (verdict, summary),
+            failed => (verdict, format!("{summary}; {} failed", counted(failed, "job"))),
         }
     }
 }
@@ -169,7 +183,7 @@ impl Report {
         let examples = notable.flat_map(|(_, check)| check.details.iter().take(EXAMPLES));
         let mut lines: Vec<_> =
             examples.chain(&self.notes).map(|it| stint_text::plain(it)).collect();
-        lines.extend([self.totals(), self.summary.clone()]);
+        lines.extend([stint_text::plain(&self.subject()), self.totals(), self.summary.clone()]);
         parts.push(lines.join("\n"));
         parts.join("\n\n")
     }
@@ -177,6 +191,7 @@ impl Report {
     /// Formats the report as a page that needs no other file.
     pub fn html(&self) -> String {
         let mut body = vec![html::element("p", &format!("{}. {}", self.started_at, self.totals()))];
+        body.push(html::element("p", &self.subject()));
         body.extend(self.notes.iter().map(|note| html::element("p", note)));
         body.push(html::timeline(&self.lanes, self.duration_ms));
         let tables: String =
@@ -188,6 +203,11 @@ impl Report {
             body.push(format!("<ul>{items}</ul>"));
         }
         html::page(&self.summary, self.verdict == Verdict::Passed, &body.join("\n"))
+    }
+
+    fn subject(&self) -> String {
+        let hosts: Vec<_> = self.replicas.values().map(String::as_str).collect();
+        format!("Cluster {} on {}.", self.cluster, hosts.join(", "))
     }
 
     fn totals(&self) -> String {

@@ -69,7 +69,7 @@ pub(crate) use backup::BackupReader;
 pub(crate) use batch::Batch;
 pub(crate) use checks::PING_PATH;
 pub(crate) use crons::CronRuns;
-pub(crate) use events::{Message, Position, Subject, Topics, WatchQuery, WatchReader};
+pub(crate) use events::{Message, Position, Subject, WatchQuery, WatchReader};
 pub(crate) use idempotency::IdempotencyKey;
 pub(crate) use jobs::{JobView, JobsReader, latest};
 pub(crate) use logs::{LogQuery, LogReader, Page, source};

@@ -6,6 +6,7 @@ mod deadline;
 #[cfg(test)]
 mod fuzz;
 mod health;
+mod heartbeats;
 mod message;
 mod page;
 mod reflection;

@@ -7,12 +7,11 @@ use std::time::Duration;
 use stint_core::Span;
 
 mod failures;
+mod grpc;
 mod runs;
 mod stalled;
 
-pub(crate) use failures::*;
-pub(crate) use runs::*;
-pub(crate) use stalled::*;
+pub(crate) use {failures::*, grpc::*, runs::*, stalled::*};
 
 /// The maximum number of jobs in a page, which is typically about a megabyte of JSON.
 pub(crate) const PAGE_MAX: u64 = 1_000;

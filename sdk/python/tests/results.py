@@ -60,7 +60,7 @@ def results_are_collected_in_order_or_as_completed(cluster: Cluster, client: Cli
 def waiting_needs_no_polling(cluster: Cluster, client: Client) -> None:
     id = client.submit("noop", scheduled_at=LATER).id
     transport = client._inner._transport
-    with mock.patch.object(transport, "unary", wraps=transport.unary) as calls, raises(errors.StillWaiting, "waiting"):
+    with mock.patch.object(transport, "start", wraps=transport.start) as calls, raises(errors.StillWaiting, "waiting"):
         client.wait(id, timeout=1)
     # Polling would take seven calls.
     assert calls.call_count <= 2, calls.call_args_list

@@ -16,12 +16,15 @@ import {
 import { InterruptedError, OutcomeUnknownError, RefusedError, UnreachableError } from "./errors.js";
 import { Failover } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
-import { Tokens } from "./gen/index.js";
+import { Events, Tokens } from "./gen/index.js";
 import { IS_READ } from "./gen/methods.js";
 import * as limits from "./limits.js";
 import { refuseUnknown } from "./options.js";
+import { Hedging, Silence } from "./patience.js";
 import { Replica } from "./replica.js";
 import { type ClientOptions, resolveSettings } from "./settings.js";
+
+type WatchInit = MessageInitShape<typeof Events.method.watch.input>;
 
 export interface CallOptions {
   /** Ends the call with the signal's reason, or with `OutcomeUnknownError` if a write may have been sent. */
@@ -47,7 +50,11 @@ export class Calls {
   /** Creates a client, which connects on its first call. By default it uses the same cluster as the command line. */
   constructor(options: ClientOptions = {}) {
     const settings = resolveSettings(options);
-    this.#cluster = { replicas: settings.urls.map((url) => new Replica(url, settings)), current: 0 };
+    this.#cluster = {
+      replicas: settings.urls.map((url) => new Replica(url, settings)),
+      hedging: new Hedging(),
+      current: 0,
+    };
     this.#timeoutMs = settings.timeoutMs;
     this.injectTrace = options.injectTrace;
   }
@@ -65,26 +72,30 @@ export class Calls {
   ): Promise<MessageShape<O>> {
     const request = withKey(method.input, init);
     // A value that cannot be encoded must not look like a failure of the network.
-    toBinary(method.input, request);
+    const bytes = toBinary(method.input, request).length;
     const key = request.idempotencyKey ?? "";
     const isRead = IS_READ[pathOf(method)];
     const isSafe = isRead !== undefined || key !== "";
     const waitMs = milliseconds(request.wait ?? "");
     const attemptMs = method.parent.name === "Declarations" ? limits.DECLARE_TIMEOUT_MS : limits.ATTEMPT_TIMEOUT_MS;
     const failover = this.startFailover(signal, waitMs);
+    // A late copy of any other write could undo a later call.
+    const extraMs = isRead || key ? waitMs + bytes * limits.HEDGE_MS_PER_BYTE : undefined;
     let mayHaveApplied = false;
     for (;;) {
       let failure: AttemptFailed;
       try {
         if (signal?.aborted) throw new AttemptFailed("aborted");
-        if (!isSafe) await probe(failover, signal);
+        if (extraMs === undefined) await probe(failover, signal);
         // A call that cannot be repeated gets all of the remaining time.
         const timeoutMs = Math.max(
           1,
           Math.min(failover.remainingMs, isSafe ? attemptMs + waitMs : limits.DEADLINE_MAX_MS),
         );
-        return await failover.replica.unary(method, request, { signal, timeoutMs, isLong: waitMs > 0 });
+        const isLong = waitMs > 0;
+        return await failover.race((to, signal) => to.unary(method, request, { signal, timeoutMs, isLong }), extraMs);
       } catch (error) {
+        mayHaveApplied ||= failover.isCopied && key !== "";
         if (error instanceof RefusedError) error.isRepetition = mayHaveApplied;
         if (error instanceof AttemptFailed) failure = error;
         // A temporary refusal does not reveal whether the earlier attempt was applied.
@@ -117,12 +128,15 @@ export class Calls {
     }
   }
 
-  /** Makes any streaming call, such as a watch. After its first message, a failure throws `InterruptedError`. */
+  /** Makes any streaming call, such as a watch, which resumes. Others throw `InterruptedError` once they have begun. */
   async *stream<I extends DescMessage, O extends DescMessage>(
     method: DescMethodServerStreaming<I, O>,
     request: MessageInitShape<I>,
     { signal }: CallOptions = {},
   ): AsyncGenerator<MessageShape<O>> {
+    if (pathOf(method) === pathOf(Events.method.watch)) {
+      return yield* this.#watch(request as WatchInit, signal) as AsyncGenerator<MessageShape<O>>;
+    }
     const failover = this.startFailover(signal);
     for (let hasStarted = false; ; ) {
       try {
@@ -138,6 +152,38 @@ export class Calls {
         }
         await failover.advance(error);
       }
+    }
+  }
+
+  /** Yields each event once and in order. Resuming within a log entry resends the whole entry. */
+  async *#watch(init: WatchInit, signal: AbortSignal | undefined): AsyncGenerator<unknown> {
+    const { watch } = Events.method;
+    const request = clone(watch.input, create(watch.input, init));
+    const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
+    let seen = { index: -1n, number: 0 };
+    // A restarted replica retains fewer events than the others.
+    const compacted = new Set<Replica>();
+    for (const failover = this.startFailover(signal); ; ) {
+      let failure = new AttemptFailed("the replica closed the watch");
+      let hasReceived = false;
+      try {
+        for await (const event of failover.replica.stream(watch, request, attempt)) {
+          hasReceived = true;
+          compacted.clear();
+          const isKnown = event.index < seen.index || (event.index === seen.index && event.number <= seen.number);
+          if (!event.kind || event.next < (request.from ?? 0n) || (event.kind !== "bookmark" && isKnown)) continue;
+          if (event.kind !== "bookmark") seen = event;
+          request.from = request.fromIndex = event.next;
+          yield event;
+        }
+      } catch (error) {
+        const isCompacted = error instanceof RefusedError && error.code === "COMPACTED";
+        if (isCompacted && compacted.add(failover.replica).size === this.#cluster.replicas.length) throw error;
+        if (!(isCompacted || error instanceof AttemptFailed)) throw error;
+        failure = error instanceof AttemptFailed ? error : new AttemptFailed(error.message);
+      }
+      if (hasReceived) failover.reset();
+      await failover.advance(failure);
     }
   }
 
@@ -165,9 +211,12 @@ function withKey<I extends DescMessage>(schema: I, init: MessageInitShape<I>): M
 /** Detects a dead replica with a harmless call, before one that cannot be repeated. */
 async function probe(failover: Failover, signal: AbortSignal | undefined): Promise<void> {
   const timeoutMs = Math.min(failover.remainingMs, limits.ATTEMPT_TIMEOUT_MS);
-  await failover.replica.unary(Tokens.method.getCaller, {}, { signal, timeoutMs }).catch((error) => {
+  const send = (replica: Replica, signal: AbortSignal) =>
+    replica.unary(Tokens.method.getCaller, {}, { signal, timeoutMs });
+  await failover.race(send, 0).catch((error) => {
     if (error instanceof AttemptFailed) throw new AttemptFailed(error.message, false, error.isPermanent);
   });
+  if (signal?.aborted) throw new AttemptFailed("aborted");
 }
 
 function pathOf(method: DescMethod): string {

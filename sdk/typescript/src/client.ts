@@ -9,6 +9,7 @@ import { AttemptFailed } from "./failure.js";
 import * as v0 from "./gen/index.js";
 import * as limits from "./limits.js";
 import { type Duration, delayText, refuseUnknown, toJson } from "./options.js";
+import { Silence } from "./patience.js";
 import { Result } from "./result.js";
 
 /** The fields of a request as options, with dates instead of timestamps. */
@@ -134,7 +135,7 @@ export class Client extends Calls {
     refuseUnknown("wait", others, ["followRetries", "signal"]);
     for (let pauseMs = limits.BACKOFF_MIN_MS; ; pauseMs = Math.min(pauseMs * 1.5, limits.BACKOFF_MAX_MS)) {
       const started = performance.now();
-      const job = await this.call(rpc.getJob, { id, wait: `${limits.RENEW_AFTER_MS}ms` }, { signal }).catch((error) => {
+      const job = await this.call(rpc.getJob, { id, wait: `${limits.HOLD_MS}ms` }, { signal }).catch((error) => {
         if (!isRefused(error, "TOO_MANY_REQUESTS")) throw error;
         return sleep(error.retryAfterMs ?? limits.BACKOFF_MAX_MS, signal);
       });
@@ -151,13 +152,13 @@ export class Client extends Calls {
     refuseUnknown("wait", options, ["followRetries", "signal"]);
     const { followRetries, signal } = options;
     const pending = new Set(ids);
-    for (let failover = this.startFailover(signal); pending.size > 0; ) {
+    const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
+    for (const failover = this.startFailover(signal); pending.size > 0; ) {
       const request = { ids: [...pending].slice(0, limits.WAIT_IDS_MAX), followRetries };
-      const [{ replica }, attempt] = [failover, { signal, timeoutMs: limits.RENEW_AFTER_MS }];
       try {
-        for await (const { jobs } of replica.stream(v0.Waits.method.waitJobs, request, attempt)) {
+        for await (const { jobs } of failover.replica.stream(v0.Waits.method.waitJobs, request, attempt)) {
           yield* jobs.filter(({ id }) => pending.delete(id));
-          failover = this.startFailover(signal, limits.RENEW_AFTER_MS);
+          failover.reset();
         }
       } catch (error) {
         if (!(error instanceof AttemptFailed || isRefused(error, "TOO_MANY_REQUESTS"))) throw error;
@@ -182,9 +183,9 @@ export class Client extends Calls {
     refuseUnknown("log", options, ["follow", "offset", "signal"]);
     const { follow = false, offset: first = 0, signal } = options;
     let offset = BigInt(first);
+    const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
     for (let failover = this.startFailover(signal); ; ) {
       const [startOffset, started] = [offset, performance.now()];
-      const attempt = { signal, timeoutMs: limits.RENEW_AFTER_MS };
       let failure: AttemptFailed | undefined;
       try {
         for await (const { lines } of failover.replica.stream(

@@ -1,19 +1,23 @@
 /** The failover state of one call: which replica to try next, and how much time is left. */
 
 import { setTimeout } from "node:timers/promises";
-import { UnreachableError } from "./errors.js";
+import { RefusedError, UnreachableError } from "./errors.js";
 import type { AttemptFailed } from "./failure.js";
 import { BACKOFF_MAX_MS, BACKOFF_MIN_MS } from "./limits.js";
+import type { Hedging } from "./patience.js";
 import type { Replica } from "./replica.js";
 
 /** The replicas of a client, and the one at which its calls start. */
 export interface Cluster {
   readonly replicas: readonly Replica[];
+  readonly hedging: Hedging;
   current: number;
 }
 
 export class Failover {
-  readonly #started = performance.now();
+  /** Whether the call was also sent to a second replica. */
+  isCopied = false;
+  #started = performance.now();
   readonly #failures = new Map<Replica, AttemptFailed>();
   #index: number;
   #attempts = 0;
@@ -33,6 +37,48 @@ export class Failover {
 
   get remainingMs(): number {
     return Math.ceil(this.#started + this.timeoutMs - performance.now());
+  }
+
+  /** Restarts the timeout, after a stream has worked. */
+  reset(): void {
+    this.#started = performance.now();
+    this.#failures.clear();
+  }
+
+  /**
+   * Makes an attempt. If it is overdue by `extraMs`, the first answer of it and of a copy counts, and this call and later
+   * ones continue at that replica.
+   */
+  async race<T>(send: (replica: Replica, signal: AbortSignal) => Promise<T>, extraMs: number | undefined): Promise<T> {
+    const [{ replicas, hedging }, first, ended] = [this.cluster, this.#index, new AbortController()];
+    const ask = async (number: number) => {
+      const [started, index] = [performance.now(), number % replicas.length];
+      const answer = send(replicas[index] as Replica, ended.signal);
+      const isFinal = (error: unknown) => error instanceof RefusedError && error.code !== "TOO_MANY_REQUESTS";
+      const isAnswered = await answer.then(() => true, isFinal);
+      return { answer, isAnswered, index, isCopy: number !== first, ms: performance.now() - started };
+    };
+    const original = ask(first);
+    const copy = async () => {
+      if (extraMs === undefined) return original;
+      await sleep(extraMs + hedging.delayMs, ended.signal);
+      while (!hedging.spend()) await sleep(BACKOFF_MIN_MS / 2, ended.signal);
+      // A single address may be a proxy, which chooses another replica.
+      for (let step = 1; step < Math.max(replicas.length, 2) && !ended.signal.aborted; step++) {
+        this.isCopied = true;
+        const outcome = await ask(first + step);
+        if (outcome.isAnswered) return outcome;
+      }
+      return original;
+    };
+    const end = () => ended.abort();
+    this.signal?.addEventListener("abort", end);
+    const { answer, isAnswered, index, isCopy, ms } = await Promise.race([original, copy().catch(() => original)]);
+    this.signal?.removeEventListener("abort", end);
+    end();
+    if (isAnswered) hedging.record(extraMs !== undefined && extraMs < hedging.delayMs ? ms : undefined, isCopy);
+    if (isCopy) this.cluster.current = this.#index = index;
+    return answer;
   }
 
   /** Moves to the next replica, and pauses after each round. Throws `UnreachableError` when time is up. */

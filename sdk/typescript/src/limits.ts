@@ -10,11 +10,21 @@ export const DECLARE_TIMEOUT_MS = 60_000;
 export const CONNECT_TIMEOUT_MS = 3_000;
 /** The keepalive interval and timeout. A frozen replica is detected after twice this. */
 export const KEEPALIVE_MS = 4_000;
-/** The backoff between rounds over all replicas, and between polls of a job. An election takes about a second. */
+/** The backoff between rounds over all replicas, and between polls of a job. */
 export const BACKOFF_MIN_MS = 50;
 export const BACKOFF_MAX_MS = 1_000;
-/** Waits and log streams are renewed after this long, because a partitioned replica may keep them open in silence. */
-export const RENEW_AFTER_MS = 15_000;
+/** A read or a call with a key also goes to a second replica after this many usual durations of a call. */
+export const HEDGE_FACTOR = 4;
+/** The least time before that, and what each byte of the request adds to it. */
+export const HEDGE_DELAY_MIN_MS = 250;
+export const HEDGE_MS_PER_BYTE = 0.004;
+/** The answers that pay for a copy which did not help, and the copies that can be sent before they are paid for. */
+export const HEDGE_COST = 10;
+export const HEDGE_BURST = 20;
+/** A stream moves to another replica after this long without a message. Replicas send a heartbeat every 500 ms. */
+export const STREAM_IDLE_MS = 1_200;
+/** How long one request waits for a job. A silent replica is noticed only afterwards. */
+export const HOLD_MS = 2_000;
 /** How long a submission waits for its job. It is short, because the caller has no id until then. */
 export const SUBMIT_WAIT_MS = 500;
 /** The waits and streams on one connection. A replica refuses more than 128. */

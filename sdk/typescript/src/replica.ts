@@ -13,6 +13,7 @@ import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-no
 import { StintError } from "./errors.js";
 import { AttemptFailed, classify, nodeCode } from "./failure.js";
 import * as limits from "./limits.js";
+import type { Silence } from "./patience.js";
 import type { Settings } from "./settings.js";
 
 interface Connection {
@@ -26,6 +27,8 @@ export interface Attempt {
   timeoutMs: number | undefined;
   /** Whether the replica may hold the call for a long time. */
   isLong?: boolean;
+  /** Gives a stream empty messages, and fails it if even those stay out. */
+  silence?: Silence;
 }
 
 export class Replica {
@@ -49,8 +52,8 @@ export class Replica {
   ): Promise<MessageShape<O>> {
     const connection = this.#acquire(isLong);
     try {
-      await connect(connection, timeoutMs);
-      return (await connection.transport.unary(method, signal, timeoutMs, this.#headers, request)).message;
+      const leftMs = await this.#connect(connection, signal, timeoutMs);
+      return (await connection.transport.unary(method, signal, leftMs, this.#headers, request)).message;
     } catch (error) {
       throw classify(error);
     } finally {
@@ -61,7 +64,7 @@ export class Replica {
   async *stream<I extends DescMessage, O extends DescMessage>(
     method: DescMethodStreaming<I, O>,
     request: MessageInitShape<I>,
-    { signal, timeoutMs }: Attempt,
+    { signal, timeoutMs, silence }: Attempt,
   ): AsyncGenerator<MessageShape<O>> {
     signal?.throwIfAborted();
     const connection = this.#acquire(true);
@@ -73,15 +76,26 @@ export class Replica {
       yield request;
     })();
     let messages: AsyncIterator<MessageShape<O>> | undefined;
+    const watchSilence = () => (silence ? setTimeout(abort, silence.timeoutMs) : undefined);
+    let timer = watchSilence();
     try {
-      await connect(connection, timeoutMs);
-      const response = await connection.transport.stream(method, controller.signal, timeoutMs, this.#headers, input);
+      const leftMs = await this.#connect(connection, controller.signal, timeoutMs);
+      const headers = { ...this.#headers, ...(silence && { "stint-heartbeats": "1" }) };
+      const response = await connection.transport.stream(method, controller.signal, leftMs, headers, input);
       messages = response.message[Symbol.asyncIterator]();
-      for (let next = await messages.next(); !next.done; next = await messages.next()) yield next.value;
+      for (let next = await messages.next(); !next.done; next = await messages.next()) {
+        clearTimeout(timer);
+        if (silence) silence.attempts = 0;
+        yield next.value;
+        timer = watchSilence();
+      }
     } catch (error) {
       signal?.throwIfAborted();
-      throw classify(error);
+      if (!(silence && controller.signal.aborted)) throw classify(error);
+      silence.attempts++;
+      throw new AttemptFailed("the stream has gone silent");
     } finally {
+      clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
       abort();
       // Only a failed read clears Connect's timer, which would keep the process alive.
@@ -111,7 +125,39 @@ export class Replica {
     return connection;
   }
 
+  /**
+   * Connects before a call, and returns the time that is left. Connect has no timeout or signal for that, never ends its
+   * check of an idle connection to a silent replica, and does not say whether a failed call was sent.
+   */
+  async #connect(connection: Connection, signal: AbortSignal | undefined, timeoutMs: number | undefined) {
+    const [{ session }, started, limitMs] = [connection, performance.now(), limits.CONNECT_TIMEOUT_MS];
+    let giveUp = () => {};
+    const gaveUp = new Promise<undefined>((resolve) => {
+      giveUp = () => resolve(undefined);
+    });
+    const timer = setTimeout(giveUp, Math.min(timeoutMs ?? limitMs, limitMs));
+    signal?.addEventListener("abort", giveUp);
+    const state = await Promise.race([session.connect(), gaveUp]);
+    signal?.removeEventListener("abort", giveUp);
+    clearTimeout(timer);
+    const tookMs = Math.floor(performance.now() - started);
+    if (state === "error") throw connectFailure(session.error());
+    if (state) return timeoutMs && Math.max(1, timeoutMs - tookMs);
+    const index = this.#connections.indexOf(connection);
+    if (index >= 0 && (connection.calls === 1 || tookMs >= limitMs - 1)) {
+      session.abort(new Error("timed out while connecting"));
+      this.#connections[index] = this.#create();
+    }
+    throw new AttemptFailed("timed out while connecting");
+  }
+
   #add(): Connection {
+    const connection = this.#create();
+    this.#connections.push(connection);
+    return connection;
+  }
+
+  #create(): Connection {
     const { secureContext, serverName } = this.#settings;
     const session = new SessionManager(
       this.url,
@@ -124,9 +170,7 @@ export class Replica {
       },
     );
     const options = { baseUrl: this.url, sessionManager: session, readMaxBytes: limits.RESPONSE_BYTES_MAX };
-    const connection = { session, transport: createGrpcTransport({ ...options, acceptCompression: [] }), calls: 0 };
-    this.#connections.push(connection);
-    return connection;
+    return { session, transport: createGrpcTransport({ ...options, acceptCompression: [] }), calls: 0 };
   }
 }
 
@@ -139,17 +183,10 @@ class SessionManager extends Http2SessionManager {
   }
 }
 
-/** Connects before a call, because Connect has no timeout for that, and does not say whether a failed call was sent. */
-async function connect({ session }: Connection, timeoutMs = limits.CONNECT_TIMEOUT_MS): Promise<void> {
-  const giveUp = () => session.state() === "connecting" && session.abort(new Error("timed out while connecting"));
-  const timer = setTimeout(giveUp, Math.min(timeoutMs, limits.CONNECT_TIMEOUT_MS));
-  const state = await session.connect();
-  clearTimeout(timer);
-  if (state !== "error") return;
-  const error = session.error();
+function connectFailure(error: unknown): AttemptFailed {
   const reason = error instanceof Error ? error.message.replace(/^\[\w+\] /, "") : "the connection was closed";
   const code = nodeCode(error);
-  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") throw new AttemptFailed("the replica does not use TLS", false, true);
+  if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return new AttemptFailed("the replica does not use TLS", false, true);
   // Node.js names its errors for certificates after OpenSSL's.
-  throw new AttemptFailed(reason, false, /CERT|UNABLE_TO_VERIFY_LEAF_SIGNATURE|INVALID_PURPOSE/.test(code));
+  return new AttemptFailed(reason, false, /CERT|UNABLE_TO_VERIFY_LEAF_SIGNATURE|INVALID_PURPOSE/.test(code));
 }

@@ -23,7 +23,8 @@ pub(crate) fn run(seed: u64) {
     a_minority_cannot_depose_the_leader(&mut three);
     resets_alone_cause_no_election(&mut three);
     refusals_alone_cause_no_election(&mut three);
-    a_silent_leader_keeps_its_timeout(&mut three);
+    a_silent_leader_is_replaced_in_half_a_second(&mut three);
+    a_distant_leader_stays(&mut three);
     a_rejected_leader_serves_no_stale_read(&mut three);
     reads_outlast_slow_disks_but_not_hung_ones(&mut three);
     a_rolled_back_replica_does_not_campaign(&mut three);
@@ -37,6 +38,49 @@ pub(crate) fn run(seed: u64) {
     the_longest_log_wins(&mut five);
     a_minority_cannot_depose_the_leader(&mut five);
     a_silent_voter_does_not_delay_the_election(&mut five);
+    a_silent_leader_is_replaced_in_half_a_second(&mut five);
+}
+
+/// Tries every way to block connections between three replicas, and some between five.
+pub(crate) fn run_partitions(seed: u64) {
+    let mut three = Cluster::start(seed, 3);
+    // Swapping the two followers gives the same partition.
+    let swapped = |bits: u64| {
+        [1, 0, 4, 5, 2, 3].iter().zip(0..).map(|(to, from)| (bits >> from & 1) << to).sum()
+    };
+    for blocked in (1..1 << 6).filter(|bits| *bits <= swapped(*bits)) {
+        a_linked_majority_serves(&mut three, blocked);
+    }
+    drop(three);
+    let (mut five, mut rng) = (Cluster::start(seed, 5), stint_test_rng::Rng::new(seed));
+    for _ in 0..4 {
+        a_linked_majority_serves(&mut five, rng.below(1 << 20) & rng.below(1 << 20));
+    }
+}
+
+/// Each bit of `blocked` stands for the connections that one replica opens to another.
+fn a_linked_majority_serves(cluster: &mut Cluster, blocked: u64) {
+    let (leader, followers) = cluster.settle();
+    let all: Vec<_> = std::iter::once(leader).chain(followers).collect();
+    let pairs = all
+        .iter()
+        .flat_map(|from| all.iter().map(move |to| (*from, *to)))
+        .filter(|(from, to)| from != to);
+    let cut: Vec<_> =
+        pairs.zip(0..).filter(|(_, bit)| blocked >> bit & 1 == 1).map(|(pair, _)| pair).collect();
+    let is_linked = |group: &u32| {
+        let has = |name| all.iter().zip(0..).any(|(it, bit)| *it == name && group >> bit & 1 == 1);
+        !cut.iter().any(|(from, to)| has(*from) && has(*to))
+    };
+    let largest = (0..1 << all.len()).filter(is_linked).map(u32::count_ones).max().unwrap_or(0);
+    let majority = all.len() / 2 + 1;
+    if usize::try_from(largest).is_ok_and(|largest| largest >= majority) {
+        for (from, to) in &cut {
+            cluster.reject(from, to);
+        }
+        cluster.run_for(7 * LONG);
+        assert!(cluster.writers_within(LONG) >= majority, "{leader} led, and {cut:?} are blocked");
+    }
 }
 
 fn a_killed_leader_is_replaced_early(cluster: &mut Cluster) {
@@ -89,14 +133,25 @@ fn refusals_alone_cause_no_election(cluster: &mut Cluster) {
     for follower in followers {
         cluster.reject(follower, leader);
     }
-    assert_no_election(cluster, LONG);
+    // Later, the leader hands over by itself.
+    assert_no_election(cluster, 2 * BRIEF);
 }
 
-fn a_silent_leader_keeps_its_timeout(cluster: &mut Cluster) {
+fn a_silent_leader_is_replaced_in_half_a_second(cluster: &mut Cluster) {
     let (leader, _) = cluster.settle();
+    // The round trips of earlier faults would add to the wait.
+    cluster.run_for(2 * LONG);
     cluster.silence(leader);
-    assert_no_election(cluster, Timing::default().election_max);
-    cluster.time_to_write_in_new_term();
+    assert_no_election(cluster, BRIEF / 2);
+    let took = BRIEF / 2 + cluster.time_to_write_in_new_term();
+    assert!(took < Duration::from_millis(600), "the failover took {took:?}");
+}
+
+fn a_distant_leader_stays(cluster: &mut Cluster) {
+    cluster.settle();
+    cluster.set_latency(Duration::from_millis(25));
+    assert_no_election(cluster, 8 * LONG);
+    cluster.set_latency(Duration::from_millis(1));
 }
 
 /// The detection is wrong here: the leader is alive, and its lease is still valid when its successor commits.

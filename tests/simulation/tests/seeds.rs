@@ -142,6 +142,14 @@ fn only_a_leader_that_is_gone_is_replaced_early() {
 }
 
 #[test]
+fn a_linked_majority_serves_in_every_partition() {
+    for seed in chosen_seeds(1) {
+        let SeedResult { passed, output } = simulate(seed, &["--partitions"]);
+        assert!(passed, "STINT_SIM_SEED={seed}: {}", String::from_utf8_lossy(&output));
+    }
+}
+
+#[test]
 fn peers_form_one_cluster_that_keeps_its_jobs() {
     for seed in chosen_seeds(1) {
         let SeedResult { passed, output } = simulate(seed, &["--formation"]);

@@ -17,8 +17,16 @@ pub(crate) async fn run(
     caller: &Caller,
     args: cluster::Drill,
 ) -> anyhow::Result<Exit> {
-    let cluster::Drill { length, report: page, selector, job_time, settle, listen, advertise } =
-        args;
+    let cluster::Drill {
+        length,
+        report: page,
+        selector,
+        job_time,
+        settle,
+        max_outage,
+        listen,
+        advertise,
+    } = args;
     check_writable(page.as_deref())?;
     let target = Target {
         client: caller.client.clone(),
@@ -26,8 +34,16 @@ pub(crate) async fn run(
         ca: caller.ca.clone(),
         token: caller.token.clone(),
     };
-    let options =
-        Options { length, job_time, settle, selector, listen, advertise, note: print::note };
+    let options = Options {
+        length,
+        job_time,
+        settle,
+        max_outage,
+        selector,
+        listen,
+        advertise,
+        note: print::note,
+    };
     let drill = Drill::new(target, options).await.map_err(with_exit_code)?;
     let mut signals = Signals::listen()?;
     let faults = async {

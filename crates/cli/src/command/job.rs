@@ -178,6 +178,7 @@ async fn report_wait_reasons(caller: &Caller, id: &str) {
 fn list_request(args: List) -> v0::ListJobsRequest {
     let List { filter, start, order, limit } = args;
     v0::ListJobsRequest {
+        watch: false,
         action: filter.action,
         worker: ids::worker(&filter.worker),
         running: filter.running,

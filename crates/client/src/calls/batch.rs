@@ -53,7 +53,7 @@ impl Client {
     ) -> Result<Vec<v0::SubmittedJob>, DetailedError> {
         let has_keys = batch.jobs.iter().all(|job| !job.idempotency_key.is_empty());
         let policy =
-            if has_keys { Retry::Safe } else { self.ensure_key(&mut batch.idempotency_key) };
+            if has_keys { Retry::Keyed } else { self.ensure_key(&mut batch.idempotency_key) };
         let rpc = rpc!(JobsClient.submit_jobs(batch));
         Ok(self.change_detailed(limits::BATCH_TIMEOUT, policy, rpc).await?.jobs)
     }

@@ -35,7 +35,16 @@ impl Client {
     /// [`Code::Conflict`] if a different submission used the key, or the key's job was deleted.
     pub async fn submit_job(&self, mut submission: v0::SubmitJobRequest) -> Result<v0::Job, Error> {
         let policy = self.ensure_key(&mut submission.idempotency_key);
-        self.change(policy, rpc!(JobsClient.submit_job(submission))).await
+        let mut failover = self.failover_for_write();
+        failover.held =
+            if submission.wait.is_empty() { failover.held } else { limits::SUBMIT_WAIT };
+        self.send(
+            failover,
+            limits::ATTEMPT_TIMEOUT,
+            policy,
+            rpc!(JobsClient.submit_job(submission)),
+        )
+        .await
     }
 
     /// Returns the current state of a job.

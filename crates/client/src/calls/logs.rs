@@ -4,15 +4,13 @@ use std::collections::VecDeque;
 
 use futures_util::Stream;
 use stint_proto::v0;
-use tokio::time::timeout;
-use tonic::{Status, Streaming};
+use tonic::Streaming;
 
 use crate::calls::reconnect::Reconnect;
 use crate::calls::rpc::rpc;
 use crate::calls::wait::is_over;
 use crate::client::Client;
 use crate::error::{Code, Error};
-use crate::limits;
 use crate::transport::reason::Reason;
 use crate::transport::retry::AttemptError;
 
@@ -97,14 +95,8 @@ impl Logs {
                 State::Ended => return Ok(None),
                 State::Closed => self.open().await?,
                 State::Open(stream) => {
-                    let follow = self.range.follow;
-                    let longest =
-                        if follow { limits::LOGS_IDLE_TIMEOUT } else { limits::ATTEMPT_TIMEOUT };
-                    match timeout(longest, stream.message()).await {
-                        Ok(received) => self.take(received).await?,
-                        Err(_) if follow => self.handle_silence().await?,
-                        Err(_) => self.fail_over(AttemptError::timeout(longest)).await?,
-                    }
+                    let received = self.replicas.receive(stream).await;
+                    self.take(received).await?;
                 }
             }
         }
@@ -137,7 +129,7 @@ impl Logs {
     /// Handles one result from the stream: lines, its end, or an error.
     async fn take(
         &mut self,
-        received: Result<Option<v0::GetJobLogsResponse>, Status>,
+        received: Result<Option<v0::GetJobLogsResponse>, AttemptError>,
     ) -> Result<(), Error> {
         match received {
             Ok(Some(message)) => {
@@ -151,7 +143,7 @@ impl Logs {
                 self.state = State::Ended;
                 Ok(())
             }
-            Err(status) => self.fail_over(AttemptError::of(&status)).await,
+            Err(failure) => self.fail_over(failure).await,
         }
     }
 
@@ -185,19 +177,6 @@ impl Logs {
         }
         let reason = Reason::transient("the output stream ended before the job finished");
         self.fail_over(AttemptError::NoEffect(reason)).await
-    }
-
-    /// Handles a silent followed stream by failing over if the job has more lines or has finished.
-    async fn handle_silence(&mut self) -> Result<(), Error> {
-        let is_behind = match self.job().await? {
-            Some(job) => is_over(&job) || job.line_count > self.range.offset,
-            None => true,
-        };
-        if is_behind {
-            let reason = Reason::transient("the replica is lagging behind");
-            self.fail_over(AttemptError::NoEffect(reason)).await?;
-        }
-        Ok(())
     }
 
     /// Returns the job, or `None` if it no longer exists.

@@ -35,14 +35,30 @@ impl Reconnect {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         (self.opened_at, self.has_progressed) = (None, false);
-        let channel = self.client.channel(self.failover.endpoint(self.client.endpoints()));
-        let longest = self.failover.attempt_timeout(limits::ATTEMPT_TIMEOUT);
+        let channel =
+            self.client.channel_with_heartbeats(self.failover.endpoint(self.client.endpoints()));
+        let longest = self.failover.attempt_timeout(self.failover.idle_timeout());
         let response = timeout(longest, rpc(channel)).await;
         let response = response.map_err(|_| AttemptError::timeout(longest))?;
         let stream = response.map_err(|status| AttemptError::of(&status))?.into_inner();
         self.failover.record_response(self.client.endpoints());
         self.opened_at = Some(Instant::now());
         Ok(Box::new(stream))
+    }
+
+    /// Returns the next message, which may be an empty heartbeat, or `None` at the end of the stream.
+    pub(super) async fn receive<T: Default + PartialEq>(
+        &mut self,
+        stream: &mut tonic::Streaming<T>,
+    ) -> Result<Option<T>, AttemptError> {
+        let longest = self.failover.idle_timeout();
+        let message =
+            timeout(longest, stream.message()).await.map_err(|_| AttemptError::timeout(longest))?;
+        let message = message.map_err(|status| AttemptError::of(&status))?;
+        if message.as_ref().is_some_and(|it| *it == T::default()) {
+            self.failover.reset();
+        }
+        Ok(message)
     }
 
     /// Moves to the next replica. A refusal is returned instead.

@@ -11,6 +11,7 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
 use crate::transport::bearer::Authorized;
+use crate::transport::retry::Retry;
 
 /// Returns whether the job has finished, so that only deletion can still change it.
 pub fn is_over(job: &v0::Job) -> bool {
@@ -208,7 +209,9 @@ impl Client {
             };
             async move { service!(JobsClient, channel).get_job(request).await }
         };
-        self.call(rpc).await
+        let mut failover = self.failover();
+        failover.held = wait;
+        self.send(failover, limits::ATTEMPT_TIMEOUT, Retry::Keyed, rpc).await
     }
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use stint_proto::v0;
-use tokio::time::timeout;
 use tonic::Streaming;
 
 use crate::calls::reconnect::Reconnect;
@@ -96,9 +95,7 @@ impl FinishedJobs {
     /// Receives one message, or opens a stream if there is none.
     async fn receive(&mut self) -> Result<(), AttemptError> {
         let Some(stream) = &mut self.stream else { return self.open().await };
-        let message = timeout(limits::WATCH_IDLE_TIMEOUT, stream.messages.message()).await;
-        let message = message.map_err(|_| AttemptError::timeout(limits::WATCH_IDLE_TIMEOUT))?;
-        let Some(message) = message.map_err(|status| AttemptError::of(&status))? else {
+        let Some(message) = self.replicas.receive(&mut stream.messages).await? else {
             return Err(AttemptError::NoEffect(Reason::transient("the replica ended the stream")));
         };
         stream.left = stream.left.saturating_sub(message.jobs.len());

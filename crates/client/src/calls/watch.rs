@@ -2,14 +2,12 @@
 
 use futures_util::Stream;
 use stint_proto::v0;
-use tokio::time::timeout;
 use tonic::Streaming;
 
 use crate::calls::reconnect::Reconnect;
 use crate::calls::rpc::rpc;
 use crate::client::Client;
 use crate::error::{Code, Error};
-use crate::limits;
 use crate::transport::reason::Reason;
 use crate::transport::retry::AttemptError;
 
@@ -44,6 +42,7 @@ impl Client {
             replicas: Reconnect::new(self),
             range,
             is_all: false,
+            actions: Vec::new(),
             seen: None,
             stream: None,
             compacted: Vec::new(),
@@ -59,6 +58,7 @@ pub struct Watch {
     range: WatchRange,
     /// Whether to include events of named crons.
     is_all: bool,
+    actions: Vec<String>,
     /// The index and number of the last event. Its log entry may have further events.
     seen: Option<(u64, u32)>,
     stream: Option<Box<Streaming<v0::WatchResponse>>>,
@@ -73,6 +73,12 @@ impl Watch {
         Self { is_all: true, ..self }
     }
 
+    /// Selects the events of these actions' jobs, crons and queues.
+    #[must_use]
+    pub fn of_actions(self, actions: Vec<String>) -> Self {
+        Self { actions, ..self }
+    }
+
     /// Returns the next event or bookmark. This is cancellation safe.
     ///
     /// # Errors
@@ -85,18 +91,17 @@ impl Watch {
                 self.open().await?;
                 continue;
             };
-            match timeout(limits::WATCH_IDLE_TIMEOUT, stream.message()).await {
-                Ok(Ok(Some(message))) => {
+            match self.replicas.receive(stream).await {
+                Ok(Some(message)) => {
                     if let Some(message) = self.take(message) {
                         return Ok(message);
                     }
                 }
-                Ok(Ok(None)) => {
+                Ok(None) => {
                     let reason = Reason::transient("the replica ended the stream");
                     self.fail_over(AttemptError::NoEffect(reason)).await?;
                 }
-                Ok(Err(status)) => self.fail_over(AttemptError::of(&status)).await?,
-                Err(_) => self.fail_over(AttemptError::timeout(limits::WATCH_IDLE_TIMEOUT)).await?,
+                Err(failure) => self.fail_over(failure).await?,
             }
         }
     }
@@ -116,7 +121,8 @@ impl Watch {
 
     async fn open(&mut self) -> Result<(), Error> {
         let (WatchRange { from, kinds }, all) = (self.range.clone(), self.is_all);
-        let request = v0::WatchRequest { from, kinds, all, from_index: None };
+        let request =
+            v0::WatchRequest { from, kinds, all, from_index: None, actions: self.actions.clone() };
         match self.replicas.open(rpc!(EventsClient.watch(request))).await {
             Ok(stream) => self.stream = Some(stream),
             Err(failure) => self.fail_over(failure).await?,
@@ -129,7 +135,7 @@ impl Watch {
         let is_known = self.range.from.is_some_and(|from| message.next < from);
         let is_bookmark = message.kind == "bookmark";
         let position = Some((message.index, message.number));
-        if is_known || !is_bookmark && position <= self.seen {
+        if message.kind.is_empty() || is_known || !is_bookmark && position <= self.seen {
             return None;
         }
         self.replicas.has_progressed = true;

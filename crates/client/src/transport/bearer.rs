@@ -13,9 +13,9 @@ use crate::transport::address::Prefixed;
 /// A channel that authenticates each call.
 pub(crate) type Authorized = InterceptedService<Prefixed, Bearer>;
 
-/// An interceptor that adds the bearer token, if there is one.
+/// An interceptor that adds the bearer token, if there is one, and can ask for heartbeats in a stream.
 #[derive(Clone, Default)]
-pub(crate) struct Bearer(Option<MetadataValue<Ascii>>);
+pub(crate) struct Bearer(Option<MetadataValue<Ascii>>, bool);
 
 impl Bearer {
     /// Fails if the token is not a valid header value.
@@ -25,7 +25,11 @@ impl Bearer {
             .map_err(|_| Error::BadToken)?;
         // Keep the token out of header logs.
         value.set_sensitive(true);
-        Ok(Self(Some(value)))
+        Ok(Self(Some(value), false))
+    }
+
+    pub(crate) fn with_heartbeats(&self) -> Self {
+        Self(self.0.clone(), true)
     }
 }
 
@@ -39,6 +43,9 @@ impl Interceptor for Bearer {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(value) = &self.0 {
             request.metadata_mut().insert("authorization", value.clone());
+        }
+        if self.1 {
+            request.metadata_mut().insert("stint-heartbeats", MetadataValue::from_static("1"));
         }
         Ok(request)
     }

@@ -12,6 +12,7 @@ use crate::limits;
 use crate::transport::address::{Address, Prefixed};
 use crate::transport::authority::{Authority, describe};
 use crate::transport::dial::Dialer;
+use crate::transport::hedge::Hedging;
 use crate::transport::leader::Leader;
 
 /// A non-empty list of replicas, and the one that responded last.
@@ -22,6 +23,7 @@ pub(crate) struct Endpoints {
     /// Whether any endpoint has ever responded.
     has_ever_responded: AtomicBool,
     pub(crate) leader: Mutex<Leader>,
+    pub(crate) hedging: Hedging,
 }
 
 /// The address of one replica and the connection to it.
@@ -65,6 +67,7 @@ impl Endpoints {
             last_good: AtomicUsize::new(0),
             has_ever_responded: AtomicBool::new(false),
             leader: Mutex::new(Leader::new(texts.len())),
+            hedging: Hedging::default(),
         })
     }
 

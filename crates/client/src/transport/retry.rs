@@ -21,7 +21,9 @@ use crate::transport::reason::{FailureKind, Reason, causes};
 /// Whether a call is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Retry {
-    /// Repeating it has no additional effect.
+    /// It is a read, or has the caller's idempotency key. Even a late copy has no effect.
+    Keyed,
+    /// Repeating it has no additional effect, but a late copy could undo a later call.
     Safe,
     /// Repeating it could apply it twice, so it is only retried if it certainly had no effect.
     Unsafe,
@@ -166,12 +168,14 @@ pub(crate) struct Timeouts {
 /// The failover state of one call: the current endpoint, the backoff and the remaining time.
 #[derive(Debug)]
 pub(crate) struct Failover {
-    number: usize,
+    pub(crate) number: usize,
+    /// How long the replica may hold the call on purpose.
+    pub(crate) held: Duration,
     /// Whether the endpoint was chosen as the likely leader. Such a choice does not redirect reads.
     is_at_leader: bool,
     began: Instant,
     timeouts: Timeouts,
-    in_this_round: usize,
+    attempts: usize,
     pause: RetryPause,
     /// The most informative failure of each endpoint, by index. The latest wins a tie.
     failures: Vec<Option<Reason>>,
@@ -182,10 +186,11 @@ impl Failover {
     pub(crate) fn begin(endpoints: &Endpoints, timeouts: Timeouts) -> Self {
         Self {
             number: endpoints.last_good(),
+            held: Duration::ZERO,
             is_at_leader: false,
             began: Instant::now(),
             timeouts,
-            in_this_round: 0,
+            attempts: 0,
             pause: RetryPause::new(limits::BACKOFF_MIN, limits::BACKOFF_MAX),
             failures: vec![None; endpoints.len()],
         }
@@ -212,10 +217,21 @@ impl Failover {
         }
     }
 
+    /// Continues at an endpoint that has answered before the current one, and lets later writes avoid that.
+    pub(crate) fn switch_to(&mut self, endpoints: &Endpoints, number: usize) {
+        endpoints.leader.lock().avoid(self.number % endpoints.len());
+        (self.number, self.is_at_leader) = (number, false);
+    }
+
+    /// Returns how long a stream may be silent. It doubles with each further failure, to suit a slow cluster.
+    pub(crate) fn idle_timeout(&self) -> Duration {
+        limits::STREAM_IDLE_TIMEOUT * (1 << self.attempts.saturating_sub(1).min(4))
+    }
+
     /// Resets the deadline and the backoff, staying at the current endpoint.
     pub(crate) fn reset(&mut self) {
         self.began = Instant::now();
-        self.in_this_round = 0;
+        self.attempts = 0;
         self.pause.reset();
         self.failures.fill(None);
     }
@@ -264,13 +280,9 @@ impl Failover {
             return Err(self.unreachable(endpoints));
         }
         self.number = index + 1;
-        self.in_this_round += 1;
-        let pause = if self.in_this_round < endpoints.len() {
-            Duration::ZERO
-        } else {
-            self.in_this_round = 0;
-            jittered(self.pause.take())
-        };
+        self.attempts += 1;
+        let is_end_of_round = self.attempts.is_multiple_of(endpoints.len());
+        let pause = if is_end_of_round { jittered(self.pause.take()) } else { Duration::ZERO };
         if pause >= self.left() {
             return Err(self.unreachable(endpoints));
         }

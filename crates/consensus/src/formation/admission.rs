@@ -17,7 +17,7 @@ use super::transport::{Transport, reply};
 use crate::config::{InitialMembers, Member};
 use crate::members::group::Group;
 use crate::members::secret_keys;
-use crate::peers::inbound::RawStream;
+use crate::peers::door::RawStream;
 use crate::recovery::join;
 use crate::secret_keys::cipher::Key;
 

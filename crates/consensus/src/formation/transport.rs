@@ -16,7 +16,8 @@ use tokio_util::either::Either;
 use super::messages::{Request, Survey};
 use crate::limits::formation::{ADMISSION_TIMEOUT, MESSAGE_BYTES_MAX, STATUS_TIMEOUT};
 use crate::peers::connect_tcp;
-use crate::peers::inbound::{FORMATION_MARKER, RawStream};
+use crate::peers::door::RawStream;
+use crate::peers::inbound::FORMATION_MARKER;
 
 /// The peer addresses of all replicas that the cluster should have, and their secret. Clones share changes.
 #[derive(Debug, Clone)]

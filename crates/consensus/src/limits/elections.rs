@@ -19,3 +19,18 @@ pub(crate) const EARLY_ELECTION_RETRY_DELAY: Duration = Duration::from_millis(5)
 
 /// How long an early pre-vote that a majority has answered waits for the others, which may be better candidates.
 pub(crate) const EARLY_ELECTION_GRACE: Duration = Duration::from_millis(50);
+
+/// How many times the round trip of a status poll is added to the wait for a probe, which takes two.
+pub(crate) const PROBE_ROUND_TRIPS: u32 = 3;
+
+/// A follower waits for a probe in this many steps, so that a stall of its own does not use up the wait.
+pub(crate) const PROBE_STEPS: u32 = 4;
+
+/// How often a replica polls its peers while some voters cannot reach each other.
+pub(crate) const LINK_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long a link must be broken before it counts. The voters notice a restart or a crash at different times.
+pub(crate) const LINK_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The same for a leader that a majority cannot call. The leases of their workers are running out.
+pub(crate) const LINK_PATIENCE_WITHOUT_MAJORITY: Duration = Duration::from_secs(1);

@@ -105,7 +105,7 @@ async fn update_membership(group: &Arc<Group>, own: &Member) {
         }
         let overdue = outdated.filter(|_| matched_at.elapsed() > ADDRESS_WARNING_DELAY);
         let overdue = overdue.map(|(recorded, _)| unrecorded_warning(own, &recorded));
-        let warnings = overdue.into_iter().chain(blocked_leader_warning(node)).collect();
+        let warnings = overdue.into_iter().collect();
         node.notices.lock().insert("addresses", warnings);
     }
 }
@@ -156,13 +156,6 @@ async fn check_blocked(node: &Node, peer: u64, member: &Member) {
         && connect_tcp(&member.client_address).await.is_ok()
         && connect_tcp(&route.address).await.is_err();
     node.peers.routes.update(peer, |route| route.is_blocked = is_blocked);
-}
-
-/// Reports a block that the leader cannot see, because its own connections work.
-fn blocked_leader_warning(node: &Node) -> Option<String> {
-    let (leader, _) = node.leader()?;
-    let problem = node.peers.routes.get(leader).filter(|route| route.is_blocked)?.problem()?;
-    Some(format!("cannot forward requests to the leader {leader:012x}: {problem}"))
 }
 
 fn unrecorded_warning(own: &Member, recorded: &Member) -> String {

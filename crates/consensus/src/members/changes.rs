@@ -459,7 +459,9 @@ pub(crate) fn handle_status(group: &Arc<Group>, answer: &PeerStatus) {
         drop(tokio::spawn(async move { stop_as_removed(&group).await }));
     }
     let (build, condition) = (answer.build.clone(), answer.condition.clone());
-    let report = Report { build, condition, at: Instant::now() };
+    let broken = answer.links.iter().flat_map(|it| &it.broken).copied().collect();
+    let report =
+        Report { build, condition, broken, round_trip: answer.round_trip, at: Instant::now() };
     group.node().peer_table.record(answer.peer, report, answer.membership_index, &answer.members);
 }
 

@@ -1,7 +1,7 @@
-//! Elects a leader without waiting for a timeout, when the process of the previous one is gone.
+//! Elects a leader without waiting for a timeout, when the previous one is gone.
 //!
-//! A leader counts as gone when all its streams have ended and its peer port refuses connections. A leader that is
-//! overloaded, paused, partitioned or behind a proxy does not look like that, and is left to Raft's timeouts.
+//! A leader counts as gone when all its streams have ended and its peer port refuses connections, or when it is silent
+//! (`raft/silence.rs`). One that is overloaded does not look like that, and is left to Raft's timeouts.
 //!
 //! A follower that finds the leader gone asks for a pre-vote. Each voter checks the leader itself, and only then
 //! ignores its lease. Logs and vote floors are compared as in any pre-vote. With a majority, the follower campaigns as
@@ -25,6 +25,7 @@ use crate::limits::{EARLY_ELECTION_GRACE, EARLY_ELECTION_RETRY_DELAY};
 use crate::members::group::Group;
 use crate::peers::Lane;
 use crate::raft::node::Node;
+use crate::raft::silence::is_silent;
 use crate::raft_types::{LogId, Types, Vote, log_id_of, log_id_to_wire, vote_of, vote_to_wire};
 
 /// Runs until shutdown.
@@ -43,7 +44,7 @@ async fn replace_if_gone(group: &Group, leader: Vote) {
     let mut pause = RetryPause::new(EARLY_ELECTION_RETRY_DELAY, node.timing.election_max);
     while started.elapsed() < node.timing.election_max
         && node.vote().await == Some(leader)
-        && is_disconnected(node, leader)
+        && (is_disconnected(node, leader) || is_silent(node, leader.leader_id.term))
     {
         // All followers notice at the same moment. To avoid competing, each leaves a turn to every better candidate.
         if is_gone(node, leader).await
@@ -78,7 +79,9 @@ fn is_disconnected(node: &Node, leader: Vote) -> bool {
 async fn is_gone(node: &Node, leader: Vote) -> bool {
     let id = leader.leader_id.node_id;
     let Some((member, _)) = node.nodes().remove(&id) else { return false };
-    is_disconnected(node, leader) && node.peers.refuses_connections(id, &member.peer_address).await
+    is_silent(node, leader.leader_id.term)
+        || is_disconnected(node, leader)
+            && node.peers.refuses_connections(id, &member.peer_address).await
 }
 
 /// Asks the other voters. If a majority agrees, returns how many of them would win against this replica: those with a
@@ -147,7 +150,7 @@ fn is_quorum(voter_sets: &[BTreeSet<u64>], granted: &BTreeSet<u64>) -> bool {
 async fn campaign(node: &Node, leader: Vote) {
     tracing::info!(
         leader = format!("{:012x}", leader.leader_id.node_id),
-        "the leader's peer port refuses a majority of the voters; starting an election"
+        "a majority of the voters finds the leader gone; starting an election"
     );
     let transfer = TransferLeaderRequest::new(leader, node.id.get(), None);
     // `raft::watch` reports it if Raft has stopped.

@@ -6,10 +6,12 @@ use futures_util::future::join_all;
 
 use crate::blocking::blocking;
 use crate::limits::{
-    HEALTH_CHECK_INTERVAL, PEER_POLL_INTERVAL, PEER_POLL_INTERVAL_STARTUP, WARNINGS_MAX,
+    HEALTH_CHECK_INTERVAL, LINK_POLL_INTERVAL, PEER_POLL_INTERVAL, PEER_POLL_INTERVAL_STARTUP,
+    WARNINGS_MAX,
 };
 use crate::members::changes;
 use crate::members::group::Group;
+use crate::members::links::LinkWatch;
 use crate::members::poll::{other_voters, poll_peer};
 use crate::members::rollback;
 use crate::members::status::own_warnings;
@@ -17,7 +19,7 @@ use crate::peers::condition::Condition;
 
 /// Polls the other voters until shutdown.
 pub(crate) async fn poll_peers(group: Arc<Group>) {
-    let node = group.node();
+    let (node, mut links) = (group.node(), LinkWatch::default());
     loop {
         let others = other_voters(&group);
         let members: Option<Vec<_>> =
@@ -41,10 +43,11 @@ pub(crate) async fn poll_peers(group: Arc<Group>) {
             let floor = node.applied.read().state.now();
             node.clock.update(&members, &offsets, floor);
         }
-        let pause = if node.clock.now().is_some() {
-            PEER_POLL_INTERVAL
-        } else {
-            PEER_POLL_INTERVAL_STARTUP
+        let are_all_linked = links.update(node, &others.unwrap_or_default(), &answers).await;
+        let pause = match node.clock.now() {
+            None => PEER_POLL_INTERVAL_STARTUP,
+            Some(_) if are_all_linked => PEER_POLL_INTERVAL,
+            Some(_) => LINK_POLL_INTERVAL,
         };
         tokio::time::sleep(pause).await;
     }

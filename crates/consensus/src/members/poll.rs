@@ -44,6 +44,8 @@ pub(crate) struct PeerStatus {
     pub(crate) has_known_disk: bool,
     /// The addresses in the peer's configuration, if it reports them.
     pub(crate) advertised: Option<Member>,
+    pub(crate) links: Option<pb::Links>,
+    pub(crate) round_trip: std::time::Duration,
 }
 
 /// Returns the other voters, or `None` while the log has no membership.
@@ -140,6 +142,8 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
         members: answer.members,
         membership_index: answer.membership_index,
         routes: answer.routes,
+        links: answer.links,
+        round_trip: received_at.saturating_sub(sent_at),
     })
 }
 

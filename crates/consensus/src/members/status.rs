@@ -23,6 +23,8 @@ use crate::tasks::maintenance::{low_space_warning, slow_disk_warning};
 pub struct ClusterStatus {
     /// The reporting replica.
     pub id: WorkerId,
+    /// The cluster ID from the configuration.
+    pub cluster: [u8; 16],
     /// The leader, if one is known and still in contact.
     pub leader: Option<WorkerId>,
     /// Set if there has been no leader contact for longer than an election takes.
@@ -53,13 +55,23 @@ pub struct ClusterStatus {
 }
 
 impl ClusterStatus {
-    /// Returns how many more voters can fail before the majority is lost. One that is not known to respond has failed.
+    /// Returns how many more voters can fail before the majority is lost. One that is not known to respond has failed,
+    /// and so has one end of each broken link.
     pub fn failures_tolerated(&self) -> usize {
         let voters = || self.members.iter().filter(|member| member.is_voter);
         let works = |member: &&MemberStatus| {
             member.is_reachable == Some(true) && (member.id != self.id || self.no_vote.is_none())
         };
-        let spare = voters().filter(works).count().saturating_sub(voters().count() / 2 + 1);
+        let mut working: Vec<_> = voters().filter(works).collect();
+        let cuts = |one: &MemberStatus, all: &[&MemberStatus]| {
+            all.iter()
+                .filter(|it| it.cut_from.contains(&one.id) || one.cut_from.contains(&it.id))
+                .count()
+        };
+        while let Some((1.., worst)) = working.iter().map(|it| (cuts(it, &working), it.id)).max() {
+            working.retain(|it| it.id != worst);
+        }
+        let spare = working.len().saturating_sub(voters().count() / 2 + 1);
         if self.leader.is_some() { spare } else { 0 }
     }
 }
@@ -91,6 +103,8 @@ pub struct MemberStatus {
     pub outdated_keys: Option<String>,
     /// The dialed addresses and the cause, if its peer port accepts no connection from the reporting replica.
     pub connect_error: Option<String>,
+    /// The running voters that it cannot reach.
+    pub cut_from: Vec<WorkerId>,
     /// Its version, if it has reported one since the reporting replica started.
     pub build: Option<Build>,
     /// Its self-reported health, if it has sent any since the reporting replica started.
@@ -129,16 +143,14 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
     let disk = node.applied.store().usage().ok();
     let (warnings, no_vote) = (own_warnings(group, disk), group.no_vote_reason());
     let metrics = node.metrics();
-    let index = |id: Option<u64>| id.unwrap_or(0);
-    let last_log_index = index(metrics.last_log_index);
+    let last_log_index = metrics.last_log_index.unwrap_or(0);
     let membership = metrics.membership_config.membership();
     // A joint configuration needs a majority of both voter sets, so a member of only one set cannot
     // substitute for another voter.
     let configs = membership.get_joint_config();
     let is_voter = |id: &u64| configs.iter().all(|voters| voters.contains(id));
     let outage = node.outage_in(&metrics);
-    let skewed = node.clock.skewed(node.id.get());
-    let learners = group.learners.lock().clone();
+    let (skewed, learners) = (node.clock.skewed(node.id.get()), group.learners.lock().clone());
     let leader = metrics.current_leader.filter(|_| metrics.replication.is_none());
     let newest = leader.and_then(|id| Some(node.peer_table.report(id)?.condition?.last_log_index));
     let members = membership
@@ -175,6 +187,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
                 clock_ahead_ms: skewed.get(id).copied(),
                 outdated_keys: remote_warning(node, *id, &member.peer_address, outage.is_none()),
                 connect_error: node.peers.routes.get(*id).and_then(|route| route.problem()),
+                cut_from: cut_from(node, *id),
                 build,
                 condition,
             })
@@ -183,20 +196,33 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
     let (level, reached) = level_and_time(node);
     ClusterStatus {
         id: node.id,
+        cluster: group.configured_cluster,
         leader: metrics.current_leader.and_then(WorkerId::new).filter(|_| outage.is_none()),
         outage,
         term: metrics.current_term,
         level,
         level_warnings: level_warnings(level, &members),
         last_log_index,
-        committed_index: index(metrics.local_committed.as_ref().map(|id| id.index)),
-        applied_index: index(metrics.last_applied.as_ref().map(|id| id.index)),
+        committed_index: metrics.local_committed.map_or(0, |id| id.index),
+        applied_index: metrics.last_applied.map_or(0, |id| id.index),
         standstill: node.clock.standstill(reached),
         members,
         warnings,
         no_vote,
         disk,
     }
+}
+
+fn cut_from(node: &Node, member: u64) -> Vec<WorkerId> {
+    let broken = if member == node.id.get() {
+        node.peer_table.links.lock().clone().map(|links| links.broken)
+    } else {
+        node.peer_table
+            .report(member)
+            .filter(|it| it.at.elapsed() < REPORT_AGE_MAX)
+            .map(|it| it.broken)
+    };
+    broken.into_iter().flatten().filter_map(WorkerId::new).collect()
 }
 
 fn own_condition(

@@ -39,6 +39,7 @@ pub(crate) async fn answer(
     }
     if let Some(id) = other {
         node.peers.routes.hint(id.get(), &request.peer_address);
+        node.peer_table.record_call(id.get());
     }
     // A new replica calls this before it has a disk ID.
     let your_disk = other.and_then(|id| group.disks.of(id.get()));
@@ -78,5 +79,6 @@ pub(crate) async fn answer(
         vote: Some(vote_to_wire(&metrics.vote)),
         committed: committed.as_ref().map(log_id_to_wire),
         confirmed,
+        links: node.peer_table.links.lock().clone(),
     })
 }

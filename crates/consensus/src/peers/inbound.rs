@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use parking_lot::Mutex;
-use stint_tls::{Carrier, Listener, Refused, Socket, Stream};
+use stint_tls::{Refused, Socket, Stream};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -21,12 +20,10 @@ use tonic::transport::server::Connected;
 use crate::limits::{
     ACCEPT_RETRY_DELAY, HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REASONS_MAX, REFUSAL_LOG_INTERVAL,
 };
+use crate::peers::door::{Door, RawStream};
 
 /// The first byte of a connection that proves the cluster's secret in place of a certificate. Neither TLS nor HTTP starts so.
 pub(crate) const FORMATION_MARKER: u8 = 0xf0;
-
-/// A connection before its handshake.
-pub(crate) type RawStream = Either<TcpStream, Box<dyn Carrier>>;
 
 /// The queue for connections that start with [`FORMATION_MARKER`], once this replica follows a list of peers.
 pub(crate) type FormationQueue = Arc<Mutex<Option<mpsc::Sender<RawStream>>>>;
@@ -88,7 +85,7 @@ impl RefusalLog {
 
 /// Accepts connections and sends those that complete the handshake to `opened`, until that channel closes.
 pub(crate) async fn accept(
-    listener: Listener,
+    mut door: Door,
     formation: FormationQueue,
     tls: Option<stint_tls::Peers>,
     opened: mpsc::Sender<io::Result<Inbound>>,
@@ -98,7 +95,7 @@ pub(crate) async fn accept(
     loop {
         tokio::select! {
             () = opened.closed() => return,
-            accepted = listener.accept(), if handshakes.len() < HANDSHAKES_MAX => match accepted {
+            accepted = door.accept(), if handshakes.len() < HANDSHAKES_MAX => match accepted {
                 Ok((stream, peer)) => {
                     let formation = formation.lock().clone();
                     handshakes.spawn(open(stream, peer, formation, tls.clone(), opened.clone()));

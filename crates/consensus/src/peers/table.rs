@@ -6,17 +6,23 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::limits::{LINK_POLL_INTERVAL, PEER_POLL_TIMEOUT};
 use crate::memory::MemoryUsage;
 use crate::peers::build::Build;
 use crate::peers::condition::{Condition, REPORT_AGE_MAX};
 
 /// Everything that this replica knows about its peers.
+#[derive(Default)]
 pub(crate) struct PeerTable {
     /// The initial members from the configuration, possibly including this replica.
     pub(crate) initial_members: Vec<u64>,
     /// The newest membership that a peer has reported, with its log index. The local log may not have it yet.
     newest_members: Mutex<(u64, Vec<u64>)>,
     reports: Mutex<BTreeMap<u64, Report>>,
+    /// When each member last polled this replica.
+    calls: Mutex<BTreeMap<u64, Instant>>,
+    /// The outcome of this replica's last round of polls.
+    pub(crate) links: Mutex<Option<stint_proto::peer::v1::Links>>,
 }
 
 /// A peer's last reported status, and when it arrived.
@@ -25,12 +31,15 @@ pub(crate) struct Report {
     pub(crate) build: Build,
     /// `None` if the peer's version reports no condition.
     pub(crate) condition: Option<Condition>,
+    /// The running voters that it cannot reach.
+    pub(crate) broken: Vec<u64>,
+    pub(crate) round_trip: std::time::Duration,
     pub(crate) at: Instant,
 }
 
 impl PeerTable {
     pub(crate) fn new(initial_members: Vec<u64>) -> Self {
-        Self { initial_members, newest_members: Mutex::default(), reports: Mutex::default() }
+        Self { initial_members, ..Self::default() }
     }
 
     /// Records a peer's status, and its view of the membership as of log index `index`.
@@ -51,6 +60,19 @@ impl PeerTable {
     /// Drops the reports of replicas that are no longer members.
     pub(crate) fn retain(&self, members: &[u64]) {
         self.reports.lock().retain(|peer, _| members.contains(peer));
+        self.calls.lock().retain(|peer, _| members.contains(peer));
+    }
+
+    pub(crate) fn record_call(&self, peer: u64) {
+        self.calls.lock().insert(peer, Instant::now());
+    }
+
+    /// Returns whether the peer has polled this replica within its last round, which shows that it is running.
+    pub(crate) fn has_called(&self, peer: u64) -> bool {
+        self.calls
+            .lock()
+            .get(&peer)
+            .is_some_and(|at| at.elapsed() < PEER_POLL_TIMEOUT + 2 * LINK_POLL_INTERVAL)
     }
 
     pub(crate) fn report(&self, peer: u64) -> Option<Report> {

@@ -26,6 +26,7 @@ use crate::error::Error;
 use crate::limits::{FORWARD_BYTES_MAX, LEADER_RETRY_DELAY, PROPOSAL_MIB_PER_TIMEOUT};
 use crate::peers::Lane;
 use crate::peers::failures::unanswered;
+use crate::raft::silence::unless_replaced;
 use crate::raft_types::Payload;
 use crate::requests::batcher::{BATCH_LIMITS, OUTPUT_LIMITS, run_batcher};
 use crate::requests::disk_space::SpaceClass;
@@ -376,7 +377,7 @@ impl Requests {
         if failpoint!("consensus::forward::send").is_err() {
             return vec![Proposed::NotLeader; count];
         }
-        let answer = client.propose(request).await;
+        let answer = unless_replaced(&self.node, client.propose(request)).await;
         if let Err(reason) = failpoint!("consensus::forward::answered") {
             return vec![Proposed::Unknown(reason.to_string()); count];
         }

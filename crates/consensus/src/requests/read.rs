@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::limits::LEADER_RETRY_DELAY;
 use crate::peers::Lane;
 use crate::peers::failures::unanswered;
+use crate::raft::silence::unless_replaced;
 use crate::requests::handle::{Requests, Waiting};
 
 impl Requests {
@@ -84,8 +85,7 @@ impl Requests {
         let client = self.node.peers.client(leader, &address, Lane::Request);
         let mut client = client.map_err(|status| unanswered(leader, &address, &status))?;
         let request = pb::ReadIndexRequest { cluster: self.node.cluster.to_vec() };
-        let answer = client
-            .read_index(request)
+        let answer = unless_replaced(&self.node, client.read_index(request))
             .await
             .map_err(|status| unanswered(leader, &address, &status))?;
         match answer.into_inner().result {

@@ -125,6 +125,9 @@ pub struct Drill {
     /// How long to wait for the first canary, and for the cluster and the last canaries at the end.
     #[arg(long, value_name = "DURATION", value_parser = up_to_minutes::<60>, default_value = "2m")]
     pub settle: Duration,
+    /// Fail if calls stop working for longer than this.
+    #[arg(long, value_name = "DURATION", value_parser = up_to_minutes::<360>, default_value = "10s")]
+    pub max_outage: Duration,
     /// Receive the canaries' reports here [default: a free port of this host's address towards the cluster].
     #[arg(long, value_name = "IP:PORT")]
     pub listen: Option<SocketAddr>,

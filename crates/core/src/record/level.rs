@@ -39,6 +39,8 @@ pub enum Feature {
     RelativeDelays,
     /// A limit of a tick's parameters that counts their copies.
     CountedCopies,
+    /// Cursors that name the filter which they belong to.
+    ScopedCursors,
 }
 
 impl Feature {
@@ -55,7 +57,8 @@ impl Feature {
             | Self::CronKinds
             | Self::Reservations
             | Self::RelativeDelays
-            | Self::CountedCopies => Level(9),
+            | Self::CountedCopies
+            | Self::ScopedCursors => Level(9),
         }
     }
 }

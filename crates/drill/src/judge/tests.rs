@@ -81,14 +81,14 @@ fn check(kind: Kind, cases: [usize; 2], verdict: Verdict, damage: impl FnOnce(&m
     damage(&mut case);
     let found = case.findings();
     assert_eq!([found.checks[&kind].count, found.checks[&kind].unknown], cases, "{found:?}");
-    assert_eq!(found.verdict(true, true), verdict, "{found:?}");
+    assert_eq!(found.conclude(&impact(true, true)).0, verdict, "{found:?}");
 }
 
 #[test]
 fn clean_run_passes_only_with_a_fault() {
     check(Kind::Repeated, [1, 0], Passed, |_| {});
     check(Kind::Overlapping, [0, 0], Passed, |_| {});
-    assert_eq!(Case::new().findings().verdict(false, true), NoFault);
+    assert_eq!(Case::new().findings().conclude(&impact(false, true)).0, NoFault);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn lost_jobs_break_a_promise() {
 
 #[test]
 fn unknown_outcomes_do_not_pass() {
-    assert_eq!(Case::new().findings().verdict(true, false), Inconclusive);
+    assert_eq!(Case::new().findings().conclude(&impact(true, false)).0, Inconclusive);
     check(Kind::Lost, [0, 1], Inconclusive, |it| it.records = Records::default());
     check(Kind::Lost, [0, 1], Inconclusive, Case::keep_running);
     check(Kind::Lost, [0, 1], Inconclusive, |it| it.lose("j").is_compacted = true);
@@ -170,4 +170,8 @@ fn stale_read_breaks_a_promise() {
 fn late_or_failed_jobs_break_no_promise() {
     check(Kind::Late, [1, 0], Passed, |it| it.evidence.accepted.get_mut("j").unwrap().at = -6_000);
     check(Kind::Failed, [1, 0], Passed, |it| it.job().status = "error".into());
+}
+
+fn impact(has_fault: bool, has_recovered: bool) -> crate::report::Impact {
+    crate::report::Impact { has_fault, has_tested: has_fault, has_recovered, failure: None }
 }

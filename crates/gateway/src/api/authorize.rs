@@ -227,9 +227,15 @@ pub(crate) struct Call {
     api: Arc<Api>,
     caller: Caller,
     operation: Operation,
+    /// When a long poll has to end, so that its answer arrives before the caller's deadline.
+    pub(crate) answer_by: Option<tokio::time::Instant>,
 }
 
 impl Call {
+    pub(crate) fn replica(&self) -> stint_consensus::Replica {
+        self.api.replica.clone()
+    }
+
     pub(crate) async fn begin(
         api: Arc<Api>,
         mut caller: Caller,
@@ -237,7 +243,7 @@ impl Call {
     ) -> Result<Self, ApiError> {
         caller.view = View::of(&caller.auth, operation);
         api.authorize(&caller, operation, Resource::Any).await?;
-        Ok(Self { api, caller, operation })
+        Ok(Self { api, caller, operation, answer_by: None })
     }
 
     pub(crate) fn operation(&self) -> Operation {

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::jobs::{bytes_of_parameters, unexpected_reply};
-use super::selection::{self, format_cursor, parse_cursor};
+use super::selection::{self, CursorScope, format_cursor, parse_cursor};
 use super::{Api, ApiError, Caller, IdempotencyKey, retries, tags};
 use crate::limits;
 use crate::parse::quoted;
@@ -132,7 +132,8 @@ impl Api {
             let message = "an empty filter selects all jobs; add a filter, or set \"all\" to true";
             return Err(ApiError::InvalidParameters(message.to_owned()));
         }
-        let mut cursor = match Cursor::parse(&request.next)? {
+        let scope = self.replica.with_state(|state| CursorScope::new(state, &filter, ()));
+        let mut cursor = match Cursor::parse(scope.unbind("next", &request.next)?)? {
             Some(cursor) => cursor,
             None => self.begin_bulk(caller, key).await?,
         };
@@ -152,7 +153,7 @@ impl Api {
                 Ok(rest) => rest,
                 // Earlier pages are committed and this one is safe to repeat, so report the progress so far.
                 Err(_) if view.matched > 0 => {
-                    view.next = cursor.text();
+                    view.next = scope.bind(&cursor.text());
                     return Ok(view);
                 }
                 Err(error) if step.changed > 0 => return Err(error.after_change()),
@@ -162,7 +163,7 @@ impl Api {
             let Some(rest) = rest else { return Ok(view) };
             cursor.from = rest;
             if started.elapsed() >= limits::BULK_TIME {
-                view.next = cursor.text();
+                view.next = scope.bind(&cursor.text());
                 return Ok(view);
             }
         }

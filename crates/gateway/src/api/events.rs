@@ -15,19 +15,22 @@ use crate::parse::{self, quoted};
 use crate::stopping::stopped;
 
 /// The parameters of a watch.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct WatchQuery {
     /// The first log index, or `None` to start now.
     pub(crate) from: Option<u64>,
     /// The last event that the client received, if it received only part of that entry.
     pub(crate) seen: Option<Position>,
     pub(crate) topics: Topics,
+    /// The actions whose events are wanted. Empty selects all events.
+    pub(crate) actions: BTreeSet<String>,
 }
 
 impl WatchQuery {
     pub(crate) fn from_request(request: &v0::WatchRequest) -> Result<Self, ApiError> {
         let topics = Topics::named(request.kinds.iter().map(String::as_str), request.all)?;
-        Ok(Self { from: parse::first_index(request.from, request.from_index)?, seen: None, topics })
+        let from = parse::first_index(request.from, request.from_index)?;
+        Ok(Self { from, seen: None, topics, actions: request.actions.iter().cloned().collect() })
     }
 }
 
@@ -124,6 +127,7 @@ pub(crate) struct WatchReader {
     caller: Caller,
     events: Events,
     topics: Topics,
+    actions: BTreeSet<String>,
     seen: Option<Position>,
     ready: VecDeque<Vec<Message>>,
     bookmark_at: Instant,
@@ -150,6 +154,7 @@ impl Api {
             caller: caller.clone(),
             events,
             topics: query.topics,
+            actions: query.actions,
             seen: query.seen,
             ready: VecDeque::new(),
             bookmark_at: Instant::now() + limits::BOOKMARK_INTERVAL,
@@ -243,8 +248,15 @@ impl WatchReader {
         entry: &'a EntryEvents,
         deleted: &BTreeSet<JobId>,
     ) -> Vec<(&'a Event, Position)> {
+        // The record of a deleted job has no action.
+        let is_selected = |topic: Topic<'_>| {
+            self.actions.is_empty()
+                || matches!(topic, Topic::Deleted(_))
+                || topic.action().is_some_and(|action| self.actions.contains(action))
+        };
         let wanted = entry
             .numbered()
+            .filter(|(event, _)| is_selected(event.describe().1))
             .map(|(event, number)| (event, Position { index: entry.index, number }))
             .filter(|(event, position)| self.topics.includes(event) && self.seen < Some(*position));
         let view = self.caller.view();

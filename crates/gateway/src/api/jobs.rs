@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::access::INVALID_RUN_TOKEN;
 use super::names::{self, Hosts};
 use super::patterns::Patterns;
-use super::selection::{self, format_cursor, parse_cursor};
+use super::selection::{self, CursorScope, format_cursor, parse_cursor};
 use super::{Api, ApiError, Caller, Resource, Submission};
 use crate::limits;
 use crate::operation::Operation;
@@ -51,6 +51,8 @@ pub(crate) struct JobsReader {
     /// `None` if the filter cannot match any job.
     page: Option<JobPage>,
     has_short_ids: bool,
+    pub(crate) scope: CursorScope,
+    pub(crate) watch_from: Option<u64>,
 }
 
 impl JobsReader {
@@ -88,7 +90,7 @@ impl JobsReader {
 
     /// Returns the cursor for the next page, or `None` if this is the last.
     pub(crate) fn rest(&self) -> Option<String> {
-        self.page.as_ref()?.rest().map(format_cursor)
+        self.page.as_ref()?.rest().map(|rest| self.scope.bind(&format_cursor(rest)))
     }
 }
 
@@ -105,10 +107,13 @@ impl Api {
         let selector = super::tags::selector(&request.tag, &request.set, &request.uses);
         let order = parse::order(&request.order)?;
         let (start, limit) = (page_start(request.start)?, page_limit(request.limit));
-        let PageStart { after, skip } = parse_cursor("after", &request.after)?;
+        let watch_from = request.watch.then(|| self.replica.events(None).next_index());
+        let (cursor, filter) = (std::mem::take(&mut request.after), selection::filter_of(request));
+        let scope = self.replica.with_state(|state| CursorScope::new(state, &filter, order));
+        let PageStart { after, skip } = parse_cursor("after", scope.unbind("after", &cursor)?)?;
         let (api, caller) = (Arc::clone(self), caller.clone());
-        let Some(filter) = selection::read(selection::filter_of(request))? else {
-            return Ok(JobsReader { api, caller, page: None, has_short_ids });
+        let Some(filter) = selection::read(filter)? else {
+            return Ok(JobsReader { api, caller, page: None, has_short_ids, scope, watch_from });
         };
         let filter = self.within_list_view(&caller, filter).await?;
         let filter = self.within_selection(&caller, filter, &selector).await?;
@@ -121,6 +126,8 @@ impl Api {
             caller,
             page: Some(page.map_err(ApiError::from_read_error)?),
             has_short_ids,
+            scope,
+            watch_from,
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use sha2::{Digest as _, Sha256};
 use stint_consensus::PageStart;
 use stint_core::{CronId, Filter, Job, JobId, ListKey, Status, Timestamp};
 use stint_proto::v0;
@@ -118,6 +119,56 @@ fn text(field: &str, text: String) -> Result<Option<String>, ApiError> {
         return Err(ApiError::field(field, expected, format!("{} bytes", text.len())));
     }
     Ok(Some(text).filter(|text| !text.is_empty()))
+}
+
+/// Ties cursors to the filter and order that they came from. With others, they would skip or repeat jobs.
+pub(crate) struct CursorScope {
+    suffix: String,
+    /// False while a replica of the previous release, which cannot read the suffix, may get the next request.
+    is_written: bool,
+}
+
+impl CursorScope {
+    /// Ignores the bounds in time, because clients compute them from the current time for each page.
+    pub(crate) fn new(
+        state: &stint_core::State,
+        filter: &v0::JobFilter,
+        order: impl std::fmt::Debug,
+    ) -> Self {
+        let mut it = filter.clone();
+        (it.since, it.started_since, it.ended_since) = (None, None, None);
+        (it.until, it.started_until, it.ended_until) = (None, None, None);
+        for any in [&mut it.action, &mut it.worker, &mut it.running, &mut it.status] {
+            if any == "any" {
+                any.clear();
+            }
+        }
+        let digest = Sha256::new_with_prefix(format!("{order:?}"))
+            .chain_update(prost::Message::encode_to_vec(&it));
+        let digest =
+            digest.finalize().iter().take(4).fold(0_u32, |all, byte| all << 8 | u32::from(*byte));
+        Self {
+            suffix: format!("~{digest:08x}"),
+            is_written: state.level().supports(stint_core::Feature::ScopedCursors),
+        }
+    }
+
+    pub(crate) fn bind(&self, cursor: &str) -> String {
+        [cursor, if self.is_written && !cursor.is_empty() { &self.suffix } else { "" }].concat()
+    }
+
+    /// Returns a cursor without its suffix, unless that belongs to another scope.
+    pub(crate) fn unbind<'a>(&self, field: &str, text: &'a str) -> Result<&'a str, ApiError> {
+        let cursor = text.strip_suffix(&self.suffix).unwrap_or(text);
+        if cursor.contains('~') {
+            return Err(ApiError::field(
+                field,
+                "the `next` value of a request with the same filter and order",
+                quoted(text),
+            ));
+        }
+        Ok(cursor)
+    }
 }
 
 /// Encodes a list position as a cursor for clients.

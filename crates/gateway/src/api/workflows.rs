@@ -11,7 +11,7 @@ use stint_proto::v0;
 
 use super::jobs::{check_spec_size, expect_done};
 use super::patterns::Patterns;
-use super::selection::{self, format_cursor, parse_cursor};
+use super::selection::{self, CursorScope, format_cursor, parse_cursor};
 use super::{Api, ApiError, Caller, IdempotencyKey, JobView};
 use crate::limits::{RUNS_PAGE_DEFAULT, RUNS_PAGE_MAX, STEPS_NAMED_MAX};
 use crate::parse::quoted;
@@ -44,33 +44,36 @@ impl Api {
         caller: &Caller,
         request: v0::ListRunsRequest,
     ) -> Result<(Vec<WorkflowRunView>, String), ApiError> {
-        let list = self.run_query(caller, request).await?;
+        let (list, scope) = self.run_query(caller, request).await?;
         let _slot = self.acquire_page_slot(caller).await?;
         let (jobs, rest) =
             self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?;
         let runs = jobs.into_iter().filter(|job| job.workflow_run().is_some());
         let runs = runs.map(|job| self.run_view(self.view(caller, job))).collect();
-        Ok((runs, rest.map(format_cursor).unwrap_or_default()))
+        Ok((runs, scope.bind(&rest.map(format_cursor).unwrap_or_default())))
     }
 
     async fn run_query(
         &self,
         caller: &Caller,
         request: v0::ListRunsRequest,
-    ) -> Result<List, ApiError> {
+    ) -> Result<(List, CursorScope), ApiError> {
         let v0::ListRunsRequest { action, cron, limit, after, .. } = request;
-        let filter = selection::read(v0::JobFilter { action, cron, ..v0::JobFilter::default() })?;
+        let filter = v0::JobFilter { action, cron, ..v0::JobFilter::default() };
+        let scope = self.replica.with_state(|state| CursorScope::new(state, &filter, ()));
+        let filter = selection::read(filter)?;
         let limit = match limit.unwrap_or(RUNS_PAGE_DEFAULT) {
             0 => RUNS_PAGE_MAX,
             limit => limit.min(RUNS_PAGE_MAX),
         };
         let filter = filter.expect("only a malformed worker id yields no filter");
-        Ok(List {
+        let list = List {
             filter: self.within_view(caller, filter).await?,
-            from: parse_cursor("after", &after)?,
+            from: parse_cursor("after", scope.unbind("after", &after)?)?,
             limit: usize::try_from(limit).unwrap_or(usize::MAX),
             ..List::default()
-        })
+        };
+        Ok((list, scope))
     }
 
     fn run_view(&self, view: JobView) -> WorkflowRunView {

@@ -1,24 +1,21 @@
 //! The methods for which gRPC adds something to the handler: truncated lists, streams with a deadline, metadata, and
 //! the status of a submission whose outcome is unknown.
 
-use std::pin::Pin;
-
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
 use stint_consensus::Error;
 use stint_proto::v0;
 use tonic::{Request, Status};
 
 use super::deadline::Deadline;
+use super::heartbeats::Heartbeats;
+pub(super) use super::heartbeats::Messages;
 use super::page;
 use super::status::for_submission;
 use crate::api::{ApiError, Batch, Call, IdempotencyKey, LogQuery, Submission, WatchQuery};
 use crate::shape;
 
 type Result<T> = std::result::Result<T, Status>;
-
-/// The responses of a streaming method.
-pub(super) type Messages<T> = Pin<Box<dyn Stream<Item = Result<T>> + Send>>;
 
 pub(super) async fn submit_job(
     call: &Call,
@@ -86,10 +83,11 @@ pub(super) async fn list_jobs(
         let has_space;
         (page, has_space) = reader.next(added).await?;
         if !has_space {
-            return Ok(page.cut());
+            let next = page.cursor.take().map(|cursor| reader.scope.bind(&cursor));
+            return Ok(page.end(next, reader.watch_from));
         }
     }
-    Ok(page.end(reader.rest()))
+    Ok(page.end(reader.rest(), reader.watch_from))
 }
 
 pub(super) async fn list_workers(
@@ -154,12 +152,13 @@ pub(super) async fn get_job_logs(
     request: Request<v0::GetJobLogsRequest>,
 ) -> Result<Messages<v0::GetJobLogsResponse>> {
     let deadline = request.extensions().get::<Deadline>().copied();
+    let heartbeats = Heartbeats::of(call, &request);
     let request = request.into_inner();
     let reader = call.get_job_logs(&request.id, LogQuery::from_request(&request)).await?;
-    Ok(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
+    Ok(heartbeats.add_to(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
         let page = until(deadline, reader.next()).await?;
         Ok::<_, Status>(page.map(|page| (shape::lines(page), reader)))
-    })))
+    }))))
 }
 
 pub(super) async fn wait_jobs(
@@ -167,11 +166,12 @@ pub(super) async fn wait_jobs(
     request: Request<v0::WaitJobsRequest>,
 ) -> Result<Messages<v0::WaitJobsResponse>> {
     let deadline = request.extensions().get::<Deadline>().copied();
+    let heartbeats = Heartbeats::of(call, &request);
     let reader = call.wait_jobs(request.into_inner()).await?;
-    Ok(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
+    Ok(heartbeats.add_to(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
         let batch = until(deadline, reader.next()).await?;
         Ok::<_, Status>(batch.map(|batch| (shape::waited(batch), reader)))
-    })))
+    }))))
 }
 
 pub(super) async fn backup(
@@ -191,6 +191,7 @@ pub(super) async fn watch(
     request: Request<v0::WatchRequest>,
 ) -> Result<Messages<v0::WatchResponse>> {
     let deadline = request.extensions().get::<Deadline>().copied();
+    let heartbeats = Heartbeats::of(call, &request);
     let query = WatchQuery::from_request(request.get_ref())?;
     let batches = stream::try_unfold(call.watch(query).await?, move |mut reader| async move {
         // A watch never ends with OK, which would imply that there are no more events.
@@ -200,7 +201,7 @@ pub(super) async fn watch(
     });
     let messages =
         batches.map_ok(|batch| stream::iter(batch).map(|message| Ok(shape::message(&message))));
-    Ok(Box::pin(messages.try_flatten()))
+    Ok(heartbeats.add_to(Box::pin(messages.try_flatten())))
 }
 
 /// Awaits the next part of a stream, or fails at the client's deadline.

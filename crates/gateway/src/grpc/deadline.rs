@@ -17,6 +17,13 @@ impl Deadline {
         Instant::now().checked_add(parse(text)?).map(Self)
     }
 
+    /// Returns the time that leaves the answer a quarter of the deadline, up to [`crate::limits::DEADLINE_MARGIN`].
+    pub(crate) fn answer_by(&self) -> Option<Instant> {
+        self.0.checked_sub(
+            (self.0.duration_since(Instant::now()) / 4).min(crate::limits::DEADLINE_MARGIN),
+        )
+    }
+
     /// Returns the status for a request that missed its deadline.
     pub(crate) fn exceeded() -> Status {
         Status::deadline_exceeded(

@@ -15,7 +15,7 @@ pub(super) struct JobsPage {
     jobs: Vec<v0::Job>,
     bytes: usize,
     /// The cursor after the last job added.
-    cursor: Option<String>,
+    pub(super) cursor: Option<String>,
 }
 
 impl JobsPage {
@@ -33,15 +33,8 @@ impl JobsPage {
         true
     }
 
-    /// Returns the response for a complete page, with the given cursor.
-    pub(super) fn end(self, next: Option<String>) -> v0::ListJobsResponse {
-        v0::ListJobsResponse { jobs: self.jobs, next: next.unwrap_or_default() }
-    }
-
-    /// Returns the response for a truncated page, with a cursor after its last job.
-    pub(super) fn cut(mut self) -> v0::ListJobsResponse {
-        let cursor = self.cursor.take();
-        self.end(cursor)
+    pub(super) fn end(self, next: Option<String>, watch_from: Option<u64>) -> v0::ListJobsResponse {
+        v0::ListJobsResponse { jobs: self.jobs, next: next.unwrap_or_default(), watch_from }
     }
 }
 

@@ -25,7 +25,8 @@ macro_rules! services {
             {
                 fn answer(mut request: Request<v0::$request>) -> Answer<'static, $reply> {
                     Box::pin(async move {
-                        let call = take_call(&mut request)?;
+                        let mut call = take_call(&mut request)?;
+                        call.answer_by = request.extensions().get().and_then(super::deadline::Deadline::answer_by);
                         Ok(Response::new(handle!(call, request, $method $(, $adapters)?).await?))
                     })
                 }

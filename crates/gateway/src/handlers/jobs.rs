@@ -11,6 +11,11 @@ use crate::api::{
 use crate::{parse, shape};
 
 impl Call {
+    /// Shortens a long poll so that it ends before the caller's deadline.
+    fn in_time(&self, wait: std::time::Duration) -> std::time::Duration {
+        self.answer_by.map_or(wait, |end| wait.min(end.duration_since(tokio::time::Instant::now())))
+    }
+
     pub(crate) async fn list_jobs(&self, request: v0::ListJobsRequest) -> Result<JobsReader> {
         let (api, caller) = self.authorize(Resource::Any).await?;
         api.list_jobs(caller, request).await
@@ -26,7 +31,7 @@ impl Call {
             api.submit_job(caller, request).await?
         };
         if !wait.is_zero() && !view.job.is_finished() {
-            view = Box::pin(api.wait_for_submitted(caller, view, wait)).await;
+            view = Box::pin(api.wait_for_submitted(caller, view, self.in_time(wait))).await;
         }
         Ok(shape::job(&view))
     }
@@ -50,7 +55,7 @@ impl Call {
         let mut view = if wait.is_zero() {
             api.get_job(caller, id).await?
         } else {
-            Box::pin(api.get_job_when_finished(caller, id, wait)).await?
+            Box::pin(api.get_job_when_finished(caller, id, self.in_time(wait))).await?
         };
         if request.short_ids {
             view.short_id = api.short_id(view.job.id).await?;

@@ -35,7 +35,8 @@ pub(super) async fn page(mut reader: JobsReader) -> Result<Response, ApiError> {
 /// Renders the end of the response. A cursor needs no JSON escaping.
 fn end(reader: &JobsReader) -> Vec<u8> {
     let next = reader.rest().map(|next| format!(",\"next\":\"{next}\"")).unwrap_or_default();
-    format!("]{next}}}\n").into_bytes()
+    let from = reader.watch_from.map(|from| format!(",\"watchFrom\":{from}")).unwrap_or_default();
+    format!("]{next}{from}}}\n").into_bytes()
 }
 
 /// Serializes jobs as a JSON array.

@@ -9,7 +9,7 @@ use stint_proto::v0;
 
 use super::accept::Kind;
 use super::{answer, sse, status};
-use crate::api::{ApiError, Call, Message, Position, Topics, WatchQuery, WatchReader};
+use crate::api::{ApiError, Call, Message, Position, WatchQuery, WatchReader};
 use crate::limits::HEARTBEAT_INTERVAL;
 use crate::parse::quoted;
 use crate::shape;
@@ -24,7 +24,7 @@ pub(super) async fn get(
     let query = WatchQuery::from_request(&request)?;
     let query = match sse::last_id(headers)? {
         "" => query,
-        id => after(id, query.topics)?,
+        id => after(id, query)?,
     };
     let reader = call.watch(query).await?;
     let chunks = chunks(reader, kind);
@@ -37,7 +37,7 @@ pub(super) async fn get(
 }
 
 /// Builds the query that resumes after the event with this id.
-fn after(id: &str, topics: Topics) -> Result<WatchQuery, ApiError> {
+fn after(id: &str, query: WatchQuery) -> Result<WatchQuery, ApiError> {
     let invalid = || sse::invalid_id(&quoted(id));
     let parsed = match id.split_once('.') {
         None => id.parse().ok().and_then(|index: u64| Some((index.checked_add(1)?, None))),
@@ -48,7 +48,7 @@ fn after(id: &str, topics: Topics) -> Result<WatchQuery, ApiError> {
             .map(|(index, number)| (index, Some(Position { index, number }))),
     };
     let (from, seen) = parsed.ok_or_else(invalid)?;
-    Ok(WatchQuery { from: Some(from), seen, topics })
+    Ok(WatchQuery { from: Some(from), seen, ..query })
 }
 
 fn chunks(
@@ -106,11 +106,11 @@ mod tests {
             ("41", 42, None),
             ("41.3", 41, Some(Position { index: 41, number: 3 })),
         ] {
-            let query = after(id, Topics::default()).unwrap();
+            let query = after(id, WatchQuery::default()).unwrap();
             assert_eq!((query.from, query.seen), (Some(from), seen), "{id}");
         }
         for id in ["x", "-1", "1.", ".1", "1.2.3", "18446744073709551615"] {
-            let code = after(id, Topics::default()).unwrap_err().code();
+            let code = after(id, WatchQuery::default()).unwrap_err().code();
             assert_eq!(code, "INVALID_PARAMETERS", "{id}");
         }
     }

@@ -1,4 +1,4 @@
-//! The headers on every response: the request id, the responding replica and the leader.
+//! The headers on every response: the request id, the cluster, the responding replica and the leader.
 //!
 //! Replicas are identified by id, not address. The addresses that the cluster knows may be unreachable for
 //! the client, and a client should send its token only to addresses that it was configured with.
@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use stint_consensus::Replica;
-use stint_core::WorkerId;
 use uuid::Uuid;
 
 use crate::limits;
@@ -15,19 +14,26 @@ use crate::limits;
 /// Identifies a request in responses and logs.
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
+const CLUSTER: HeaderName = HeaderName::from_static("stint-cluster");
 const REPLICA: HeaderName = HeaderName::from_static("stint-replica");
 const LEADER: HeaderName = HeaderName::from_static("stint-leader");
 
 /// Adds these headers to responses.
 pub(super) struct ResponseHeaders {
     replica: Replica,
+    cluster: HeaderValue,
     own: HeaderValue,
     ids: RequestIds,
 }
 
 impl ResponseHeaders {
     pub(super) fn new(replica: Replica) -> Self {
-        Self { own: name(replica.id()), replica, ids: RequestIds::new() }
+        Self {
+            cluster: name(hex::encode(replica.cluster())),
+            own: name(replica.id()),
+            replica,
+            ids: RequestIds::new(),
+        }
     }
 
     /// Returns the id for a request with these headers.
@@ -37,6 +43,7 @@ impl ResponseHeaders {
 
     pub(super) fn put(&self, id: HeaderValue, response: &mut HeaderMap) {
         response.insert(REQUEST_ID, id);
+        response.insert(CLUSTER, self.cluster.clone());
         response.insert(REPLICA, self.own.clone());
         if let Some(leader) = self.replica.leader() {
             let is_own = leader == self.replica.id();
@@ -45,7 +52,7 @@ impl ResponseHeaders {
     }
 }
 
-fn name(id: WorkerId) -> HeaderValue {
+fn name(id: impl std::fmt::Display) -> HeaderValue {
     HeaderValue::try_from(id.to_string()).expect("hex digits are valid in a header")
 }
 

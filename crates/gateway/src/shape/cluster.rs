@@ -20,6 +20,7 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
         replica: status.id.to_string(),
         leader: or_empty(status.leader),
         term: status.term,
+        cluster_id: hex::encode(status.cluster),
         last_log_index: status.last_log_index,
         committed_index: status.committed_index,
         applied_index: status.applied_index,

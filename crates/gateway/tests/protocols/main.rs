@@ -6,6 +6,7 @@ mod bad_input;
 mod browsers;
 mod client_limits;
 mod connections;
+mod conventions;
 mod cors;
 mod crons;
 mod declarations;

@@ -16,7 +16,7 @@ use stint_drill::{Drill, Options, Report, Target, Verdict};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::network::{Isolated, relay};
+use super::network::{Cut, Isolated, relay};
 use super::plan::Plan;
 use super::replica::Replica;
 use super::{START_TIMEOUT, prepare, stop_all, wait_for_start, wait_until_ready};
@@ -32,6 +32,7 @@ enum Fault {
     Kill,
     Pause,
     Partition,
+    OneWay,
 }
 
 struct LocalCluster {
@@ -75,9 +76,10 @@ impl LocalCluster {
         let client = client(&addresses, None, None, Some(START_TIMEOUT))?;
         let step_timeout = START_TIMEOUT + 2 * lease_ttl;
         let options = Options {
-            length: 4 * step_timeout,
+            length: 5 * step_timeout,
             job_time: 2 * (lease_ttl + HOLD_TIME + CALM_TIME),
             settle: step_timeout,
+            max_outage: step_timeout,
             selector: None,
             listen: None,
             advertise: None,
@@ -88,7 +90,7 @@ impl LocalCluster {
         let mut caused = Ok(());
         let faults = Box::pin(async {
             print::note("the drill is running: it kills, pauses and partitions the leader");
-            for fault in [Fault::Kill, Fault::Pause, Fault::Partition] {
+            for fault in [Fault::Kill, Fault::Pause, Fault::Partition, Fault::OneWay] {
                 let step = timeout(step_timeout, self.cause(fault, &drill)).await;
                 caused =
                     step.context("the cluster did not fail over and recover in time").flatten();
@@ -133,7 +135,13 @@ impl LocalCluster {
             }
             Fault::Partition => {
                 drill.announce(&format!("PARTITION the leader, {leader}, from its peers"));
-                self.isolated.send_replace(replica.live_pid());
+                self.isolated
+                    .send_replace(replica.live_pid().map(|pid| Cut { pid, can_call: false }));
+            }
+            Fault::OneWay => {
+                drill.announce(&format!("BLOCK the peer port of the leader, {leader}"));
+                self.isolated
+                    .send_replace(replica.live_pid().map(|pid| Cut { pid, can_call: true }));
             }
         }
         drill.wait_for_loss(&leader).await;

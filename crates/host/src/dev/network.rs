@@ -16,7 +16,14 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::plan::ReplicaLayout;
 
 /// The process that is cut off from its peers, if any.
-pub(super) type Isolated = watch::Sender<Option<i32>>;
+pub(super) type Isolated = watch::Sender<Option<Cut>>;
+
+#[derive(Clone, Copy)]
+pub(super) struct Cut {
+    pub(super) pid: i32,
+    /// Whether the connections that it opens still work.
+    pub(super) can_call: bool,
+}
 
 /// Forwards connections from a replica's advertised peer address, until the returned task is dropped.
 pub(super) async fn relay(
@@ -42,7 +49,7 @@ pub(super) async fn relay(
 async fn forward(
     mut source: TcpStream,
     target: String,
-    mut isolated: watch::Receiver<Option<i32>>,
+    mut isolated: watch::Receiver<Option<Cut>>,
 ) -> io::Result<()> {
     let mut target = TcpStream::connect(target).await?;
     source.set_nodelay(true)?;
@@ -53,13 +60,15 @@ async fn forward(
     ];
     let mut copying = pin!(copy_bidirectional(&mut source, &mut target));
     loop {
-        let pid = *isolated.borrow_and_update();
-        let cut = match pid {
-            Some(pid) => spawn_blocking(move || sockets::of_process(pid)).await??,
+        let cut = *isolated.borrow_and_update();
+        let own = match cut {
+            Some(Cut { pid, .. }) => spawn_blocking(move || sockets::of_process(pid)).await??,
             None => Vec::new(),
         };
+        let can_call = cut.is_some_and(|cut| cut.can_call);
+        let is_cut = ends.iter().skip(usize::from(can_call)).any(|end| own.contains(end));
         tokio::select! {
-            copied = &mut copying, if !ends.iter().any(|end| cut.contains(end)) => return copied.map(drop),
+            copied = &mut copying, if !is_cut => return copied.map(drop),
             changed = isolated.changed() => changed.map_err(io::Error::other)?,
         }
     }

@@ -14,6 +14,7 @@ from . import errors, v0
 from ._failover import Failover
 from ._failure import AttemptFailed
 from ._method import Request, Response, Streaming, Unary
+from ._patience import Hedging
 from ._settings import Defaults, Options, Replica, is_job_without_cluster, replicas, warn_in_test_cluster, with_context
 from ._transport import Transport
 
@@ -44,6 +45,7 @@ class Calls:
             address, options = with_context(self._address, options)
             self._replicas = replicas(address, options)
         self._last_good: Replica | None = None
+        self._hedging = Hedging()
         self._transport = Transport(options, is_blocking=self._is_blocking)
         self._defaults_version = Defaults.version
 
@@ -68,18 +70,23 @@ class Calls:
             limits.DECLARE_TIMEOUT if method.path.startswith("/stint.v0.Declarations/") else limits.ATTEMPT_TIMEOUT
         )
         failover = self._start_failover(timeout, is_write=not method.is_read)
+        # A late copy of any other write could undo a later call.
+        may_copy = method.is_read or bool(retry.key_of(request))
+        held = retry.held_seconds(request) if may_copy else None
         may_have_applied = False
         while True:
             try:
-                if not method.is_read and not (is_safe and failover.replica.is_up):
+                is_trusted = is_safe and failover.replica.is_up and (may_copy or self._hedging.is_busy())
+                if not (method.is_read or is_trusted):
                     await self._probe(failover)
                 # A call that cannot be retried gets all of the remaining time.
-                seconds = min(attempt_timeout, failover.remaining()) if is_safe else failover.remaining()
-                response = await self._transport.unary(failover.replica, method.path, body, seconds)
+                seconds = min(attempt_timeout + (held or 0), failover.remaining()) if is_safe else failover.remaining()
+                response = await self._race(failover, method.path, body, seconds, held)
                 self._record_response(failover)
                 return method.answer.FromString(response)
             except errors.Refused as refusal:
                 self._record_response(failover)
+                may_have_applied |= failover.is_copied and not method.is_read
                 refusal.is_repetition = may_have_applied
                 if not may_have_applied or refusal.retry_after is None:
                     raise
@@ -87,7 +94,7 @@ class Calls:
                 failure = AttemptFailed(str(refusal))
             except AttemptFailed as error:
                 failure = error
-            may_have_applied |= failure.may_have_applied and not method.is_read
+            may_have_applied |= (failure.may_have_applied or failover.is_copied) and not method.is_read
             if may_have_applied and not is_safe:
                 raise outcome_unknown(request, f"{failover.replica.address}: {failure}")
             try:
@@ -156,9 +163,38 @@ class Calls:
         seconds = min(limits.ATTEMPT_TIMEOUT, failover.remaining())
         try:
             with suppress(errors.Refused):
-                await self._transport.unary(failover.replica, "/grpc.health.v1.Health/Check", b"", seconds)
+                await self._race(failover, "/grpc.health.v1.Health/Check", b"", seconds, 0)
         except AttemptFailed as failure:
             raise AttemptFailed(str(failure), may_have_applied=False) from None
+        finally:
+            failover.is_copied = False
+
+    async def _race(self, failover: Failover, path: str, request: bytes, seconds: float, held: float | None) -> bytes:
+        """Makes an attempt. If it is overdue after `held` seconds, the first answer of it and of a copy counts."""
+        transport, hedging = self._transport, self._hedging
+        attempts = [winner := (first := transport.start(failover.replica, path, request, seconds))]
+        try:
+            if held is not None and not await transport.wait(first, held + hedging.delay(request)):
+                while not hedging.spend() and not await transport.wait(first, limits.HEDGE_POLL_INTERVAL):
+                    pass
+                for replica in failover.others():
+                    if first.future.done():
+                        break
+                    left = first.started + seconds - time.monotonic()
+                    attempts.append(copy := transport.start(replica, path, request, left))
+                    failover.is_copied = True
+                    while not (await transport.wait(copy, limits.HEDGE_POLL_INTERVAL) or first.future.done()):
+                        pass
+                    if copy.is_answered() and not first.is_answered():
+                        failover.switch_to((winner := copy).replica)
+                        break
+            await transport.wait(winner, None)
+            if winner.is_answered():
+                hedging.record(time.monotonic() - winner.started if held == 0 else None, is_copy=winner is not first)
+            return await transport.result(winner)
+        finally:
+            for attempt in attempts:
+                await transport.end(attempt)
 
     def _check_submissions(self, request: Message) -> None:
         """Reports a job that submits although its action does not allow that."""

@@ -24,6 +24,8 @@ PERMANENT_ERRORS = (
 class Failover:
     def __init__(self, replicas: list[Replica], first: Replica, timeout: float) -> None:
         self.replica = first
+        self.is_copied = False
+        """Whether the call was also sent to a second replica."""
         self._replicas, self._first, self._timeout = replicas, first, timeout
         self._started = time.monotonic()
         self._pause = limits.BACKOFF_MIN
@@ -31,6 +33,15 @@ class Failover:
 
     def remaining(self) -> float:
         return self._started + self._timeout - time.monotonic()
+
+    def others(self) -> list[Replica]:
+        """Returns the replicas for a copy of the call. A single address may be a proxy, which chooses another one."""
+        index = self._replicas.index(self.replica)
+        return self._replicas[index + 1 :] + self._replicas[:index] or self._replicas
+
+    def switch_to(self, replica: Replica) -> None:
+        self.replica.is_up, self.replica.failed_at = False, time.monotonic()
+        self.replica = replica
 
     def advance(self, failure: Exception) -> float:
         """Moves to the next replica and returns how long to pause first. Raises `Unreachable` when time is up."""

@@ -11,6 +11,7 @@ from . import _values as values
 from . import errors, v0
 from ._calls import Calls
 from ._failure import AttemptFailed
+from ._patience import Silence
 from ._submission import Submission, batch, submission
 from ._waits import is_over
 from .v0 import rpc
@@ -102,13 +103,11 @@ class Jobs(Calls):
 
     async def logs(self, id: str, *, follow: bool = False, offset: int = 0) -> AsyncGenerator[v0.LogLine, None]:
         """Yields a job's output, with `follow` until the job ends. Each line comes once, even across a failover."""
-        failover = self._start_failover()
+        failover, silence = self._start_failover(), Silence()
         while True:
             start_offset, started, failure = offset, time.monotonic(), None
             request = v0.GetJobLogsRequest(id=id, stream=follow, offset=offset).SerializeToString()
-            responses = self._transport.stream(
-                failover.replica, rpc.Jobs.GetJobLogs.path, request, limits.LOG_STREAM_TIMEOUT
-            )
+            responses = self._transport.stream(failover.replica, rpc.Jobs.GetJobLogs.path, request, None, silence)
             try:
                 async with aclosing(responses):
                     async for response in responses:

@@ -10,13 +10,21 @@ DECLARE_TIMEOUT = 60.0
 CONNECT_TIMEOUT = 3.0
 # The keepalive interval and timeout. A frozen replica is detected after twice this.
 KEEPALIVE = 4.0
-# The backoff between rounds over all replicas, and between polls of a job. An election takes about a second.
+# The backoff between rounds over all replicas, and between polls of a job.
 BACKOFF_MIN = 0.05
 BACKOFF_MAX = 1.0
-# A log stream is reopened after this long, because a partitioned replica keeps its streams open but sends nothing.
-LOG_STREAM_TIMEOUT = 15.0
-# The longest silence of a healthy watch.
-BOOKMARK_INTERVAL = 10.0
+# A read or a call with a key is also sent to a second replica after this many usual durations of a call, and no sooner
+# than after the delay. A large request adds to the delay.
+HEDGE_FACTOR = 4
+HEDGE_DELAY_MIN = 0.25
+HEDGE_DELAY_PER_BYTE = 4e-6
+# The answers that pay for a copy which did not help, and the copies that can be sent before they are paid for.
+HEDGE_COST = 10
+HEDGE_BURST = 20
+# How often a call checks both of its attempts, or the budget for a second one.
+HEDGE_POLL_INTERVAL = 0.01
+# A stream moves to another replica after this long without a message. Replicas send a heartbeat every 0.5 s.
+STREAM_IDLE_TIMEOUT = 1.2
 # The largest response. The declarations of a large cluster arrive in one message.
 RESPONSE_BYTES_MAX = 64 << 20
 # Errors are sent in headers, and one that lists the problems of a file exceeds gRPC's default of 8 KiB.
@@ -29,16 +37,14 @@ SHARED_CLIENTS_MAX = 8
 TRACEBACK_BYTES_MAX = 60 << 10
 # The number of validation errors reported for one value. Every element of a long list may be invalid.
 PROBLEMS_MAX = 3
-# How long a replica holds a call for one job that has not finished. It is shorter than ATTEMPT_TIMEOUT.
-HOLD = 5.0
+# How long a replica holds a call for one job that has not finished. A silent replica is noticed only afterwards.
+HOLD = 2.0
 # The same for a submission. It is short, because the caller does not have the job's id until then.
 SUBMIT_HOLD = 0.5
 # The number of held calls of one client. Further waiters poll, so that a connection's streams are never used up.
 HOLDS_MAX = 100
 # The number of ids in one wait stream, which is the API's limit.
 WAIT_IDS_MAX = 10_000
-# A wait stream is reopened after this long, so that a replica that has gone silent cannot hold it forever.
-WAIT_STREAM_TIMEOUT = 30.0
 # The size of the environment variable that carries an argument, which is Linux's limit.
 VARIABLE_BYTES_MAX = 128 << 10
 # The number of queued jobs of one action that a deployment checks. Reading them takes about a second.

@@ -15,6 +15,7 @@ class Method(Generic[Request, Response]):
     request: type[Request]
     answer: type[Response]
     is_read: bool
+    is_idempotent: bool = False
 
     def encode(self, request: Request) -> bytes:
         # One message's bytes are often valid as another type, so the replica would not notice the mistake.

@@ -1,39 +1,23 @@
-"""Decides which calls are safe to retry. Any write that is not listed here and has no key is sent only once."""
+"""Decides which calls are safe to retry. A write that is not idempotent and has no key is sent only once."""
 
 import copy
+import re
 import uuid
 from typing import Any
 
 from google.protobuf.message import Message
 
 from ._method import Request, Unary
-from .v0 import rpc
-
-# Writes for which a second attempt has no additional effect.
-IDEMPOTENT = {
-    rpc.ActionConfigs.PutActionConfig,
-    rpc.Cluster.RemoveReplica,
-    rpc.Cluster.TransferLeader,
-    rpc.Crons.CancelBackfill,
-    rpc.Crons.PauseCron,
-    rpc.Crons.PutCron,
-    rpc.Crons.ResumeCron,
-    rpc.Declarations.Declare,
-    rpc.Failures.DismissJob,
-    rpc.Jobs.CancelJob,
-    rpc.Jobs.DeleteJob,
-    rpc.Queues.PauseQueue,
-    rpc.Queues.ResumeQueue,
-    rpc.Settings.ChangeSettings,
-    rpc.Workers.DrainWorker,
-    rpc.Workers.ReadmitWorkers,
-    rpc.Workers.ResumeWorker,
-    rpc.Workers.SetWorkerCapacity,
-}
 
 
 def is_safe(method: Unary[Any, Any], request: Message) -> bool:
-    return method.is_read or method in IDEMPOTENT or bool(key_of(request))
+    return method.is_idempotent or bool(key_of(request))
+
+
+def held_seconds(request: Message) -> float:
+    """Returns how long a replica may hold the call on purpose. It rejects an invalid `wait` at once."""
+    parts = re.findall(r"(\d+\.?\d*)(ms|[smh])", str(getattr(request, "wait", "")))
+    return sum(float(count) * {"ms": 0.001, "s": 1, "m": 60, "h": 3600}[unit] for count, unit in parts)
 
 
 def key_of(request: Message) -> str:

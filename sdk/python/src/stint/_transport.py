@@ -9,13 +9,16 @@ import threading
 import time
 from collections import Counter
 from collections.abc import AsyncGenerator
+from contextlib import closing, suppress
 from typing import Any
 
 import grpc
 
 from . import _limits as limits
-from ._failure import classify
+from ._attempt import Attempt, Reader
+from ._failure import AttemptFailed, classify
 from ._frameworks import cooperate_with_gevent
+from ._patience import Silence
 from ._settings import Options, Replica, authorization
 
 CHANNEL_OPTIONS: dict[str, int | str] = {
@@ -44,7 +47,6 @@ class Transport:
         self.leader = ""
         """The leader's id, from the last response."""
         self._is_blocking = is_blocking
-        self._uses_gevent = False
         self._metadata = authorization(options)
         self._options = list(CHANNEL_OPTIONS.items())
         if name := options.get("server_name"):
@@ -54,48 +56,60 @@ class Transport:
         self._calls_by_channel: Counter[object] = Counter()
         self.is_closed = False
 
-    async def unary(self, replica: Replica, path: str, request: bytes, timeout: float) -> bytes:
+    def start(self, replica: Replica, path: str, request: bytes, timeout: float) -> Attempt:
+        """Sends a unary call. The caller must `end` it."""
         with self._lock:
             channel = self._channel(replica, owner=replica)
-            self._calls_by_channel[channel] += 1
-        is_stuck = False
-        try:
             method = channel.unary_unary(replica.prefix + path)
-            if self._uses_gevent:
-                # Futures share one polling thread for each connection, and a greenlet that awaits one can be killed.
-                call = method.future(request, timeout=timeout, metadata=self._metadata)
-                response, headers = call.result(), call.initial_metadata()
-            elif self._is_blocking:
-                response, call = method.with_call(request, timeout=timeout, metadata=self._metadata)
-                headers = call.initial_metadata()
-            else:
-                call = method(request, timeout=timeout, metadata=self._metadata)
-                response, headers = await call, await call.initial_metadata()
-        except grpc.RpcError as error:
-            is_stuck = not GRPC_RECONNECTS and (error.details() or "").startswith("failed to connect")
-            raise classify(error) from None
-        finally:
-            await self._end_call(replica, channel, is_stuck=is_stuck)
-        metadata = dict(tuple(headers))
-        replica.id, self.leader = metadata.get("stint-replica", ""), metadata.get("stint-leader", "")
-        return bytes(response)
+            call = (method.future if self._is_blocking else method)(request, timeout=timeout, metadata=self._metadata)
+            self._calls_by_channel[channel] += 1
+        return Attempt(replica, channel, call, call if self._is_blocking else asyncio.ensure_future(call))
+
+    async def wait(self, attempt: Attempt, seconds: float | None) -> bool:
+        """Returns whether the attempt has ended within this time."""
+        if not self._is_blocking:
+            await asyncio.wait([attempt.future], timeout=seconds)
+        else:
+            with suppress(grpc.FutureTimeoutError):
+                attempt.future.exception(seconds)
+        return bool(attempt.future.done())
+
+    async def result(self, attempt: Attempt) -> bytes:
+        """Returns the response of an attempt that has ended."""
+        if error := attempt.error():
+            raise error from None
+        headers = attempt.call.initial_metadata()
+        metadata = dict(tuple(headers if self._is_blocking else await headers))
+        attempt.replica.id, self.leader = metadata.get("stint-replica", ""), metadata.get("stint-leader", "")
+        return bytes(attempt.future.result())
+
+    async def end(self, attempt: Attempt) -> None:
+        is_over = not attempt.future.cancel() and not attempt.future.cancelled()
+        attempt.call.cancel()
+        is_stuck = is_over and str(attempt.error()).startswith("failed to connect") and not GRPC_RECONNECTS
+        await self._end_call(attempt.replica, attempt.channel, is_stuck=is_stuck)
 
     async def stream(
-        self, replica: Replica, path: str, request: bytes, timeout: float | None = None
+        self, replica: Replica, path: str, request: bytes, timeout: float | None = None, silence: Silence | None = None
     ) -> AsyncGenerator[bytes, None]:
+        """With `silence`, the stream also has empty messages, and fails if even those stay out."""
         # Each stream gets its own connection, because 128 would fill a shared one and block all other calls.
         owner = object()
         method = self._channel(replica, owner).unary_stream(replica.prefix + path)
+        metadata = (*self._metadata, ("stint-heartbeats", "1")) if silence else self._metadata
         try:
-            call = method(request, timeout=timeout, metadata=self._metadata)
-            if self._is_blocking:
-                for message in call:
-                    yield message
-            else:
-                while isinstance(message := await call.read(), bytes):
+            call = method(request, timeout=timeout, metadata=metadata)
+            with closing(Reader(call, is_blocking=self._is_blocking)) as reader:
+                while (message := await reader.next(silence.timeout() if silence else None)) is not None:
+                    if silence:
+                        silence.attempts = 0
                     yield message
         except grpc.RpcError as error:
             raise classify(error) from None
+        except TimeoutError:
+            if silence:
+                silence.attempts += 1
+            raise AttemptFailed("the stream has gone silent") from None
         finally:
             await self._release(owner)
 
@@ -118,7 +132,8 @@ class Transport:
             if self.is_closed:
                 raise ValueError("the client is closed")
             if owner not in self._channels:
-                self._uses_gevent = self._is_blocking and cooperate_with_gevent()
+                if self._is_blocking:
+                    cooperate_with_gevent()
                 target = f"dns:///{replica.address}"
                 if replica.credentials is None:
                     self._channels[owner] = api.insecure_channel(target, self._options)

@@ -12,6 +12,7 @@ from . import _limits as limits
 from . import errors, v0
 from ._calls import Calls
 from ._failure import AttemptFailed
+from ._patience import Silence
 from ._result import job_failed, read_referenced
 from ._settings import Replica
 from ._submission import Submission, submission
@@ -140,12 +141,13 @@ class Waits(Calls):
         self, ids: Iterable[str], deadline: Deadline, follow_retries: bool
     ) -> AsyncGenerator[Outcome, None]:
         pending = dict.fromkeys(ids)
-        failover = self._start_failover()
+        failover, silence = self._start_failover(), Silence()
         while pending:
-            started, has_answered, failure = time.monotonic(), False, None
+            has_answered, failure = False, None
             is_last_try = not deadline.remaining()
+            messages = self._stream(failover.replica, pending, deadline, follow_retries, silence)
             try:
-                async with aclosing(self._stream(failover.replica, pending, deadline, follow_retries)) as messages:
+                async with aclosing(messages):
                     async for outcomes in messages:
                         has_answered = True
                         for id, job in outcomes:
@@ -163,7 +165,7 @@ class Waits(Calls):
             if has_answered:
                 self._record_response(failover)
                 failover = self._start_failover()
-            if failure and not (has_answered and time.monotonic() - started >= limits.WAIT_STREAM_TIMEOUT):
+            if failure:
                 try:
                     await self._transport.sleep(failover.advance(failure))
                 except errors.Unreachable:
@@ -173,12 +175,12 @@ class Waits(Calls):
                     failover = self._start_failover()
 
     async def _stream(
-        self, replica: Replica, ids: Iterable[str], deadline: Deadline, follow_retries: bool
+        self, replica: Replica, ids: Iterable[str], deadline: Deadline, follow_retries: bool, silence: Silence
     ) -> AsyncGenerator[list[Outcome], None]:
         request = v0.WaitJobsRequest(ids=islice(ids, limits.WAIT_IDS_MAX), follow_retries=follow_retries)
         # Even with no time left, the replica gets a chance to report the jobs that have already finished.
-        seconds = min(deadline.remaining() or limits.BACKOFF_MAX, limits.WAIT_STREAM_TIMEOUT)
-        stream = self._transport.stream(replica, rpc.Waits.WaitJobs.path, request.SerializeToString(), seconds)
+        seconds = None if deadline.remaining() == math.inf else deadline.remaining() or limits.BACKOFF_MAX
+        stream = self._transport.stream(replica, rpc.Waits.WaitJobs.path, request.SerializeToString(), seconds, silence)
         async with aclosing(stream):
             async for message in stream:
                 waited = v0.WaitJobsResponse.FromString(message).jobs

@@ -139,6 +139,22 @@ impl Cluster {
         self.run_until(|load| load.writes.values().any(|(term, _)| *term > before))
     }
 
+    /// Returns how many replicas complete a write.
+    pub(super) fn writers_within(&mut self, length: Duration) -> usize {
+        self.load.borrow_mut().writes.clear();
+        self.run_for(length);
+        self.load.borrow().writes.len()
+    }
+
+    /// Sets the one-way latency of all links.
+    pub(super) fn set_latency(&self, latency: Duration) {
+        for name in self.disks.keys() {
+            for other in self.disks.keys().filter(|other| *other != name) {
+                self.sim.set_link_latency(*name, *other, latency);
+            }
+        }
+    }
+
     pub(super) fn serves_reads_within(&mut self, length: Duration) -> bool {
         let before = self.load.borrow().reads;
         self.run_for(length);

@@ -36,6 +36,7 @@ fn member(number: u64) -> MemberStatus {
         clock_ahead_ms: None,
         outdated_keys: None,
         connect_error: None,
+        cut_from: Vec::new(),
         build: Some(build("0.1.0")),
         condition: None,
     }
@@ -44,6 +45,7 @@ fn member(number: u64) -> MemberStatus {
 /// Returns a healthy cluster as seen by its leader, replica 1.
 pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
     ClusterStatus {
+        cluster: [0; 16],
         id: id(1),
         leader: Some(id(1)),
         outage: None,

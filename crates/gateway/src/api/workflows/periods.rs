@@ -59,7 +59,7 @@ impl Api {
             ));
         }
         let given = quoted(&request.action);
-        let mut list = self.run_query(caller, request).await?;
+        let (mut list, _) = self.run_query(caller, request).await?;
         if list.filter.action.is_none() {
             return Err(ApiError::field("action", "the name of a workflow with `byPeriod`", given));
         }

@@ -32,7 +32,8 @@ pub(super) fn observe(
         all.extend(kept.map(|title| (title.clone(), String::new())));
     }
     for Problem { kind, mut text } in problems {
-        if matches!(kind, ProblemKind::Unreachable(_)) {
+        let is_running = |id| status.members.iter().any(|it| it.cut_from.contains(id));
+        if matches!(&kind, ProblemKind::Unreachable(id) if !is_running(id)) {
             text += ". Start it, or remove it from the cluster";
         }
         let list = if matches!(kind, ProblemKind::DeadWorker(_)) {

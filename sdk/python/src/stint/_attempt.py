@@ -1,0 +1,73 @@
+"""A unary call and a stream in progress, with grpcio's blocking or asyncio API."""
+
+import asyncio
+import math
+import threading
+import time
+from dataclasses import dataclass, field
+from typing import Any
+
+import grpc
+
+from . import _limits as limits
+from . import errors
+from ._failure import AttemptFailed, classify
+from ._settings import Replica
+
+
+@dataclass
+class Attempt:
+    replica: Replica
+    channel: object
+    call: Any
+    future: Any
+    started: float = field(default_factory=time.monotonic)
+
+    def error(self) -> Exception | None:
+        error: Exception | None = self.future.exception()
+        return classify(error) if isinstance(error, grpc.RpcError) else error
+
+    def is_answered(self) -> bool:
+        """Returns whether the attempt has ended with a response, or with a refusal that any replica would give."""
+        if not self.future.done():
+            return False
+        error = self.error()
+        return not isinstance(error, AttemptFailed | errors.TooManyRequests)
+
+
+class Reader:
+    """Reads a stream's messages with a timeout. A blocking read has none, so a thread cancels it."""
+
+    def __init__(self, call: Any, *, is_blocking: bool) -> None:
+        self._call, self._is_blocking = call, is_blocking
+        self._end = math.inf
+        self._closed = threading.Event()
+        self._has_expired = False
+        if is_blocking:
+            threading.Thread(target=self._watch, name="stint-stream", daemon=True).start()
+
+    async def next(self, seconds: float | None) -> bytes | None:
+        """Returns the next message, or `None` at the end. Raises `TimeoutError`."""
+        if not self._is_blocking:
+            async with asyncio.timeout(seconds):
+                message = await self._call.read()
+            return message if isinstance(message, bytes) else None
+        self._end = math.inf if seconds is None else time.monotonic() + seconds
+        try:
+            return next(self._call, None)
+        except grpc.RpcError:
+            if self._has_expired:
+                raise TimeoutError from None
+            raise
+        finally:
+            self._end = math.inf
+
+    def close(self) -> None:
+        self._closed.set()
+
+    def _watch(self) -> None:
+        while not self._closed.wait(min(self._end - time.monotonic(), limits.STREAM_IDLE_TIMEOUT)):
+            if time.monotonic() >= self._end:
+                self._has_expired = True
+                self._call.cancel()
+                return

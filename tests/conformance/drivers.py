@@ -1,0 +1,65 @@
+"""Runs the program that drives one client.
+
+A driver creates one client from the environment, with its argument as the timeout in seconds, and executes one command
+for each line of input. It prints `- ITEM` for each item as it arrives, and then `ok` or `error CODE MESSAGE`. CODE is
+the API's, or else `unreachable`, `unknown` or `failed`.
+
+    submit ACTION KEY NAME=VALUE...    the id; the key `-` stands for a generated one
+    debounce ACTION KEY DELAY          the id of a delayed job that holds the unique key until it starts
+    batch ACTION COUNT                 the ids
+    get ID                             the status
+    list ACTION                        the ids
+    wait ID                            `STATUS RESULT` of the last retry
+    call ACTION TEXT                   the same for a new job with the parameter `text`, by submit-and-wait
+    call-unique ACTION KEY             `existing` of a submit-and-wait with this unique key: `true` or `false`
+    wait-all ID...                     `ID STATUS` for each
+    logs ID                            each line, until the job finishes
+    watch ACTION                       `bookmark`, and the id of each new job, until another event of the action
+    cancel ID                          nothing
+    run-cron ACTION                    the id
+
+The TypeScript and Go drivers also have `result ID`. With the argument `job`, they and the Rust driver are a job's
+process.
+"""
+
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from cluster import TIMEOUT, equal
+
+
+class Failed(Exception):
+    """A driver reported an error."""
+
+
+class Driver:
+    def __init__(self, process: "subprocess.Popen[str]") -> None:
+        assert process.stdin and process.stdout
+        self._input, self._output = process.stdin, process.stdout
+
+    def __call__(self, *words: str) -> list[str]:
+        return list(self.start(*words))
+
+    def start(self, *words: str) -> Iterator[str]:
+        print(*words, file=self._input, flush=True)
+        return self._items()
+
+    def _items(self) -> Iterator[str]:
+        while (line := self._output.readline().removesuffix("\n")).startswith("- "):
+            yield line[2:]
+        if line != "ok":
+            raise Failed(line.removeprefix("error ") or "the driver has exited")
+
+
+@contextmanager
+def running_driver(command: list[str], timeout: int = TIMEOUT, **variables: str) -> Iterator[Driver]:
+    command, pipe = [*command, str(timeout)], subprocess.PIPE
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=os.environ | variables) as process:
+        try:
+            yield Driver(process)
+            process.communicate(timeout=TIMEOUT)
+            equal(process.returncode, 0)
+        finally:
+            process.kill()
