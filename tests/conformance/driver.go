@@ -106,7 +106,7 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 				err = report(err, event.GetKind())
 			} else if event.GetKind() == "job_submitted" {
 				err = report(err, event.Name)
-			} else if event.GetName() != "" {
+			} else if event.GetKind() == "job_ended" {
 				break
 			}
 		}

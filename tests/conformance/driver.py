@@ -34,8 +34,8 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
             return (line.data for line in client.logs(id, follow=True))
         case ["watch", action]:
             events = client.watch(actions=action)
-            submitted = takewhile(lambda each: each.kind == "job_submitted", filter(lambda each: each.name, events))
-            return chain([next(events).kind], (each.name for each in submitted))
+            earlier = takewhile(lambda each: each.kind != "job_ended", events)
+            return chain([next(events).kind], (each.name for each in earlier if each.kind == "job_submitted"))
         case ["cancel", id]:
             client.cancel(id)
             return []

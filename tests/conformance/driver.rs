@@ -101,20 +101,7 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
                 println!("- {}", line.data);
             }
         }
-        ["watch", action] => {
-            let mut events = client
-                .watch(stint_client::WatchRange::default())
-                .of_actions(vec![action.to_owned()]);
-            println!("- {}", events.next().await?.kind);
-            loop {
-                let event = events.next().await?;
-                match event.kind.as_str() {
-                    "job_submitted" => println!("- {}", event.name),
-                    "bookmark" => {}
-                    _ => break,
-                }
-            }
-        }
+        ["watch", action] => watch(client, action).await?,
         ["cancel", id] => client.cancel_job(id).await?,
         ["run-cron", action] => println!("- {}", client.run_cron(action).await?.id),
         _ => panic!("unknown command {words:?}"),
@@ -132,4 +119,18 @@ async fn print_last_retry(client: &Client, mut job: v0::Job) -> Result<(), Error
     }
     println!("- {} {}", job.status, job.result.unwrap_or_default());
     Ok(())
+}
+
+async fn watch(client: &Client, action: &str) -> Result<(), Error> {
+    let mut events =
+        client.watch(stint_client::WatchRange::default()).of_actions(vec![action.to_owned()]);
+    println!("- {}", events.next().await?.kind);
+    loop {
+        let event = events.next().await?;
+        match event.kind.as_str() {
+            "job_submitted" => println!("- {}", event.name),
+            "job_ended" => return Ok(()),
+            _ => {}
+        }
+    }
 }

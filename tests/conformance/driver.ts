@@ -48,7 +48,7 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       let isFirst = true;
       for await (const { kind, name } of client.stream(Events.method.watch, { actions: [subject] })) {
         if (isFirst || kind === "job_submitted") yield name || kind;
-        else if (name) break;
+        else if (kind === "job_ended") break;
         isFirst = false;
       }
       return;

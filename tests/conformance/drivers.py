@@ -14,7 +14,7 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     call-unique ACTION KEY             `existing` of a submit-and-wait with this unique key: `true` or `false`
     wait-all ID...                     `ID STATUS` for each
     logs ID                            each line, until the job finishes
-    watch ACTION                       `bookmark`, and the id of each new job, until another event of the action
+    watch ACTION                       `bookmark`, and the id of each new job, until one ends
     cancel ID                          nothing
     run-cron ACTION                    the id
 

@@ -12,6 +12,7 @@ pub(crate) mod peers;
 mod restore;
 mod scheduled_backup;
 pub(crate) mod site;
+mod standbys;
 mod worker_secret;
 
 use std::fs;

@@ -155,13 +155,7 @@ impl Client {
         let endpoints = self.endpoints();
         // The latest attempt that may have taken effect.
         let mut lost: Option<Failure> = None;
-        let may_copy = matches!(policy, Retry::Keyed | Retry::Generated(_));
-        // A large call takes a replica longer.
-        let extra =
-            may_copy.then(|| failover.held + longest.saturating_sub(limits::ATTEMPT_TIMEOUT) / 8);
-        if !may_copy && endpoints.len() > 1 && !endpoints.hedging.is_busy() {
-            self.find_live_replica(&mut failover).await;
-        }
+        let extra = self.prepare(&mut failover, longest, policy).await;
         let error = loop {
             let attempt_timeout = failover.attempt_timeout(longest);
             let was_connected = failover.endpoint(endpoints).dialer.connection_probe();
@@ -226,6 +220,22 @@ impl Client {
             return Err(Error::OutcomeUnknown { endpoint, reason });
         }
         Err(error)
+    }
+
+    /// Returns the time that a replica may need beyond that of a usual call, or `None` if the call must not be copied.
+    async fn prepare(
+        &self,
+        failover: &mut Failover,
+        longest: Duration,
+        policy: Retry,
+    ) -> Option<Duration> {
+        if matches!(policy, Retry::Keyed | Retry::Generated(_)) {
+            return Some(failover.held + longest.saturating_sub(limits::ATTEMPT_TIMEOUT) / 8);
+        }
+        if self.endpoints().len() > 1 && !self.endpoints().hedging.is_busy() {
+            self.find_live_replica(failover).await;
+        }
+        None
     }
 
     /// Sends a call to the current replica and, if it is overdue by `extra`, to the next one that answers. If that is

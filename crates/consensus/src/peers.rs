@@ -54,6 +54,8 @@ pub(crate) struct Peers {
     clients: Mutex<BTreeMap<(u64, String, Lane), Client>>,
     ping_timeout: Duration,
     pub(crate) routes: Arc<Routes>,
+    /// The peer addresses of the members that are never promoted.
+    pub(crate) standbys: Mutex<std::collections::BTreeSet<String>>,
     pub(crate) failures: FailureLog,
     /// Outgoing snapshot transfers, including interrupted ones.
     pub(crate) outgoing: Arc<Outgoing>,
@@ -77,6 +79,7 @@ impl Peers {
             clients: Mutex::default(),
             ping_timeout: PING_INTERVAL,
             routes: Arc::default(),
+            standbys: Mutex::default(),
             failures: FailureLog::default(),
             outgoing: Arc::new(Outgoing::new(snapshot_bytes_per_second)),
             incoming: Incoming::new(),

@@ -133,7 +133,7 @@ fn start(
     let enrollment = Enrollment { config, given };
     let outcome = runtime.block_on(async {
         let stop_requests = StopRequests::listen(stops_with_stdin)?;
-        let health = HealthServer::bind(config.health_address).await?;
+        let health = HealthServer::bind(config.health_address)?;
         tokio::select! {
             never = health.serve() => match never {},
             outcome = Box::pin(join_and_run(layers, &enrollment, &dir, &health, stop_requests, inherited)) => outcome,

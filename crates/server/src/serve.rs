@@ -107,8 +107,7 @@ fn serve(
     config.gateway.process_info = Arc::clone(&process_info);
     let certificates = Certificates::load(&config)?;
     stint_gateway::raise_open_files();
-    let clients = bind("client_address", config.client_address)?;
-    let peers = bind("peer_address", config.peer_address)?;
+    let (clients, peers) = bind(&config)?;
     let opened = Store::open(&config.data_dir, config.identity());
     let store = opened.map_err(|error| storage_error(config.id, error))?;
     let outcome = runtime.block_on(async {
@@ -158,8 +157,7 @@ async fn become_member(
     ownership::check_owner(&config.data_dir)?;
     init::stored_identity(&config.data_dir)?;
     ClientSecrets::load(config)?;
-    drop(bind("client_address", config.client_address)?);
-    let listener = bind("peer_address", config.peer_address)?;
+    let listener = bind(config)?.1;
     let mut stop_requests = StopRequests::listen(stops_with_stdin)?;
     let _ignored = certificates::listen_for_sighup()?;
     tokio::select! {
@@ -282,7 +280,8 @@ async fn start(
     if inherited.is_some() {
         catch_up(&replica).await?;
     }
-    let worker = config.worker.map(|worker| (dispatcher.link(), worker));
+    let is_standby = peering.as_ref().is_some_and(|it| it.is_standby(&replica));
+    let worker = config.worker.filter(|_| !is_standby).map(|worker| (dispatcher.link(), worker));
     let (worker, requester) = InheritedState::start_worker(inherited, worker)?;
     Ok((
         Components {
@@ -422,6 +421,14 @@ fn storage_error(replica: WorkerId, error: stint_storage::Error) -> anyhow::Erro
     error.into()
 }
 
-fn bind(key: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address).with_context(|| format!("{key}: cannot listen on {address}"))
+/// Opens the client port and the peer port.
+fn bind(config: &Config) -> anyhow::Result<(TcpListener, TcpListener)> {
+    let needs_ipv6 = config.peers.as_ref().is_some_and(config::PeersConfig::needs_ipv6);
+    let bind = |key: &str, mut address: SocketAddr| {
+        if needs_ipv6 && address.ip().is_unspecified() {
+            address.set_ip(std::net::Ipv6Addr::UNSPECIFIED.into());
+        }
+        stint_tls::bind(address).with_context(|| format!("{key}: cannot listen on {address}"))
+    };
+    Ok((bind("client_address", config.client_address)?, bind("peer_address", config.peer_address)?))
 }

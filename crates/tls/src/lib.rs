@@ -34,7 +34,7 @@ pub use expiry::{Notice, Urgency};
 pub use files::{Files, PeerFiles, replace_file};
 pub use keyring::fingerprint::Fingerprint;
 pub use keyring::{KEYRING_FILE, Keyring, Rotation};
-pub use listener::{BoundListener, Carrier, Listener, Network, Socket};
+pub use listener::{BoundListener, Carrier, Listener, Network, Socket, bind};
 pub use name::PeerName;
 pub use outgoing::{ClientStream, Outgoing};
 pub use peers::Peers;

@@ -54,6 +54,20 @@ pub enum Listener {
     Simulated(Arc<dyn Network>),
 }
 
+/// Opens a port. `[::]` stands for all addresses, also on a host without IPv6.
+pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
+    std::net::TcpListener::bind(address).or_else(|error| {
+        let lacks_ipv6 = address.is_ipv6()
+            && address.ip().is_unspecified()
+            && error.kind() != io::ErrorKind::AddrInUse;
+        if lacks_ipv6 {
+            std::net::TcpListener::bind((std::net::Ipv4Addr::UNSPECIFIED, address.port()))
+        } else {
+            Err(error)
+        }
+    })
+}
+
 impl BoundListener {
     /// Starts listening. Must be called within a Tokio runtime.
     pub fn listen(self) -> io::Result<Listener> {
@@ -88,7 +102,8 @@ impl Listener {
     pub async fn accept(&self) -> io::Result<(Either<TcpStream, Box<dyn Carrier>>, SocketAddr)> {
         match self {
             Self::Tcp(listener) => {
-                listener.accept().await.map(|(stream, peer)| (Either::Left(stream), peer))
+                let (stream, peer) = listener.accept().await?;
+                Ok((Either::Left(stream), SocketAddr::new(peer.ip().to_canonical(), peer.port())))
             }
             Self::Simulated(network) => {
                 network.accept().await.map(|(carrier, peer)| (Either::Right(carrier), peer))

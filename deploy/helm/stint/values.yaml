@@ -1,4 +1,7 @@
-# docs/operations/kubernetes.md is the guide. All objects are named after the release.
+# docs/operations/kubernetes.md is the guide.
+
+# The name of the objects, in place of the release's. A change leaves the volumes behind.
+fullnameOverride: ""
 
 image:
   repository: stint
@@ -19,6 +22,8 @@ jobs: ""
 
 replicas:
   count: 3
+  # Lets several replicas run on one node, as in a test cluster. The loss of that node can then stop the cluster.
+  shareNodes: false
   # Kubernetes does not let an upgrade change these two.
   storage: 20Gi
   storageClass: ""
@@ -33,6 +38,8 @@ replicas:
   envFrom: []
   volumes: []
   volumeMounts: []
+  # These two also apply to the pods that apply the jobs file and run the drill.
+  podLabels: {}
   podAnnotations: {}
   # Fields that are merged into the pod's spec, such as nodeSelector and tolerations. A list replaces the chart's.
   podSpec: {}
@@ -65,6 +72,7 @@ poolDefaults:
   envFrom: []
   volumes: []
   volumeMounts: []
+  podLabels: {}
   podAnnotations: {}
   podSpec: {}
 

@@ -1,6 +1,8 @@
 /** The connections to one replica, and single attempts over them. */
 
 import type { ClientSessionRequestOptions, OutgoingHttpHeaders } from "node:http2";
+import { connect, isIP, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
 import type {
   DescMessage,
   DescMethodStreaming,
@@ -19,6 +21,8 @@ import type { Settings } from "./settings.js";
 interface Connection {
   session: Http2SessionManager;
   transport: Transport;
+  /** Ends the session and its socket, which would otherwise keep the process alive while it connects. */
+  abort: (reason?: Error) => void;
   calls: number;
 }
 
@@ -109,7 +113,7 @@ export class Replica {
 
   close(): void {
     this.#isClosed = true;
-    for (const { session } of this.#connections) session.abort();
+    for (const { abort } of this.#connections) abort();
   }
 
   get #headers(): Record<string, string> {
@@ -145,7 +149,7 @@ export class Replica {
     if (state) return timeoutMs && Math.max(1, timeoutMs - tookMs);
     const index = this.#connections.indexOf(connection);
     if (index >= 0 && (connection.calls === 1 || tookMs >= limitMs - 1)) {
-      session.abort(new Error("timed out while connecting"));
+      connection.abort(new Error("timed out while connecting"));
       this.#connections[index] = this.#create();
     }
     throw new AttemptFailed("timed out while connecting");
@@ -159,18 +163,33 @@ export class Replica {
 
   #create(): Connection {
     const { secureContext, serverName } = this.#settings;
+    let socket: Socket | undefined;
+    let isAborted = false;
+    const createConnection = ({ protocol, hostname, port }: URL) => {
+      // Connect dials again when its check of an idle connection is aborted.
+      if (isAborted) throw new Error("the connection was closed");
+      const [host, isTls] = [hostname.replace(/^\[|\]$/g, ""), protocol === "https:"];
+      const target = { host, port: Number(port || (isTls ? 443 : 80)) };
+      const servername = serverName || (isIP(host) ? undefined : host);
+      socket = isTls ? connectTls({ ...target, secureContext, servername, ALPNProtocols: ["h2"] }) : connect(target);
+      return socket;
+    };
     const session = new SessionManager(
       this.url,
       { pingIntervalMs: limits.KEEPALIVE_MS, pingTimeoutMs: limits.KEEPALIVE_MS },
       {
-        secureContext,
+        createConnection,
         maxSessionMemory: limits.SESSION_MEGABYTES_MAX,
-        ...(serverName && { servername: serverName }),
         settings: { maxHeaderListSize: limits.HEADER_BYTES_MAX },
       },
     );
     const options = { baseUrl: this.url, sessionManager: session, readMaxBytes: limits.RESPONSE_BYTES_MAX };
-    return { session, transport: createGrpcTransport({ ...options, acceptCompression: [] }), calls: 0 };
+    const abort = (reason?: Error) => {
+      isAborted = true;
+      session.abort(reason);
+      socket?.destroy();
+    };
+    return { session, abort, transport: createGrpcTransport({ ...options, acceptCompression: [] }), calls: 0 };
   }
 }
 

@@ -120,6 +120,7 @@ fn backup_under_load_restores_completely() {
     });
     let started_at = now();
     new.spawn_all();
+    new.stint_with_retry(&["maintenance", "end", "restore"]);
     for (job, lines) in &expected.finished {
         let id = job["id"].as_str().expect("no ID");
         assert_eq!((&new.job(2, id), &logs(&new, id)), (job, lines));

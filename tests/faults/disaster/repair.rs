@@ -132,6 +132,7 @@ fn repair_restarts_runs_under_fresh_leases() {
     assert!(copies.len() == 1 && copies[0].path().join("log").is_dir(), "{copies:?}");
     cluster.spawn(0);
     cluster.wait_until_healthy();
+    cluster.stint_with_retry(&["maintenance", "end", "restore"]);
     let job = wait_for("the job to run again", || {
         let job = cluster.job(0, &id);
         if job["status"] == "running" && job["attempt"] == 2 { Ok(job) } else { Err(job) }

@@ -337,7 +337,7 @@ impl Site {
         });
     }
 
-    fn wait_for_peers(&self, count: usize) {
+    pub(super) fn wait_for_peers(&self, count: usize) {
         wait_for("the authority", || {
             fs::copy(self.path(0, "data/ca.pem"), self.path(0, "first-ca.pem"))
         });

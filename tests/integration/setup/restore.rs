@@ -52,6 +52,7 @@ fn workers_are_readmitted_after_their_runs_end() {
     let readmitted = site.admin(&["worker", "readmit"]).succeeds();
     assert!(readmitted.err.contains("stint cluster readdress"), "{readmitted:?}");
 
+    site.admin(&["maintenance", "end", "restore"]).succeeds();
     site.admin(&["job", "wait", job]).succeeds();
     let worker = wait_for_status(&site, &id, "running");
     assert_eq!(worker["labels"]["remote"], "yes", "{worker}");

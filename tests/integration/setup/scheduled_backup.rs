@@ -76,6 +76,7 @@ fn one_backup_with_its_key_replaces_all_hosts() {
     );
     site.serve(0);
     site.serve(WORKER);
+    laptop(&site, &["--timeout=2m", "maintenance", "end", "restore"]);
 
     assert_eq!(laptop(&site, &["--timeout=2m", "job", "logs", &finished]), "hello\n");
     laptop(&site, &["worker", "readmit"]);

@@ -157,6 +157,12 @@ pub(super) fn assert_superset(old: &Value, new: &Value, json_path: &str) {
                 assert_superset(old, new, &format!("{json_path}[{i}]"));
             }
         }
+        // A cursor also names its filter.
+        (Value::String(old), Value::String(new))
+            if json_path.split('.').next_back() == Some("next") =>
+        {
+            assert_eq!(Some(old.as_str()), new.split('~').next(), "{json_path}");
+        }
         // An export states what the stored actions do where today's default differs.
         (Value::String(old), Value::String(new)) => {
             assert_eq!(*old, new.replace("only_declared = false\n", ""), "{json_path}");

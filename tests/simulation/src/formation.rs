@@ -43,7 +43,7 @@ pub(crate) fn run(seed: u64) {
         let host = Host {
             name,
             disk: SimDisk::new(&dir.path().join(name), Rng::stream(seed, stream)),
-            list: PeerList::new(addresses(size), secret()),
+            list: PeerList::new(addresses(size), BTreeSet::new(), secret()),
             trace: trace.clone(),
             ledger: Rc::clone(&world.ledger),
         };
@@ -61,11 +61,12 @@ pub(crate) fn run(seed: u64) {
     let mut outdated = world.hosts.clone();
     while !outdated.is_empty() {
         let host = outdated.swap_remove(world.rng.index(outdated.len()));
-        host.list.replace(addresses(new_size), secret());
+        host.list.replace(addresses(new_size), BTreeSet::new(), secret());
         world.inject(false);
     }
     world.size = new_size;
     world.settle();
+    world.edit_lists();
 }
 
 /// The observations of all hosts.
@@ -110,6 +111,29 @@ impl Site {
         let founder = self.used_hosts().into_iter().find(|host| Some(host.name) == first);
         if let (false, Some(founder)) = (self.rng.one_in(3), founder) {
             self.wipe(&founder);
+        }
+    }
+
+    /// Gives random hosts random lists, and starts all hosts. The members have a list that names the others, so they call.
+    fn edit_lists(&mut self) {
+        for _ in 0..3 {
+            let all = addresses(NAMES.len());
+            let mut list: BTreeSet<_> = all.into_iter().filter(|_| self.rng.one_in(2)).collect();
+            list.insert(member(self.rng.one_of(&self.hosts).name).peer_address);
+            self.note("the list", &format!("becomes {list:?}"));
+            let members =
+                self.ledger.borrow().voters.values().flatten().cloned().collect::<BTreeSet<_>>();
+            let is_member = |host: &Host| members.contains(&member(host.name).peer_address);
+            for host in self.hosts.clone() {
+                if is_member(&host) || self.rng.chance(2, 3) {
+                    host.list.replace(list.clone(), BTreeSet::new(), secret());
+                }
+            }
+            self.pause(1_000);
+            for host in self.hosts.clone() {
+                self.start(&host);
+            }
+            self.pause(10_000);
         }
     }
 

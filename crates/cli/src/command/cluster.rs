@@ -137,7 +137,10 @@ pub(super) async fn gather_status(caller: &Caller) -> Result<ClusterView, stint_
         .collect();
     own.insert(status.replica.clone(), status.clone());
     // Only the leader knows which replicas are reachable and how far they lag.
-    let leader_status = own.get(&status.leader).cloned();
+    // It is found even if the first replica is cut off from it.
+    let leaders = own.values().filter(|it| it.leader == it.replica);
+    let leader_status =
+        leaders.max_by_key(|it| it.term).filter(|it| it.term >= status.term).cloned();
     let workers = workers.ok().and_then(Result::ok).unwrap_or_default();
     Ok(ClusterView { status: leader_status.unwrap_or(status), own, workers })
 }

@@ -20,7 +20,8 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             let all = caller.client.list_maintenance().await?;
             caller.printer.list("maintenance", &all, "no maintenance is in progress", table)?;
         }
-        Command::End { id } => caller.client.end_maintenance(&id).await?,
+        Command::End { id, dismiss: false } => caller.client.end_maintenance(&id).await?,
+        Command::End { id, dismiss: true } => caller.client.dismiss_maintenance(&id).await?,
     }
     Ok(Exit::Done)
 }

@@ -61,7 +61,17 @@ impl Client {
     /// # Errors
     /// `NO_SUCH_MAINTENANCE` if it does not exist, or ended long ago.
     pub async fn end_maintenance(&self, id: &str) -> Result<(), Error> {
-        let request = v0::EndMaintenanceRequest { id: id.to_owned() };
+        let request = v0::EndMaintenanceRequest { id: id.to_owned(), dismiss: false };
         self.change(Retry::Safe, rpc!(QueuesClient.end_maintenance(request))).await.map(drop)
+    }
+
+    /// Ends the maintenance `restore`, and cancels the jobs that it holds.
+    ///
+    /// # Errors
+    /// `INVALID_PARAMETERS` for any other maintenance.
+    pub async fn dismiss_maintenance(&self, id: &str) -> Result<(), Error> {
+        let request = v0::EndMaintenanceRequest { id: id.to_owned(), dismiss: true };
+        let rpc = rpc!(QueuesClient.end_maintenance(request));
+        self.change_within(crate::limits::BATCH_TIMEOUT, Retry::Safe, rpc).await.map(drop)
     }
 }

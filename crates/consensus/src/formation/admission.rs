@@ -29,12 +29,20 @@ pub(super) struct ListedMember<'a> {
     pub(super) group: &'a Group,
     pub(super) transport: Transport,
     pub(super) initial_members: InitialMembers,
+    /// The last member of another cluster that has called, and when.
+    pub(super) stranger: parking_lot::Mutex<Option<(String, tokio::time::Instant)>>,
 }
 
 impl ListedMember<'_> {
     pub(super) async fn answer(&self, raw: RawStream) {
         match self.transport.accept(raw).await {
-            Some((stream, Request::Status { caller })) => reply(stream, &self.status(caller)).await,
+            Some((stream, Request::Status { caller, member })) => {
+                if let Some((address, _)) = member.filter(|(_, lineage)| *lineage != self.lineage())
+                {
+                    *self.stranger.lock() = Some((address, tokio::time::Instant::now()));
+                }
+                reply(stream, &self.status(caller)).await;
+            }
             Some((stream, Request::Join { applicant, newest_level, version })) => {
                 let outcome = Box::pin(self.admit(applicant, newest_level, version)).await;
                 reply(stream, &outcome.unwrap_or_else(Admission::Refused)).await;
@@ -49,7 +57,9 @@ impl ListedMember<'_> {
             replica: node.id.get(),
             process: self.group.rollback.run,
             peers: self.transport.list.addresses(),
+            standbys: self.transport.list.standbys(),
             phase: Phase::Member {
+                cluster: self.group.configured_cluster,
                 lineage: self.lineage(),
                 has_leader: node.leader().is_some(),
                 has_removed_caller: WorkerId::new(caller).is_some_and(|id| node.is_removed(id)),
@@ -64,10 +74,12 @@ impl ListedMember<'_> {
     /// Surveys the members and the listed addresses.
     pub(super) async fn survey(&self, nodes: &Nodes) -> Survey {
         let id = self.group.node().id.get();
-        let mut addresses = self.transport.list.addresses();
+        let mut addresses = self.transport.list.with_standbys();
         addresses.extend(nodes.values().map(|(member, _)| member.peer_address.clone()));
         let own = nodes.get(&id).and_then(|(member, _)| addresses.take(&member.peer_address));
-        let mut survey = self.transport.survey(id, addresses).await;
+        let request =
+            Request::Status { caller: id, member: own.clone().map(|it| (it, self.lineage())) };
+        let mut survey = self.transport.survey(&request, addresses).await;
         survey.extend(own.map(|address| (address, Ok(self.status(id)))));
         survey
     }
@@ -197,8 +209,16 @@ impl ListedMember<'_> {
 /// that a late request cannot remove the applicant's own successor.
 fn check(applicant: &Place, nodes: &Nodes, survey: &Survey) -> Result<Option<WorkerId>, String> {
     let address = &applicant.peer_address;
-    if !is_majority(nodes, survey, |status| status.peers.contains(address)) {
-        return Err(format!("a majority of the voters must have {address} in cluster.peers"));
+    // Any voter may become the leader, which would promote a standby that it does not know as one.
+    let is_standby = answers(survey).all(|(_, status)| status.standbys.contains(address))
+        && is_majority(nodes, survey, |_| true);
+    if !is_standby && !is_majority(nodes, survey, |status| status.peers.contains(address)) {
+        let silent =
+            survey.iter().filter_map(|(at, it)| Some(format!("; {at}: {}", it.as_ref().err()?)));
+        return Err(format!(
+            "a majority of the voters must answer and have {address} in cluster.peers, or all in cluster.standbys{}",
+            silent.collect::<String>()
+        ));
     }
     match survey.get(address) {
         Some(Ok(status)) if status.replica == applicant.replica => {}

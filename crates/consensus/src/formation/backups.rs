@@ -18,8 +18,8 @@ pub(super) fn scan(path: &Path) -> Backups {
     };
     let mut newest = None;
     for file in files.iter().filter(|file| file.is_file()) {
-        match BackupFile::open(file).and_then(|backup| backup.time_and_index()) {
-            Ok(position) => newest = newest.max(Some((position, file))),
+        match BackupFile::open(file).and_then(|backup| backup.header()) {
+            Ok((position, _)) => newest = newest.max(Some((position, file))),
             Err(error) if file == path || file.extension().is_some_and(|it| it == "backup") => {
                 return Backups::Unreadable(format!("{}: {error}", file.display()));
             }

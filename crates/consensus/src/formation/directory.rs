@@ -86,10 +86,10 @@ impl FormationRecord {
         self.stage == Stage::Member
     }
 
-    /// Returns the ID that this member exchanges with its peers.
-    pub(super) fn lineage(&self) -> Result<Option<[u8; 16]>, Error> {
-        let cluster = Store::identity_of(&self.dir)?.map(|found| found.cluster);
-        Ok(Store::lineage_of(&self.dir)?.or(cluster))
+    /// Returns the cluster's configured ID, and the one that this member exchanges with its peers.
+    pub(super) fn cluster_and_lineage(&self) -> Result<Option<[[u8; 16]; 2]>, Error> {
+        let lineage = Store::lineage_of(&self.dir)?;
+        Ok(Store::identity_of(&self.dir)?.map(|it| [it.cluster, lineage.unwrap_or(it.cluster)]))
     }
 
     pub(super) fn with_new_id(self) -> Result<Self, Error> {

@@ -101,6 +101,7 @@ mod tests {
                 replica: one.place.replica,
                 process: [0; 16],
                 peers: BTreeSet::new(),
+                standbys: BTreeSet::new(),
                 phase,
             };
             (one.place.peer_address.clone(), Ok(status))

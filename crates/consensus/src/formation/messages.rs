@@ -11,7 +11,12 @@ use crate::config::{InitialMembers, Member};
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
     /// A request for the [`Status`], from the replica with this ID.
-    Status { caller: u64 },
+    Status {
+        caller: u64,
+        /// The caller's peer address and lineage, if it is a member.
+        #[serde(default)]
+        member: Option<(String, [u8; 16])>,
+    },
     /// A request for an [`Admission`].
     Join { applicant: Place, newest_level: u32, version: String },
 }
@@ -33,6 +38,8 @@ pub(super) struct Status {
     /// A random number, by which a process recognizes its own answer.
     pub(super) process: [u8; 16],
     pub(super) peers: BTreeSet<String>,
+    #[serde(default)]
+    pub(super) standbys: BTreeSet<String>,
     pub(super) phase: Phase,
 }
 
@@ -50,6 +57,9 @@ pub(super) enum Phase {
         lineage: [u8; 16],
         has_leader: bool,
         has_removed_caller: bool,
+        /// The configured ID, which a repair keeps and a restore replaces.
+        #[serde(default)]
+        cluster: [u8; 16],
     },
 }
 
@@ -120,4 +130,23 @@ pub(super) fn reports_removal(survey: &Survey, own: [u8; 16]) -> bool {
     answers(survey).any(|(_, status)| {
         matches!(status.phase, Phase::Member { lineage, has_removed_caller: true, .. } if lineage == own)
     })
+}
+
+/// Returns an error if one of the `standbys` leads a cluster that a repair has made from the one with these IDs.
+pub(super) fn check_not_succeeded(
+    survey: &Survey,
+    standbys: &BTreeSet<String>,
+    own_cluster: [u8; 16],
+    own: [u8; 16],
+) -> Result<(), crate::error::Error> {
+    let has_taken_over = |status: &Status| matches!(status.phase, Phase::Member { lineage, cluster, has_leader: true, .. } if cluster == own_cluster && lineage != own);
+    match answers(survey)
+        .find(|(address, status)| standbys.contains(*address) && has_taken_over(status))
+    {
+        None => Ok(()),
+        Some((address, _)) => Err(crate::error::Error::Invalid(format!(
+            "the standby {address} has taken over, so this replica's data is outdated. To join the new cluster, move \
+             the data directory's contents away and start again"
+        ))),
+    }
 }

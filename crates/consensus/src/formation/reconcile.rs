@@ -15,11 +15,11 @@ use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::admission::{ListedMember, Nodes, is_majority};
-use super::messages::{Phase, Survey, answers, reports_removal};
+use super::messages::{Phase, Survey, answers, check_not_succeeded, reports_removal};
 use super::transport::{PeerList, Transport};
 use crate::config::InitialMembers;
 use crate::error::Error;
-use crate::limits::formation::{CALLERS_MAX, COMPARE_INTERVAL, REMINDER_INTERVAL};
+use crate::limits::formation::{CALLERS_MAX, COMPARE_INTERVAL, REMINDER_INTERVAL, SURVEY_INTERVAL};
 use crate::members::draining::is_busy;
 use crate::members::group::Group;
 use crate::peers::warning::WarningKind;
@@ -34,7 +34,9 @@ pub(crate) fn run(
     let (sender, callers) = mpsc::channel(CALLERS_MAX);
     *peers.formation.lock() = Some(sender);
     let transport = Transport { list, network: peers.network.clone() };
-    let member = ListedMember { group, transport, initial_members };
+    let member =
+        ListedMember { group, transport, initial_members, stranger: parking_lot::Mutex::default() };
+    *peers.standbys.lock() = member.transport.list.standbys();
     Box::pin(async move {
         let answering =
             ReceiverStream::new(callers).for_each_concurrent(CALLERS_MAX, |raw| member.answer(raw));
@@ -50,11 +52,19 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
     loop {
         sleep(COMPARE_INTERVAL).await;
         let nodes = node.nodes();
-        let list = member.transport.list.addresses();
-        let addresses: BTreeSet<_> =
-            nodes.values().map(|(it, _)| it.peer_address.clone()).collect();
-        let is_settled = addresses == list && warnings.is_empty() && drained.is_empty();
-        if is_settled && surveyed_at.elapsed() < REMINDER_INTERVAL {
+        let (list, standbys) =
+            (member.transport.list.addresses(), member.transport.list.standbys());
+        node.peers.standbys.lock().clone_from(&standbys);
+        let addresses = |votes| {
+            nodes.values().filter(move |it| it.1 == votes).map(|it| it.0.peer_address.clone())
+        };
+        let is_settled =
+            list == addresses(true).collect() && standbys == addresses(false).collect();
+        if is_settled
+            && warnings.is_empty()
+            && drained.is_empty()
+            && surveyed_at.elapsed() < SURVEY_INTERVAL
+        {
             continue;
         }
         let survey = member.survey(&nodes).await;
@@ -66,18 +76,21 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
             }
             continue;
         }
+        let cluster = member.group.configured_cluster;
+        if let Err(error) = check_not_succeeded(&survey, &standbys, cluster, member.lineage()) {
+            node.failure.record(error);
+        }
         for (address, status) in answers(&survey) {
             node.peers.routes.hint(status.replica, address);
         }
-        warnings =
-            list.iter().filter_map(|it| describe(it, member.lineage(), &nodes, &survey)).collect();
+        warnings = differences(member, &nodes, &survey);
         let agreement = check_agreement(&list, &nodes, &survey);
         let is_first = nodes.get(&node.id.get()).map(|(own, _)| &own.peer_address) == list.first();
         drained.retain(|id: &WorkerId| nodes.contains_key(&id.get()));
-        for (id, (other, _)) in &nodes {
+        for (id, (other, is_voter)) in &nodes {
             let Some(id) = WorkerId::new(*id) else { continue };
             let address = &other.peer_address;
-            if list.contains(address) {
+            if list.contains(address) || !is_voter && standbys.contains(address) {
                 if drained.contains(&id)
                     && member.propose(Command::Resume { worker: id }).await.is_ok()
                 {
@@ -97,6 +110,25 @@ async fn compare(member: &ListedMember<'_>) -> Infallible {
         }
         node.notices.lock().insert_as("peers", WarningKind::PeerList, warnings.clone());
     }
+}
+
+/// Returns the warnings about listed addresses, and about another cluster that has called.
+fn differences(member: &ListedMember<'_>, nodes: &Nodes, survey: &Survey) -> Vec<String> {
+    let list = &member.transport.list;
+    let lists = [("peers", list.addresses()), ("standbys", list.standbys())];
+    let listed = lists.iter().flat_map(|(key, all)| all.iter().map(move |address| (key, address)));
+    let listed = listed.filter_map(|(key, address)| {
+        Some(format!(
+            "cluster.{key} has {address}, but {}",
+            describe(address, member.lineage(), nodes, survey)?
+        ))
+    });
+    let stranger =
+        member.stranger.lock().clone().filter(|(_, at)| at.elapsed() < REMINDER_INTERVAL);
+    let stranger = stranger.map(|(address, _)| {
+        format!("{address} belongs to another cluster with the same secret, so jobs may run twice; stop one of them")
+    });
+    listed.chain(stranger).collect()
 }
 
 const AWAITS_JOBS: &str = "it is removed when its jobs have finished";
@@ -150,7 +182,7 @@ fn describe(
     nodes: &Nodes,
     survey: &Survey,
 ) -> Option<String> {
-    let problem = match survey.get(address)? {
+    Some(match survey.get(address)? {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => error.to_string(),
         Ok(status) if matches!(status.phase, Phase::Member { lineage, .. } if lineage != own_lineage) => {
             "it belongs to another cluster; stop it, and empty its data directory".to_owned()
@@ -163,6 +195,5 @@ fn describe(
             }
             None => "it has not joined yet; its log says why".to_owned(),
         },
-    };
-    Some(format!("cluster.peers has {address}, but {problem}"))
+    })
 }

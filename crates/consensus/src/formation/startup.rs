@@ -1,7 +1,7 @@
 //! Brings a data directory to the point where a replica can start on it.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::path::PathBuf;
 
@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use super::directory::FormationRecord;
 use super::messages::{
-    Admission, Backups, Founder, Phase, Place, Request, Status, Survey, answers, reports_removal,
+    Admission, Backups, Founder, Phase, Place, Request, Status, Survey, answers,
+    check_not_succeeded, reports_removal,
 };
 use super::transport::{PeerList, Transport, reply};
 use super::wait::{FormationWait, Obstacle, Obstacles, Remark};
@@ -23,8 +24,10 @@ use super::{backups, founding};
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::limits::ACCEPT_RETRY_DELAY;
-use crate::limits::formation::{CALLERS_MAX, COMPARE_INTERVAL, REMINDER_INTERVAL, SURVEY_PAUSE};
-use crate::recovery::restore::invalid;
+use crate::limits::formation::{
+    CALLERS_MAX, COMPARE_INTERVAL, FOUNDING_DELAY, REMINDER_INTERVAL, SURVEY_INTERVAL, SURVEY_PAUSE,
+};
+use crate::recovery::restore::{BackupFile, invalid};
 use crate::secret_keys::cipher::{RecoveryKey, random};
 
 /// The parameters of [`form`].
@@ -64,6 +67,8 @@ pub fn form(
             process: random()?,
             record: RefCell::new(record),
             published: RefCell::default(),
+            members: RefCell::default(),
+            started_at: Instant::now(),
         };
         let listener = listener.listen().map_err(Error::failed)?;
         tokio::select! {
@@ -81,6 +86,9 @@ struct Startup<'a> {
     record: RefCell<FormationRecord>,
     /// This replica's description and view, while all peers are empty.
     published: RefCell<(Option<Founder>, Vec<Founder>)>,
+    /// The addresses of members that have called, or have answered at an address of a backup, and when.
+    members: RefCell<BTreeMap<String, Instant>>,
+    started_at: Instant,
 }
 
 /// The reason why an attempt has not made this replica a member.
@@ -98,7 +106,7 @@ impl Startup<'_> {
             let survey = self.survey().await;
             let is_member = self.record.borrow().is_member();
             let outcome =
-                if is_member { self.resume(&survey).await } else { self.enter(&survey).await };
+                if is_member { self.resume(&survey).await } else { self.enter(survey).await };
             let reason = match outcome {
                 Ok(()) => return Ok(()),
                 Err(Setback::Fatal(error)) => return Err(error),
@@ -115,12 +123,18 @@ impl Startup<'_> {
 
     async fn survey(&self) -> Survey {
         let own = self.status();
-        let mut addresses = own.peers.clone();
+        self.members.borrow_mut().retain(|_, at| at.elapsed() < SURVEY_INTERVAL);
+        let mut addresses = self.config.list.with_standbys();
+        addresses.extend(self.members.borrow().keys().cloned());
         // Behind NAT, a replica may be unable to dial itself.
         let advertised = self.config.advertised.as_ref().and_then(|it| addresses.take(it));
-        let mut survey = self.transport.survey(own.replica, addresses).await;
+        let mut survey = self.transport.survey(&self.request(), addresses).await;
         survey.extend(advertised.map(|address| (address, Ok(own))));
         survey
+    }
+
+    fn request(&self) -> Request {
+        Request::Status { caller: self.record.borrow().replica, member: None }
     }
 
     /// Returns this replica's entry in the list.
@@ -143,8 +157,11 @@ impl Startup<'_> {
         let record = self.record.borrow().clone();
         let known = [&self.config.advertised, &record.address, &self.config.recorded];
         let known = known.into_iter().find_map(Clone::clone);
-        let own = blocking(move || record.lineage()).await.map_err(Error::failed)??;
-        if own.is_some_and(|lineage| reports_removal(survey, lineage)) {
+        let own = blocking(move || record.cluster_and_lineage()).await.map_err(Error::failed)??;
+        if let Some([cluster, lineage]) = own {
+            check_not_succeeded(survey, &self.config.list.standbys(), cluster, lineage)?;
+        }
+        if own.is_some_and(|[_, lineage]| reports_removal(survey, lineage)) {
             self.change(FormationRecord::set_aside).await?;
             return Err(FormationWait::Removed.into());
         }
@@ -153,23 +170,53 @@ impl Startup<'_> {
     }
 
     /// Makes an empty replica a member of an existing or a new cluster.
-    async fn enter(&self, survey: &Survey) -> Result<(), Setback> {
-        let all_empty = founding::check_all_empty(survey);
+    async fn enter(&self, mut survey: Survey) -> Result<(), Setback> {
+        let peers = self.config.list.addresses();
+        let has_data = |(_, status): &(_, &Status)| !matches!(status.phase, Phase::Empty { .. });
+        let outside =
+            answers(&survey).filter(has_data).map(|(at, _)| at).find(|at| !peers.contains(*at));
+        let outside = outside.cloned().or_else(|| self.members.borrow().keys().next().cloned());
+        let has_member =
+            answers(&survey).any(|(_, status)| matches!(status.phase, Phase::Member { .. }));
+        let address = self.locate(&survey);
+        if !has_member {
+            survey.retain(|address, _| peers.contains(address));
+        }
+        let all_empty = outside.map_or(Ok(()), |at| Err(FormationWait::OtherCluster(at)));
+        let all_empty = all_empty.and_then(|()| founding::check_all_empty(&survey));
         if all_empty.is_err() {
             self.published.take();
         }
-        let address = self.locate(survey)?;
+        let address = address?;
         let place = Place {
             replica: self.record.borrow().replica,
             peer_address: address.clone(),
             client_address: (self.config.client_address)(&address),
         };
         self.change(|record| record.with_address(address)).await?;
-        if answers(survey).any(|(_, status)| matches!(status.phase, Phase::Member { .. })) {
-            return self.join(survey, place).await;
+        if has_member {
+            return self.join(&survey, place).await;
         }
         all_empty?;
-        self.found(survey, place).await
+        if !peers.contains(&place.peer_address) {
+            return Err(FormationWait::Standby.into());
+        }
+        if self.started_at.elapsed() < FOUNDING_DELAY {
+            return Err(FormationWait::DifferentViews.into());
+        }
+        self.found(&survey, place).await
+    }
+
+    /// Fails if a replica with data answers at one of the addresses in a backup.
+    async fn check_lost(&self, file: PathBuf) -> Result<(), Setback> {
+        let header = blocking(move || BackupFile::open(&file)?.header());
+        let (_, addresses) = header.await.map_err(Error::failed)??;
+        let survey = self.transport.survey(&self.request(), addresses.into_iter().collect()).await;
+        let alive =
+            answers(&survey).find(|(_, status)| !matches!(status.phase, Phase::Empty { .. }));
+        let Some((address, _)) = alive else { return Ok(()) };
+        self.members.borrow_mut().insert(address.clone(), Instant::now());
+        Err(FormationWait::OtherCluster(address.clone()).into())
     }
 
     async fn join(&self, survey: &Survey, applicant: Place) -> Result<(), Setback> {
@@ -224,6 +271,7 @@ impl Startup<'_> {
         let members: Vec<_> = view.into_iter().map(|one| one.place).collect();
         let has_tls = self.transport.network.is_none();
         if let Backups::Newest { file, .. } = own.backups {
+            self.check_lost(PathBuf::from(&file)).await?;
             tracing::warn!(file, "all peers are empty; restoring the newest backup");
             let key = (self.config.recovery_key)().map_err(invalid)?;
             let path = PathBuf::from(&file);
@@ -259,6 +307,7 @@ impl Startup<'_> {
             replica: record.replica,
             process: self.process,
             peers: self.config.list.addresses(),
+            standbys: self.config.list.standbys(),
             phase: if record.is_member() { Phase::Starting } else { Phase::Empty { own, view } },
         }
     }
@@ -266,7 +315,11 @@ impl Startup<'_> {
     /// Answers status requests, and closes all other connections.
     async fn answer(&self, listener: &Listener) -> Infallible {
         let answer = async |raw| {
-            if let Some((stream, Request::Status { .. })) = self.transport.accept(raw).await {
+            if let Some((stream, Request::Status { member, .. })) = self.transport.accept(raw).await
+            {
+                self.members
+                    .borrow_mut()
+                    .extend(member.map(|(address, _)| (address, Instant::now())));
                 reply(stream, &self.status()).await;
             }
         };

@@ -21,25 +21,45 @@ use crate::peers::inbound::FORMATION_MARKER;
 
 /// The peer addresses of all replicas that the cluster should have, and their secret. Clones share changes.
 #[derive(Debug, Clone)]
-pub struct PeerList(Arc<Mutex<(BTreeSet<String>, SharedSecret)>>);
+pub struct PeerList(Arc<Mutex<Lists>>);
+
+#[derive(Debug)]
+struct Lists {
+    peers: BTreeSet<String>,
+    standbys: BTreeSet<String>,
+    secret: SharedSecret,
+}
 
 impl PeerList {
-    /// Creates a list of addresses in the form `host:port`.
-    pub fn new(addresses: BTreeSet<String>, secret: SharedSecret) -> Self {
-        Self(Arc::new(Mutex::new((addresses, secret))))
+    /// Creates the lists of voters and of standbys, from addresses in the form `host:port`.
+    pub fn new(peers: BTreeSet<String>, standbys: BTreeSet<String>, secret: SharedSecret) -> Self {
+        Self(Arc::new(Mutex::new(Lists { peers, standbys, secret })))
     }
 
     /// Replaces the addresses and the secret.
-    pub fn replace(&self, addresses: BTreeSet<String>, secret: SharedSecret) {
-        *self.0.lock() = (addresses, secret);
+    pub fn replace(
+        &self,
+        peers: BTreeSet<String>,
+        standbys: BTreeSet<String>,
+        secret: SharedSecret,
+    ) {
+        *self.0.lock() = Lists { peers, standbys, secret };
     }
 
     pub(super) fn addresses(&self) -> BTreeSet<String> {
-        self.0.lock().0.clone()
+        self.0.lock().peers.clone()
+    }
+
+    pub(super) fn standbys(&self) -> BTreeSet<String> {
+        self.0.lock().standbys.clone()
+    }
+
+    pub(super) fn with_standbys(&self) -> BTreeSet<String> {
+        &self.addresses() | &self.standbys()
     }
 
     fn secret(&self) -> SharedSecret {
-        self.0.lock().1.clone()
+        self.0.lock().secret.clone()
     }
 }
 
@@ -51,9 +71,9 @@ pub(super) struct Transport {
 
 impl Transport {
     /// Asks all `addresses` for their status at once.
-    pub(super) async fn survey(&self, caller: u64, addresses: BTreeSet<String>) -> Survey {
+    pub(super) async fn survey(&self, request: &Request, addresses: BTreeSet<String>) -> Survey {
         let calls = addresses.into_iter().map(async |address| {
-            let status = self.call(&address, &Request::Status { caller }).await;
+            let status = self.call(&address, request).await;
             (address, status)
         });
         join_all(calls).await.into_iter().collect()

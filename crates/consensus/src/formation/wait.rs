@@ -34,6 +34,12 @@ pub(super) enum FormationWait {
     NoBackup(String, String),
     #[display("a new cluster needs cluster.admin_token_file; set it, and restart")]
     NoToken,
+    #[display(
+        "a cluster with this secret has a member at {_0}, so no new one is created; stop it, or let it add this replica"
+    )]
+    OtherCluster(String),
+    #[display("this standby waits for the peers to form their cluster")]
+    Standby,
     #[display("{_0} is creating the cluster")]
     OtherFounder(String),
 }

@@ -14,7 +14,14 @@ pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a member compares its list with the membership, and how long a refused replica waits.
 pub(crate) const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often a member checks that its peers accept its secret, and a waiting replica repeats its reason.
+/// How often a member checks that its peers accept its secret, and that no standby has taken over.
+pub(crate) const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long an empty replica listens for members before it may found a cluster. They call each new entry of their
+/// list once a second, and a call to a host that is down takes another second.
+pub(crate) const FOUNDING_DELAY: Duration = Duration::from_millis(2_500);
+
+/// How often a waiting replica repeats its reason, and how long a call from another cluster's member counts.
 pub(crate) const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The most connections that are answered at once. Each peer opens a few.

@@ -335,14 +335,17 @@ impl Group {
             WorkerId::new(id).is_some_and(|id| !self.node().applied.read().state.is_removed(id))
         };
         let caught_up = rounds.caught_up(self.node());
-        caught_up.into_iter().find(|id| is_wanted(*id) && self.is_responsive(*id))
+        caught_up
+            .into_iter()
+            .find(|id| is_wanted(*id) && self.is_responsive(*id) && !self.node().is_standby(*id))
     }
 
     /// Records when this leader first saw each learner, and returns whether there are any. Followers track
     /// none.
     fn track_learners(&self) -> bool {
         let is_leader = self.node().is_leader();
-        let nodes = if is_leader { self.node().nodes() } else { BTreeMap::new() };
+        let mut nodes = if is_leader { self.node().nodes() } else { BTreeMap::new() };
+        nodes.retain(|id, _| !self.node().is_standby(*id));
         let mut since = self.learners.lock();
         let is_learner = |id: &u64| nodes.get(id).is_some_and(|(_, is_voter)| !is_voter);
         since.retain(|id, _| is_learner(id));
@@ -382,6 +385,8 @@ pub(crate) async fn run(group: Arc<Group>) {
             () = std::future::ready(()), if is_busy => true,
             changed = progress.changed() => changed.is_ok(),
             changed = role.changed() => changed.is_ok(),
+            // The list may have made a standby a peer.
+            () = tokio::time::sleep(crate::limits::formation::SURVEY_INTERVAL) => true,
         };
         if !is_open {
             return;

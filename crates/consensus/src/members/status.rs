@@ -86,6 +86,8 @@ pub struct MemberStatus {
     /// Whether it is a full voter. During a joint configuration, a member that is gaining or losing its vote
     /// is not.
     pub is_voter: bool,
+    /// Whether it gets the data, and never votes.
+    pub is_standby: bool,
     /// How many entries it lags behind the leader. A follower computes this from status polls, which are
     /// about a second old.
     pub lag: Option<u64>,
@@ -149,7 +151,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
     // substitute for another voter.
     let configs = membership.get_joint_config();
     let is_voter = |id: &u64| configs.iter().all(|voters| voters.contains(id));
-    let outage = node.outage_in(&metrics);
+    let (outage, standbys) = (node.outage_in(&metrics), node.peers.standbys.lock().clone());
     let (skewed, learners) = (node.clock.skewed(node.id.get()), group.learners.lock().clone());
     let leader = metrics.current_leader.filter(|_| metrics.replication.is_none());
     let newest = leader.and_then(|id| Some(node.peer_table.report(id)?.condition?.last_log_index));
@@ -180,6 +182,7 @@ pub(crate) fn of(group: &Group) -> ClusterStatus {
                 id: WorkerId::new(*id)?,
                 member: member.clone(),
                 is_voter: is_voter(id),
+                is_standby: !is_voter(id) && standbys.contains(&member.peer_address),
                 lag,
                 is_reachable,
                 response_age: last_ack.map_or(report_age, |at| at.as_ref().map(|at| at.elapsed())),

@@ -230,6 +230,13 @@ impl Node {
         }
     }
 
+    /// Returns whether a member is listed as a standby. It must not be called while the metrics are borrowed.
+    pub(crate) fn is_standby(&self, id: u64) -> bool {
+        self.nodes()
+            .get(&id)
+            .is_some_and(|(it, _)| self.peers.standbys.lock().contains(&it.peer_address))
+    }
+
     /// Returns all members, each with whether it is a voter.
     pub(crate) fn nodes(&self) -> BTreeMap<u64, (Member, bool)> {
         let metrics = self.metrics();

@@ -28,7 +28,9 @@ use crate::raft_types::{
     Entry, LeaderId, LogId, Membership, StoredMembership, decode_entry, log_id_of,
     stored_membership_of, vote_of,
 };
-use crate::recovery::restore::{NO_REPLICA, append, invalid, put_vote, reset_entry, truncate_hash};
+use crate::recovery::restore::{
+    NO_REPLICA, append, invalid, put_vote, reset_entries, truncate_hash,
+};
 
 /// A summary of a stopped replica's data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +103,8 @@ pub fn repair(
     put_vote(&store, leader_id)?;
     clear_vote_floor(&store.log)?;
     let membership = Entry { log_id: at(1), payload: EntryPayload::Membership(membership) };
-    append(&store, &[membership, reset_entry(at(2), stamp, "repair")])?;
+    let [reset, hold] = reset_entries(at(2), stamp, "repair");
+    append(&store, &[membership, reset, hold])?;
     Ok(survivor)
 }
 

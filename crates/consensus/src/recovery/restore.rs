@@ -89,13 +89,15 @@ impl BackupFile {
         Ok(info)
     }
 
-    /// Reads the backup's time in milliseconds and its log index from the header.
-    pub(crate) fn time_and_index(&self) -> Result<(u64, u64), Error> {
+    /// Reads the backup's time in milliseconds, its log index, and the members' peer addresses.
+    pub(crate) fn header(&self) -> Result<((u64, u64), Vec<String>), Error> {
         let Some((ABOUT, content)) = self.blocks()?.next_block()? else {
             return Err(invalid("the backup has no header"));
         };
         let about = decode::<pb::BackupAbout>(&content)?;
-        Ok((about.at_ms, about.applied.as_ref().map_or(0, |id| log_id_of(id).index)))
+        let position = (about.at_ms, about.applied.as_ref().map_or(0, |id| log_id_of(id).index));
+        let nodes = about.membership.into_iter().flat_map(|it| it.nodes.into_values());
+        Ok((position, nodes.map(|node| node.peer_address).collect()))
     }
 
     fn rewind(&self) -> Result<&Self, Error> {
@@ -249,7 +251,7 @@ fn verify(file: &BackupFile) -> Result<BackupInfo, Error> {
 }
 
 /// Creates the data directory of one initial member of a new cluster from a backup. The first entry of the
-/// new log marks all running jobs as lost by their workers. Without `recovery`, the second marks the values of
+/// new log marks all running jobs as lost by their workers. Without `recovery`, the last marks the values of
 /// all secrets as lost.
 ///
 /// # Errors
@@ -301,6 +303,8 @@ fn lineage(
     let mut hash = Sha256::new();
     hash.update(info.digest);
     hash.update(identity.cluster);
+    // Earlier releases begin the log without the entry that holds work.
+    hash.update("held");
     // Replicas that were restored with and without the recovery key have different logs.
     if let Some(id) = lost_key {
         hash.update(id);
@@ -416,18 +420,21 @@ fn begin_log(
     let last = begin(Some(previous));
     store.log.purge_to(last.index, &log_id_to_wire(&last).encode_to_vec())?;
     let id = LogId::new(last.leader_id, last.index + 1);
-    let mut entries = vec![reset_entry(id, now, "restore")];
+    let mut entries = Vec::from(reset_entries(id, now, "restore"));
     if let Some(key) = lost_key {
         let command = Command::Secrets(Box::new(SecretsChange::DropKey { key }));
-        entries.push(entry(LogId::new(id.leader_id, id.index + 1), now, "restore", &command));
+        entries.push(entry(LogId::new(id.leader_id, id.index + 2), now, "restore", &command));
     }
     append(store, &entries)?;
     put_vote(store, last.leader_id)
 }
 
-/// Builds the `ResetAfterRecovery` entry, which ends all leases.
-pub(crate) fn reset_entry(id: LogId, now: Timestamp, reason: &str) -> Entry {
-    entry(id, now, reason, &Command::ResetAfterRecovery)
+/// Builds the entries that end all leases, and hold the work that may already have run.
+pub(crate) fn reset_entries(id: LogId, now: Timestamp, reason: &str) -> [Entry; 2] {
+    let hold =
+        Command::StartMaintenance(Box::new(stint_core::NewMaintenance::after_restore(reason)));
+    let next = LogId::new(id.leader_id, id.index + 1);
+    [entry(id, now, reason, &Command::ResetAfterRecovery), entry(next, now, reason, &hold)]
 }
 
 fn entry(id: LogId, now: Timestamp, reason: &str, command: &Command) -> Entry {

@@ -18,8 +18,11 @@ pub enum Command {
     List,
     /// End maintenance early. Pauses and other maintenance stay in force.
     End {
-        /// Maintenance ID, as shown by `stint maintenance list`.
+        /// Maintenance ID, as shown by `stint maintenance list`, or `restore` to release the work that a restore holds.
         id: String,
+        /// Cancel the work that a restore holds, instead of letting it run.
+        #[arg(long)]
+        dismiss: bool,
     },
 }
 

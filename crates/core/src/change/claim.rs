@@ -160,7 +160,7 @@ fn may_start(state: &mut State, events: &mut Events, id: JobId, worker: WorkerId
     if !job.is_claimable() || state.may_be_canceled(id) {
         return false;
     }
-    if job.step().is_none() {
+    if job.step().is_none() && state.restore_of(job).is_none() {
         return true;
     }
     if state.set_held_step_aside(id) {

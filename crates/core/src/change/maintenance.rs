@@ -11,6 +11,10 @@ use crate::state::State;
 
 /// Starts maintenance. A repeated command does nothing.
 pub(crate) fn start(state: &mut State, events: &mut Events, request: NewMaintenance) -> Answer {
+    if request.id == NewMaintenance::RESTORE {
+        hold_after_restore(state, events, request);
+        return Ok(Reply::Ok);
+    }
     if state.maintenance(request.id).is_some() {
         return Ok(Reply::Ok);
     }
@@ -38,6 +42,14 @@ pub(crate) fn start(state: &mut State, events: &mut Events, request: NewMaintena
     Ok(Reply::Ok)
 }
 
+/// Holds the work that the lost cluster may have done. That includes what an earlier restore still holds.
+fn hold_after_restore(state: &mut State, events: &mut Events, request: NewMaintenance) {
+    let (started_at, actions) = (state.now, std::collections::BTreeSet::new());
+    let until = started_at.plus(limits::RESTORE_HOLD);
+    let new = Maintenance { request, started_at, until, has_ended: false, actions };
+    state.maintenances.update(events, |all| drop(all.insert(new.request.id, Arc::new(new))));
+}
+
 /// Ends maintenance before its time.
 pub(crate) fn end(state: &mut State, events: &mut Events, id: MaintenanceId) -> Reply {
     let now = state.now;
@@ -59,6 +71,12 @@ pub(crate) fn end_due(state: &mut State, events: &mut Events) {
     state.maintenances.update(events, |all| {
         for one in all.values_mut().filter(|it| !it.has_ended && it.until <= now) {
             Arc::make_mut(one).has_ended = true;
+        }
+        let restore = all
+            .get_mut(&NewMaintenance::RESTORE)
+            .filter(|it| !it.has_ended && it.deadline() <= now);
+        if let Some(restore) = restore.map(Arc::make_mut) {
+            restore.request.duration = now.since(restore.started_at);
         }
         all.retain(|_, it| it.deadline() > now);
     });

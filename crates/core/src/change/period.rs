@@ -46,10 +46,10 @@ pub(crate) fn admit(
     let may_overlap = matches!(cron.policy.overlap, Overlap::Allow | Overlap::Auto);
     if way != Way::Tick {
         let waits = has_kinds && !may_overlap && !time.is_backfill;
-        return Ok(waits.then(|| after_newest(state, cron, worker)).flatten());
+        return Ok(waits.then(|| after_newest(state, cron, time, worker)).flatten());
     }
     if is_in_line(state, cron, time) {
-        return Ok(after_newest(state, cron, None));
+        return Ok(after_newest(state, cron, time, None));
     }
     if let Some(job) = merge(state, cron, time) {
         return Err(Skip { reason: SkipReason::Merged, job: Some(job) });
@@ -57,7 +57,7 @@ pub(crate) fn admit(
     if may_overlap {
         return Ok(None);
     }
-    apply_overlap_policy(state, events, cron, worker)
+    apply_overlap_policy(state, events, cron, time, worker)
         .map_err(|job| Skip { reason: SkipReason::Overlap, job: Some(job) })
 }
 
@@ -75,10 +75,13 @@ fn is_in_line(state: &State, cron: &Cron, time: ScheduledTime) -> bool {
     if cron.is_missed(time.at, state.now) {
         return is_own_order || is_auto;
     }
-    let oldest = state.unfinished_jobs_of(cron).take(limits::BULK_MAX).filter(|job| counts(job));
+    let oldest = state
+        .unfinished_jobs_of(cron)
+        .take(limits::BULK_MAX)
+        .filter(|job| counts(state, job, time.at));
     let mut starts = oldest.filter_map(|job| work_started_at(job));
     is_auto
-        && newest(state, cron, None).is_some_and(|job| work_started_at(job).is_none())
+        && newest(state, cron, time, None).is_some_and(|job| work_started_at(job).is_none())
         && !starts.any(|at| Some(at) < time.previous)
 }
 
@@ -91,7 +94,7 @@ fn merge(state: &mut State, cron: &Cron, time: ScheduledTime) -> Option<JobId> {
     {
         return None;
     }
-    let job = newest(state, cron, None).filter(|job| work_started_at(job).is_none())?;
+    let job = newest(state, cron, time, None).filter(|job| work_started_at(job).is_none())?;
     // An edit may be the very reason why a new job could start.
     let mut spec = cron.spec.clone();
     offer::complete(state, &mut spec, cron.retries);
@@ -122,7 +125,12 @@ fn work_started_at(job: &Job) -> Option<Timestamp> {
 }
 
 /// Returns the unfinished job that the cron created last. Ids are in that order except within one entry.
-fn newest<'a>(state: &'a State, cron: &Cron, worker: Option<WorkerId>) -> Option<&'a Arc<Job>> {
+fn newest<'a>(
+    state: &'a State,
+    cron: &Cron,
+    time: ScheduledTime,
+    worker: Option<WorkerId>,
+) -> Option<&'a Arc<Job>> {
     let last: Vec<_> = match worker {
         Some(worker) => state.index.pinned_by(cron.id, worker).take(limits::BULK_MAX).collect(),
         None => jobs_of(state, cron)
@@ -133,18 +141,26 @@ fn newest<'a>(state: &'a State, cron: &Cron, worker: Option<WorkerId>) -> Option
     };
     last.iter()
         .filter_map(|id| state.jobs.get(id))
-        .filter(|job| counts(job))
+        .filter(|job| counts(state, job, time.at))
         .max_by_key(|job| job.sequence)
 }
 
-fn after_newest(state: &State, cron: &Cron, worker: Option<WorkerId>) -> Option<After> {
-    let job = newest(state, cron, worker)?.id;
+fn after_newest(
+    state: &State,
+    cron: &Cron,
+    time: ScheduledTime,
+    worker: Option<WorkerId>,
+) -> Option<After> {
+    let job = newest(state, cron, time, worker)?.id;
     Some(After { jobs: vec![Predecessor { job, conclusion: None }], when: When::Always })
 }
 
-/// Checks whether `overlap` and the order of ticks apply to a job.
-pub(crate) fn counts(job: &Job) -> bool {
-    !job.is_backfill() && !job.is_trial()
+/// Checks whether `overlap` and the order of ticks apply between a job and the tick `at`. The work that a restore holds
+/// does not delay later ticks.
+pub(crate) fn counts(state: &State, job: &Job, at: Timestamp) -> bool {
+    !job.is_backfill()
+        && !job.is_trial()
+        && state.restore_of(job).is_none_or(|it| at <= it.lost_until())
 }
 
 /// Applies the overlap policy to the cron's unfinished jobs, except backfills and trials. Returns the jobs that the
@@ -153,13 +169,14 @@ fn apply_overlap_policy(
     state: &mut State,
     events: &mut Events,
     cron: &Cron,
+    time: ScheduledTime,
     worker: Option<WorkerId>,
 ) -> Result<Option<After>, JobId> {
     let max = limits::REPLACED_PER_TICK_MAX;
     let pinned =
         worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
     let previous = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
-    let overlaps = |id: &&JobId| state.jobs.get(id).is_some_and(|job| counts(job));
+    let overlaps = |id: &&JobId| state.jobs.get(id).is_some_and(|job| counts(state, job, time.at));
     let first = previous.iter().filter_map(|jobs| jobs.iter().find(overlaps)).min();
     let Some(first) = first.copied() else { return Ok(None) };
     if cron.policy.overlap == Overlap::Skip {

@@ -33,6 +33,22 @@ pub struct Maintenance {
 }
 
 impl NewMaintenance {
+    /// The id of the maintenance that follows a restore or repair. It holds no action, but the jobs that the lost
+    /// cluster may have run, and only an administrator ends it. Its `duration` is the time that was lost.
+    pub const RESTORE: MaintenanceId = MaintenanceId::from_bytes([0xff; 16]);
+
+    /// Returns the request that a restore or repair writes, at the time of the last entry that it has.
+    pub fn after_restore(reason: &str) -> Self {
+        Self {
+            id: Self::RESTORE,
+            selector: ActionSelector::default(),
+            teams: BTreeSet::new(),
+            by: String::new(),
+            reason: reason.to_owned(),
+            duration: Span::default(),
+        }
+    }
+
     /// Checks whether it may hold the work of this team. `None` is the cluster itself.
     pub(crate) fn covers(&self, team: Option<&TeamName>) -> bool {
         self.teams.is_empty() || team.is_some_and(|team| self.teams.contains(team))
@@ -40,8 +56,21 @@ impl NewMaintenance {
 }
 
 impl Maintenance {
+    pub fn is_restore(&self) -> bool {
+        self.request.id == NewMaintenance::RESTORE
+    }
+
+    /// Returns the end of the time that a restore has lost.
+    pub fn lost_until(&self) -> Timestamp {
+        self.started_at.plus(self.request.duration)
+    }
+
     /// Returns the time at which it ends or, once it has, at which it no longer delays any alarm.
     pub(crate) fn deadline(&self) -> Timestamp {
+        if self.is_restore() && self.request.duration == Span::default() && !self.has_ended {
+            // The next entry shows how much time was lost.
+            return self.started_at.plus(Span::from_ms(1));
+        }
         if self.has_ended { self.until.plus(self.until.since(self.started_at)) } else { self.until }
     }
 
@@ -64,6 +93,9 @@ impl Maintenance {
 impl fmt::Display for Maintenance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let NewMaintenance { by, reason, .. } = &self.request;
+        if self.is_restore() {
+            return write!(f, "maintenance after a {reason}, because it may have run already");
+        }
         let until = Timestamp::from_ms(self.until.as_ms() / 1_000 * 1_000);
         f.write_str("maintenance")?;
         if !by.is_empty() {

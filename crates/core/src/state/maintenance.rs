@@ -110,7 +110,38 @@ impl State {
         let of_actions = self.with_runs(job).filter_map(|it| self.maintenance_of(&it.spec.action));
         let team = self.team_of_action(&job.spec.action);
         let allowed = of_actions.filter(|it| it.request.covers(team));
-        allowed.chain(self.holder_of_shape(&job.spec.action, held_by)).max_by_key(|it| it.until)
+        let others =
+            self.holder_of_shape(&job.spec.action, held_by).into_iter().chain(self.restore_of(job));
+        allowed.chain(others).max_by_key(|it| it.until)
+    }
+
+    /// Returns the maintenance that follows a restore, until it has been ended.
+    pub fn restore(&self) -> Option<&Arc<Maintenance>> {
+        self.maintenance(NewMaintenance::RESTORE).filter(|it| !it.has_ended)
+    }
+
+    /// Returns the restore that holds a job: one of the backup, of a tick in the lost time, or of an earlier backfill.
+    pub fn restore_of(&self, job: &Job) -> Option<&Arc<Maintenance>> {
+        let restore = self.restore()?;
+        let is_of_old_backfill = |job: &Job| {
+            let mut crons = self.crons.of_action(&job.spec.action);
+            let backfill = crons.find(|it| job.extra().cron.is_some_and(|link| link.id == it.id));
+            backfill
+                .and_then(|it| self.backfill(&it.key()))
+                .is_some_and(|it| it.started_at <= restore.started_at)
+        };
+        let may_have_run = |job: &Job| {
+            let tick =
+                job.extra().cron.and_then(|link| link.tick).filter(|_| job.retry_from == job.id);
+            job.created_at <= restore.started_at
+                || if job.is_backfill() {
+                    is_of_old_backfill(job)
+                } else {
+                    tick.is_some_and(|at| at <= restore.lost_until())
+                }
+        };
+        (self.with_runs(job).any(may_have_run) && !self.is_essential(&job.spec.action))
+            .then_some(restore)
     }
 
     /// Returns the maintenance that holds an action, or steps in its queue.
@@ -164,17 +195,19 @@ impl State {
 
     /// Checks whether maintenance selects an action. Notifications, compaction and backups are held only by name.
     pub(crate) fn would_hold(&self, request: &NewMaintenance, action: &str) -> bool {
+        request.id != NewMaintenance::RESTORE
+            && request.covers(self.team_of_action(action))
+            && self.selects(&request.selector, action)
+            && (request.selector.actions.contains(action) || !self.is_essential(action))
+    }
+
+    fn is_essential(&self, action: &str) -> bool {
         let mut notifiers = self.rules().map_while(|declared| {
             if let Rule::Notifier(_, notifier) = &declared.rule { Some(notifier) } else { None }
         });
-        let mut is_essential = || {
-            action.starts_with(SENDER_PREFIX)
-                || [COMPACTION_ACTION, BACKUP_ACTION].contains(&action)
-                || notifiers.any(|notifier| notifier.action == action)
-        };
-        request.covers(self.team_of_action(action))
-            && self.selects(&request.selector, action)
-            && (request.selector.actions.contains(action) || !is_essential())
+        action.starts_with(SENDER_PREFIX)
+            || [COMPACTION_ACTION, BACKUP_ACTION].contains(&action)
+            || notifiers.any(|notifier| notifier.action == action)
     }
 
     /// Returns the time until which an action's alarm with this threshold stays silent, if it does. A workflow is also
@@ -215,7 +248,7 @@ impl State {
             .filter(|it| !it.has_ended && it.request.covers(self.team_of_action(action)))
     }
 
-    /// Moves a queued step out of the way of claims if maintenance holds its workflow, and returns whether it does.
+    /// Moves a queued job out of the way of claims if maintenance holds its workflow or a restore holds it, and returns whether it does.
     pub(crate) fn set_held_step_aside(&mut self, id: JobId) -> bool {
         let Some(job) = self.jobs.get(&id) else { return false };
         let Some(holder) = self.maintenance_of_job(job).map(|it| it.request.id) else {

@@ -317,7 +317,7 @@ impl Api {
     }
 
     /// Proposes one entry, and counts its answers in `view`.
-    async fn propose_bulk(
+    pub(super) async fn propose_bulk(
         &self,
         caller: &Caller,
         bulk: Bulk,

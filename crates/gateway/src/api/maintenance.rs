@@ -54,10 +54,14 @@ impl Api {
         &self,
         caller: &Caller,
         text: &str,
+        dismisses: bool,
     ) -> Result<(), ApiError> {
         let unknown = || ApiError::NoSuchMaintenance(shown(text).to_owned());
-        let id =
-            MaintenanceId::from_bytes(Uuid::try_parse(text).map_err(|_| unknown())?.into_bytes());
+        let id = match Uuid::try_parse(text) {
+            Ok(id) => MaintenanceId::from_bytes(id.into_bytes()),
+            Err(_) if text == "restore" => NewMaintenance::RESTORE,
+            Err(_) => return Err(unknown()),
+        };
         let readable = View::of(&caller.auth, Operation::ListMaintenance);
         let find = |state: &State| {
             state.maintenance(id).filter(|it| is_visible(state, &readable, it)).cloned()
@@ -69,7 +73,34 @@ impl Api {
                 "user {user}: maintenance {id} is not limited to teams in which the token has the role operator"
             )));
         }
+        if found.is_restore() {
+            // Only an administrator may make a backup.
+            self.authorize(caller, Operation::Backup, super::Resource::Any).await?;
+        } else if dismisses {
+            return Err(ApiError::field("dismiss", "the id `restore` with it", quoted(text)));
+        }
+        if dismisses {
+            self.cancel_held(caller).await?;
+        }
         self.execute(caller, Command::EndMaintenance { id }).await
+    }
+
+    /// Cancels the jobs that a restore holds. The steps that their runs then release, such as cleanups, are held too.
+    async fn cancel_held(&self, caller: &Caller) -> Result<(), ApiError> {
+        let mut canceled = BTreeSet::new();
+        loop {
+            let held: Vec<_> = self.replica.with_state(|state| {
+                let held = state.jobs().filter(|job| state.restore_of(job).is_some());
+                held.map(|job| job.id).filter(|id| canceled.insert(*id)).collect()
+            });
+            if held.is_empty() {
+                return Ok(());
+            }
+            for ids in held.chunks(stint_core::limits::BULK_MAX) {
+                let cancel = stint_core::Bulk::Cancel(ids.to_vec());
+                self.propose_bulk(caller, cancel, &mut v0::BulkJobsResponse::default()).await?;
+            }
+        }
     }
 
     /// Refuses a name that adds none of the `selected` actions. After a typo, work would run that seems to be held.
@@ -118,9 +149,10 @@ pub(crate) fn hold(maintenance: &Maintenance) -> v0::Hold {
     v0::Hold { id: id.to_string(), by: by.clone(), reason: reason.clone(), until }
 }
 
-/// Returns the maintenance in progress that the caller may see.
+/// Returns the maintenance in progress that the caller may see. That of a restore is one of the cluster's problems.
 pub(super) fn in_view(state: &State, caller: &Caller) -> Vec<v0::Maintenance> {
-    let visible = state.maintenances().filter(|it| is_visible(state, caller.view(), it));
+    let visible =
+        state.maintenances().filter(|it| !it.is_restore() && is_visible(state, caller.view(), it));
     visible.map(|it| message(state, caller, it)).collect()
 }
 

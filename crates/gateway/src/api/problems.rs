@@ -48,6 +48,10 @@ pub enum ProblemKind {
     Standstill,
     /// `cluster.peers` differs from the members.
     PeerList,
+    /// The cluster has gone back to earlier data, and nobody has decided about the held work.
+    Restored,
+    /// A standby is far behind.
+    StandbyLag(WorkerId),
     /// A replica warns about itself. The text does not name it.
     OfReplica(WorkerId, WarningKind),
     /// The disk of a replica will soon be full.
@@ -122,6 +126,7 @@ fn of_actions(state: &State, offers: &Offers) -> Vec<Problem> {
 
 fn of_state(status: &ClusterStatus, state: &State, of_actions: Vec<Problem>) -> Vec<Problem> {
     let mut all = replicas::find(status);
+    all.extend(restored(state).map(|text| ProblemKind::Restored.with(text)));
     all.extend(workers::find(status, state));
     all.extend(of_actions);
     let of_declarations = actions::calendars(state).chain(notifiers::outage_gap(state, status));
@@ -129,4 +134,21 @@ fn of_state(status: &ClusterStatus, state: &State, of_actions: Vec<Problem>) -> 
     all.extend(secrets::warnings(state).map(|text| ProblemKind::Secrets.with(text)));
     all.extend(forecasts::full_disks(status));
     all
+}
+
+fn restored(state: &State) -> Option<String> {
+    let restore = state.restore()?;
+    let time = |at: stint_core::Timestamp| {
+        stint_core::ScheduledTime::utc(stint_core::Timestamp::from_ms(at.as_ms() / 1_000 * 1_000))
+            .time()
+    };
+    let held = state.jobs().filter(|job| job.step().is_none() && state.restore_of(job).is_some());
+    Some(format!(
+        "a {} has lost what the cluster accepted from {} to {}, and holds {} that may have run then. To run that work: \
+         stint maintenance end restore. To cancel it, add --dismiss",
+        restore.request.reason,
+        time(restore.started_at),
+        time(restore.lost_until()),
+        stint_text::counted(held.count(), "job"),
+    ))
 }

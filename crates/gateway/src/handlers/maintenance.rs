@@ -27,7 +27,7 @@ impl Call {
         request: v0::EndMaintenanceRequest,
     ) -> Result<v0::EndMaintenanceResponse> {
         let (api, caller) = self.authorize(Resource::Any).await?;
-        api.end_maintenance(caller, &request.id).await?;
+        api.end_maintenance(caller, &request.id, request.dismiss).await?;
         Ok(v0::EndMaintenanceResponse {})
     }
 }

@@ -43,6 +43,7 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
             .map(|member| v0::Member {
                 id: member.id.to_string(),
                 is_voter: member.is_voter,
+                is_standby: member.is_standby,
                 is_leader: status.leader == Some(member.id),
                 is_reachable: member.is_reachable,
                 lag: member.lag,

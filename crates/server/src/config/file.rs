@@ -130,6 +130,7 @@ pub(super) struct Cluster {
     pub(super) id: ClusterId,
     pub(super) admin_token_hash: Option<AdminTokenHash>,
     pub(super) peers: Option<Spanned<Vec<Spanned<String>>>>,
+    pub(super) standbys: Option<Spanned<Vec<Spanned<String>>>>,
     pub(super) secret_file: Option<Spanned<PathBuf>>,
     pub(super) admin_token_file: Option<Spanned<PathBuf>>,
     pub(super) restore_from: Option<Spanned<PathBuf>>,

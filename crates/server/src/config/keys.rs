@@ -67,6 +67,7 @@ pub(super) const KEYS: &[Key] = &[
     text("tls.peer_key"),
     text("tls.peer_ca"),
     toml("cluster.peers"),
+    toml("cluster.standbys"),
     text("cluster.secret_file"),
     text("cluster.admin_token_file"),
     text("cluster.restore_from"),

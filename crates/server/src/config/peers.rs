@@ -24,6 +24,7 @@ use crate::limits::MEMBERS_MAX;
 pub struct PeersConfig {
     /// The entries of `cluster.peers`, each with its port.
     pub(crate) addresses: BTreeSet<String>,
+    pub(crate) standbys: BTreeSet<String>,
     pub(crate) secret_file: PathBuf,
     pub(crate) admin_token_file: Option<PathBuf>,
     pub(crate) restore_from: Option<PathBuf>,
@@ -40,6 +41,14 @@ impl PeersConfig {
     /// Returns the replica's peer address, unless it has yet to find itself in the list.
     pub fn own_address(&self) -> Option<&String> {
         self.advertise_peer.as_ref().or(self.record.address.as_ref())
+    }
+
+    /// Returns whether a listed name has only IPv6 addresses, which a listener on `0.0.0.0` does not serve.
+    pub(crate) fn needs_ipv6(&self) -> bool {
+        self.addresses.iter().chain(&self.standbys).any(|entry| {
+            std::net::ToSocketAddrs::to_socket_addrs(entry)
+                .is_ok_and(|mut all| all.all(|it| it.is_ipv6()))
+        })
     }
 
     /// Returns the client address of this replica, if it has that peer address.
@@ -91,8 +100,11 @@ pub(super) fn peers(
         &cluster.recovery_key_file,
     ];
     let Some(list) = &cluster.peers else {
-        let Some(file) = files.into_iter().flatten().next() else { return Ok(None) };
-        return Err(source.error_at(&file.span(), "this key only applies with cluster.peers"));
+        let spans = files.into_iter().flatten().map(Spanned::span);
+        let Some(span) = spans.chain(cluster.standbys.as_ref().map(Spanned::span)).next() else {
+            return Ok(None);
+        };
+        return Err(source.error_at(&span, "this key only applies with cluster.peers"));
     };
     let invalid =
         |problem: &str| source.error_at(&list.span(), &format!("cluster.peers {problem}"));
@@ -112,8 +124,16 @@ pub(super) fn peers(
         files.map(|file| file.as_ref().map(|file| relative_to(source.file, file.get_ref())));
     let dir = relative_to(source.file, replica.data_dir.get_ref());
     let advertised = |key: &Option<Spanned<Address>>| key.as_ref().map(|it| it.get_ref().0.clone());
+    if !(1..=MEMBERS_MAX).contains(&list.get_ref().len()) {
+        let message =
+            format!("cluster.peers: expected 1 to {MEMBERS_MAX} replicas, including this one");
+        return Err(source.error_at(&list.span(), &message));
+    }
+    let voters = addresses(source, "peers", list.get_ref(), &BTreeSet::new())?;
+    let standbys = cluster.standbys.as_ref().map_or(&[][..], |it| it.get_ref());
     let config = PeersConfig {
-        addresses: addresses(source, list)?,
+        standbys: addresses(source, "standbys", standbys, &voters)?,
+        addresses: voters,
         secret_file: secret_file.ok_or_else(|| invalid("needs cluster.secret_file"))?,
         admin_token_file,
         restore_from,
@@ -140,21 +160,19 @@ pub(super) fn of_source(source: ConfigText<'_>) -> Result<Option<PeersConfig>, E
 
 fn addresses(
     source: ConfigText<'_>,
-    list: &Spanned<Vec<Spanned<String>>>,
+    key: &str,
+    list: &[Spanned<String>],
+    taken: &BTreeSet<String>,
 ) -> Result<BTreeSet<String>, Error> {
-    if !(1..=MEMBERS_MAX).contains(&list.get_ref().len()) {
-        let message =
-            format!("cluster.peers: expected 1 to {MEMBERS_MAX} replicas, including this one");
-        return Err(source.error_at(&list.span(), &message));
-    }
     let mut all = BTreeSet::new();
-    for entry in list.get_ref() {
-        let problem = match with_port(entry.get_ref()).map(|address| all.insert(address)) {
-            Some(true) => continue,
-            Some(false) => "is listed twice",
-            None => "is not HOST or HOST:PEER_PORT, like a.example.org or [fd00::1]:7500",
-        };
-        let message = format!("cluster.peers: \"{}\" {problem}", entry.get_ref());
+    for entry in list {
+        let problem =
+            match with_port(entry.get_ref()).map(|it| !taken.contains(&it) && all.insert(it)) {
+                Some(true) => continue,
+                Some(false) => "is listed twice",
+                None => "is not HOST or HOST:PEER_PORT, like a.example.org or [fd00::1]:7500",
+            };
+        let message = format!("cluster.{key}: \"{}\" {problem}", entry.get_ref());
         return Err(source.error_at(&entry.span(), &message));
     }
     Ok(all)
@@ -222,6 +240,7 @@ mod tests {
         for (cluster, expected) in [
             ("peers = []", "1 to 9"),
             ("peers = ['a', 'a:7500']", "listed twice"),
+            ("peers = ['a']\nstandbys = ['a']", "cluster.standbys: \"a\" is listed twice"),
             ("peers = ['a,b']", "is not HOST"),
             ("peers = ['a:99999']", "is not HOST"),
             ("peers = ['0.0.0.0']", "is not HOST"),

@@ -26,11 +26,13 @@ pub(super) struct HealthServer {
 
 impl HealthServer {
     /// Opens the port, if one is configured.
-    pub(super) async fn bind(address: Option<SocketAddr>) -> anyhow::Result<Self> {
+    pub(super) fn bind(address: Option<SocketAddr>) -> anyhow::Result<Self> {
         let mut listener = None;
         if let Some(address) = address {
             let failure = || format!("machine.health_address: cannot listen on {address}");
-            listener = Some(TcpListener::bind(address).await.with_context(failure)?);
+            let bound = stint_tls::bind(address).with_context(failure)?;
+            bound.set_nonblocking(true)?;
+            listener = Some(TcpListener::from_std(bound)?);
         }
         Ok(Self { listener, readiness: watch::Sender::default() })
     }

@@ -36,7 +36,11 @@ impl Peering {
         let Some(peers) = &config.peers else { return Ok(None) };
         Ok(Some(Self {
             layers: layers.clone(),
-            list: PeerList::new(peers.addresses.clone(), peers.read_secret()?),
+            list: PeerList::new(
+                peers.addresses.clone(),
+                peers.standbys.clone(),
+                peers.read_secret()?,
+            ),
             config: watch::Sender::new(peers.clone()),
             initial_members: config.initial_members.clone(),
         }))
@@ -66,6 +70,13 @@ impl Peering {
             formed = stint_consensus::form(formation, listener.into()) => Ok(formed.map(drop)?),
             never = self.reload(None) => match never {},
         }
+    }
+
+    /// Returns whether this replica is a standby. One that has taken over votes, and runs jobs.
+    pub(super) fn is_standby(&self, replica: &Replica) -> bool {
+        let config = self.config.borrow();
+        config.own_address().is_some_and(|own| config.standbys.contains(own))
+            && !replica.status().members.iter().any(|it| it.id == replica.id() && it.is_voter)
     }
 
     /// Keeps the members, the admin token and the recovery key as configured.
@@ -108,7 +119,7 @@ impl Peering {
         }
         let is_retired = |id| replica.is_some_and(|it| it.with_state(|state| state.is_retired(id)));
         let secret = secret.without(is_retired);
-        self.list.replace(peers.addresses.clone(), secret);
+        self.list.replace(peers.addresses.clone(), peers.standbys.clone(), secret);
         self.config.send_replace(peers);
         Ok(())
     }

@@ -60,11 +60,12 @@ fn health<'a>(member: &Member, report: &'a ClusterReport) -> &'a str {
     status.replica_health.get(&member.id).map_or("", String::as_str)
 }
 
-/// Returns a replica's role: leader, follower or learner.
+/// Returns a replica's role: leader, follower, standby or learner.
 pub const fn replica_role(member: &Member) -> &'static str {
     match (member.is_leader, member.is_voter) {
         (true, _) => "leader",
         (false, true) => "follower",
+        (false, false) if member.is_standby => "standby",
         (false, false) => "learner",
     }
 }

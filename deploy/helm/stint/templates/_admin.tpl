@@ -36,7 +36,7 @@ containers:
       - { name: token, mountPath: /etc/stint/secrets, readOnly: true }
       - { name: tmp, mountPath: /tmp }
 volumes:
-  - { name: jobs, configMap: { name: {{ .Release.Name }}-jobs } }
+  - { name: jobs, configMap: { name: {{ include "stint.name" . }}-jobs } }
   - name: token
     secret:
       secretName: {{ include "stint.secret" . }}

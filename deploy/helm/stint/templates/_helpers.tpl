@@ -2,13 +2,34 @@
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
+{{/* The name of the objects. A StatefulSet's may have 52 characters. */}}
+{{- define "stint.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name | trunc 52 | trimSuffix "-" }}
+{{- end }}
+
+{{/* A subchart leaves the release's name to its parent's Service, unless it already has that. */}}
+{{- define "stint.service" -}}
+{{- $name := include "stint.name" . }}
+{{- $owner := lookup "v1" "Service" .Release.Namespace $name | dig "metadata" "labels" "app.kubernetes.io/name" "" }}
+{{- or .Chart.IsRoot .Values.fullnameOverride (eq $owner "stint") | empty | ternary (print $name "-stint") $name }}
+{{- end }}
+
+{{/* Takes a list of maps, and merges them. YAML reads a value such as 12 as a number, but it must be a string. */}}
+{{- define "stint.strings" -}}
+{{- $all := dict }}
+{{- range . }}{{ range $key, $value := kindIs "string" . | ternary (toString . | fromJson) . }}
+{{- $_ := set $all $key (kindIs "string" $value | ternary $value (toJson $value)) }}
+{{- end }}{{ end }}
+{{- toJson $all }}
+{{- end }}
+
 {{- define "stint.secret" -}}
-{{ .Values.existingSecret | default .Release.Name }}
+{{ .Values.existingSecret | default (include "stint.name" .) }}
 {{- end }}
 
 {{/* The host name for clients in any namespace. */}}
 {{- define "stint.host" -}}
-{{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{ include "stint.service" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
 {{/* Takes the root and a component. They have no version, because a selector cannot change. */}}
@@ -24,9 +45,12 @@ enableServiceLinks: false
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 securityContext:
   runAsNonRoot: true
+  {{- /* OpenShift assigns the ids. */}}
+  {{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
   runAsUser: 10001
   runAsGroup: 10001
   fsGroup: 10001
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
 {{- end }}

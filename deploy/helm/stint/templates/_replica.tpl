@@ -1,7 +1,7 @@
 {{/* The configuration after `peers`. A change to this part restarts the replicas. */}}
 {{- define "stint.replicaConfig" -}}
 {{- $names := .Values.replicas.tlsNames }}
-{{- range list .Release.Name (print .Release.Name "-replicas") }}
+{{- range list (include "stint.service" .) (print (include "stint.name" .) "-replicas") }}
 {{- $name := print . "." $.Release.Namespace }}
 {{- $names = concat $names (list . $name (print $name ".svc") (print $name ".svc." $.Values.clusterDomain)) }}
 {{- end -}}
@@ -16,6 +16,8 @@ restore_from = "/var/backups/stint"
 
 [replica]
 data_dir = "/var/lib/stint/data"
+client_address = "[::]:7400"
+peer_address = "[::]:7500"
 
 [tls]
 names = {{ toJson $names }}
@@ -34,10 +36,16 @@ declared_actions = "backup"
 {{ include "stint.pod" . }}
 # `finish_limit` and `drain_limit`, plus time to transfer leadership and flush to disk.
 terminationGracePeriodSeconds: 360
+{{- if not .Values.replicas.shareNodes }}
+affinity:
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: {{ $labels }} } }
+{{- end }}
 topologySpreadConstraints:
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
-    whenUnsatisfiable: DoNotSchedule
+    whenUnsatisfiable: ScheduleAnyway
     labelSelector: { matchLabels: {{ $labels }} }
   - maxSkew: 1
     topologyKey: topology.kubernetes.io/zone
@@ -82,7 +90,7 @@ containers:
       - { name: tmp, mountPath: /tmp }
       {{- include "stint.items" .Values.replicas.volumeMounts | nindent 6 }}
 volumes:
-  - { name: config, configMap: { name: {{ .Release.Name }} } }
+  - { name: config, configMap: { name: {{ include "stint.name" . }} } }
   - { name: secrets, secret: { secretName: {{ include "stint.secret" . }}, defaultMode: 0440 } }
   - { name: tmp, emptyDir: {} }
   {{- with .Values.backup.existingClaim }}

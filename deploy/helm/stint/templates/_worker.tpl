@@ -6,7 +6,7 @@
 data_dir = "/stint/data"
 addresses = ["{{ include "stint.host" (first .) }}:7400"]
 ephemeral = true
-health_address = "0.0.0.0:7400"
+health_address = "[::]:7400"
 
 [log]
 format = "json"
@@ -15,8 +15,8 @@ format = "json"
 declared_actions = true
 finish_limit = "{{ int $pool.finishLimitSeconds }}s"
 runs_max = {{ int $pool.runsMax }}
-{{- range $label, $value := merge (dict "pool" $pool.name) $pool.labels }}
-labels.{{ toJson $label }} = {{ toString $value | toJson }}
+{{- range $label, $value := include "stint.strings" (list $pool.labels (dict "pool" $pool.name)) | fromJson }}
+labels.{{ toJson $label }} = {{ toJson $value }}
 {{- end }}
 {{- with $pool.passEnvironment }}
 pass_environment = {{ toJson . }}
@@ -84,7 +84,7 @@ containers:
       - { name: stint-tmp, mountPath: /tmp }
       {{- include "stint.items" $pool.volumeMounts | nindent 6 }}
 volumes:
-  - { name: stint-config, configMap: { name: {{ $root.Release.Name }}-pool-{{ $pool.name }} } }
+  - { name: stint-config, configMap: { name: {{ include "stint.name" $root }}-pool-{{ $pool.name }} } }
   - name: stint-secret
     secret:
       secretName: {{ include "stint.secret" $root }}

@@ -4,7 +4,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ .Release.Name }}-admin
+  name: {{ include "stint.name" . | trunc 46 | trimSuffix "-" }}-admin
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
 spec:
@@ -16,6 +16,7 @@ spec:
       ttlSecondsAfterFinished: 300
       template:
         metadata:
-          labels: {{ $labels }}
+          labels: {{ include "stint.strings" (list .Values.replicas.podLabels $labels) }}
+          annotations: {{ include "stint.strings" (list .Values.replicas.podAnnotations) }}
         spec:
           {{- include "stint.adminPod" (list . "admin" "sleep 4h") | nindent 10 }}

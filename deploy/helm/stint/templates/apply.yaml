@@ -17,10 +17,11 @@ keep = {{ int .keep }}
 {{- with .Values.jobs }}{{ $_ := set $files "jobs.toml" . }}{{ end }}
 {{- $script := `for file in /etc/stint/jobs/*.toml; do stint apply --yes --prune --timeout 2m "$file"; done` }}
 {{- $pod := include "stint.adminPod" (list . "apply" $script) }}
+{{- $metadata := dict "labels" (include "stint.strings" (list .Values.replicas.podLabels $labels) | fromJson) "annotations" (include "stint.strings" (list .Values.replicas.podAnnotations) | fromJson) | toJson }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-jobs
+  name: {{ include "stint.name" . }}-jobs
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
 data:
@@ -30,7 +31,7 @@ data:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-apply-{{ print (toJson $files) $pod | sha256sum | trunc 8 }}
+  name: {{ include "stint.name" . | trunc 48 | trimSuffix "-" }}-apply-{{ print (toJson $files) $pod $metadata | sha256sum | trunc 8 }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
   annotations:
@@ -41,7 +42,6 @@ spec:
   backoffLimit: 2
   ttlSecondsAfterFinished: 300
   template:
-    metadata:
-      labels: {{ $labels }}
+    metadata: {{ $metadata }}
     spec:
       {{- $pod | nindent 6 }}

@@ -1,9 +1,9 @@
 {{- if .Values.monitoring.enabled }}
-{{- $labels := mergeOverwrite (include "stint.labels" (list . "monitoring") | fromJson) .Values.monitoring.labels | toJson }}
+{{- $labels := include "stint.strings" (list (include "stint.labels" (list . "monitoring")) .Values.monitoring.labels) }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "stint.name" . }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
 spec:
@@ -28,7 +28,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "stint.name" . }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
 spec:

@@ -3,7 +3,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "stint.service" . }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{ include "stint.labels" (list . "gateway") }}
 spec:
@@ -15,7 +15,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-replicas
+  name: {{ include "stint.name" . }}-replicas
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $replicas }}
 spec:
@@ -30,7 +30,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "stint.name" . }}
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $replicas }}
 spec:

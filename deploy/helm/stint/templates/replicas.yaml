@@ -1,4 +1,4 @@
-{{- $name := .Release.Name }}
+{{- $name := include "stint.name" . }}
 {{- $labels := include "stint.labels" (list . "replica") }}
 {{- $count := int .Values.replicas.count }}
 {{- $config := include "stint.replicaConfig" . }}
@@ -38,9 +38,9 @@ spec:
     matchLabels: {{ $labels }}
   template:
     metadata:
-      labels: {{ $labels }}
+      labels: {{ include "stint.strings" (list .Values.replicas.podLabels $labels) }}
       # The checksum omits `peers`, which replicas reload. A restart while the cluster shrinks would cost its majority.
-      annotations: {{ merge (dict "checksum/config" (sha256sum $config)) .Values.replicas.podAnnotations | toJson }}
+      annotations: {{ include "stint.strings" (list .Values.replicas.podAnnotations (dict "checksum/config" (sha256sum $config))) }}
     spec:
       {{- include "stint.merge" (list (include "stint.replicaPod" .) .Values.replicas.podSpec) | nindent 6 }}
   volumeClaimTemplates:

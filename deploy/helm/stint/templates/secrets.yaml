@@ -3,7 +3,7 @@
 replace the key of the backups.
 */}}
 {{- if not .Values.existingSecret }}
-{{- $data := (lookup "v1" "Secret" .Release.Namespace .Release.Name).data | default dict }}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace (include "stint.name" .)).data | default dict }}
 {{- range list "cluster.secret" "worker.secret" "admin.token" "metrics.token" "recovery.key" }}
 {{- $_ := set $data . (get $data . | default (randAlphaNum 48 | b64enc)) }}
 {{- end }}
@@ -16,7 +16,7 @@ replace the key of the backups.
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ include "stint.name" $ }}
   namespace: {{ quote $namespace }}
   labels: {{ include "stint.labels" (list $ "secrets") }}
   {{- if eq $namespace $.Release.Namespace }}

@@ -5,7 +5,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $.Release.Name }}-pool-{{ .name }}
+  name: {{ include "stint.name" $ }}-pool-{{ .name }}
   namespace: {{ quote .namespace }}
   labels: {{ $labels }}
 data:
@@ -15,7 +15,7 @@ data:
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ $.Release.Name }}-pool-{{ .name }}
+  name: {{ include "stint.name" $ }}-pool-{{ .name }}
   namespace: {{ quote .namespace }}
   labels: {{ $labels }}
 spec:
@@ -26,8 +26,8 @@ spec:
     matchLabels: {{ $labels }}
   template:
     metadata:
-      labels: {{ $labels }}
-      annotations: {{ merge (dict "checksum/config" (sha256sum $config)) .podAnnotations | toJson }}
+      labels: {{ include "stint.strings" (list .podLabels $labels) }}
+      annotations: {{ include "stint.strings" (list .podAnnotations (dict "checksum/config" (sha256sum $config))) }}
     spec:
       {{- include "stint.merge" (list (include "stint.workerPod" (list $ .)) .podSpec) | nindent 6 }}
 {{- end }}

@@ -214,7 +214,14 @@ fn undone_before(
         } else {
             0
         })
-        .filter_map(|id| state.jobs.get(id).filter(|job| period::counts(job))?.period()?.previous);
+        .filter_map(|id| {
+            state
+                .jobs
+                .get(id)
+                .filter(|job| period::counts(state, job, at.plus(crate::record::Span::from_ms(1))))?
+                .period()?
+                .previous
+        });
     periods.undone_before(replaced.chain(state.unresolved_since(cron)).fold(at, Timestamp::min))
 }
 

@@ -22,3 +22,6 @@ pub const SILENCED_ALARM_DELAY_MIN: Span = Span::from_ms(60_000);
 
 /// The most jobs of one schedule or subqueue that a search for stalled schedules examines.
 pub const STALLED_JOBS_SCANNED_MAX: usize = 32;
+
+/// How long work is held after a restore, which is until an administrator has decided.
+pub const RESTORE_HOLD: Span = Span::from_ms(100 * 365 * 86_400_000);

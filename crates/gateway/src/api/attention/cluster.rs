@@ -19,7 +19,7 @@ impl Attention {
                 AttentionItem { description: problem.described(), ..about.unwrap_or_else(item) }
             };
             match problem.kind {
-                ProblemKind::NoLeader => self.add(ItemKind::Critical, item),
+                ProblemKind::NoLeader | ProblemKind::Restored => self.add(ItemKind::Critical, item),
                 ProblemKind::DeadWorker(id) => self.add(ItemKind::Dead, || {
                     of_worker(id, |it| {
                         (it.status == WorkerStatus::Dead).then_some(it.heartbeat_expiration)
@@ -41,6 +41,7 @@ impl Attention {
                 ProblemKind::Voters
                 | ProblemKind::Unreachable(_)
                 | ProblemKind::Lag
+                | ProblemKind::StandbyLag(_)
                 | ProblemKind::Versions
                 | ProblemKind::Clock(_)
                 | ProblemKind::Standstill

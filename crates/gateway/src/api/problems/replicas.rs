@@ -27,7 +27,12 @@ pub(in crate::api) fn find(status: &ClusterStatus) -> Vec<Problem> {
     all.extend(
         members().filter_map(|it| Some(ProblemKind::Unreachable(it.id).with(silence(status, it)?))),
     );
-    all.extend(members().filter_map(slowness).map(|text| ProblemKind::Lag.with(text)));
+    all.extend(members().filter_map(|it| {
+        Some(
+            if it.is_standby { ProblemKind::StandbyLag(it.id) } else { ProblemKind::Lag }
+                .with(slowness(it)?),
+        )
+    }));
     all.extend(of_versions.map(|text| ProblemKind::Versions.with(text)));
     all.extend(members().filter_map(|it| Some(ProblemKind::Clock(it.id).with(clock(it)?))));
     all.extend(status.standstill.map(|ahead| ProblemKind::Standstill.with(standstill(ahead))));

@@ -37,6 +37,7 @@ fn member(number: u64) -> MemberStatus {
         outdated_keys: None,
         connect_error: None,
         cut_from: Vec::new(),
+        is_standby: false,
         build: Some(build("0.1.0")),
         condition: None,
     }

@@ -75,6 +75,17 @@ fn disconnected(state: &State, worker: &Worker) -> Option<String> {
 /// Summarizes a live worker's own warnings.
 fn complaint(worker: &Worker) -> Option<String> {
     let profile = worker.profile.as_ref()?;
+    let is_built_in =
+        |action: &stint_core::ActionName| stint_core::BUILT_IN_ACTIONS.contains(&action.as_str());
+    if worker.remote.is_some()
+        && worker.declared.is_none()
+        && worker.actions.keys().all(is_built_in)
+    {
+        return Some(
+            "runs none of your jobs: set declared_actions = true under [worker] on its host"
+                .to_owned(),
+        );
+    }
     Some(match profile.warnings.split_first()? {
         (only, []) => format!("warns: {only}"),
         (first, others) => format!("warns: {first} (and {} more)", others.len()),

@@ -85,6 +85,10 @@ impl BackupSource {
                 )
             });
         }
+        steps.push(format!(
+            "The backup's unfinished jobs are held, because they may have run since. To run them, or with --dismiss to \
+             cancel them:\n  stint{options} maintenance end restore"
+        ));
         steps.push(format!("Tokens that were revoked after the backup are valid again. Check them:\n  stint{options} token list"));
         format!("\n{}\n", steps.join("\n\n"))
     }

@@ -68,6 +68,8 @@ fn title(state: &State, kind: &ProblemKind) -> Option<String> {
         ProblemKind::Clock(id) => format!("replica {id} has a wrong clock"),
         ProblemKind::OfReplica(id, kind) => format!("replica {id} {}", of_warning(*kind)?),
         ProblemKind::DiskForecast(id) => format!("replica {id} will soon have a full disk"),
+        ProblemKind::Restored => "the cluster was restored from earlier data".to_owned(),
+        ProblemKind::StandbyLag(id) => format!("standby {id} lags"),
         ProblemKind::PeerList => "cluster.peers differs from the members".to_owned(),
         ProblemKind::DeadWorker(id) => of_worker(state.worker(*id)?)?,
         ProblemKind::Backup(title) => (*title).to_owned(),

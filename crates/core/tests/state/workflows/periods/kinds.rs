@@ -171,3 +171,19 @@ fn the_limit_of_a_tick_counts_the_copies_of_defaults() {
         assert_eq!(cluster.cron().history.counts.fired == 1, fits, "level {level}");
     }
 }
+
+#[test]
+fn a_restore_holds_its_jobs_and_the_lost_ticks_but_not_later_ones() {
+    for (kind, held) in [(PERIODS, vec![(0, 1), (1, 2), (2, 3)]), (LATEST, vec![(0, 3)])] {
+        let mut cluster = Cluster::with_script(Overlap::Auto);
+        cluster.pass_as(kind, 1_000);
+        cluster.ok(Command::StartMaintenance(Box::new(stint_core::NewMaintenance::after_restore(
+            "restore",
+        ))));
+        cluster.pass_as(kind, 2_000);
+        cluster.pass_as(kind, 1_000);
+        assert_eq!([0; 3].map(|code| cluster.round(code)).concat(), [(3, 4)]);
+        cluster.ok(Command::EndMaintenance { id: stint_core::NewMaintenance::RESTORE });
+        assert_eq!([0; 3].map(|code| cluster.round(code)).concat(), held);
+    }
+}

@@ -1,0 +1,126 @@
+//! There is only one cluster, also after a move to new hosts, a restore, or the loss of all voters.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use super::site::{Site, finish};
+use crate::support::{text, wait_for};
+
+const STANDBY: usize = 3;
+
+#[test]
+#[ignore = "needs root and iproute2; run by .ci/run"]
+fn a_standby_continues_after_the_loss_of_the_site() {
+    let mut site = Site::in_namespaces();
+    for host in 0..=STANDBY {
+        site.prepare_peer(host, &[0, 1, 2]);
+        site.edit_config(
+            host,
+            "secret_file",
+            &format!("standbys = ['{}']\nsecret_file", site.ip(STANDBY)),
+        );
+        site.serve(host);
+    }
+    site.wait_for_peers(3);
+    site.wait_for_status("standby");
+    let ledger = site.path(STANDBY, "ledger");
+    site.apply(&format!(
+        "[actions.pay]\nshell = 'echo $STINT_JOB_ID >> {ledger}; sleep 0.5'\nmax_running = 2\n"
+    ));
+    let submit =
+        |site: &Site| site.admin(&["job", "submit", "pay"]).succeeds().out.trim().to_owned();
+    let accepted: Vec<_> = (0..40).map(|_| submit(&site)).collect();
+    site.wait_until_ready(STANDBY);
+    let workers = site.admin_json(&["worker", "list"]).expect("no workers");
+    assert_eq!(workers["workers"].as_array().map(Vec::len), Some(3), "{workers}");
+    site.wait_for_voters(3);
+
+    (0..=STANDBY).for_each(|host| site.kill(host));
+    let config = site.path(STANDBY, "stint.toml");
+    let repair = |option: &str| {
+        let mut command = site.command(STANDBY);
+        command.args(["repair", "--config", &config, option]);
+        finish(command).succeeds()
+    };
+    let look = repair("--look");
+    let look = look.out + &look.err;
+    let last = look
+        .split("its last entry is ")
+        .nth(1)
+        .and_then(|it| it.split(|c: char| !c.is_ascii_digit()).next());
+    repair(&format!("--confirm={}", last.expect("no last entry")));
+    site.serve(STANDBY);
+    site.wait_for_status("stint maintenance end restore");
+    site.admin(&["job", "wait", &submit(&site)]).succeeds();
+
+    let paid = site.read(STANDBY, "ledger");
+    assert_eq!(paid.lines().count(), paid.lines().collect::<BTreeSet<_>>().len(), "{paid}");
+    for id in accepted.iter().filter(|id| !paid.contains(*id)) {
+        let job = site.admin_json(&["job", "get", id]).expect("no job");
+        let is_held = job["waitReason"].as_str().is_some_and(|it| it.contains("after a repair"));
+        assert!(
+            is_held || job["status"] == "worker_dead" || job["retriedByID"].is_string(),
+            "{job}"
+        );
+    }
+    site.admin(&["maintenance", "end", "restore"]).succeeds();
+    site.admin(&["job", "wait", accepted.last().expect("no job")]).succeeds();
+    for host in 0..2 {
+        site.serve(host);
+        site.wait_for_exit(host);
+        site.wait_for_log(host, "has taken over");
+    }
+}
+
+#[test]
+fn new_hosts_join_instead_of_restoring_the_backup() {
+    let mut site = Site::on_loopback();
+    site.prepare_peer(0, &[0]);
+    site.serve(0);
+    site.wait_for_peers(1);
+    site.prepare_peer(1, &[1]);
+    site.admin(&["backup", &site.path(1, "backups/nightly.backup")]).succeeds();
+    let job = site.run_job();
+
+    site.serve(1);
+    site.wait_for_log(1, "cannot admit this replica");
+    site.list_peers(0, &[1]);
+
+    site.wait_for_exit(0);
+    site.admin(&["job", "get", &job]).succeeds();
+}
+
+#[test]
+fn an_automatic_restore_holds_the_old_jobs_until_they_are_dismissed() {
+    let mut site = Site::on_loopback();
+    site.prepare_peer(0, &[0]);
+    site.serve(0);
+    site.wait_for_peers(1);
+    let ledger = site.path(0, "ledger");
+    site.apply(&format!("[actions.pay]\nshell = 'echo paid >> {ledger}'\n"));
+    site.admin(&["queue", "pause", "pay"]).succeeds();
+    let old = site.admin_json(&["job", "submit", "pay"]).expect("no job");
+    site.admin(&["backup", &site.path(0, "backups/nightly.backup")]).succeeds();
+
+    site.wipe(0);
+    site.serve(0);
+    site.wait_for_peers(1);
+    site.admin(&["queue", "resume", "pay"]).succeeds();
+    site.admin(&["job", "submit", "pay", "--wait"]).succeeds();
+    let status = site.admin(&["status"]).assert_code(1);
+    assert!(
+        status.out.contains("a restore has lost") && status.out.contains("holds 1 job"),
+        "{status:?}"
+    );
+
+    site.admin(&["maintenance", "end", "restore", "--dismiss"]).succeeds();
+    let job = site.admin_json(&["job", "get", text(&old["id"])]).expect("no job");
+    assert_eq!(
+        (text(&job["status"]), fs::read_to_string(ledger).expect("no ledger").as_str()),
+        ("cancel", "paid\n")
+    );
+    wait_for("the status to recover", || {
+        let status = site.admin(&["status"]);
+        if status.out.contains("restore") { Err(status) } else { Ok(()) }
+    });
+}
