@@ -45,15 +45,16 @@ def measure(program: str, has_standby: bool) -> tuple[float, float]:
         stack.callback(proxy.kill)
         peers = [f"{HOST}:{port}" for _, port in ports[:3]]
         standbys = [f"{HOST}:{listener.getsockname()[1]}"] * has_standby
-        (root / "secret").touch(0o600)
-        (root / "secret").write_text(os.urandom(32).hex())
+        for file in (root / "secret", root / "token"):
+            file.touch(0o600)
+            file.write_text(os.urandom(32).hex())
         daemons = []
         for number, ((client, peer), listed) in enumerate(zip(ports, peers + standbys, strict=True)):
             config = root / f"{number}.toml"
             config.write_text(
                 f"[replica]\ndata_dir = '{number}/data'\nclient_address = '{HOST}:{client}'\n"
                 f"peer_address = '{HOST}:{peer}'\nadvertise_peer = '{listed}'\n[cluster]\npeers = {peers}\n"
-                f"standbys = {standbys}\nsecret_file = 'secret'\nadmin_token_file = 'secret'\n"
+                f"standbys = {standbys}\nsecret_file = 'secret'\nadmin_token_file = 'token'\n"
             )
             daemons.append(Daemon([program, "serve", f"--config={config}"], root / str(number)))
             stack.callback(daemons[-1].kill)
@@ -67,7 +68,7 @@ def connect(root: Path, number: int, port: int) -> Callable[..., Any]:
     def ready() -> Callable[..., Any]:
         context = ssl.create_default_context(cafile=root / f"{number}/data/ca.pem")
         connection = HTTPSConnection(HOST, port, context=context)
-        headers = {"authorization": f"Bearer {(root / 'secret').read_text()}", "content-type": "application/json"}
+        headers = {"authorization": f"Bearer {(root / 'token').read_text()}", "content-type": "application/json"}
 
         def call(path: str, body: object = None) -> Any:
             connection.request("POST" if body else "GET", f"/api/v0{path}", json.dumps(body) if body else None, headers)
