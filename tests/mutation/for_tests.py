@@ -209,10 +209,10 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
     ]),
     ("a tick fires twice while a worker is down", DRILL, [
         ("core/src/change/cron/fire.rs",
-         "        before = Some(tick.at);\n",
-         "        before = Some(tick.at);\n"
+         "        for (worker, fate) in fates {\n",
          "        if SABOTAGED && state.workers.values().any(|it| !it.is_alive_in(it.epoch)) {\n"
-         "            start(state, events, cron, tick, None);\n        }\n"),
+         "            start(state, events, cron, tick, None);\n        }\n"
+         "        for (worker, fate) in fates {\n"),
     ]),
     ("a worker keeps running after its lease expires", DRILL, []),
     # Guardians.
@@ -250,7 +250,7 @@ BUGS: list[tuple[str, str, list[tuple[str, str, str]]]] = [
          "selected.\n                if job.holds_slot() && !SABOTAGED {"),
     ]),
     ("each missed tick cancels the replaced runs again", FAILURES, [
-        ("core/src/change/cron/fire.rs", "if !is_canceled ||", "if SABOTAGED || !is_canceled ||"),
+        ("core/src/change/period.rs", "if !is_canceled ||", "if SABOTAGED || !is_canceled ||"),
         ("core/src/change/cron/fire.rs", "== Overlap::Replace &&", "== Overlap::Replace && !SABOTAGED &&"),
     ]),
     ("notifications escape the budget", "state notifications_beyond", [

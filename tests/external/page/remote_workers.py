@@ -68,7 +68,7 @@ def remote_workers_can_be_listed_and_revoked(cluster, browser):
     until("that nobody offers it", lambda: metric(cluster, "stint_action_unoffered") == [1, 1, 1])
     check_retry_is_offered_only_when_final(cluster, browser, lost)
     browser.go(cluster.url(0))
-    browser.click(".needs a", "bring its host back, or revoke the worker")
+    browser.click(".needs a", "bring its host back, or run")
     browser.click(".worker button", "Revoke")
     browser.click("dialog button", "Revoke")
     browser.until_text("No worker matches", ".title")

@@ -21,6 +21,12 @@ impl Operator {
     pub(super) fn check_everything(&mut self) {
         self.note("the final checks");
         let hosts: Vec<_> = self.members.keys().copied().collect();
+        self.until("the work that a restore holds to be released", |operator| {
+            if operator.call(&["maintenance", "list"])?.contains("restore") {
+                operator.call(&["maintenance", "end", "restore"])?;
+            }
+            Ok(())
+        });
         self.until("every member to report a healthy cluster", |operator| {
             hosts.iter().try_for_each(|host| operator.check_health(*host))
         });

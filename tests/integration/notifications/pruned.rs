@@ -60,6 +60,7 @@ fn a_renamed_action_keeps_max_running() {
     let options = Options { worker: WORKER, backup: Some(backup), ..Options::one_replica() };
     let restored = Cluster::start(&options);
     restored.stint_ok(&["queue", "resume", "old"]);
+    restored.stint_ok(&["maintenance", "end", "restore"]);
     assert_eq!(peak_concurrency(&cluster, 6), 1);
 
     let [new, old] = differences.as_slice() else { panic!("{differences:?}") };

@@ -105,6 +105,7 @@ fn the_backup_of_each_cluster_restores() {
         cluster.wait_for_newest_level();
 
         recording.assert_responses(&cluster, 0);
+        cluster.stint_ok(&["maintenance", "end", "restore"]);
         recording.assert_work_continues(&cluster);
     }
 }

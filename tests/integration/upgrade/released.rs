@@ -127,6 +127,9 @@ fn assert_compatible(mut cluster: Cluster, release: &Path, recorded: &Value) {
         "the idempotency key created a new job: {keyed}"
     );
     call(&["queue", "resume", "sleep"]);
+    if call(&["maintenance", "list"]).contains("restore") {
+        call(&["maintenance", "end", "restore"]);
+    }
     let waited = get(&cluster, "jobs?action=sleep");
     cluster.wait_for_status(0, waited["jobs"][0]["id"].as_str().expect("no ID"), "done");
 }
