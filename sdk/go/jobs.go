@@ -121,6 +121,13 @@ func (c *Client) Retry(ctx context.Context, id string) (*stintv0.Job, error) {
 	return stintv0.NewJobsClient(c).RetryJob(ctx, &stintv0.RetryJobRequest{Id: id})
 }
 
+// Correct is like [Client.Retry] with other parameters, and without those in without. A job that is waiting for a worker
+// is corrected in place.
+func (c *Client) Correct(ctx context.Context, id string, parameters map[string]string, without ...string) (*stintv0.Job, error) {
+	request := &stintv0.RetryJobRequest{Id: id, Parameters: &stintv0.StringMap{Entries: parameters}, Without: without}
+	return stintv0.NewJobsClient(c).RetryJob(ctx, request)
+}
+
 // RunAgain runs a finished job from the beginning, even if it has succeeded or has a retry, and returns the new job.
 func (c *Client) RunAgain(ctx context.Context, id string) (*stintv0.Job, error) {
 	return stintv0.NewJobsClient(c).RetryJob(ctx, &stintv0.RetryJobRequest{Id: id, Again: true})

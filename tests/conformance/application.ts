@@ -34,6 +34,7 @@ const mail = defineJob<Mail, unknown>(action, {
   },
   parameters: ({ id }) => ({ id }),
 });
+const echo = defineJob<unknown, unknown>("echo");
 const commonJs: typeof import("@stint/client") = createRequire(import.meta.url)("@stint/client");
 const exporter = new InMemorySpanExporter();
 const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
@@ -48,6 +49,7 @@ async function send({ id, mode, url = "" }: Mail, run: Run): Promise<unknown> {
   if (mode === "parent") return exporter.getFinishedSpans().at(-1)?.parentSpanContext?.spanId;
   if (mode === "fetch") return `${await (await fetch(url)).text()} ${process.pid}`;
   if (mode === "post") return text((await once(request(url, { method: "POST" }).end("x"), "response"))[0]);
+  if (mode === "stuck") return new Promise(() => {});
   if (mode === "log") return logger?.info(run.id);
   if (mode === "crash") {
     Sentry.init({ dsn: url, defaultIntegrations: false });
@@ -58,7 +60,7 @@ async function send({ id, mode, url = "" }: Mail, run: Run): Promise<unknown> {
   return id;
 }
 
-if (process.env.STINT_JOB_ID) await serve([mail.handle(send)], hooks(provider));
+if (process.env.STINT_JOB_ID) await serve([mail.handle(send), echo.handle((value) => value)], hooks(provider));
 
 async function resultOf(payload: Mail, options?: SubmitOptions): Promise<unknown> {
   return (await mail.submit(client, payload, options)).result();
@@ -80,6 +82,31 @@ test("a definition carries payloads and results", async () => {
   assert.equal((await client.logs(job.id).next()).value?.data, "sent");
   const scheduled = await client.call(Crons.method.runCron, { action });
   assert.equal((await client.result(scheduled.id)).json(), 3);
+});
+
+test("random values arrive and return as they were passed", async () => {
+  let seed = Number(process.env.SEED ?? Date.now() % 1e6) + 1;
+  const label = `SEED=${seed - 1}`;
+  const below = (end: number) => {
+    seed = (seed * 48271) % 2147483647;
+    return seed % end;
+  };
+  const leaves = [null, 0.1, true, "10115", "2027-01-04T00:00:00Z", new Date(seed), Buffer.from([0, 255])];
+  const generate = (depth: number): unknown => {
+    if (depth === 0 || below(3) === 0) return leaves[below(leaves.length)];
+    const parts = Array.from({ length: below(4) }, () => generate(depth - 1));
+    return below(2) ? parts : Object.fromEntries(parts.map((each, at) => [["type", "0", "items"][at], each]));
+  };
+  const values = Array.from({ length: 60 }, () => generate(3));
+  const jobs = await echo.submitAll(client, values);
+  assert.deepEqual(await Promise.all(jobs.map(({ id }) => echo.job(client, id).result())), values, label);
+});
+
+test("a handler that never returns fails its job", async () => {
+  const job = await mail.submit(client, { id: 1, mode: "stuck" });
+  await assert.rejects(job.result(), /the handler never returns/);
+  const corrected = await client.retry(job.id, { parameters: { payload: '{"id":4}' } });
+  assert.equal(await mail.job(client, corrected.id).result(), 4);
 });
 
 test("an invalid payload is refused on both sides", async () => {
@@ -112,7 +139,8 @@ test("keys find the jobs of a paused queue", async () => {
   const after = [];
   for (const options of [{ idempotencyKey: "a" }, { uniqueKey: "a", uniqueUntil: "started" as const }]) {
     after.push((await mail.submit(client, { id: 1 }, options)).id);
-    assert.equal((await mail.submit(client, { id: 1 }, options)).id, after.at(-1));
+    const { id, existing } = await mail.submit(client, { id: 1 }, options);
+    assert.deepEqual([id, existing], [after.at(-1), "uniqueKey" in options]);
   }
   const last = await mail.submit(client, { id: 2, mode: "forward" }, { after });
   assert.equal((await client.job(last.id)).waitDetail?.kind, "after");

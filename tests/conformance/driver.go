@@ -173,6 +173,8 @@ func work(ctx context.Context, run job.Run) (any, error) {
 		return nil, job.RetryAfter(time.Hour, errors.New("out of paper"))
 	case "snooze":
 		return nil, job.Snooze(time.Hour)
+	case "exit":
+		os.Exit(0)
 	case "quote":
 		return nil, errors.New("::stint-no-retry")
 	case "unencodable":

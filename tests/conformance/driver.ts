@@ -91,6 +91,7 @@ async function work(run: ServedRun): Promise<unknown> {
   if (mode === "retry-after") throw new RetryAfter(3_600_000, "out of paper");
   if (mode === "snooze") throw new Snooze("1h");
   if (mode === "quote") throw Object.assign(new Error(), { stack: "::stint-no-retry\n    at work" });
+  if (mode === "exit") process.exit(0);
   if (mode === "unencodable") return 1n;
   if (mode === "leave") void once(process, "SIGUSR2").then(() => console.log("late"));
   if (mode === "timer") setInterval(() => console.log("late"), 60_000).unref();

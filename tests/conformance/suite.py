@@ -203,6 +203,9 @@ def job_wrapper(subject: Subject) -> None:
 def retry_control(subject: Subject) -> None:
     client, failed = subject.client, subject.work("no-retry")
     equal((failed.status, failed.retried_by_id, "out of paper" in failed.result), ("error", "", True))
+    if subject.name != "rust":
+        failed = subject.work("exit")
+        equal((failed.status, failed.retried_by_id, "before its handler had" in str(failed)), ("error", "", True))
     failed = subject.work("retry-after")
     equal(client.job(failed.retried_by_id).scheduled_at.seconds - failed.finished_at.seconds, HOUR)
     id = subject.start_work("snooze")
@@ -328,6 +331,7 @@ def deploy_guides(cluster: Cluster, programs: Path) -> None:
             assert "+ application shop" in output([*command, "deploy"])
             follow_up = client.result(client.submit("order", {"payload": "7"} if len(command) > 1 else {"id": "7"}).id)
             equal(client.result(json.loads(follow_up)), b'"receipt 7"')
+            check_versions(client, "payload" if len(command) > 1 else "id", client.job(json.loads(follow_up)))
             client.apply(str(output([*command, "declare"])).replace("version 2", "version 3"))
             id = client.submit("receipt", {"id": "7"}).id
             while "version 3" not in str(job := client.job(id)):
@@ -335,6 +339,20 @@ def deploy_guides(cluster: Cluster, programs: Path) -> None:
                 time.sleep(0.1)
             client.cancel(id)
             client.apply('set = "shop"', prune=True)
+
+
+def check_versions(client: Client, name: str, submitted: v0.Job) -> None:
+    """Checks that the code of version 2 writes that version, and runs the jobs of no later one."""
+    encoding = json.loads(submitted.encodings.entries[name])
+    equal(encoding["version"], 2)
+    for version in (1, 2, 3):
+        encodings = v0.StringMap(entries={name: json.dumps(encoding | {"version": version})})
+        request = v0.SubmitJobRequest(action="receipt", parameters=submitted.parameters, encodings=encodings)
+        id = client.call(rpc.Jobs.SubmitJob, request).id
+        while not ((job := client.job(id)).attempts and job.attempts[0].end):
+            time.sleep(0.1)
+        equal((job.status, job.result), ("done", '"receipt 7"') if version <= 2 else ("waiting", ""))
+        client.delete(id)
 
 
 def run_application(cluster: Cluster, path: Path) -> None:

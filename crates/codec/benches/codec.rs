@@ -42,6 +42,7 @@ fn commands() -> [(&'static str, Command); 3] {
     let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
     let runs = (1..=64)
         .map(|number| Finished {
+            result_encoding: None,
             job: job(number),
             lease: LeaseId(number),
             exit: exit.clone(),

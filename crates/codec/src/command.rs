@@ -113,6 +113,7 @@ oneof! {
         ResumeQueue { action } => ResumeQueue(ActionRef),
         StartMaintenance(new) => StartMaintenance,
         EndMaintenance { id } => EndMaintenance(MaintenanceRef),
+        Correct { job, parameters } => Correct(Correct),
         Cancel { job } => Cancel(JobRef),
         ForceCancel { job } => ForceCancel(JobRef),
         Decide { job, decision } => Decide(Decide),

@@ -158,7 +158,19 @@ convert! {
         |timeout| timeout.as_ref().map(ToString::to_string).unwrap_or_default(),
         |text| Timeout::parse(&text).map_err(|error| DecodeError::new("duration", error)),
     }
-    Parameters => pb::StringMap { |map| pb::StringMap { entries: map.into() }, |wire| Ok(wire.entries.into()) }
+    Parameters => pb::StringMap {
+        |map| pb::StringMap {
+            entries: map.into(),
+            encodings: map.encodings().map(|(name, text)| (name.to_owned(), text.to_owned())).collect(),
+        },
+        |wire| {
+            let mut map = Self::from(wire.entries);
+            match wire.encodings.iter().find(|(name, text)| !map.set_encoding(name, text)) {
+                Some((name, _)) => Err(DecodeError::new("encoding without a parameter", name)),
+                None => Ok(map),
+            }
+        },
+    }
     Parameters => Option<pb::StringMap> { |map| Some(map.to_wire()), |wire| or_default(wire) }
     CapacityMap => pb::CapacityMap {
         |map| pb::CapacityMap { entries: map.iter().map(|(name, n)| (name.to_owned(), n)).collect() },

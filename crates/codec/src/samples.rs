@@ -62,6 +62,7 @@ fn spec() -> JobSpec {
 
 fn exit(cause: ExitCause) -> Finished {
     Finished {
+        result_encoding: None,
         job: JOB,
         lease: LeaseId(7),
         exit: Exit { cause, code: -1, signal: Some(9) },
@@ -128,6 +129,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Tick => "tick",
         Command::Submit(_) => "submit",
         Command::Cancel { .. } => "cancel",
+        Command::Correct { .. } => "correct",
         Command::ForceCancel { .. } => "force_cancel",
         Command::Decide { .. } => "decide",
         Command::ReportFullTeams(_) => "report_full_teams",

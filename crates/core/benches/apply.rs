@@ -130,6 +130,7 @@ impl Bench {
             let Event::Claimed(job) = event else { return None };
             let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
             Some(Finished {
+                result_encoding: None,
                 job: job.id,
                 lease: job.lease().expect("the job is running"),
                 exit,

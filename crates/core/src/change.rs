@@ -23,6 +23,7 @@ mod compaction;
 mod completion;
 mod conditions;
 mod consequence;
+mod correct;
 mod cron;
 mod declare;
 mod dependants;
@@ -105,6 +106,7 @@ impl State {
             Command::Tick => Ok(Reply::Ok),
             Command::Submit(job) => submit::submit(self, events, job),
             Command::SubmitAll(jobs) => batch::submit_all(self, events, jobs),
+            Command::Correct { job, parameters } => correct::correct(self, events, job, parameters),
             Command::Cancel { job } => cancel::cancel(self, events, job),
             Command::ForceCancel { job } => cancel::force(self, events, job),
             Command::EndWaits(jobs) => workflow::wait::end(self, events, &jobs),

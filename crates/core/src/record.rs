@@ -167,5 +167,6 @@ pub use usage::{Progress, ReportedProgress, Usage};
 pub use worker::{Draining, Fencing, Profile, Worker, WorkerStatus};
 pub use workflow::{
     Adopted, ForEach, Repairs, Resume, Step, StepError, StepKind, Template, WaitBy, When, Workflow,
+    encoding_of_list, is_encoding,
 };
 pub(crate) use workflow::{BoundTemplate, JsonReader, Scope, Selection, digest, items_of};

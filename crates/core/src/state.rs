@@ -217,7 +217,7 @@ impl State {
     }
 
     /// Adds a claimable job to `queue` or `later`, and returns whether it is due.
-    fn enqueue(&mut self, job: &Job) -> bool {
+    pub(crate) fn enqueue(&mut self, job: &Job) -> bool {
         let key = ListKey::due(job);
         if let Some(at) = job.policy.expires_at {
             self.expiring.insert((at, job.id));
@@ -232,7 +232,7 @@ impl State {
         is_due
     }
 
-    fn dequeue(&mut self, job: &Job) {
+    pub(crate) fn dequeue(&mut self, job: &Job) {
         if let Some(at) = job.policy.expires_at {
             self.expiring.remove(&(at, job.id));
         }

@@ -182,7 +182,7 @@ impl ClusterClient for Remote {
             let request = pb::InputRequest { job: job.to_bytes().into(), parameter, from };
             let answer = self.call(from_worker::Kind::Input(request), false).await?;
             let to_worker::Kind::Input(page) = answer else { return Err(unexpected()) };
-            Ok(InputPage { text: page.text, next: page.next })
+            Ok(InputPage { text: page.text, encodings: page.encodings, next: page.next })
         })
     }
 

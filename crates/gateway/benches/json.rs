@@ -77,6 +77,7 @@ impl Bench {
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
         let lease = claimed.lease().expect("a claimed job has a lease");
         let runs = vec![Finished {
+            result_encoding: None,
             job: claimed.id,
             lease,
             exit,

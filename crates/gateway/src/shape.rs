@@ -130,6 +130,11 @@ fn strings(map: &Parameters) -> v0::StringMap {
     v0::StringMap { entries: map.into() }
 }
 
+fn encodings(map: &Parameters) -> Option<v0::StringMap> {
+    let entries = map.encodings().map(|(name, text)| (name.to_owned(), text.to_owned()));
+    Some(v0::StringMap { entries: entries.collect() }).filter(|all| !all.entries.is_empty())
+}
+
 fn amounts(map: &CapacityMap) -> v0::CapacityMap {
     let entries = map
         .iter()
@@ -137,6 +142,7 @@ fn amounts(map: &CapacityMap) -> v0::CapacityMap {
     v0::CapacityMap { entries: entries.collect() }
 }
 
+#[expect(clippy::too_many_lines, reason = "one line for each field")]
 pub(crate) fn job(view: &JobView) -> v0::Job {
     let job = &*view.job;
     let (r#where, prefer) = placement(job.policy.placement.as_deref());
@@ -196,6 +202,8 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         pinned_worker_host: view.hosts.pinned(job),
         result,
         result_reference,
+        result_encoding: or_empty(job.extra().result_encoding.as_ref()),
+        encodings: job.spec.parameters.as_ref().and_then(encodings),
         end_detail: job.end_reason().map(|reason| reason.detail.to_string()).unwrap_or_default(),
         role: workflow::role(job).to_owned(),
         run_id: job.step().map_or_else(String::new, |link| link.run.to_string()),

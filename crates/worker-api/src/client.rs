@@ -134,6 +134,8 @@ pub struct NotificationContext {
 pub struct InputPage {
     /// The next part of the array's text.
     pub text: String,
+    /// The encoding of each of the page's items, or an empty text for one without.
+    pub encodings: Vec<String>,
     /// The start of the next page, or `None` after the last page.
     pub next: Option<u64>,
 }

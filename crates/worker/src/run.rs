@@ -44,7 +44,7 @@ pub(crate) mod supply;
 pub(crate) mod warm;
 pub(crate) mod workspace;
 
-pub(crate) use context::Context;
+pub(crate) use context::{Context, Report};
 use invocation::Invocation;
 use lease::Lease;
 use orders::Orders;
@@ -159,7 +159,7 @@ pub(crate) async fn conclude(
     run_id: RunId,
     mut exit: Exit,
     mut note: Option<String>,
-    result_file: ResultFile,
+    mut result_file: ResultFile,
     lines: Lines,
     orders: &mut watch::Receiver<Orders>,
 ) -> Option<Exit> {
@@ -172,16 +172,19 @@ pub(crate) async fn conclude(
     let (results_dir, is_read) = (context.results_dir.clone(), result_file.is_read);
     let (team, shares) = (context.secrets.scope.team.clone(), Arc::clone(&context.result_shares));
     let (needs_disk, mask) = (result_file.needs_disk(), secrets.clone());
-    let read = move || {
+    let mut read = move || {
         result_file.is_used().then(|| {
             let directive =
                 has_failed.then(|| directive::parse(&result_file.first_line()?)).flatten();
             let (dir, team) = (results_dir.as_deref(), team.as_deref());
-            (directive, result_file.read(dir, run_id, team, &shares, &mask))
+            let encoding = if has_succeeded { result_file.take_encoding() } else { Ok(None) };
+            (directive, encoding, result_file.read(dir, run_id, team, &shares, &mask))
         })
     };
     let read = async { if needs_disk { blocking(read).await } else { read() } };
-    if let Some((directive, mut result)) = orders::unless_lease_lost(read, orders).await.ok()? {
+    if let Some((directive, encoding, mut result)) =
+        orders::unless_lease_lost(read, orders).await.ok()?
+    {
         match directive {
             Some(Ok(cause)) => {
                 exit.cause = cause;
@@ -200,14 +203,21 @@ pub(crate) async fn conclude(
                 result = Err(result::HAS_CREDENTIAL.to_owned());
             }
         }
-        match result {
-            Ok(JobResult::Inline(text)) if text.is_empty() => {}
-            Ok(result) => context.put_result(run_id.lease, result),
+        match (encoding, result) {
+            (Err(why), _) => exit.cause = ExitCause::BadResult(why.to_owned()),
+            (Ok(encoding), Ok(result)) => {
+                let result = Some(result).filter(|it| it.text_bytes() > 0).map(Arc::new);
+                let encoding = encoding.filter(|text| !secrets.finds_credential(text));
+                context.report(run_id.lease, |report| {
+                    report.result = result.or(report.result.take());
+                    report.result_encoding = encoding;
+                });
+            }
             // Fail the job, so that a client does not see success without the result.
-            Err(why) if has_succeeded => {
+            (Ok(_), Err(why)) if has_succeeded => {
                 exit.cause = ExitCause::BadResult(format!("the job ran, but its result {why}"));
             }
-            Err(why) => note = note.or(Some(format!("the job's result {why}"))),
+            (Ok(_), Err(why)) => note = note.or(Some(format!("the job's result {why}"))),
         }
     }
     let note =
@@ -318,8 +328,10 @@ impl Lines {
         }
         self.pump.close(last);
         orders::unless_lease_lost(self.pump.run(), orders).await??;
-        context.put_last_lines(self.pump.sink().run_id.lease, self.pump.last_lines.take());
-        context.put_error_line(self.pump.sink().run_id.lease, self.pump.error_line.take());
+        context.report(self.pump.sink().run_id.lease, |report| {
+            report.output = self.pump.last_lines.take().map(Box::new);
+            report.error_line = self.pump.error_line.take();
+        });
         Ok(())
     }
 }

@@ -22,6 +22,6 @@ TASKS = {
     "default": {
         "BACKEND": "stint.django.tasks.Backend",
         "QUEUES": ["default", "reports"],
-        "OPTIONS": {"on_commit": True, **JOB_KEYS},
+        "OPTIONS": JOB_KEYS,
     }
 }

@@ -17,6 +17,8 @@ import (
 const (
 	// otherCodeSnooze is the delay of a job that has reached a worker without the code for it.
 	otherCodeSnooze = 10 * time.Second
+	// misfitAttemptsMax is the attempts for which a job waits if the code is too old for it. The delay grows with each.
+	misfitAttemptsMax = 26
 	// deploymentWaitSeconds limits a job's wait for the deployment of an action that it submits. It holds its slot.
 	deploymentWaitSeconds = 900
 )
@@ -66,6 +68,9 @@ func Main(application Application) {
 	job.ServeWith(application.Hooks, func(ctx context.Context, run job.Run) (any, error) {
 		// The worker has checked the job, but the program may have been replaced since.
 		if action, exists := served[run.Action]; exists && run.HasParameters(action.Required, action.Optional) {
+			if run.Version > action.version() {
+				return nil, waitForCode(run, fmt.Errorf("the job has version %d, but this code of %s has %d", run.Version, run.Action, action.version()))
+			}
 			return action.Handler(ctx, run)
 		}
 		fmt.Fprintf(os.Stderr, "stint: this worker's code of %s cannot run the job\n", application.Name)
@@ -73,11 +78,61 @@ func Main(application Application) {
 	})
 }
 
-// Submit is like [stint.Client.Submit]. In a job, it waits if the application has the action, but the cluster not yet.
+func (a Action) version() int {
+	if a.Version == 0 {
+		return 1
+	}
+	return int(a.Version)
+}
+
+// waitForCode returns the error that lets a job wait for other code, and after about an hour fail.
+func waitForCode(run job.Run, reason error) error {
+	if run.Attempt > misfitAttemptsMax {
+		return job.NoRetry(reason)
+	}
+	fmt.Fprintln(os.Stderr, "stint: waiting for code that fits:", reason)
+	return job.Snooze(otherCodeSnooze * time.Duration(run.Attempt))
+}
+
+// Submit submits a job of one of the application's actions, with that action's Version.
+func (a Application) Submit(ctx context.Context, client *stint.Client, action string, parameters map[string]string) (*stintv0.Job, error) {
+	own, exists := a.Actions[action]
+	if !exists {
+		return nil, fmt.Errorf("the application %s has no action %q", a.Name, action)
+	}
+	return submit(ctx, client, request(action, parameters, own.version()))
+}
+
+// request returns a submission whose parameters have a version, unless that is 0.
+func request(action string, parameters map[string]string, version int) *stintv0.SubmitJobRequest {
+	request := &stintv0.SubmitJobRequest{Action: action}
+	if parameters != nil {
+		request.Parameters = &stintv0.StringMap{Entries: parameters}
+	}
+	if version > 0 {
+		request.Encodings = &stintv0.StringMap{Entries: map[string]string{}}
+		for name := range parameters {
+			request.Encodings.Entries[name] = fmt.Sprintf(`{"type":"any","version":%d}`, version)
+		}
+	}
+	return request
+}
+
+// Submit is like [Application.Submit] for the application that Main runs, and also takes other actions. It waits
+// if the application has the action, but the cluster not yet.
 func Submit(ctx context.Context, client *stint.Client, action string, parameters map[string]string) (*stintv0.Job, error) {
+	version := 0
+	if own, exists := served[action]; exists {
+		version = own.version()
+	}
+	return submit(ctx, client, request(action, parameters, version))
+}
+
+func submit(ctx context.Context, client *stint.Client, request *stintv0.SubmitJobRequest) (*stintv0.Job, error) {
+	action := request.Action
 	_, isOwn := served[action]
 	for seconds := 0; ; seconds++ {
-		submitted, err := client.Submit(ctx, action, parameters)
+		submitted, err := client.SubmitJob(ctx, request)
 		var refusal *stint.RefusedError
 		isUndeclared := errors.As(err, &refusal) && (refusal.Code == "NOT_AUTHORIZED" || refusal.Code == "NO_SUCH_ACTION")
 		if !isOwn || !isUndeclared || refusal.IsRepetition || seconds == deploymentWaitSeconds {

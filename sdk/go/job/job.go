@@ -2,6 +2,7 @@
 package job
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,6 +27,9 @@ const (
 	wakeTurns    = 3
 )
 
+// unfinished is in the result file while a handler runs.
+const unfinished = "::stint-unfinished"
+
 var notInVariables = regexp.MustCompile(`[^a-zA-Z0-9]`)
 
 // Run is the job that a handler is called for. Its values stay the same when the process moves on to another job.
@@ -39,6 +43,8 @@ type Run struct {
 	RetriesLeft int
 	// Traceparent and Tracestate are the submitter's W3C trace context, or empty.
 	Traceparent, Tracestate string
+	// Version is that of the application's action when it submitted the job, or 0.
+	Version int
 	// variables is a pointer, so that a Run is comparable. It is nil in a Run that a test has built.
 	variables *map[string]string
 }
@@ -49,6 +55,8 @@ type Hooks struct {
 	Before func(context.Context, Run) (context.Context, error)
 	// OnFailure runs if the job fails or panics, but not for a [Snooze]. Its own panic is only printed.
 	OnFailure func(context.Context, Run, error)
+	// OnFinalFailure runs after OnFailure if the job gets no retry. Its own panic is only printed.
+	OnFinalFailure func(context.Context, Run, error)
 	// After runs last, whatever the outcome. Its own panic is only printed.
 	After func(context.Context, Run)
 }
@@ -169,12 +177,16 @@ func printStacksWhenStopped(process context.Context) {
 
 // currentRun returns the run that the environment describes now.
 func currentRun() Run {
-	own := map[string]string{}
+	own, version := map[string]string{}, 0
 	for _, pair := range os.Environ() {
 		name, value, _ := strings.Cut(pair, "=")
 		own[name] = value
+		var encoding struct{ Version int }
+		if strings.HasPrefix(name, "STINT_ENCODING_") && json.Unmarshal([]byte(value), &encoding) == nil && encoding.Version > version {
+			version = encoding.Version
+		}
 	}
-	run := Run{ID: own["STINT_JOB_ID"], Action: own["STINT_ACTION"], variables: &own}
+	run := Run{Version: version, ID: own["STINT_JOB_ID"], Action: own["STINT_ACTION"], variables: &own}
 	run.Traceparent, run.Tracestate = own["STINT_TRACEPARENT"], own["STINT_TRACESTATE"]
 	run.Attempt, _ = strconv.Atoi(own["STINT_ATTEMPT"])
 	run.RetriesLeft, _ = strconv.Atoi(own["STINT_RETRIES_LEFT"])
@@ -187,6 +199,12 @@ func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(c
 	ctx, end := jobContext(process, run)
 	defer end()
 	err := recovering(func() error {
+		// Go cannot intercept os.Exit, so the worker must see that the handler has not returned.
+		if run.variable("STINT_PROTOCOL") != "" {
+			if err := os.WriteFile(run.variable("STINT_RESULT"), []byte(unfinished), 0o600); err != nil {
+				return err
+			}
+		}
 		if hooks.Before != nil {
 			derived, err := hooks.Before(ctx, run)
 			if err != nil {
@@ -211,6 +229,9 @@ func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(c
 		fmt.Fprintln(os.Stderr, err)
 		if hooks.OnFailure != nil {
 			callHook("OnFailure", func() { hooks.OnFailure(ctx, run, err) })
+		}
+		if hooks.OnFinalFailure != nil && (run.RetriesLeft == 0 || directiveOf(err) == "no-retry") {
+			callHook("OnFinalFailure", func() { hooks.OnFinalFailure(ctx, run, err) })
 		}
 	}
 	if hooks.After != nil {
@@ -258,10 +279,17 @@ func callHook(name string, call func()) {
 func writeResult(run Run, value any) (err error) {
 	data, isRaw := value.([]byte)
 	if value == nil {
-		return nil
+		// The handler may have written the file itself.
+		if data, _ = os.ReadFile(run.variable("STINT_RESULT")); !bytes.HasPrefix(data, []byte(unfinished)) {
+			return nil
+		}
+		data = data[len(unfinished):]
 	} else if !isRaw {
 		if data, err = json.Marshal(value); err != nil {
 			return err
+		}
+		if run.variable("STINT_PROTOCOL") != "" {
+			data = append([]byte("::stint-encoding {\"type\":\"any\"}\t"), data...)
 		}
 	}
 	return os.WriteFile(run.variable("STINT_RESULT"), data, 0o600)

@@ -42,10 +42,11 @@ class Project:
         (self.directory / "next").rename(self.directory / "current")
         return release
 
-    def deploy(self, release: Path) -> None:
+    def deploy(self, release: Path) -> str:
         command = [sys.executable, "-m", "stint", "deploy", f"--directory={self.directory}/current"]
         done = subprocess.run(command, cwd=release, capture_output=True, text=True)
         assert done.returncode == 0 and "is loading" not in done.stderr, done.stderr
+        return done.stderr
 
 
 def until(condition: Callable[[], object]) -> None:
@@ -86,7 +87,8 @@ def functions_share_one_process_and_submit_each_other(cluster: Cluster, client: 
 
 def an_application_refuses_changed_arguments(cluster: Cluster, client: Client) -> None:
     functions = ["log(data: dict) -> None: ...", "load(path: Path | str) -> str: return type(path).__name__"]
-    top = "from pathlib import Path\n@stint.job(exact_arguments=False)\ndef note(data: dict) -> None: ..."
+    top = "from pathlib import Path\nclass M(pydantic.BaseModel): ...\n"
+    top += "@stint.job(exact_arguments=False)\ndef note(data: dict) -> None: ..."
     project = Project(cluster, "ledger")
     project.deploy(release := project.install(project.build("1", *functions, top=top)))
 
@@ -97,12 +99,12 @@ def an_application_refuses_changed_arguments(cluster: Cluster, client: Client) -
         done = subprocess.run(command, cwd=cluster.work, env=environment, capture_output=True, text=True)
         return done.stdout + done.stderr
 
-    output = submit("load.submit_and_wait('a'), note.submit_and_wait({1: 1})); print(log.submit({1: 1})")
+    output = submit("load.submit_and_wait('a'), note.submit_and_wait({1: M()})); print(log.submit({1: M()})")
     assert output.startswith("str None\n") and "TypeError: log(): the argument 'data'" in output, output
     with (release / "pyproject.toml").open("a") as file:
         file.write("exact_arguments = false")
     project.deploy(release)
-    equal(submit("log.submit_and_wait({1: 1})"), "None\n")
+    equal(submit("log.submit_and_wait({1: M()})"), "None\n")
     client.apply('set = "ledger"', prune=True)
 
 
@@ -124,6 +126,27 @@ def jobs_wait_for_code_that_can_run_them(cluster: Cluster, client: Client) -> No
     until(lambda: "KeyError" in str(client.job(ids[0])))
     project.install(new)
     equal([(client.result(id), len(client.job(id).attempts)) for id in ids], [(b"true", 1)] * 3)
+
+
+def a_job_whose_value_does_not_fit_waits_for_its_correction(cluster: Cluster, client: Client) -> None:
+    project, model = Project(cluster, "till"), "class Refund(pydantic.BaseModel): {}: int | None = None"
+    old = project.build("1", "refund(request: Refund, to = '') -> str: return ''", top=model.format("cents"))
+    new = project.build(
+        "2", "refund(request: Refund, to: str = '') -> str: return f'{request.amount} {to}'", top=model.format("amount")
+    )
+    project.deploy(project.install(old))
+    client.call(stint.rpc.Queues.PauseQueue, stint.v0.PauseQueueRequest(action="refund"))
+    submit = "from jobs import *; print(refund.submit(Refund(cents=500), 'a@example.org').id)"
+    id = subprocess.check_output([sys.executable, "-c", submit], cwd=old, text=True).strip()
+    assert "lacks; it will wait for code that fits for an hour" in project.deploy(project.install(new))
+    client.call(stint.rpc.Queues.ResumeQueue, stint.v0.ResumeQueueRequest(action="refund"))
+    until(lambda: "waiting for code that fits" in str(list(client.logs(id))) and client.job(id).status == "waiting")
+    raises(errors.InvalidParameters, "no parameter", client.retry, id, without=["cents"])
+    subprocess.run([cluster.program, "job", "retry", id, "-p", 'request={"amount": 5}'], check=True)
+    equal(client.result(id), b'"5 a@example.org"')
+    failed = client.wait(client.submit("refund", {"request": "nonsense"}).id)
+    equal(client.result(client.retry(failed.id, parameters={"request": '{"amount": 6}'}).id), b'"6 "')
+    client.apply('set = "till"', prune=True)
 
 
 def a_job_waits_to_submit_a_function_until_it_is_deployed(cluster: Cluster, client: Client) -> None:
@@ -164,6 +187,7 @@ TESTS = [
     functions_share_one_process_and_submit_each_other,
     an_application_refuses_changed_arguments,
     jobs_wait_for_code_that_can_run_them,
+    a_job_whose_value_does_not_fit_waits_for_its_correction,
     a_job_waits_to_submit_a_function_until_it_is_deployed,
     watch_deploys_a_saved_file,
 ]

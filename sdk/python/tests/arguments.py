@@ -8,6 +8,7 @@ import re
 import warnings
 from collections import OrderedDict
 from collections.abc import Generator, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, make_dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -23,7 +24,7 @@ from pydantic import AfterValidator, BaseModel, Field, PrivateAttr, RootModel, c
 from typing_extensions import TypedDict
 
 from stint import Client, errors, job
-from stint._signature import Converter
+from stint._converter import Converter
 
 
 class Color(StrEnum):
@@ -94,6 +95,19 @@ class Batch:
 
 
 DAY = date(2027, 1, 4)
+BERLIN = datetime(2027, 10, 31, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin"))
+UNTYPED: list[Any] = [
+    "10115",
+    "null",
+    DAY,
+    BERLIN,
+    Decimal("9.90"),
+    uuid4(),
+    b"a",
+    b"\xff",
+    timedelta(hours=1),
+    Path("a"),
+]
 # Annotations with values that must arrive, and with values that may be refused.
 SUPPORTED: list[tuple[Any, list[Any]]] = [
     (int, [0, -(2**70)]),
@@ -112,7 +126,11 @@ SUPPORTED: list[tuple[Any, list[Any]]] = [
     (Renamed, [Renamed(), Renamed(dry_run=True), Renamed(dry_run=False)]),
     (Patch | Custom, [Patch(name='"\t:@1\\'), Custom()]),
     (Created | Deleted, [Created(), Deleted()]),
-    (dict[str, Any], [{"a": [1, None, {"b": 0.5}]}]),
+    (dict[str, Any], [{"a": each} for each in ([1, None, {"b": 0.5}], DAY, (1,), {1}, {1: 1}, math.nan)]),
+    (float | None, [math.nan, math.inf]),
+    (dict[int | str, int], [{1: 1}, {"1": 1}]),
+    (Open, [Open.model_validate({"day": DAY})]),
+    (Any, UNTYPED),
 ]
 # The members have the same JSON. Each must arrive if the union is the whole annotation.
 UNIONS: list[tuple[Any, list[Any]]] = [
@@ -124,16 +142,13 @@ UNIONS: list[tuple[Any, list[Any]]] = [
 ]
 AMBIGUOUS: list[tuple[Any, list[Any]]] = [
     *UNIONS,
-    (float | None, [math.nan, math.inf]),
     (float, [2**53 + 1, Decimal("0.1")]),
-    (datetime, [datetime(2027, 1, 4, tzinfo=ZoneInfo("Europe/Berlin"))]),
-    (dict[int | str, int], [{1: 1}, {"1": 1}, {1: 1, "1": 2}]),
-    (dict[str, Any], [{"a": each} for each in (DAY, (1,), {1}, {1: 1}, math.nan, Patch())]),
+    (dict[int | str, int], [{1: 1, "1": 2}]),
+    (dict[str, Any], [{"a": Patch()}]),
     (Annotated[str, AfterValidator(str.lower)], ["A", "a"]),
     (re.Pattern, [re.compile("a", re.IGNORECASE)]),
     (Row, [{"id": 1, "more": 2}]),
     (Patch, [Subclass()]),
-    (Open, [Open.model_validate({"day": DAY})]),
     (frozenset[Open], [frozenset([Open()])]),
     (Cached, [Cached()]),
     (Lossy, [Lossy.model_validate({name: 1}) for name in ("hidden", "Other", "cents")]),
@@ -180,7 +195,7 @@ def send(hint: Any, value: object, on_change: Literal["error", "always"] = "erro
 def random_arguments_arrive_or_are_refused(cluster: Cluster, client: Client) -> None:
     seed = int(os.environ.get("SEED") or random.randrange(2**32))
     generator = random.Random(seed)
-    for _ in range(300):
+    for _ in range(1000):
         table = generator.choice([SUPPORTED, AMBIGUOUS])
         hint, values = generator.choice(table)
         value = generator.choice(values)
@@ -191,6 +206,54 @@ def random_arguments_arrive_or_are_refused(cluster: Cluster, client: Client) -> 
             equal(observe(send(hint, value, is_exact=True)), observe(value), case)
         except TypeError as refusal:
             assert table is AMBIGUOUS and not isinstance(refusal, Warning), case
+
+
+def a_value_arrives_or_is_refused_after_any_change(cluster: Cluster, client: Client) -> None:
+    seed = int(os.environ.get("SEED") or random.randrange(2**32))
+    generator, table, arrived = random.Random(seed), [*SUPPORTED, *UNIONS], 0
+    for _ in range(1500):
+        (old, values), (new, _) = generator.choice(table), generator.choice([*table, *[(Any, [])] * 5])
+        value, depth = generator.choice(values), generator.randrange(3)
+        for _ in range(depth):
+            old, new, value = GenericAlias(list, old), GenericAlias(list, new), [value]
+        sender, receiver = Converter("", old), Converter("", new)
+        with suppress(TypeError):
+            if generator.randrange(2):
+                received = receiver.from_parameter(sender.to_parameter(value))
+            else:
+                received = receiver.from_result((result := sender.to_result(value)).encode(), result.encoding)
+            arrived += 1
+            # A class may be renamed, and gain fields.
+            if '"class"' not in sender.to_result(value).encoding:
+                equal(observe(received), observe(value), f"SEED={seed}: {value!r} from {old} to {new}")
+    assert arrived > 200, arrived
+
+
+def a_changed_model_takes_a_value_only_whole(cluster: Cluster, client: Client) -> None:
+    old = create_model("Refund", order=(int, ...), cents=(int | None, None), note=(str, ""))
+    sent = Converter("", list[old]).to_parameter([old(order=1, cents=500)])  # type: ignore[valid-type]
+
+    def read(text: str, **fields: Any) -> Any:
+        return dict(
+            Converter("", GenericAlias(list, create_model("Renamed", order=(int, ...), **fields))).from_parameter(text)[
+                0
+            ]
+        )
+
+    equal(read(sent, cents=(int, ...), more=(int, 2)), {"order": 1, "cents": 500, "more": 2})
+    equal(read(sent, __config__={"extra": "ignore"}), {"order": 1})
+    raises(TypeError, "has the field 'cents'", read, sent)
+    raises(TypeError, "cents", read, sent, cents=(str, ""))
+    # JSON from a person may have more than the model needs, but not in place of a field.
+    equal(read(str(sent)), {"order": 1})
+    raises(TypeError, "has the field 'cents'", read, str(sent), amount=(int | None, None))
+
+
+def the_marks_of_older_jobs_are_read(cluster: Cluster, client: Client) -> None:
+    rows = Converter("", Iterable[Patch]).from_parameter('[{"name":"b","eMail"\t:null,"tags"\t:[]}]\t')
+    equal(observe(next(rows)), observe(Patch(name="b")))
+    mark = "    \t\t\t \t    \t\t\t \t\t   \t\t  \t \t\t  "
+    equal(Converter("", str | date).from_parameter(f'"2027-01-04"{mark}'), DAY)
 
 
 def the_member_of_a_union_arrives(cluster: Cluster, client: Client) -> None:
@@ -206,7 +269,7 @@ def exact_arguments_accept_equal_values(cluster: Cluster, client: Client) -> Non
         equal(send(hint, value, is_exact=True), value)
     for hint, value in [(Sequence[int], (0,)), (Iterable[int], range(1)), (Generator[int, None, None], iter([0]))]:
         equal(list(send(hint, value, is_exact=True)), [0])
-    equal(send(Any, DAY, is_exact=True), "2027-01-04")
+    equal(send(Any, [DAY, Color.RED], is_exact=True), [DAY, "red"])
 
 
 def documented_conversions_apply(cluster: Cluster, client: Client) -> None:
@@ -216,13 +279,11 @@ def documented_conversions_apply(cluster: Cluster, client: Client) -> None:
         (Iterable[int], range(2), [0, 1]),
         (Iterable[Patch], (Patch(name="b"),), [Patch(name="b")]),
         (dict[str, Iterable[date]], {"a": [DAY]}, {"a": [DAY]}),
+        (list[Custom], [Custom(), Custom(count=2)] * 5_000, [Custom(), Custom(count=2)] * 5_000),
         (Batch, Batch([DAY]), Batch([DAY])),
-        (Sequence[int], (1,), [1]),
-        (set, {DAY}, {"2027-01-04"}),
         (float, 1, 1.0),
         (str, Color.RED, "red"),
-        (dict, {1: DAY}, {"1": "2027-01-04"}),
-        (tuple[Any, Patch], (Renamed(), Patch()), ({"dryRun": False}, Patch())),
+        (tuple[Any, int], (Renamed(), 1), ({"dryRun": False}, 1)),
         (Patch, appended, appended),
         (Annotated[Created | Deleted, Field(discriminator="kind")], event, event),
     ]
@@ -235,13 +296,9 @@ def converted_arguments_are_sent_with_a_warning(cluster: Cluster, client: Client
     tree.children[0].parent = tree
     cases: list[tuple[Any, object, object]] = [
         (Patch, Subclass(name="b"), Patch(name="b")),
-        (float | None, math.nan, None),
-        (list[str | date], [DAY], ["2027-01-04"]),
         (Row, {"id": 1, "more": 2}, {"id": 1}),
         (Lossy, Lossy(hidden=1), Lossy()),
         (Node, tree, Node(children=[Node()])),
-        # This fits in a parameter only without marks.
-        (list[Custom], [Custom()] * 10_500, [Custom(count=1)] * 10_500),
     ]
     for hint, value, expected in cases:
         equal(observe(send(hint, value, "always")), observe(expected))
@@ -283,6 +340,9 @@ def update(patch: Patch, options: Renamed) -> None: ...
 
 TESTS = [
     random_arguments_arrive_or_are_refused,
+    a_value_arrives_or_is_refused_after_any_change,
+    a_changed_model_takes_a_value_only_whole,
+    the_marks_of_older_jobs_are_read,
     documented_conversions_apply,
     converted_arguments_are_sent_with_a_warning,
     a_loss_is_always_refused,

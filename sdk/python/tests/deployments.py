@@ -82,20 +82,26 @@ def old_code_refuses_a_new_argument(cluster: Cluster, client: Client) -> None:
     new = f"{purge}(dry_run=False): return dry_run"
     project(worker, "", f"{purge}(): return False")
     project(build, "", new)
-    assert "warning: purge: annotate 'dry_run'" in deploy(build, f"--directory={worker}").stderr
+    equal(deploy(build, f"--directory={worker}").stderr, "")
     equal(client.result(client.submit("purge").id), b"false")
     raises(errors.JobFailed, "no argument 'dry_run'", client.result, client.submit("purge", {"dry_run": "true"}).id)
     project(worker, "", new)
     equal(client.result(client.submit("purge", {"dry_run": "true"}).id), b"true")
 
 
-def newer_code_ignores_an_argument_that_it_has_removed(cluster: Cluster, client: Client) -> None:
+def newer_code_refuses_an_argument_that_it_has_removed(cluster: Cluster, client: Client) -> None:
     directory = cluster.work / "removal"
     project(directory, "", "@stint.job\ndef greet(legacy: bool = False) -> int: return 1")
     deploy(directory)
     equal(deploy(directory, "--dry-run").returncode, 0)
     project(directory, "", "@stint.job\ndef greet() -> int: return 2")
-    equal(client.result(client.submit("greet", {"legacy": "true"}).id), b"2")
+    raises(errors.JobFailed, "no argument 'legacy'", client.result, client.submit("greet", {"legacy": "true"}).id)
+
+
+def deploying_names_a_function_that_it_leaves_out(cluster: Cluster, client: Client) -> None:
+    project(directory := cluster.work / "unlisted", "", "from . import mail")
+    (directory / "store/mail.py").write_text("import stint\n@stint.job\ndef remind() -> None: ...")
+    assert "remind is not deployed: add store.mail to" in deploy(directory, "--dry-run").stderr
 
 
 def a_switched_symlink_retires_warm_processes(cluster: Cluster, client: Client) -> None:
@@ -126,7 +132,8 @@ TESTS = [
     a_failure_without_a_traceback_points_to_the_output,
     deploying_warns_about_queued_jobs_that_break,
     old_code_refuses_a_new_argument,
-    newer_code_ignores_an_argument_that_it_has_removed,
+    newer_code_refuses_an_argument_that_it_has_removed,
+    deploying_names_a_function_that_it_leaves_out,
     a_switched_symlink_retires_warm_processes,
     a_parameter_added_by_hand_is_not_an_argument,
     pytest_fixtures_work,

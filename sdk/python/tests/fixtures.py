@@ -9,6 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from sqlalchemy import create_engine
+from sqlalchemy.ext.asyncio import AsyncSession
+from sqlalchemy.orm import Session
 
 import stint
 from stint import errors
@@ -87,6 +90,27 @@ def unauthorized(submits: bool) -> str:
     return describe.submit(0).id if submits else CLIENT.job(os.environ["STINT_JOB_ID"]).action
 
 
+@stint.job(reuse=100, prefer="same", retries=2, backoff="0s", retry_on=ConnectionError, ignore_result=True)
+def send(ledger: Path, outcome: str) -> object:
+    if outcome == "exit":
+        sys.exit(0)
+    if outcome == "_exit":
+        os._exit(0)
+    if outcome:
+        raise {"refused": ValueError, "offline": ConnectionResetError}[outcome]()
+    return object()
+
+
+send.on_final_failure(lambda run, error: note(run, "F"))
+loops: set[asyncio.AbstractEventLoop] = set()
+
+
+@stint.job
+async def count_loops() -> int:
+    loops.add(asyncio.get_running_loop())
+    return len(loops)
+
+
 def note(run: stint.Run, text: str) -> None:
     if "ledger" in run.parameters:
         with open(run.parameters["ledger"], "a") as file:
@@ -123,9 +147,9 @@ def mode(request: pytest.FixtureRequest) -> Iterator[None]:
     assert "STINT_ATTEMPT" not in os.environ
 
 
-def test_values_go_through_json(mode: None) -> None:
+def test_values_keep_their_types(mode: None) -> None:
     handle = describe.submit((1, 2))
-    assert handle.result() == "[1, 2]"
+    assert handle.result() == "(1, 2)"
     progress = handle.progress()
     assert progress and (progress.percent, progress.message) == (50, "half")
     with pytest.raises(errors.JobFailed, match="the result must be int"):
@@ -198,6 +222,62 @@ def test_jobs_control_their_retries(mode: None, tmp_path: Path, script: list[str
     assert outcome in str(result) and "::stint" not in str(result)
     assert isinstance(result, errors.JobFailed) == (outcome != "fine")
     assert (tmp_path / "ledger").read_text() == hooks
+
+
+@pytest.mark.parametrize(
+    ("outcome", "hooks"),
+    [
+        ("", "(2)."),
+        ("refused", "(2ValueErrorF)."),
+        ("offline", "(2ConnectionResetError).(1ConnectionResetError).(0ConnectionResetErrorF)."),
+        ("exit", "(2NoRetryF!)."),
+    ],
+)
+def test_only_selected_errors_are_retried(mode: None, tmp_path: Path, outcome: str, hooks: str) -> None:
+    (result,) = stint.gather([send.submit(tmp_path / "ledger", outcome)], return_exceptions=True, timeout=60)
+    assert isinstance(result, errors.JobFailed) if outcome else result is None
+    assert (tmp_path / "ledger").read_text() == hooks
+
+
+def test_a_function_that_ends_its_process_fails(deployed: Cluster, tmp_path: Path) -> None:
+    with pytest.raises(errors.JobFailed, match="before its function had returned"):
+        send.submit(tmp_path / "ledger", "_exit").result()
+
+
+def test_a_handle_says_that_its_job_existed(deployed: Cluster) -> None:
+    later = describe.options(unique_key="once", delay="1h")
+    assert [later.submit(0).existing for _ in range(2)] == [False, True]
+
+
+def test_eager_jobs_share_an_event_loop(stint_eager: Eager) -> None:
+    assert [count_loops.submit().result() for _ in range(2)] == [1, 1]
+
+
+def test_a_session_submits_only_what_it_commits(stint_eager: Eager) -> None:
+    with Session(create_engine("sqlite://")) as session:
+        later = describe.options(session=session).submit_on_commit
+        later("undone")
+        session.rollback()
+        later("outer")
+        with session.begin_nested():
+            later("inner")
+        with pytest.raises(KeyError), session.begin_nested():
+            with session.begin_nested():
+                later("undone")
+            raise KeyError
+        assert not stint_eager.jobs
+        session.commit()
+        later("closed")
+        session.close()
+        session.commit()
+
+    async def commit() -> None:
+        async with AsyncSession() as session:
+            describe.options(session=session).submit_on_commit("async")
+            await session.commit()
+
+    asyncio.run(commit())
+    assert [job.arguments["value"] for job in stint_eager.jobs] == ["outer", "inner", "async"]
 
 
 def test_a_failed_follow_up_leaves_its_submitter_done(mode: None, tmp_path: Path) -> None:

@@ -36,7 +36,7 @@ def documented_examples_run(cluster: Cluster, client: Client) -> None:
     subprocess.run([sys.executable, "-m", "pytest", *eager_only], cwd=work, check=True)
     client.apply(declare("app.orders", work).stdout)
     run = client.wait(client.submit("daily").id)
-    equal(client.result(client.workflow_run(run.id).steps[-1].job_id), b"42")
+    equal(client.result(run.id), b"42")
 
 
 def celery_table_holds(cluster: Cluster, client: Client) -> None:

@@ -1,8 +1,11 @@
 """Tests of workflows that are composed of functions, and of jobs that wait for others."""
 
+import json
 import time
+from decimal import Decimal
 
 import pipeline
+import typed
 from cluster import Cluster, equal, raises
 from functions import jobs_file
 
@@ -43,6 +46,18 @@ def composed_workflow_resumes_after_a_rejection(cluster: Cluster, client: Client
     equal((client.wait(fourth.id).status, fourth.parameters.entries["day"]), ("done", "2026-12-25"))
 
 
+def a_workflow_is_called_like_a_function(cluster: Cluster, client: Client) -> None:
+    client.apply(jobs_file("typed"))
+    values = [Decimal("9.90"), "null", typed.DAY]
+    run = typed.checkout.submit(order=1, day=typed.DAY)
+    equal(run.result(), typed.Receipt(repr([values, "10115", None, typed.DAY])))
+    equal(json.loads(client.job(run.id).result), {"text": run.result().text})
+    equal(typed.checkout.handle(client.resume(run.id, from_step="noop").id).result(), run.result())
+    equal(typed.outer.submit_and_wait(all=values), values)
+    raises(TypeError, "'order' must be int", typed.checkout.submit, order="1")
+    raises(TypeError, "has no parameter 'oder'", typed.checkout.submit, oder=1)
+
+
 def exit_code_skips_a_step(cluster: Cluster, client: Client) -> None:
     client.apply(jobs_file("pipeline"))
     run = client.submit("poll")
@@ -63,4 +78,9 @@ def steps_are_validated_when_they_are_added(cluster: Cluster, client: Client) ->
         other.step("noop")
 
 
-TESTS = [composed_workflow_resumes_after_a_rejection, exit_code_skips_a_step, steps_are_validated_when_they_are_added]
+TESTS = [
+    a_workflow_is_called_like_a_function,
+    composed_workflow_resumes_after_a_rejection,
+    exit_code_skips_a_step,
+    steps_are_validated_when_they_are_added,
+]

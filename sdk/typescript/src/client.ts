@@ -3,6 +3,7 @@
 import { create, type DescMessage, type Message } from "@bufbuild/protobuf";
 import { type Timestamp, timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { type CallOptions, Calls } from "./calls.js";
+import { isEncoded } from "./encoding.js";
 import { isRefused } from "./errors.js";
 import { sleep } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
@@ -20,7 +21,10 @@ type Fields<M, Without = never> = {
 /** The options of a job. Omitted ones use the action's defaults. Durations are strings, such as `1h30m`. */
 export interface SubmitOptions
   extends CallOptions,
-    Fields<v0.SubmitJobRequest, "action" | "parameters" | "capacityMap" | "delay" | "uniqueUntil" | "wait"> {
+    Fields<
+      v0.SubmitJobRequest,
+      "action" | "parameters" | "encodings" | "capacityMap" | "delay" | "uniqueUntil" | "wait"
+    > {
   /** The time until the job is due, by the cluster's clock. */
   delay?: Duration;
   /** How long the job holds its `uniqueKey`. Defaults to `finished`. */
@@ -48,7 +52,7 @@ export type JobParameters = Readonly<Record<string, unknown>>;
 
 const rpc = v0.Jobs.method;
 const SUBMIT_OPTIONS = [
-  ...optionNames(v0.SubmitJobRequestSchema, "action", "parameters", "capacityMap", "wait"),
+  ...optionNames(v0.SubmitJobRequestSchema, "action", "parameters", "encodings", "capacityMap", "wait"),
   "capacity",
 ];
 const FILTER_OPTIONS = optionNames(v0.ListJobsRequestSchema, "limit");
@@ -114,9 +118,14 @@ export class Client extends Calls {
   }
 
   /** Runs a job's undone work, and returns the new job. Work that is done is a `CONFLICT`, unless `again` is set. */
-  async retry(id: string, options: CallOptions & Fields<v0.RetryJobRequest, "id"> = {}): Promise<v0.Job> {
+  async retry(
+    id: string,
+    options: CallOptions &
+      Fields<v0.RetryJobRequest, "id" | "parameters"> & { parameters?: Record<string, string> } = {},
+  ): Promise<v0.Job> {
     refuseUnknown("retry", options, optionNames(v0.RetryJobRequestSchema, "id"));
-    return this.call(rpc.retryJob, { ...withTimestamps(options), id }, options);
+    const parameters = options.parameters && { entries: options.parameters };
+    return this.call(rpc.retryJob, { ...withTimestamps(options), id, parameters }, options);
   }
 
   /** Gives up on the work of a failed job. The code `CONFLICT` means that it has succeeded or is unfinished. */
@@ -230,9 +239,12 @@ function optionNames(request: DescMessage, ...without: string[]): string[] {
 }
 
 function submission(action: string, parameters: JobParameters | undefined, options: SubmitOptions, wait = "") {
-  const texts = Object.entries(parameters ?? {})
-    .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => [name, typeof value === "string" ? value : toJson(`the parameter "${name}"`, value)]);
+  const given = Object.entries(parameters ?? {}).filter(([, value]) => value !== undefined);
+  const encodings = given.flatMap(([name, value]) => (isEncoded(value) ? [[name, value.encoding]] : []));
+  const texts = given.map(([name, value]) => [
+    name,
+    isEncoded(value) ? value.text : typeof value === "string" ? value : toJson(`the parameter "${name}"`, value),
+  ]);
   const amounts = Object.entries(options.capacity ?? {}).map(([name, amount]) => [name, BigInt(amount)]);
   return create(v0.SubmitJobRequestSchema, {
     ...withTimestamps(options),
@@ -240,6 +252,7 @@ function submission(action: string, parameters: JobParameters | undefined, optio
     wait,
     delay: options.delay === undefined ? undefined : delayText(options.delay),
     parameters: parameters && { entries: Object.fromEntries(texts) },
+    encodings: encodings.length > 0 ? { entries: Object.fromEntries(encodings) } : undefined,
     capacityMap: options.capacity && { entries: Object.fromEntries(amounts) },
   });
 }

@@ -6,6 +6,7 @@ import { inspect } from "node:util";
 import { type Application, describe, namesOf } from "./application.js";
 import { directiveOf, isSnooze, NoRetry, Snooze } from "./control.js";
 import type { ActionHandler } from "./definition.js";
+import { encode } from "./encoding.js";
 import { Leftovers } from "./leftovers.js";
 import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_TURNS } from "./limits.js";
 import { refuseUnknown } from "./options.js";
@@ -27,6 +28,8 @@ export interface Hooks {
   around?(run: ServedRun, next: () => Promise<unknown>): unknown;
   /** Runs if the job fails, but not for a `Snooze`. Its own error is only printed. */
   onFailure?(run: ServedRun, error: unknown): unknown;
+  /** Runs after `onFailure` if the job gets no retry. Its own error is only printed. */
+  onFinalFailure?(run: ServedRun, error: unknown): unknown;
   /** Runs last, whatever the outcome. Its own error is only printed. */
   after?(run: ServedRun): unknown;
 }
@@ -53,13 +56,17 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
   if (!process.env.STINT_RESULT) {
     throw new Error("STINT_RESULT is not set: run this program as the command of a stint action");
   }
-  refuseUnknown("serve", hooks, ["before", "around", "onFailure", "after"]);
+  refuseUnknown("serve", hooks, ["before", "around", "onFailure", "onFinalFailure", "after"]);
   const leftovers = process.env.STINT_REUSE ? new Leftovers() : undefined;
   delete process.env.STINT_REUSE;
   let stop = new AbortController();
   process.once("SIGTERM", () => stop.abort(new Error("the job was stopped with SIGTERM")));
   for (;;) {
-    const work = () => runJob(typeof handler === "function" ? handler : byAction(handler), hooks, stop.signal);
+    const own =
+      typeof handler === "function"
+        ? undefined
+        : handler.find((each) => namesOf(each).includes(process.env.STINT_ACTION ?? ""));
+    const work = () => runJob(typeof handler === "function" ? handler : (own ?? withoutHandler), hooks, stop.signal);
     let { code, isBroken } = await (leftovers ? leftovers.track(work) : work());
     // The outcome is decided. An error in what the job left behind must not make it run again.
     const onLateError = (error: unknown) => {
@@ -103,30 +110,54 @@ function flushOutput(): Promise<unknown> {
   return Promise.all([process.stdout, process.stderr].map((out) => new Promise((done) => out.write("", done))));
 }
 
-function byAction(handlers: readonly ActionHandler[]): Handler {
-  return (run) => {
-    const handler = handlers.find((each) => namesOf(each).includes(run.action));
-    // The worker has checked the job, but the files may have changed since.
-    if (!handler && ownActions.size > 0) throw new Snooze(OTHER_CODE_SNOOZE_MS);
-    if (!handler) throw new Error(`this program has no handler for the action "${run.action}": pass one to serve`);
-    return handler(run);
-  };
+function withoutHandler(run: ServedRun): never {
+  // The worker has checked the job, but the files may have changed since.
+  if (ownActions.size > 0) throw new Snooze(OTHER_CODE_SNOOZE_MS);
+  throw new Error(`this program has no handler for the action "${run.action}": pass one to serve`);
 }
 
-async function runJob(handler: Handler, hooks: Hooks, signal: AbortSignal): Promise<Outcome> {
-  const [run, file] = [currentRun(signal), process.env.STINT_RESULT ?? ""];
+/** Runs `work`, and fails if the process would end before it has. Node.js exits with 0 once nothing is left to wait for. */
+async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise<T> {
+  let onIdle = () => {};
+  const idle = new Promise<never>((_, reject) => {
+    onIdle = () => reject(new Error("the handler never returns: it awaits a promise that nothing can settle any more"));
+  });
+  const onExit = (code: number) => {
+    if (code !== 0) return;
+    // Its work may be done or not, so it gets no retry.
+    writeFileSync(file, "::stint-no-retry\nthe process exited with 0 before its handler had returned: return instead");
+    process.exitCode = 1;
+  };
+  process.on("beforeExit", onIdle).on("exit", onExit);
   try {
-    await hooks.before?.(run);
-    writeResult(file, await callHandler(handler, hooks, run));
+    return await Promise.race([work(), idle]);
+  } finally {
+    process.off("beforeExit", onIdle).off("exit", onExit);
+  }
+}
+
+async function runJob(handler: Handler & { version?: number }, hooks: Hooks, signal: AbortSignal): Promise<Outcome> {
+  const [run, file] = [currentRun(signal), process.env.STINT_RESULT ?? ""];
+  process.exitCode = 0;
+  try {
+    const value = await expectingReturn(file, async () => {
+      await hooks.before?.(run);
+      return callHandler(handler, hooks, run);
+    });
+    writeResult(file, value, handler.version);
     return { code: 0, isBroken: false };
   } catch (error) {
     const [directive, reason] = [directiveOf(error), inspect(error)];
     // The text of an error must not pass for a directive.
     const start = directive ? `::stint-${directive}\n` : /^\s*::stint-/.test(reason) ? " " : "";
     writeFileSync(file, start + reason.slice(0, REASON_LENGTH_MAX));
+    // A hook may leave nothing to wait for.
+    process.exitCode = 1;
     if (!isSnooze(error)) {
       console.error(reason);
       await callHook("onFailure", () => hooks.onFailure?.(run, error));
+      if (run.retriesLeft === 0 || directive === "no-retry")
+        await callHook("onFinalFailure", () => hooks.onFinalFailure?.(run, error));
     }
     return { code: 1, isBroken: !directive };
   } finally {
@@ -157,9 +188,13 @@ async function callHook(name: keyof Hooks, call: () => unknown): Promise<void> {
   }
 }
 
-function writeResult(file: string, value: unknown): void {
+function writeResult(file: string, value: unknown, version: number | undefined): void {
   try {
-    if (value !== undefined) writeFileSync(file, value instanceof Uint8Array ? value : JSON.stringify(value));
+    if (value instanceof Uint8Array) writeFileSync(file, value);
+    else if (value !== undefined) {
+      const { text, encoding } = encode("the result", value, version);
+      writeFileSync(file, process.env.STINT_PROTOCOL ? `::stint-encoding ${encoding}\t${text}` : text);
+    }
   } catch (cause) {
     throw new NoRetry("the job ran, but its result cannot be kept", { cause });
   }

@@ -61,3 +61,6 @@ export const VERSION_MAX = 1000;
 export const OTHER_CODE_SNOOZE_MS = 10_000;
 /** How long a job waits for the deployment of an action that it submits. It holds its slot. */
 export const DEPLOYMENT_WAIT_SECONDS = 900;
+
+/** The attempts for which a job waits if the code is too old for it. The delay grows with each, for about an hour. */
+export const MISFIT_ATTEMPTS_MAX = 26;

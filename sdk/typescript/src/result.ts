@@ -2,6 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
+import { decode } from "./encoding.js";
 import { JobFailedError, ResultElsewhereError } from "./errors.js";
 import type { Job } from "./gen/index.js";
 
@@ -30,6 +31,6 @@ export class Result {
 
   /** Parses the result as JSON, without validating its type. A job without a result gives `undefined`. */
   json<T = unknown>(): T {
-    return this.bytes.length > 0 ? JSON.parse(this.text()) : (undefined as T);
+    return decode(this.text(), this.job.resultEncoding) as T;
   }
 }

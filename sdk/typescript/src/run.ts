@@ -1,5 +1,7 @@
 /** The values of one job, which stay the same when its process moves on to another. */
 
+import { versionOf } from "./encoding.js";
+
 /** The job that a handler is called for. */
 export interface Run {
   readonly id: string;
@@ -24,12 +26,19 @@ export interface ServedRun extends Run {
   readonly deadline: Date | undefined;
   /** The submitter's trace context, as a carrier for OpenTelemetry's `propagation.extract`. */
   readonly trace: { readonly traceparent?: string; readonly tracestate?: string };
+  /** The `version` of the definition that has submitted the job, if one has. */
+  readonly version?: number;
+  /** Returns the encoding of a parameter, or an empty text. */
+  encoding?(name: string): string;
 }
 
 /** Returns the run that the environment describes now. */
 export function currentRun(signal: AbortSignal): ServedRun {
   const own = { ...process.env };
+  const suffix = (name: string) => name.replace(/[^a-zA-Z0-9]/gu, "_").toUpperCase();
   return {
+    version: versionOf(own.STINT_ENCODING_PAYLOAD ?? ""),
+    encoding: (name) => own[`STINT_ENCODING_${suffix(name)}`] ?? "",
     id: own.STINT_JOB_ID ?? "",
     action: own.STINT_ACTION ?? "",
     attempt: Number(own.STINT_ATTEMPT ?? 1),
@@ -39,7 +48,7 @@ export function currentRun(signal: AbortSignal): ServedRun {
     lease: BigInt(own.STINT_LEASE ?? 0),
     signal,
     parameter(name, fallback) {
-      const value = own[`STINT_PARAM_${name.replace(/[^a-zA-Z0-9]/gu, "_").toUpperCase()}`] ?? fallback;
+      const value = own[`STINT_PARAM_${suffix(name)}`] ?? fallback;
       if (value === undefined) throw new Error(`the job has no parameter "${name}"`);
       return value;
     },

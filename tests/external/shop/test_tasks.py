@@ -9,7 +9,6 @@ from unittest import mock
 
 import pytest
 from cluster import IDS, TIMEOUT, Cluster
-from django.core import checks
 from django.db import connection, transaction
 from django.tasks import TaskResult, default_task_backend
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist, TaskResultMismatch
@@ -20,6 +19,7 @@ from services import python, until
 from shop.probes import divide, echo, hold, introspect
 
 from stint import Client, RetryAfter, errors
+from stint._declare import file_defaults
 from stint.django.tasks import Backend
 from stint.testing import eager
 
@@ -126,22 +126,18 @@ def test_a_task_waits_for_the_commit(client: Client) -> None:
     assert str(ids) in python("django", "shell", "--command", program)
 
 
-def test_an_unset_on_commit_is_reported_below_warning() -> None:
-    (message,) = Backend("default", {}).check()
-    assert (message.id, message.is_serious(checks.WARNING)) == ("stint.I001", False)
-    assert Backend("default", {"OPTIONS": {"on_commit": False}}).check() == []
-
-
-def test_an_early_task_is_logged_once(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_task_waits_for_the_commit_by_default(client: Client) -> None:
     unset, chosen = Backend("default", {}), Backend("default", {"OPTIONS": {"on_commit": False}})
-    with eager():
-        unset.enqueue(echo, [], {})
+    with eager() as state:
         with transaction.atomic():
+            unset.enqueue(divide, [1], {})
             chosen.enqueue(echo, [], {})
-            for _ in range(2):
-                unset.enqueue(divide, [1], {})
-    (line,) = [record.message for record in caplog.records if record.name == "stint"]
-    assert "shop.probes.divide was enqueued in a transaction" in line
+        assert [job.arguments["task"] for job in state.jobs] == [echo.module_path, divide.module_path]
+
+
+def test_schedules_follow_the_time_zone() -> None:
+    with override_settings(TIME_ZONE="Europe/Berlin"):
+        assert file_defaults() == {"defaults": {"time_zone": "Europe/Berlin"}}
 
 
 def test_empty_queues_allow_any_name() -> None:

@@ -1,7 +1,6 @@
 """The test that `run` describes. Each worker has a mount namespace, so both have their own code at the same path."""
 
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -16,6 +15,7 @@ import harness
 import psycopg
 from celery import Celery
 from harness import Cluster, Daemon
+from postgres import postgres
 from releases import FUNCTIONS, write_release
 
 import stint
@@ -210,24 +210,6 @@ def running(command: list[str], directory: Path) -> Iterator[int]:
             yield process.pid
         finally:
             process.terminate()
-
-
-@contextmanager
-def postgres() -> Iterator[str]:
-    """Yields the directory with the socket of a server that has the default limit on connections."""
-    with tempfile.TemporaryDirectory() as directory:
-
-        def control(*words: str) -> None:
-            command = ["pg_ctl", "--silent", "--log=log", f"--pgdata={directory}/data", *words]
-            subprocess.run(command, cwd=directory, user="nobody", check=True)
-
-        shutil.chown(directory, "nobody")
-        control("init", "-o", "--auth=trust --username=cms --no-sync --no-locale --encoding=UTF8")
-        control("start", "-o", f"-k {directory} -c listen_addresses= -c fsync=off")
-        try:
-            yield directory
-        finally:
-            control("stop", "--mode=immediate")
 
 
 if __name__ == "__main__":

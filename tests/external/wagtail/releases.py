@@ -15,7 +15,7 @@ import os
 DEBUG = False
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "ATOMIC_REQUESTS": True}}
 INSTALLED_APPS = list(dict.fromkeys([*INSTALLED_APPS, "django.contrib.postgres"]))
-TASKS = {"default": {"BACKEND": "stint.django.tasks.Backend", "QUEUES": [], "OPTIONS": {"on_commit": True}}}
+TASKS = {"default": {"BACKEND": "stint.django.tasks.Backend", "QUEUES": []}}
 with open(os.environ["CMS_IMPORTS"], "a") as imports:
     imports.write("x")
 """

@@ -165,11 +165,11 @@ fn a_fork_is_reused_without_the_first_jobs_parameters() {
 fn forks_do_not_share_a_connection() {
     let connect = "server = socket.create_server(('127.0.0.1', 0))\n\
         database = socket.create_connection(server.getsockname())";
-    let done = App::new("preload = true", connect).run("database.send(b'x')");
-    assert!(
-        done.rest.contains("connect in the job") && done.rest.contains("BrokenPipe"),
-        "{done:?}"
-    );
+    let app = App::new("preload = true", connect);
+    let job = "database.send(b'x'); print(server.accept()[0].recv(9))";
+    for done in [app.run(job), app.run(job)] {
+        assert!(done.rest.contains("not forking") && done.out == ["b'x'"], "{done:?}");
+    }
 }
 
 #[test]

@@ -70,6 +70,7 @@ fn overtaken_results(state: &State) -> Vec<Command> {
     for job in state.jobs().filter(|job| job.running_attempt().is_some()) {
         for attempt in job.extra().attempts.iter().filter(|attempt| attempt.end.is_some()) {
             let run = Finished {
+                result_encoding: None,
                 job: job.id,
                 lease: attempt.lease,
                 exit: Exit { cause: ExitCause::Own, code: 0, signal: None },

@@ -3,7 +3,8 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use stint_client::{Code, v0};
-use stint_console::args::job::{Filter, Many};
+use stint_console::args::job::{Filter, Many, Retry};
+use stint_console::args::job_options::parameters;
 use stint_console::usage::Usage;
 
 use super::{Caller, ids};
@@ -82,6 +83,27 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
         }
         request.next = page.next;
     }
+}
+
+/// Runs `stint job retry`.
+pub(super) async fn retry(caller: &Caller, args: Retry) -> anyhow::Result<()> {
+    let operation = Operation::retry(args.again);
+    if args.params.is_empty() && args.without.is_empty() {
+        return run(caller, operation, args.many).await;
+    }
+    request(operation, &args.many)?;
+    let request = v0::RetryJobRequest {
+        again: args.again,
+        failed: args.many.filter.failed,
+        parameters: Some(v0::StringMap { entries: parameters(args.params)? }),
+        without: args.without,
+        ..Default::default()
+    };
+    for id in &args.many.ids {
+        let request = v0::RetryJobRequest { id: ids::job(caller, id).await?, ..request.clone() };
+        caller.printer.submitted(&caller.client.retry(request).await?)?;
+    }
+    Ok(())
 }
 
 async fn by_id(caller: &Caller, operation: Operation, many: &Many) -> anyhow::Result<()> {

@@ -57,9 +57,7 @@ pub(crate) async fn run(
             let id = ids::job(caller, &one.id).await?;
             caller.printer.notifications(&caller.client.list_job_notifications(&id).await?)?;
         }
-        Command::Retry(args) => {
-            bulk::run(caller, bulk::Operation::retry(args.again), args.many).await?;
-        }
+        Command::Retry(args) => bulk::retry(caller, args).await?,
         Command::Dismiss(many) => bulk::run(caller, bulk::Operation::Dismiss, many).await?,
         Command::Failures(args) => failures(caller, args).await?,
         Command::Cancel(args) => {

@@ -51,10 +51,15 @@ impl Client {
     /// ```
     pub async fn run_job_again(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
-        self.retry(v0::RetryJobRequest { id, idempotency_key, failed: false, again: true }).await
+        self.retry(v0::RetryJobRequest { id, idempotency_key, again: true, ..Default::default() })
+            .await
     }
 
-    pub(super) async fn retry(&self, mut request: v0::RetryJobRequest) -> Result<v0::Job, Error> {
+    /// Retries a job with any options, such as corrected parameters. Returns the job that has the work.
+    ///
+    /// # Errors
+    /// [`Conflict`](crate::Code::Conflict) if the work needs no retry.
+    pub async fn retry(&self, mut request: v0::RetryJobRequest) -> Result<v0::Job, Error> {
         let policy = self.ensure_key(&mut request.idempotency_key);
         self.change(policy, rpc!(JobsClient.retry_job(request))).await
     }

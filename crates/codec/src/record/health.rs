@@ -34,7 +34,7 @@ record! {
 
 convert! {
     LastRun => Option<pb::LastRun> { |run| Some(run.to_wire()), |wire| required(wire, "last failure") }
-    BTreeMap<String, String> => pb::StringMap { |map| pb::StringMap { entries: map.clone() }, |wire| Ok(wire.entries) }
+    BTreeMap<String, String> => pb::StringMap { |map| pb::StringMap { entries: map.clone(), encodings: BTreeMap::new() }, |wire| Ok(wire.entries) }
     Notification => Option<pb::StringMap> {
         |notification| notification.to_parameters().to_wire(),
         |wire| Self::from_parameters(&or_default(wire)?).ok_or_else(|| missing("storm notification")),

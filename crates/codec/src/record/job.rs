@@ -73,6 +73,7 @@ record! {
             alarm,
             slow: slow_ms,
             result,
+            result_encoding,
             flow,
             progress,
             first_day,

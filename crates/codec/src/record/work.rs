@@ -47,7 +47,7 @@ record! {
     Profile => Profile { labels, runs_max, version, warnings, place, keeps_runs, unable, level, reserves, fencing }
     ReserveUse => ReserveUse { team, reserve, used, limit }
     Compaction => Compact { worker, epoch, job, lease, by as Retention { to_keep, max_age: max_age_ms }, jobs }
-    Finished => Finished { job, lease, exit, result, usage, output, error_line }
+    Finished => Finished { job, lease, exit, result, result_encoding, usage, output, error_line }
     DisconnectedRun => DisconnectedRun { job, lease, renewal }
     Draining => Draining { since: since_ms, stops_at: stops_at_ms }
     Saturation => Saturation { bottleneck, oversized }

@@ -64,6 +64,7 @@ record! {
         ended_at: ended_at_ms,
         items,
         result,
+        result_encoding,
         result_bytes,
     }
     StepFailure => StepFailure { step, job, detail, exit_code }

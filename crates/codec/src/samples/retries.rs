@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use stint_core::{
     AttemptEnd, ChildSubmission, Command, CronKind, Declare, DeclaredChange, Detail, Epoch,
-    ExitCause, Firing, JobSpec, LeaseId, Level, Missed, NewJob, NewJobExtra, NumberedChild,
-    Overlap, Parent, Parts, Pause, Policy, Rule, Span, Subject, TeamAccount, Timestamp, TokenHash,
-    TraceContext, UniqueUntil,
+    ExitCause, Finished, Firing, JobSpec, LeaseId, Level, Missed, NewJob, NewJobExtra,
+    NumberedChild, Overlap, Parameters, Parent, Parts, Pause, Policy, Rule, Span, Subject,
+    TeamAccount, Timestamp, TokenHash, TraceContext, UniqueUntil,
 };
 
 use super::{JOB, exit, worker_id};
@@ -61,8 +61,8 @@ fn trace() -> Arc<TraceContext> {
     Arc::new(TraceContext { parent: "00-1-2-01".to_owned(), state: "a=b".to_owned() })
 }
 
-/// Returns the commands and the checkpoint of level 9 with numbered children, a shared set, a declared pause, kinds
-/// and identities.
+/// Returns the commands and the checkpoint of level 9 with numbered children, a shared set, a declared pause, kinds,
+/// identities and encodings.
 pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
     let submission = ChildSubmission { id: JOB, work: [7; 16] };
     let number = Command::NumberChildren {
@@ -81,6 +81,9 @@ pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
     let identities = vec![(Subject::Action("a".into()), Subject::Action("b".into()))];
     let teams = vec![TeamAccount { name: "data".into(), identity: 7, ..Default::default() }];
     let numbered_children = vec![NumberedChild { parent: JOB, submission, number: 1 }];
+    let mut parameters = Parameters::from([("day".to_owned(), "2027-01-04".to_owned())]);
+    parameters.set_encoding("day", r#"{"text":true,"type":"date"}"#);
+    let run = Finished { result_encoding: Some("{}".into()), ..exit(ExitCause::Own) };
     let parts = Parts {
         crons,
         identities,
@@ -93,6 +96,8 @@ pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
         vec![
             ("number_children", number),
             ("share_set", share),
+            ("correct", Command::Correct { job: JOB, parameters }),
+            ("finish", Command::Finish { worker: worker_id(), epoch: Epoch(2), runs: vec![run] }),
             ("fire", Command::Fire(vec![firing])),
         ],
         parts,

@@ -143,6 +143,7 @@ fn of_job(job: &Job) -> usize {
         first_day: _,
         revision: _,
         result,
+        result_encoding,
         flow,
         progress,
     } = job.extra();
@@ -157,6 +158,7 @@ fn of_job(job: &Job) -> usize {
         + of_strings(from_config.iter())
         + attempts.iter().map(of_attempt).sum::<usize>()
         + result.as_deref().map_or(0, JobResult::text_bytes)
+        + of_strings(result_encoding)
         + progress.as_deref().map_or(0, |last| size_of_val(last) + last.progress.message.len())
         + flow.as_ref().map_or(0, |flow| flow.bytes())
 }
@@ -345,7 +347,11 @@ fn of_declaration(declaration: &Declaration) -> usize {
 }
 
 fn of_parameters(parameters: &Parameters) -> usize {
-    parameters.iter().map(|(name, value)| ELEMENT_BYTES + name.len() + value.len()).sum()
+    parameters
+        .iter()
+        .chain(parameters.encodings())
+        .map(|(name, value)| ELEMENT_BYTES + name.len() + value.len())
+        .sum()
 }
 
 fn of_capacity(capacity: &CapacityMap) -> usize {

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{Conclusion, Filter, Item, Job, JobId, Status, StepKind};
+use stint_core::limits::ITEM_LIST_BYTES_MAX;
+use stint_core::{
+    Conclusion, FanOut, Filter, Job, JobId, JobResult, Status, StepKind, StepState,
+    encoding_of_list,
+};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
@@ -16,6 +20,8 @@ use crate::requests::read::decoded;
 pub struct Gathered {
     /// The next part of the array's text.
     pub text: String,
+    /// The encoding of each of the page's items, or an empty text for one without.
+    pub encodings: Vec<String>,
     /// The item at which the next page starts, or `None` after the last page.
     pub next: Option<usize>,
 }
@@ -63,17 +69,18 @@ impl Replica {
         self.read_jobs(move |applied| {
             let job = find_job(applied, fan_out)?;
             let Some(own) = job.as_ref().and_then(|job| job.fan_out()) else { return Ok(None) };
-            let mut text = if from == 0 { "[".to_owned() } else { String::new() };
-            for (index, item) in own.items.iter().enumerate().skip(from) {
-                if text.len() >= GATHERED_PAGE_BYTES {
-                    return Ok(Some(Gathered { text, next: Some(index) }));
-                }
-                let Some(result) = result_of(applied, item)? else { return Ok(None) };
-                text.extend([if index == 0 { "" } else { ",\n" }, &result]);
-            }
-            Ok(Some(Gathered { text: text + "]\n", next: None }))
+            gather(applied, own, from, GATHERED_PAGE_BYTES)
         })
         .await
+    }
+
+    /// Gives a successful run the result of its last step, which history keeps as long as the run. Other jobs stay as they are.
+    pub async fn with_result(&self, mut job: Arc<Job>) -> Result<Arc<Job>, Error> {
+        let Some(last) = last_step(&job) else { return Ok(job) };
+        let (result, encoding) = self.read_local(move |applied| value_of(applied, last)).await?;
+        let extra = Arc::make_mut(&mut job).extra_mut();
+        (extra.result, extra.result_encoding) = (result, encoding);
+        Ok(job)
     }
 
     /// Adds the action and the latest time of the items to a filter for the children of a fan-out. That keeps the list
@@ -123,14 +130,75 @@ impl Replica {
     }
 }
 
-/// Returns the JSON text for one item, or `None` if its record is gone.
-fn result_of(applied: &Applied, item: &Item) -> Result<Option<String>, Error> {
-    let null = || "null".to_owned();
-    let Some(id) = item.job.filter(|_| item.conclusion == Some(Conclusion::Succeeded)) else {
-        return Ok(Some(null()));
+/// Returns the job of the last step of a successful run, if that step has succeeded.
+fn last_step(job: &Job) -> Option<JobId> {
+    let run = job.workflow_run().filter(|_| job.status == Status::Done)?;
+    let record = run.steps.get(run.workflow.last_step()?)?;
+    (record.state == StepState::Succeeded).then_some(record.job)
+}
+
+/// A result and its encoding.
+type Value = (Option<Arc<JobResult>>, Option<Arc<str>>);
+
+/// Returns the result of a step. One that cannot be returned becomes a reference, so that it does not pass for none.
+fn value_of(applied: &Applied, id: JobId) -> Result<Value, Error> {
+    let elsewhere = |location| {
+        Ok((Some(Arc::new(JobResult::Reference { location, bytes: 0, sha256: [0; 32] })), None))
     };
-    let job = find_job(applied, id)?.filter(|job| job.status != Status::Deleted);
-    Ok(job.map(|job| job.extra().result.as_ref().map_or_else(null, |result| result.to_json())))
+    let Some(job) = find_job(applied, id)?.filter(|job| job.status != Status::Deleted) else {
+        return elsewhere(format!("the deleted job {id}"));
+    };
+    if let Some(inner) = last_step(&job) {
+        return value_of(applied, inner);
+    }
+    let Some(fan_out) = job.fan_out() else {
+        let extra = Some(job.extra()).filter(|_| job.status == Status::Done);
+        return Ok(extra
+            .map(|it| (it.result.clone(), it.result_encoding.clone()))
+            .unwrap_or_default());
+    };
+    match gather(applied, fan_out, 0, ITEM_LIST_BYTES_MAX)? {
+        Some(Gathered { text, encodings, next: None }) => Ok((
+            Some(Arc::new(JobResult::Inline(text.into()))),
+            encoding_of_list(&encodings).map(Arc::from),
+        )),
+        Some(_) | None => elsewhere(format!("the items of job {id}")),
+    }
+}
+
+/// Reads a page that ends once it has `bytes`. Returns `None` if the record of an item is gone.
+fn gather(
+    applied: &Applied,
+    own: &FanOut,
+    from: usize,
+    bytes: usize,
+) -> Result<Option<Gathered>, Error> {
+    let mut page =
+        Gathered { text: if from == 0 { "[" } else { "" }.to_owned(), ..Gathered::default() };
+    let mut encoding_bytes = 0;
+    for (index, item) in own.items.iter().enumerate().skip(from) {
+        if page.text.len() >= bytes || encoding_bytes >= bytes {
+            return Ok(Some(Gathered { next: Some(index), ..page }));
+        }
+        let (mut result, mut encoding) = ("null".to_owned(), "");
+        let id = item.job.filter(|_| item.conclusion == Some(Conclusion::Succeeded));
+        let job = id.map(|id| find_job(applied, id)).transpose()?;
+        if let Some(job) = &job {
+            let Some(job) = job.as_ref().filter(|job| job.status != Status::Deleted) else {
+                return Ok(None);
+            };
+            let own = job.extra().result.as_deref();
+            result = own.map_or(result, JobResult::to_json);
+            if !matches!(own, Some(JobResult::Reference { .. })) {
+                encoding = job.extra().result_encoding.as_deref().unwrap_or_default();
+            }
+        }
+        page.text.extend([if index == 0 { "" } else { ",\n" }, &result]);
+        encoding_bytes += encoding.len();
+        page.encodings.push(encoding.to_owned());
+    }
+    page.text.push_str("]\n");
+    Ok(Some(page))
 }
 
 /// Looks up a job in the order in which it moves from the state to history, so that it cannot be missed.

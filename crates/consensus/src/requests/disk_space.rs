@@ -62,6 +62,7 @@ impl SpaceClass {
             Command::Secrets(change) => when(matches!(**change, SecretsChange::Delete { .. })),
             Command::Bulk(bulk) => unless(WorkSource::Clients, !matches!(**bulk, Bulk::Retry(_))),
             Command::SubmitAll(_)
+            | Command::Correct { .. }
             | Command::PutCron(_)
             | Command::PutActionConfig(_)
             | Command::Declare(_) => Self::Memory(WorkSource::Clients),

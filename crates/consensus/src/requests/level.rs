@@ -1,6 +1,6 @@
 //! Holds requests back while the cluster is below the floor, and rejects commands that need a higher level than it has.
 
-use stint_core::{Command, Level, MembersChange};
+use stint_core::{Command, Feature, Level, MembersChange};
 
 use crate::error::Error;
 use crate::requests::handle::Requests;
@@ -21,11 +21,22 @@ impl Requests {
         self.check_level_for(command)
     }
 
+    /// Lets a worker report results during an upgrade. Their readers then go by annotations, as for any job of 0.3.0.
+    pub(crate) fn drop_unsupported_encodings(&self, command: &mut Command) {
+        if let Command::Finish { runs, .. } = command
+            && !self.level().supports(Feature::Encodings)
+        {
+            for run in runs {
+                run.result_encoding = None;
+            }
+        }
+    }
+
     /// Checks a command against the locally applied feature level. A stale rejection is safe to retry, and an
     /// acceptance stays valid because the level never falls.
     pub(crate) fn check_level_for(&self, command: &Command) -> Result<(), Error> {
         let has = self.level();
-        let needs = command.newer_feature().map_or(Level::FLOOR, stint_core::Feature::level);
+        let needs = command.newer_feature().map_or(Level::FLOOR, Feature::level);
         let is_for_raise = matches!(command, Command::RaiseLevel { .. })
             || matches!(command, Command::Members(it) if matches!(**it, MembersChange::Join { .. }));
         if needs <= has || is_for_raise { Ok(()) } else { Err(Error::LevelTooLow { needs, has }) }

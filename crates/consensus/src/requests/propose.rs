@@ -57,6 +57,7 @@ fn is_idempotent(command: &Command) -> bool {
         Command::Tick
         | Command::Submit(_)
         | Command::SubmitAll(_)
+        | Command::Correct { .. }
         | Command::Cancel { .. }
         | Command::ForceCancel { .. }
         | Command::Delete { .. }
@@ -114,6 +115,7 @@ impl Requests {
             let started = Instant::now();
             let cutoff = self.limit_output(&mut command).await?;
             self.limit_retries(&mut command).await;
+            self.drop_unsupported_encodings(&mut command);
             let outcome = self.propose_until_answered(&command, origin).await;
             if outcome.is_ok() {
                 self.proposals.record(started.elapsed());

@@ -354,6 +354,12 @@ pub struct Retry {
     /// Also repeat work that has succeeded, or has a retry.
     #[arg(long)]
     pub again: bool,
+    /// Add or replace a parameter. A job that is waiting for a worker is corrected, and keeps its ID.
+    #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair, requires = "ids", conflicts_with = "dry_run")]
+    pub params: Vec<(String, String)>,
+    /// Remove a parameter, in the same way.
+    #[arg(long, value_name = "NAME", requires = "ids", conflicts_with = "dry_run")]
+    pub without: Vec<String>,
 }
 
 /// Returns the options of [`Filter`]. clap leaves the group of a struct empty if the struct flattens another.

@@ -60,7 +60,9 @@ fn complete_one(
 /// Drops the data that a job needed only while it was unfinished, so that history does not store it.
 fn drop_working_data(job: &mut Job) {
     match &mut job.flow_mut().role {
-        JobRole::WorkflowRun(run) => run.steps.iter_mut().for_each(|record| record.result = None),
+        JobRole::WorkflowRun(run) => {
+            run.steps.iter_mut().for_each(|it| (it.result, it.result_encoding) = (None, None));
+        }
         JobRole::FanOut(fan_out) => fan_out.pending = PendingItems::default(),
         JobRole::Process | JobRole::Approval(_) | JobRole::Wait(_) => {}
     }

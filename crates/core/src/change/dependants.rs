@@ -93,6 +93,8 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
         record.reason = job.end_reason().map(|reason| reason.kind);
         record.items = job.fan_out().filter(|_| job.started_at().is_some()).map(|own| own.counts);
         record.set_result(normalized.as_ref().or(result));
+        record.result_encoding =
+            job.extra().result_encoding.clone().filter(|_| job.status == Status::Done);
         if record.state.is_failure() && !step.may_fail && !is_canceled && run.failure.is_none() {
             run.failure = Some(failure_of(level, job, link.name.clone()));
         }

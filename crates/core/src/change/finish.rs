@@ -2,7 +2,7 @@
 
 use crate::change::attempt::{self, Loss};
 use crate::change::{consequence, ending, failures, lines, retry, workflow};
-use crate::record::bounds::result_within_limits;
+use crate::record::bounds::{encoding_within_limits, result_within_limits};
 use crate::record::{
     Answer, AttemptEnd, Backoff, Detail, Ending, Epoch, Events, Exit, ExitCause, Finished, JobId,
     Phrase, Reply, Span, Status, WorkerId, limits,
@@ -32,6 +32,7 @@ pub(crate) fn finish(
                     | ExitCause::Unstarted
                     | ExitCause::Snooze(_)
             );
+            run.result_encoding.as_deref().map_or(Ok(()), encoding_within_limits)?;
             let mut is_masked = false;
             if let Some(result) = run.result.filter(|_| !is_cut_short) {
                 result_within_limits(&result, bytes_max)?;
@@ -41,6 +42,9 @@ pub(crate) fn finish(
                         .get(&run.job)
                         .is_some_and(|job| state.may_be_masked(worker, job, &result));
                 state.resize(run.job, |job| job.extra_mut().result = Some(result));
+            }
+            if run.result_encoding.is_some() && !is_cut_short {
+                state.resize(run.job, |job| job.extra_mut().result_encoding = run.result_encoding);
             }
             if let Some(output) = run.output {
                 // The run ends even if the job has reached its limit of lines.

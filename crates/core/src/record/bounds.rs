@@ -48,8 +48,13 @@ pub(crate) fn parameters_within_limits(parameters: Option<&Parameters>) -> Resul
     let Some(parameters) = parameters else { return Ok(()) };
     at_most("number of parameters", parameters.len(), limits::PARAMETERS_MAX)?;
     at_most("bytes of parameters", parameters.bytes(), count(limits::PARAMETER_BYTES_MAX))?;
+    parameters.encodings().try_for_each(|(_, text)| encoding_within_limits(text))?;
     let longest = parameters.keys().map(str::len).max().unwrap_or(0);
     at_most("length of a parameter name", longest, limits::NAME_BYTES_MAX)
+}
+
+pub(crate) fn encoding_within_limits(text: &str) -> Result<(), Refusal> {
+    at_most("bytes of an encoding", text.len(), limits::ENCODING_BYTES_MAX)
 }
 
 /// Checks the size of a job's parameters after defaults are added. Each source was already checked

@@ -7,10 +7,10 @@ use crate::record::{
     ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, ChildSubmission,
     Compaction, CronKey, Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing,
     Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, LineBatch, MaintenanceId,
-    MembersChange, NewCron, NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parent,
-    Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain, RunOptions,
-    Saturation, SecretsChange, SettingsChange, Span, Start, TeamName, TimeReset, Timestamp,
-    TokenHash, TokenId, Usage, WorkerId,
+    MembersChange, NewCron, NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parameters,
+    Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain,
+    RunOptions, Saturation, SecretsChange, SettingsChange, Span, Start, TeamName, TimeReset,
+    Timestamp, TokenHash, TokenId, Usage, WorkerId,
 };
 
 mod level;
@@ -24,6 +24,8 @@ pub enum Command {
     Submit(NewJob),
     /// Submits up to [`crate::limits::BATCH_MAX`] jobs atomically.
     SubmitAll(Vec<NewJob>),
+    /// Replaces the parameters of a queued job, and ends its snooze.
+    Correct { job: JobId, parameters: Parameters },
     /// Cancels a queued or running job.
     Cancel { job: JobId },
     /// Cancels a job and all its descendants, including the steps of a workflow that always run.
@@ -359,6 +361,8 @@ pub struct Finished {
     pub exit: Exit,
     /// The job's result. `None` below feature level 5.
     pub result: Option<Arc<JobResult>>,
+    /// See [`crate::JobExtra::result_encoding`].
+    pub result_encoding: Option<Arc<str>>,
     /// `None` below feature level 6.
     pub usage: Option<Usage>,
     /// The last lines of the run. `None` below feature level 7.

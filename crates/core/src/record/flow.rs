@@ -123,6 +123,8 @@ pub struct StepRecord {
     pub items: Option<ItemCounts>,
     /// The result, while the run is unfinished and if a later step reads it.
     pub result: Option<Arc<str>>,
+    /// The encoding of `result`, for as long as that is kept.
+    pub result_encoding: Option<Arc<str>>,
     /// The size of a result that a later step reads, even if it is too large to keep.
     pub result_bytes: u64,
 }
@@ -395,14 +397,15 @@ impl WorkflowRun {
         let fits =
             is_read && cluster_has_space && self.result_bytes() <= limits::RUN_RESULTS_BYTES_MAX;
         if let Some(record) = self.steps.get_mut(step).filter(|_| !fits) {
-            record.result = None;
+            (record.result, record.result_encoding) = (None, None);
             record.result_bytes *= u64::from(is_read);
         }
     }
 
     /// Returns the total size of the results that it keeps.
     pub(crate) fn result_bytes(&self) -> usize {
-        self.steps.iter().filter_map(|record| record.result.as_deref()).map(str::len).sum()
+        let texts = self.steps.iter().flat_map(|it| it.result.iter().chain(&it.result_encoding));
+        texts.map(|text| text.len()).sum()
     }
 }
 
@@ -426,6 +429,7 @@ impl StepRecord {
             ended_at: None,
             items: None,
             result: None,
+            result_encoding: None,
             result_bytes: 0,
         }
     }

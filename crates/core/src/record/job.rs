@@ -129,6 +129,8 @@ pub struct JobExtra {
     /// The run time after which a `slow` notification is sent.
     pub slow: Option<Span>,
     pub result: Option<Arc<JobResult>>,
+    /// How to read the result. A job can have this without a result, if its handler has returned nothing.
+    pub result_encoding: Option<Arc<str>>,
     /// Its predecessors and its place in a workflow, if it has either.
     pub flow: Option<Box<Flow>>,
     /// The last report of the latest attempt.
@@ -178,6 +180,7 @@ impl JobExtra {
         alarm: Alarm::Off,
         slow: None,
         result: None,
+        result_encoding: None,
         flow: None,
         progress: None,
         first_day: None,
@@ -283,7 +286,8 @@ impl Job {
     /// Returns the size of the parameter names and values, plus the results that it holds for its steps
     /// or while waiting for children, and its `tracestate`.
     pub(crate) fn parameter_bytes(&self) -> u64 {
-        let result = self.extra().result.as_deref().map_or(0, JobResult::text_bytes);
+        let result = self.extra().result.as_deref().map_or(0, JobResult::text_bytes)
+            + self.extra().result_encoding.as_deref().map_or(0, str::len);
         let of_steps = self.workflow_run().map_or(0, WorkflowRun::result_bytes);
         let trace = self.extra().trace.as_ref().map_or(0, |trace| trace.state.len());
         self.spec.parameters.as_ref().map_or(0, Parameters::bytes)
@@ -328,14 +332,11 @@ impl Job {
     /// Checks whether the job was submitted with `spec` and `retries`, ignoring values that came from
     /// defaults.
     pub(crate) fn is_submitted_as(&self, spec: &JobSpec, retries: Option<u32>) -> bool {
-        let has_own = if self.from_config.is_empty() {
-            self.spec.parameters == spec.parameters
-        } else {
-            let all = self.spec.parameters.iter().flatten();
-            let own = all.filter(|(name, _)| !self.from_config.contains(name));
-            own.eq(spec.parameters.iter().flatten())
-        };
-        has_own
+        let all = self.spec.parameters.iter().flatten();
+        let own = all.filter(|(name, _)| !self.from_config.contains(name));
+        own.eq(spec.parameters.iter().flatten())
+            && (!self.from_config.is_empty()
+                || self.spec.parameters.is_some() == spec.parameters.is_some())
             && self.spec.action == spec.action
             && self.wrote(DefaultedField::CapacityMap, self.spec.capacity_map.as_ref())
                 == spec.capacity_map.as_ref()

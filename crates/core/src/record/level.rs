@@ -41,6 +41,8 @@ pub enum Feature {
     CountedCopies,
     /// Cursors that name the filter which they belong to.
     ScopedCursors,
+    /// The encodings of parameters and results, and the correction of a queued job.
+    Encodings,
 }
 
 impl Feature {
@@ -58,7 +60,8 @@ impl Feature {
             | Self::Reservations
             | Self::RelativeDelays
             | Self::CountedCopies
-            | Self::ScopedCursors => Level(9),
+            | Self::ScopedCursors
+            | Self::Encodings => Level(9),
         }
     }
 }

@@ -382,6 +382,9 @@ pub const EVERYWHERE_PER_ENTRY_MAX: usize = 4_096;
 /// The most jobs in one batch. A full batch delays other proposals by some tens of milliseconds.
 pub const BATCH_MAX: usize = 10_000;
 
+/// The size of the encoding of one parameter or result. It holds the types of 10,000 list items that differ.
+pub const ENCODING_BYTES_MAX: usize = 64 * 1024;
+
 /// The largest result that is stored in the job's record.
 pub const RESULT_BYTES_MAX: usize = 64 * 1024;
 

@@ -7,9 +7,9 @@ use std::fmt;
 use crate::record::bounds::count;
 use crate::record::limits;
 
-/// A job's parameters, sorted by name.
+/// A job's parameters, sorted by name. A value can have an *encoding*, in which a client library says how to read it.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub struct Parameters(Box<[(Box<str>, Box<str>)]>);
+pub struct Parameters(Box<[Entry]>);
 
 impl Parameters {
     pub fn new() -> Self {
@@ -26,12 +26,28 @@ impl Parameters {
 
     pub fn get(&self, name: &str) -> Option<&str> {
         let at = self.find(name).ok()?;
-        self.0.get(at).map(|(_, value)| &**value)
+        self.0.get(at).map(|entry| &*entry.value)
     }
 
-    /// Returns the total size of the names and values.
+    pub(crate) fn encoding(&self, name: &str) -> Option<&str> {
+        self.0.get(self.find(name).ok()?)?.encoding.as_deref()
+    }
+
+    /// Returns the parameters that have an encoding, each with it.
+    pub fn encodings(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().filter_map(|entry| Some((&*entry.name, entry.encoding.as_deref()?)))
+    }
+
+    /// Sets the encoding of a parameter, and returns whether that exists.
+    pub fn set_encoding(&mut self, name: &str, encoding: &str) -> bool {
+        let entry = self.find(name).ok().and_then(|at| self.0.get_mut(at));
+        entry.map(|entry| entry.encoding = Some(encoding.into())).is_some()
+    }
+
+    /// Returns the total size of the names, values and encodings.
     pub(crate) fn bytes(&self) -> u64 {
-        count(self.iter().map(|(name, value)| name.len() + value.len()).sum())
+        let texts = self.iter().chain(self.encodings());
+        count(texts.map(|(name, text)| name.len() + text.len()).sum())
     }
 
     /// Returns their approximate memory, which for many short parameters is far more than their size.
@@ -51,33 +67,50 @@ impl Parameters {
         self.iter().map(|(name, _)| name)
     }
 
-    /// Adds a parameter, or replaces the value of an existing one.
+    /// Adds a parameter, or replaces the value of an existing one, which loses its encoding.
     pub fn insert(&mut self, name: String, value: String) {
-        let (name, value) = (name.into_boxed_str(), value.into_boxed_str());
         let at = self.find(&name);
         let mut all = std::mem::take(&mut self.0).into_vec();
         match at {
-            Ok(at) => all.splice(at..=at, [(name, value)]).for_each(drop),
-            Err(at) => all.insert(at, (name, value)),
+            Ok(at) => all.splice(at..=at, [Entry::new(name, value)]).for_each(drop),
+            Err(at) => all.insert(at, Entry::new(name, value)),
         }
         self.0 = all.into_boxed_slice();
+    }
+
+    /// Removes a parameter, and returns whether it existed.
+    pub fn remove(&mut self, name: &str) -> bool {
+        let had = self.contains_key(name);
+        self.0 = self.0.iter().filter(|entry| *entry.name != *name).cloned().collect();
+        had
     }
 
     /// Adds parameters whose names are all new. Unlike repeated inserts, this moves the existing ones only once.
     pub(crate) fn add_new(&mut self, new: &[(&str, &str)]) {
         let mut all = std::mem::take(&mut self.0).into_vec();
-        all.extend(new.iter().map(|(name, value)| ((*name).into(), (*value).into())));
+        all.extend(new.iter().map(|(name, value)| Entry::new(*name, *value)));
         all.sort();
         self.0 = all.into_boxed_slice();
     }
 
     fn find(&self, name: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|(known, _)| (**known).cmp(name))
+        self.0.binary_search_by(|entry| (*entry.name).cmp(name))
     }
 }
 
-/// A name and its value.
-type Entry = (Box<str>, Box<str>);
+/// One of the [`Parameters`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entry {
+    name: Box<str>,
+    value: Box<str>,
+    encoding: Option<Box<str>>,
+}
+
+impl Entry {
+    fn new(name: impl Into<Box<str>>, value: impl Into<Box<str>>) -> Self {
+        Self { name: name.into(), value: value.into(), encoding: None }
+    }
+}
 
 /// An iterator over names and values.
 pub(crate) type Iter<'a> = std::iter::Map<std::slice::Iter<'a, Entry>, fn(&Entry) -> (&str, &str)>;
@@ -87,15 +120,14 @@ impl<'a> IntoIterator for &'a Parameters {
     type IntoIter = Iter<'a>;
 
     fn into_iter(self) -> Iter<'a> {
-        let texts: fn(&Entry) -> (&str, &str) = |(name, value)| (name, value);
+        let texts: fn(&Entry) -> (&str, &str) = |entry| (&entry.name, &entry.value);
         self.0.iter().map(texts)
     }
 }
 
 impl From<BTreeMap<String, String>> for Parameters {
     fn from(map: BTreeMap<String, String>) -> Self {
-        let boxed = |(name, value): (String, String)| (name.into(), value.into());
-        Self(map.into_iter().map(boxed).collect())
+        Self(map.into_iter().map(|(name, value)| Entry::new(name, value)).collect())
     }
 }
 
@@ -120,7 +152,8 @@ impl<const N: usize> From<[(String, String); N]> for Parameters {
 
 impl fmt::Debug for Parameters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map().entries(self).finish()
+        let encodings = self.encodings().map(|(name, text)| (("encoding", name), text));
+        f.debug_map().entries(self).entries(encodings).finish()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::record::{Bulk, Command, JobId, NewJob, Span, Timestamp};
+use crate::record::{Bulk, Command, Job, JobId, NewJob, SENDER_PREFIX, Span, Timestamp};
 
 /// The rarely used fields of a [`NewJob`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -46,6 +46,16 @@ impl NewJob {
     /// Returns the job that will wait for this one as its child.
     pub(crate) fn parent_id(&self) -> Option<JobId> {
         self.parent.filter(|_| self.submitted_by().is_none()).map(|parent| parent.job)
+    }
+}
+
+impl Job {
+    /// Checks whether [`Command::Correct`] applies. A step gets its parameters from its run, and a sender from the cluster.
+    pub fn can_be_corrected(&self) -> bool {
+        self.is_claimable()
+            && self.has_process()
+            && self.step().is_none()
+            && !self.spec.action.starts_with(SENDER_PREFIX)
     }
 }
 

@@ -11,6 +11,7 @@ use crate::record::bounds::truncated;
 use crate::record::{ActionName, Level, OldRule, Span, limits};
 
 mod adopt;
+mod encoding;
 mod graph;
 mod json;
 mod only;
@@ -19,6 +20,7 @@ mod template;
 
 pub(crate) use adopt::Selection;
 pub use adopt::{Adopted, Repairs, Resume};
+pub use encoding::{encoding_of_list, is_encoding};
 pub(crate) use json::{JsonReader, items_of};
 pub use template::Template;
 pub(crate) use template::{BoundTemplate, Scope};
@@ -186,6 +188,11 @@ impl Workflow {
     /// Returns the action names of its approvals and `wait_for` steps, which are not declared.
     pub fn approval_actions(&self) -> impl Iterator<Item = &ActionName> {
         self.steps().iter().filter(|step| step.only_waits()).map(|step| &step.action)
+    }
+
+    /// Returns the index of the step whose result is that of a run: the last one that works, apart from cleanup.
+    pub fn last_step(&self) -> Option<usize> {
+        self.steps.iter().rposition(|step| !step.only_waits() && !step.when.handles_failure())
     }
 
     /// Returns the index of the step with this name.

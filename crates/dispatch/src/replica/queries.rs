@@ -96,7 +96,11 @@ pub(super) async fn input(
     let page = replica.gathered(fan_out, from).await.map_err(failed)?.ok_or_else(|| {
         Error::Refused(format!("job {fan_out} or one of its items is no longer in history"))
     })?;
-    Ok(InputPage { text: page.text, next: page.next.and_then(|next| next.try_into().ok()) })
+    Ok(InputPage {
+        text: page.text,
+        encodings: page.encodings,
+        next: page.next.and_then(|next| next.try_into().ok()),
+    })
 }
 
 pub(super) async fn removed_runs(

@@ -190,9 +190,9 @@ impl WorkerStream {
             }),
             Some(from_worker::Kind::Input(request)) => self.begin(call, CALLS_MAX, async move {
                 let pb::InputRequest { job, parameter, from } = request;
-                let InputPage { text, next } =
+                let InputPage { text, encodings, next } =
                     queries::input(&hub.replica, me, job_id(&job)?, &parameter, from).await?;
-                Ok(Kind::Input(pb::InputPage { text, next }))
+                Ok(Kind::Input(pb::InputPage { text, encodings, next }))
             }),
             Some(from_worker::Kind::Secrets(request)) => self.begin(call, CALLS_MAX, async move {
                 let (job, lease) = (job_id(&request.job)?, LeaseId(request.lease));

@@ -158,7 +158,7 @@ impl Api {
         }
         let view = if has_key {
             let job = Box::pin(self.submit_once_quickly(caller, new)).await?;
-            JobView { is_existing: job.id != id, ..self.view(caller, job) }
+            JobView { is_existing: job.id != id, ..self.view_with_result(caller, job).await? }
         } else {
             self.submit_new(caller, new, has_key).await?
         };
@@ -250,7 +250,17 @@ impl Api {
     pub(crate) async fn get_job(&self, caller: &Caller, id: JobId) -> Result<JobView, ApiError> {
         caller.set_job(id);
         let _slot = self.acquire_call_slot(caller).await?;
-        Ok(self.view(caller, self.existing(id).await?))
+        self.view_with_result(caller, self.existing(id).await?).await
+    }
+
+    /// Like [`Self::view`], but a run of a workflow gets its result, which takes a read.
+    pub(super) async fn view_with_result(
+        &self,
+        caller: &Caller,
+        job: Arc<Job>,
+    ) -> Result<JobView, ApiError> {
+        Ok(self
+            .view(caller, self.replica.with_result(job).await.map_err(ApiError::from_read_error)?))
     }
 
     /// Cancels an unfinished job. Repeating the call has no further effect. A run still executes its `always` steps,
@@ -392,7 +402,8 @@ pub(super) fn require_action(action: &str) -> Result<(), ApiError> {
 
 /// Returns the total size of all names and values.
 pub(super) fn bytes_of_parameters(parameters: Option<&Parameters>) -> usize {
-    parameters.into_iter().flatten().map(|(name, value)| name.len() + value.len()).sum()
+    let texts = parameters.into_iter().flat_map(|all| all.iter().chain(all.encodings()));
+    texts.map(|(name, text)| name.len() + text.len()).sum()
 }
 
 /// Returns the total size of all capacity names.

@@ -9,7 +9,7 @@ use stint_core::{
 use uuid::Uuid;
 
 use super::jobs::unexpected_reply;
-use super::{Api, ApiError, Caller, IdempotencyKey, JobView};
+use super::{Api, ApiError, Caller, Correction, IdempotencyKey, JobView};
 use crate::limits::CHAIN_FOLLOWED_MAX;
 
 impl Api {
@@ -19,6 +19,7 @@ impl Api {
         caller: &Caller,
         original: JobId,
         key: Option<IdempotencyKey>,
+        correction: &Correction,
     ) -> Result<(JobView, Option<JobId>), ApiError> {
         let generated = self.replica.with_state(State::sequence);
         let job = self.existing(original).await?;
@@ -32,7 +33,8 @@ impl Api {
             )));
         }
         check_not_a_step(&job)?;
-        let new = self.repetition(&job, new_id(caller, key.as_ref()), generated);
+        let mut new = self.repetition(&job, new_id(caller, key.as_ref()), generated);
+        self.correct(caller, &mut new.spec, correction)?;
         let view = self.submit_new(caller, new, key.is_some()).await?;
         let earlier = job.extra().retried_by.filter(|earlier| *earlier != view.job.id);
         Ok((view, earlier))
@@ -46,6 +48,7 @@ impl Api {
         asked: JobId,
         key: Option<IdempotencyKey>,
         needs_failure: bool,
+        correction: &Correction,
     ) -> Result<JobView, ApiError> {
         let generated = self.replica.with_state(State::sequence);
         let id = new_id(caller, key.as_ref());
@@ -53,6 +56,15 @@ impl Api {
         check_not_a_step(&job)?;
         if job.id == id && id != asked {
             return Ok(self.view(caller, job));
+        }
+        if !correction.is_empty() && job.can_be_corrected() {
+            return self.correct_waiting(caller, &job, correction).await;
+        }
+        if !correction.is_empty() && is_resumed_by_retry(&job) {
+            return Err(ApiError::Conflict(format!(
+                "job {} is a run of a workflow: resume it with the parameters, or add --again",
+                job.id
+            )));
         }
         let how = if needs_failure {
             self.replica.with_state(|state| resolution(state, &job))
@@ -71,11 +83,12 @@ impl Api {
             return Err(resolved(asked, &job, how, advice));
         }
         // A dismissal excludes the only retry of a job, but one that names the job overrides it.
-        let new = if job.extra().is_dismissed {
+        let mut new = if job.extra().is_dismissed {
             self.new_retry(&job, id, generated)
         } else {
             self.only_retry(&job, id, generated)
         };
+        self.correct(caller, &mut new.spec, correction)?;
         let new = self.resumed(caller, &job, new).await?.map_err(|reason| {
             ApiError::Conflict(format!(
                 "job {}: {reason}; --again starts it from the beginning",

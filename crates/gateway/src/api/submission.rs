@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_core::limits::TRACE_STATE_BYTES_MAX;
+use stint_core::limits::{ENCODING_BYTES_MAX, TRACE_STATE_BYTES_MAX};
 use stint_core::{
-    After, JobId, JobSpec, NewJob, NewJobExtra, Placement, Policy, Prefer, Span, Start, Timestamp,
-    TraceContext, UniqueUntil,
+    After, JobId, JobSpec, NewJob, NewJobExtra, Parameters, Placement, Policy, Prefer, Span, Start,
+    Timestamp, TraceContext, UniqueUntil, is_encoding,
 };
 use stint_proto::v0;
 use stint_trace::TraceParent;
@@ -40,7 +40,7 @@ impl Submission {
         let delay = Self::delay_of(&request)?;
         let v0::SubmitJobRequest { capacity_map, deadline, stop_timeout, retries, .. } = request;
         let (spec, retries) = parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
-            .into_spec(request.action, parse::parameters(request.parameters));
+            .into_spec(request.action, encoded(request.parameters, request.encodings)?);
         let scheduled_at = parse::instant("scheduledAt", request.scheduled_at)?;
         let moments = [("finished", UniqueUntil::Finished), ("started", UniqueUntil::Started)];
         let unique_until = parse::one_of("uniqueUntil", moments, &request.unique_until)?;
@@ -122,6 +122,25 @@ impl Submission {
             extra: (extra != NewJobExtra::default()).then(|| Box::new(extra)),
         }
     }
+}
+
+/// Converts parameters, and gives them their encodings.
+fn encoded(
+    parameters: Option<v0::StringMap>,
+    encodings: Option<v0::StringMap>,
+) -> Result<Option<Parameters>, ApiError> {
+    let mut parameters = parse::parameters(parameters);
+    for (name, text) in encodings.unwrap_or_default().entries {
+        let field = || format!("encodings.{}", parse::shown(&name));
+        if !is_encoding(&text) {
+            let expected = format!("a JSON object of at most {ENCODING_BYTES_MAX} bytes");
+            return Err(ApiError::field(field(), expected, parse::quoted(&text)));
+        }
+        if !parameters.as_mut().is_some_and(|all| all.set_encoding(&name, &text)) {
+            return Err(ApiError::invalid_value(field(), "there is no such parameter"));
+        }
+    }
+    Ok(parameters)
 }
 
 /// Validates a trace context. A state that is only too long is dropped, as W3C Trace Context allows.

@@ -287,7 +287,10 @@ impl WaitReader {
         }
         awaited.is_reported = true;
         self.unreported -= 1;
-        let job = job.map(|job| api.view(&self.caller, job));
+        let job = match job {
+            Some(job) => Some(api.view_with_result(&self.caller, job).await?),
+            None => None,
+        };
         Ok(Some(Waited { id: std::mem::take(&mut awaited.text), job }))
     }
 }
@@ -308,5 +311,6 @@ fn variable_bytes(job: &Job) -> usize {
         Some(JobResult::Inline(text)) => text.len(),
         Some(JobResult::Reference { .. }) | None => 0,
     };
-    result + bytes_of_parameters(job.spec.parameters.as_ref())
+    let encoding = job.extra().result_encoding.as_deref().map_or(0, str::len);
+    result + encoding + bytes_of_parameters(job.spec.parameters.as_ref())
 }

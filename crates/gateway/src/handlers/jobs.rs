@@ -6,7 +6,8 @@ use stint_proto::v0;
 
 use super::{Items, Result};
 use crate::api::{
-    Batch, Call, IdempotencyKey, JobsReader, LogQuery, LogReader, Resource, Submission, wait_time,
+    Batch, Call, Correction, IdempotencyKey, JobsReader, LogQuery, LogReader, Resource, Submission,
+    wait_time,
 };
 use crate::{parse, shape};
 
@@ -87,15 +88,17 @@ impl Call {
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        let parameters = request.parameters.unwrap_or_default().entries;
+        let correction = Correction { parameters, without: request.without };
         if !request.again {
             return Ok(shape::job(
-                &Box::pin(api.retry_work(caller, id, key, request.failed)).await?,
+                &Box::pin(api.retry_work(caller, id, key, request.failed, &correction)).await?,
             ));
         }
         if request.failed {
             return Err(crate::api::ApiError::field("again", "either again or failed", "both"));
         }
-        let (view, earlier) = api.run_again(caller, id, key).await?;
+        let (view, earlier) = Box::pin(api.run_again(caller, id, key, &correction)).await?;
         Ok(v0::Job { earlier_retry_id: parse::or_empty(earlier), ..shape::job(&view) })
     }
 

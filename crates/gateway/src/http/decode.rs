@@ -45,11 +45,9 @@ impl Location {
             Self::Path
         } else if name == "idempotency_key" {
             Self::Header
-        } else if method == Method::GET
+        } else if matches!(method, Method::GET | Method::DELETE)
             || operation == Operation::CancelJob
-            || operation == Operation::RetryJob
-            || operation == Operation::DeleteSecret
-            || operation == Operation::RemoveReplica
+            || operation == Operation::RetryJob && !matches!(name, "parameters" | "without")
             || operation == Operation::SubmitJob && name == "wait"
             || name == "name" && path.starts_with("/crons/{id}")
         {
@@ -71,6 +69,7 @@ pub(super) fn is_body_optional(operation: Operation) -> bool {
             | Operation::RunCron
             | Operation::DrainWorker
             | Operation::ResumeJob
+            | Operation::RetryJob
             | Operation::ApproveJob
             | Operation::RejectJob
             | Operation::ReportCheck

@@ -48,7 +48,7 @@ pub(super) async fn dispatch(
         Operation::WaitJobs => wait::lines(call.wait_jobs(input.json(body).await?).await?),
         Operation::DeleteJob => respond!(empty, delete_job),
         Operation::CancelJob => respond!(empty, cancel_job),
-        Operation::RetryJob => respond!(json, retry_job),
+        Operation::RetryJob => respond!(json, retry_job, body),
         Operation::BulkJobs => respond!(json, bulk_jobs, body),
         Operation::ListFailures => respond!(json, list_failures),
         Operation::DismissJob => respond!(empty, dismiss_job),

@@ -1,9 +1,8 @@
 //! Tracks the worker's active runs, and the results that it still has to report.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
-use stint_core::{Exit, Finished, JobId, JobResult, LeaseId, NewLines, Usage};
+use stint_core::{Exit, Finished, JobId, JobResult, LeaseId};
 use tokio::sync::watch;
 use tokio::task::Id;
 use tokio::time::Instant;
@@ -13,6 +12,7 @@ use crate::limits::{
     LAST_LINES_BYTES_MAX, REPORT_RESULT_BYTES_MAX, REPORT_RUNS_MAX, SHORT_RUN_MAX,
     UNREPORTED_RUNS_MAX,
 };
+use crate::run::Report;
 use crate::run::orders::Orders;
 
 /// The runs of one worker, by lease.
@@ -68,19 +68,12 @@ impl Inventory {
 
     /// Queues an exit without a result or measurements for reporting.
     pub(crate) fn report(&mut self, run_id: RunId, exit: Exit) {
-        self.report_run(run_id, exit, None, None, None, None);
+        self.report_run(run_id, exit, Report::default());
     }
 
     /// Queues the outcome of a run for reporting.
-    pub(crate) fn report_run(
-        &mut self,
-        run_id: RunId,
-        exit: Exit,
-        result: Option<Arc<JobResult>>,
-        usage: Option<Usage>,
-        output: Option<Box<NewLines>>,
-        error_line: Option<String>,
-    ) {
+    pub(crate) fn report_run(&mut self, run_id: RunId, exit: Exit, report: Report) {
+        let Report { result, result_encoding, usage, output, error_line } = report;
         self.unreported.insert(run_id.lease);
         self.ended.push_back(Finished {
             job: run_id.job,
@@ -88,6 +81,7 @@ impl Inventory {
             error_line: if exit.is_own_failure() { error_line } else { None },
             exit,
             result,
+            result_encoding,
             usage,
             output,
         });
@@ -106,6 +100,7 @@ impl Inventory {
         let mut bytes = 0;
         let fits = |run: &&Finished| {
             bytes += run.result.as_deref().map_or(0, JobResult::text_bytes);
+            bytes += run.result_encoding.as_deref().map_or(0, str::len);
             bytes += run.error_line.as_ref().map_or(0, String::len);
             // A replica may replace the lines with a longer note.
             bytes += run.output.as_ref().map_or(0, |_| LAST_LINES_BYTES_MAX);

@@ -120,12 +120,9 @@ impl Agent {
         // must not be reported as the job's result.
         self.check_lease();
         let Some(ended) = self.inventory.end(task, Instant::now()) else { return };
-        let job_result = self.context.take_result(ended.run_id.lease);
-        let output = self.context.take_last_lines(ended.run_id.lease);
-        let error_line = self.context.take_error_line(ended.run_id.lease);
-        let mut usage = self.context.take_usage(ended.run_id.lease);
+        let mut report = self.context.take_report(ended.run_id.lease);
         if let Some(usage) =
-            usage.as_mut().filter(|_| !self.context.records.cgroups.has_memory_peak())
+            report.usage.as_mut().filter(|_| !self.context.records.cgroups.has_memory_peak())
         {
             // The guardian then knows only the peak of the largest process.
             let sampled = self.load.admission.peak_bytes(ended.run_id.lease);
@@ -150,16 +147,7 @@ impl Agent {
             return;
         }
         match result {
-            Ok(Some(exit)) => {
-                self.inventory.report_run(
-                    ended.run_id,
-                    exit,
-                    job_result,
-                    usage,
-                    output,
-                    error_line,
-                );
-            }
+            Ok(Some(exit)) => self.inventory.report_run(ended.run_id, exit, report),
             Ok(None) if ended.is_lost => {}
             Ok(None) => self.end_epoch("a run has lost its lease"),
             Err(error) => {

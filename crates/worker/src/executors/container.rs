@@ -287,7 +287,7 @@ impl<'a> Supervisor<'a> {
         if reported.is_expired(&context.lease) {
             return None;
         }
-        context.put_usage(run_id.lease, guardian.process.measured().take());
+        context.report(run_id.lease, |report| report.usage = guardian.process.measured().take());
         let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
         let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
         let exit = run::exit(combine_outcomes(exited, reported, stop), stop);

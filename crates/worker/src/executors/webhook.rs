@@ -58,10 +58,8 @@ pub(crate) async fn deliver(
     };
     let sink = OutputSink::of(&context.cluster, job.id, &attempt);
     let outcome = result.unwrap_or_else(Outcome::failure);
-    context.put_error_line(
-        attempt.lease,
-        outcome.lines.first().map(|line| error_line::shortened(&line.text)),
-    );
+    let line = outcome.lines.first().map(|line| error_line::shortened(&line.text));
+    context.report(attempt.lease, |report| report.error_line = line);
     outcome.record(sink, job.extra().line_count, &mut orders).await
 }
 

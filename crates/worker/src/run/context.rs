@@ -51,6 +51,18 @@ struct SupplyEntry {
     supply: Arc<Supply>,
 }
 
+/// The data that accompanies the exit of a run.
+#[derive(Debug, Default)]
+pub(crate) struct Report {
+    pub(crate) result: Option<Arc<JobResult>>,
+    pub(crate) result_encoding: Option<Arc<str>>,
+    pub(crate) usage: Option<Usage>,
+    /// The last lines.
+    pub(crate) output: Option<Box<NewLines>>,
+    /// The line that explains the run, should it have failed.
+    pub(crate) error_line: Option<String>,
+}
+
 /// Shared state, plus a snapshot of the configuration from when the run started.
 #[derive(Clone)]
 pub(crate) struct Context {
@@ -97,10 +109,7 @@ pub(crate) struct Context {
     pub(crate) progress_pacer: Arc<ProgressPacer>,
     pub(crate) rate_limits: Arc<RateLimits>,
     pub(crate) output_shares: Arc<OutputShares>,
-    results: Arc<Mutex<BTreeMap<LeaseId, JobResult>>>,
-    usages: Arc<Mutex<BTreeMap<LeaseId, Usage>>>,
-    last_lines: Arc<Mutex<BTreeMap<LeaseId, NewLines>>>,
-    error_lines: Arc<Mutex<BTreeMap<LeaseId, String>>>,
+    reports: Arc<Mutex<BTreeMap<LeaseId, Report>>>,
 }
 
 impl Context {
@@ -139,10 +148,7 @@ impl Context {
             watched: Arc::default(),
             supplies: Arc::default(),
             roots: Arc::default(),
-            results: Arc::default(),
-            usages: Arc::default(),
-            last_lines: Arc::default(),
-            error_lines: Arc::default(),
+            reports: Arc::default(),
             progress_pacer: Arc::default(),
             rate_limits: Arc::default(),
             output_shares: Arc::default(),
@@ -161,40 +167,14 @@ impl Context {
         }
     }
 
-    pub(crate) fn put_result(&self, lease: LeaseId, result: JobResult) {
-        self.results.lock().insert(lease, result);
+    /// Adds to the report of a run.
+    pub(crate) fn report(&self, lease: LeaseId, change: impl FnOnce(&mut Report)) {
+        change(self.reports.lock().entry(lease).or_default());
     }
 
-    /// Removes and returns a finished run's result. Call it after every run.
-    pub(crate) fn take_result(&self, lease: LeaseId) -> Option<Arc<JobResult>> {
-        self.results.lock().remove(&lease).map(Arc::new)
-    }
-
-    pub(crate) fn put_usage(&self, lease: LeaseId, usage: Option<Usage>) {
-        self.usages.lock().extend(usage.map(|usage| (lease, usage)));
-    }
-
-    /// Removes and returns a finished run's resource use. Call it after every run.
-    pub(crate) fn take_usage(&self, lease: LeaseId) -> Option<Usage> {
-        self.usages.lock().remove(&lease)
-    }
-
-    pub(crate) fn put_last_lines(&self, lease: LeaseId, lines: Option<NewLines>) {
-        self.last_lines.lock().extend(lines.map(|lines| (lease, lines)));
-    }
-
-    /// Removes and returns the lines that accompany a finished run's result. Call it after every run.
-    pub(crate) fn take_last_lines(&self, lease: LeaseId) -> Option<Box<NewLines>> {
-        self.last_lines.lock().remove(&lease).map(Box::new)
-    }
-
-    pub(crate) fn put_error_line(&self, lease: LeaseId, line: Option<String>) {
-        self.error_lines.lock().extend(line.map(|line| (lease, line)));
-    }
-
-    /// Removes and returns the line that explains a finished run, should it have failed. Call it after every run.
-    pub(crate) fn take_error_line(&self, lease: LeaseId) -> Option<String> {
-        self.error_lines.lock().remove(&lease)
+    /// Removes and returns the report of a finished run. Call it after every run.
+    pub(crate) fn take_report(&self, lease: LeaseId) -> Report {
+        self.reports.lock().remove(&lease).unwrap_or_default()
     }
 
     /// Returns the supply for a job. `name` is that of its action, and is ignored in an application.

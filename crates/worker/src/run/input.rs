@@ -9,7 +9,8 @@ use std::os::unix::fs::{PermissionsExt as _, fchown, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use stint_core::{Job, JobId, LeaseId};
+use stint_core::limits::ENCODING_BYTES_MAX;
+use stint_core::{Job, JobId, LeaseId, encoding_of_list};
 use stint_declare::{Action, MountOptions, Volume};
 use stint_guardian::Account;
 use stint_pause::RetryPause;
@@ -62,7 +63,7 @@ pub(crate) async fn fetch(
         let (file, path, mut created) =
             blocking(move || reader.create_file(&stem, "json")).await.map_err(failed)?;
         fetched.files.0.append(&mut created.0);
-        download(&context.cluster, job.id, parameter, file).await.map_err(failed)?;
+        let encoding = download(&context.cluster, job.id, parameter, file).await.map_err(failed)?;
         let mut path = path.to_string_lossy().into_owned();
         if action.container.is_some() {
             let target = format!("{CONTAINER_DIR}/{index}.json");
@@ -70,7 +71,11 @@ pub(crate) async fn fetch(
             fetched.volumes.push(Volume { source, target, options: MountOptions::READ_ONLY });
         }
         let spec = &mut Arc::make_mut(&mut fetched.job).spec;
-        spec.parameters.get_or_insert_default().insert(parameter.to_owned(), path);
+        let all = spec.parameters.get_or_insert_default();
+        all.insert(parameter.to_owned(), path);
+        if let Some(encoding) = encoding {
+            all.set_encoding(parameter, &encoding);
+        }
     }
     Ok(fetched)
 }
@@ -198,17 +203,19 @@ impl Reader {
     }
 }
 
+/// Writes an input to `file`, and returns the encoding of its content.
 async fn download(
     cluster: &Cluster,
     job: JobId,
     parameter: &str,
     mut file: File,
-) -> Result<(), String> {
-    let mut position = Some(0);
+) -> Result<Option<String>, String> {
+    let (mut position, mut items) = (Some(0), Vec::new());
     let mut backoff = RetryPause::new(BACKOFF_MIN, BACKOFF_MAX);
     while let Some(from) = position {
         match cluster.input(job, parameter.to_owned(), from).await {
-            Ok(InputPage { text, next }) => {
+            Ok(InputPage { text, encodings, next }) => {
+                items.extend(encodings);
                 let written = blocking(move || file.write_all(text.as_bytes()).map(|()| file));
                 file = written.await.map_err(|error| format!("cannot write the file: {error}"))?;
                 position = next;
@@ -222,7 +229,12 @@ async fn download(
             }
         }
     }
-    Ok(())
+    match encoding_of_list(&items) {
+        Some(text) if text.len() > ENCODING_BYTES_MAX => Err(format!(
+            "the types of its items take more than {ENCODING_BYTES_MAX} bytes: return values of fewer shapes"
+        )),
+        encoding => Ok(encoding),
+    }
 }
 
 impl Drop for InputFiles {

@@ -15,6 +15,9 @@ use crate::host::account::{self, Identity};
 use crate::host::path::{find, not_found};
 use crate::limits::PATH_DEFAULT;
 
+/// The version of the protocol between a worker and a client library. From 2, a result can have an encoding.
+const PROTOCOL: &str = "2";
+
 /// Looks up a secret by name.
 pub(crate) type Secret<'a> = &'a dyn Fn(&str) -> Result<String, String>;
 
@@ -76,6 +79,7 @@ impl Invocation {
             ("STINT_ACTION", job.spec.action.to_string()),
             ("STINT_SCHEDULED_AT", time.time()),
             ("STINT_SCHEDULED_DATE", time.date()),
+            ("STINT_PROTOCOL", PROTOCOL.to_owned()),
         ];
         run_variables.extend(time.previous_time().map(|at| ("STINT_PREVIOUS_SCHEDULED_AT", at)));
         run_variables.extend(test_cluster());
@@ -156,7 +160,7 @@ pub(super) fn test_cluster() -> Option<(&'static str, String)> {
     std::env::var("STINT_TEST_CLUSTER").ok().map(|own| ("STINT_ADDRESS", own))
 }
 
-/// Builds the environment. A client can set only the `STINT_PARAM_*` variables and the trace context.
+/// Builds the environment. A client can set only the variables of parameters, and the trace context.
 fn environment(
     action: &Action,
     run_variables: Vec<(&str, String)>,
@@ -176,6 +180,9 @@ fn environment(
     })?;
     let passed = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
     variables.extend(passed);
+    variables.extend(parameters.encodings().map(|(name, text)| {
+        (variable_name(name).replacen("PARAM", "ENCODING", 1), text.to_owned())
+    }));
     Ok(variables)
 }
 
@@ -224,6 +231,7 @@ mod tests {
             ("STINT_ACTION", "print"),
             ("STINT_SCHEDULED_AT", "1970-01-01T00:00:00Z"),
             ("STINT_SCHEDULED_DATE", "1970-01-01"),
+            ("STINT_PROTOCOL", "2"),
             ("STINT_PARAM_IMAGE_NAME", "a b"),
             ("STINT_PARAM_PATH", "/evil"),
         ]

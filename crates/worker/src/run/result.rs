@@ -5,16 +5,17 @@
 //! cannot, so it follows no symlink and accepts only a file that the job's user owns.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Read, Seek as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{
     MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown, symlink,
 };
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rustix::fs::{Mode, OFlags};
 use sha2::{Digest as _, Sha256};
-use stint_core::limits::{RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
-use stint_core::{JobResult, LeaseId, TeamReserve};
+use stint_core::limits::{ENCODING_BYTES_MAX, RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
+use stint_core::{JobResult, LeaseId, TeamReserve, is_encoding};
 use stint_guardian::Account;
 
 use super::RunInputs;
@@ -39,6 +40,12 @@ pub(super) const LINK_EXTENSION: &str = "elsewhere";
 pub(super) const HAS_CREDENTIAL: &str = "contains a secret or a credential from one, and was not stored: \
     leave that out, and give the secret to the job that needs it";
 
+/// The start of a result that has an encoding, which follows up to a tab.
+const ENCODED: &str = "::stint-encoding ";
+
+/// The text that a client library puts in the file while its handler runs.
+const UNFINISHED: &str = "::stint-unfinished";
+
 /// The result file of one run. Dropping this removes it.
 #[derive(Debug)]
 pub(crate) struct ResultFile {
@@ -54,6 +61,8 @@ pub(crate) struct ResultFile {
     pub(super) no_retry_exit_codes: Vec<i32>,
     /// The result that a warm process has put in its reply. That process has not created the file.
     pub(crate) inline: Option<String>,
+    /// The size of the encoding before the result.
+    skipped: u64,
 }
 
 impl ResultFile {
@@ -81,6 +90,7 @@ impl ResultFile {
             private: None,
             no_retry_exit_codes: Vec::new(),
             inline: None,
+            skipped: 0,
         })
     }
 
@@ -107,6 +117,7 @@ impl ResultFile {
             private: None,
             no_retry_exit_codes: Vec::new(),
             inline: None,
+            skipped: 0,
         }
     }
 
@@ -148,6 +159,7 @@ impl ResultFile {
             private: saved.private,
             no_retry_exit_codes: saved.no_retry_exit_codes,
             inline: saved.inline,
+            skipped: 0,
         }
     }
 
@@ -165,6 +177,29 @@ impl ResultFile {
         self.inline.is_some() || fs::symlink_metadata(&self.path).is_ok_and(|found| found.len() > 0)
     }
 
+    /// Removes the encoding from the start of the result of a process that has exited with 0, and returns it.
+    pub(super) fn take_encoding(&mut self) -> Result<Option<Arc<str>>, &'static str> {
+        let mut start = self.inline.clone().unwrap_or_default().into_bytes();
+        if self.inline.is_none()
+            && let Ok((file, _)) = self.open()
+        {
+            let most = (ENCODED.len() + ENCODING_BYTES_MAX + 1).try_into().unwrap_or(u64::MAX);
+            BufReader::new(file.take(most)).read_until(b'\t', &mut start).ok();
+        }
+        if start.starts_with(UNFINISHED.as_bytes()) {
+            return Err("the process exited with 0 before its handler had returned");
+        }
+        let Some(rest) = start.strip_prefix(ENCODED.as_bytes()) else { return Ok(None) };
+        let (encoding, result) = str::from_utf8(rest)
+            .ok()
+            .and_then(|rest| rest.split_once('\t'))
+            .filter(|(text, _)| is_encoding(text))
+            .ok_or("the job ran, but the encoding of its result is invalid or too large")?;
+        self.skipped = start.len().try_into().unwrap_or(u64::MAX);
+        self.inline = self.inline.as_ref().map(|_| result.to_owned());
+        Ok(Some(encoding.into()))
+    }
+
     /// Reads the result, or stores it as a file unless it has a credential of `secrets`. The error text continues the
     /// phrase "the job's result".
     pub(crate) fn read(
@@ -179,14 +214,16 @@ impl ResultFile {
             return Ok(JobResult::Inline(text.as_str().into()));
         }
         let (file, bytes) = self.open()?;
+        let bytes = bytes.saturating_sub(self.skipped);
         if bytes > RESULT_FILE_BYTES_MAX {
             return Err(format!("has {bytes} bytes, more than {RESULT_FILE_BYTES_MAX}"));
         }
         let unreadable = |error| format!("cannot be read: {error}");
-        let from_start = || (&file).rewind().map(|()| (&file).take(bytes));
+        let from_start =
+            || (&file).seek(SeekFrom::Start(self.skipped)).map(|_| (&file).take(bytes));
         if usize::try_from(bytes).is_ok_and(|bytes| bytes <= self.inline_bytes_max) {
             let mut inline = Vec::new();
-            (&file).take(bytes).read_to_end(&mut inline).map_err(unreadable)?;
+            from_start().and_then(|mut it| it.read_to_end(&mut inline)).map_err(unreadable)?;
             if let Ok(text) = str::from_utf8(&inline) {
                 return Ok(JobResult::Inline(text.into()));
             }

@@ -1,9 +1,15 @@
 """The exceptions with which a job controls its retries, and the report of a failure to the worker."""
 
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from . import _limits as limits
 from . import _values as values
+
+EXITED_EARLY = "the process exited with 0 before its function had returned: return instead"
+
+Exceptions = type[BaseException] | tuple[type[BaseException], ...] | list[type[BaseException]]
 
 
 class NoRetry(Exception):
@@ -56,7 +62,18 @@ def directive(error: BaseException) -> str:
 
 
 def is_failure(error: BaseException) -> bool:
-    return error.code not in (None, 0) if isinstance(error, SystemExit) else not isinstance(control_of(error), Snooze)
+    return not isinstance(control_of(error), Snooze)
+
+
+@contextmanager
+def expecting_return() -> Iterator[None]:
+    """Fails a function that exits with 0. Its work may be done or not, so it gets no retry."""
+    try:
+        yield
+    except SystemExit as exit:
+        if exit.code in (None, 0):
+            raise NoRetry(EXITED_EARLY) from exit
+        raise
 
 
 def describe(error: BaseException) -> str:

@@ -10,8 +10,8 @@ from typing import Any
 
 import tomli_w
 
+from . import _frameworks, _revision
 from . import _limits as limits
-from . import _revision
 from ._function import DERIVED, Function
 from ._project import DJANGO_QUEUES, Project
 from ._signature import DEPLOYED_ARGUMENTS
@@ -70,7 +70,7 @@ def declarations(
         process.keys["environment"] = {**common, **arguments, **own} if isinstance(own, Mapping) else own
         actions[name] = action(each.function, process)
     add_workflows(actions, modules, processes)
-    return tomli_w.dumps({"set": set, "actions": actions})
+    return tomli_w.dumps({"set": set, **file_defaults(), "actions": actions})
 
 
 def application_functions(modules: Sequence[ModuleType]) -> dict[str, Declared]:
@@ -118,7 +118,12 @@ def application_declarations(
     add_workflows(actions, modules, processes)
     tables = {"applications": {project.name: application}, "limits": shared_limits, "actions": actions}
     converted = {key: value for key, table in tables.items() if (value := to_toml(table, key))}
-    return tomli_w.dumps({"set": set, **converted})
+    return tomli_w.dumps({"set": set, **file_defaults(), **converted})
+
+
+def file_defaults() -> dict[str, object]:
+    zone = _frameworks.time_zone()
+    return {"defaults": {"time_zone": zone}} if zone else {}
 
 
 def add_workflows(

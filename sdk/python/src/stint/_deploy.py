@@ -3,24 +3,31 @@
 import sys
 import tomllib
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, suppress
-from datetime import UTC, datetime
+from enum import Enum
 from itertools import islice
 from typing import Any
-
-import tomli_w
 
 from . import _limits as limits
 from . import errors, v0
 from ._client import Client
-from ._function import Function
-from ._signature import DEPLOYED_ARGUMENTS, DEPLOYED_AT
+from ._function import Function, defined
+from ._signature import variables_of
 from ._waits import is_over
 from .v0 import rpc
 
 # The statuses of jobs that have yet to start, or to start again.
 QUEUED = ["waiting", "worker_dead", "worker_shutdown", "worker_resurrection"]
+
+
+class Fate(Enum):
+    """What happens to a queued job that the new code does not fit."""
+
+    WAITS = "it will wait for code that fits"
+    WAITS_AN_HOUR = "it will wait for code that fits for an hour, and then fail"
+    FAILS = "it will fail"
+    RUNS = "it will run nevertheless, unless you correct it with `stint job retry`"
 
 
 def deploy(
@@ -38,13 +45,12 @@ def deploy(
     wanted, current = tomllib.loads(text), {}
     with suppress(errors.Refused):
         current = tomllib.loads(client.export(set=preview.set)).get("actions", {})
-    date_arguments(wanted["actions"], current)
-    text = tomli_w.dumps(wanted)
-    fate = "wait for code that fits" if "applications" in wanted else "fail"
-    warnings = list(find_broken_jobs(client, current, functions, fate))
-    for name, function in functions.items():
-        if arguments := ", ".join(map(repr, function.signature.unannotated)):
-            warnings.append(f"{name}: annotate {arguments}, or values arrive as plain JSON, such as a date as a string")
+    actions = [each for page in client.pages(rpc.Actions.ListActions, v0.ListActionsRequest()) for each in page.actions]
+    warnings = list(find_broken_jobs(client, actions, current, functions, is_application="applications" in wanted))
+    elsewhere = {action.name for action in actions} - current.keys()
+    for each in sorted(defined, key=lambda each: each.name):
+        if each.name not in functions.keys() | elsewhere and not each.function.__module__.startswith("stint."):
+            warnings.append(f"{each.name} is not deployed: add {each.function.__module__} to the modules")
     application = next(iter(wanted.get("applications", ())), "")
     response = client.apply(text, dry_run=dry_run, prune=prune, keep=keep, take_over=take_over, application=application)
     changes = [each.text.rstrip("\n") for each in response.differences if not is_revision_only(each.text)]
@@ -67,24 +73,16 @@ def is_revision_only(difference: str) -> bool:
     return [line.split()[1:2] for line in difference.splitlines()[1:]] == [["code_revision"]] * 2
 
 
-def date_arguments(wanted: dict[str, Any], current: Mapping[str, Any]) -> None:
-    """Records since when each list of arguments is declared. Code that is newer has removed what it lacks."""
-    for name, table in wanted.items():
-        known = current.get(name, {})
-        date_arguments(table.get("steps", {}), known.get("steps", {}))
-        new, old = table.get("environment", {}), known.get("environment", {})
-        if DEPLOYED_ARGUMENTS in new:
-            is_same = old.get(DEPLOYED_ARGUMENTS) == new[DEPLOYED_ARGUMENTS]
-            if since := old.get(DEPLOYED_AT) if is_same else datetime.now(UTC).isoformat():
-                new[DEPLOYED_AT] = since
-
-
 def find_broken_jobs(
-    client: Client, current: Mapping[str, Any], functions: Mapping[str, Function[..., Any, Any]], fate: str
+    client: Client,
+    actions: Iterable[v0.Action],
+    current: Mapping[str, Any],
+    functions: Mapping[str, Function[..., Any, Any]],
+    *,
+    is_application: bool,
 ) -> Iterator[str]:
-    pages = client.pages(rpc.Actions.ListActions, v0.ListActionsRequest())
     renamed = {function.keys.get("renamed_from"): function for function in functions.values()}
-    for action in [action for page in pages for action in page.actions]:
+    for action in actions:
         function = functions.get(action.name, renamed.get(action.name))
         # A workflow has no signature, and neither has the action WORKFLOW.STEP of one of its steps.
         table = current.get(action.name, {})
@@ -93,23 +91,48 @@ def find_broken_jobs(
             continue
         with closing(client.jobs(action=action.name, status=QUEUED, oldest_first=True)) as listed:
             jobs = list(islice((job for job in listed if not is_over(job)), limits.CHECKED_JOBS_MAX))
-        broken = defaultdict[str, list[tuple[str, str]]](list)
+        broken = defaultdict[tuple[str, Fate], list[tuple[str, str]]](list)
         for job in jobs:
-            if function is None:
-                broken[""].append((job.id, "its function no longer exists"))
-            elif problem := find_problem(function, job.parameters.entries):
-                broken[problem[0]].append((job.id, problem[1]))
-        for (id, reason), *others in broken.values():
+            problems = (
+                find_problems(function, job, table) if function else [("", Fate.WAITS, "its function no longer exists")]
+            )
+            for name, fate, reason in islice(problems, 1):
+                has_wait = fate in (Fate.WAITS, Fate.WAITS_AN_HOUR)
+                broken[name, Fate.FAILS if has_wait and not is_application else fate].append((job.id, reason))
+        for (_, fate), ((id, reason), *others) in broken.items():
             more = f" and {len(others)} more" if others else ""
-            yield f"{action.name}: the new code does not fit the queued job {id}{more}: {reason}; it will {fate}"
+            yield f"{action.name}: the new code does not fit the queued job {id}{more}: {reason}; {fate.value}"
         if len(jobs) == limits.CHECKED_JOBS_MAX:
             yield f"{action.name}: only the oldest {len(jobs)} queued jobs were checked against the new code"
 
 
-def find_problem(function: Function[..., Any, Any], parameters: Mapping[str, str]) -> tuple[str, str] | None:
-    for name, is_required in function._markers.items():
-        if is_required and name not in parameters:
-            return name, f"the task now requires the argument {name.removeprefix('with_')!r}: give it a default"
-    return function.signature.find_problem(
-        {name: parameters[name] for name in parameters if name not in function._markers}
-    )
+def find_problems(
+    function: Function[..., Any, Any], job: v0.Job, old: Mapping[str, Any]
+) -> Iterator[tuple[str, Fate, str]]:
+    """Yields the parameters that do not fit a function, the decisive one first. `old` is its action."""
+    parameters, names = job.parameters.entries, function._parameter_names
+    label = f"{function.function.__name__}()"
+    for name in sorted(parameters.keys() - names.keys()):
+        yield name, Fate.WAITS, f"{label} no longer has the argument {name!r}"
+    for name in (name for name in names if names[name] and name not in parameters):
+        owner, shown = ("the task", name.removeprefix("with_")) if name in function._markers else (label, name)
+        yield name, Fate.WAITS, f"{owner} now requires the argument {shown!r}: give it a default"
+    given = function.signature.received(variables_of(parameters, job.encodings.entries))
+    converters = function.signature.converters
+    for name, text in given.items():
+        try:
+            converters[name].from_parameter(text)
+        except TypeError as error:
+            yield name, Fate.WAITS_AN_HOUR if text.encoding and not job.step else Fate.FAILS, str(error)
+    for name, text in ((name, text) for name, text in given.items() if not text.encoding):
+        before = old.get("parameters", {}).get(name, {}).get("description")
+        if before not in (None, converters[name].description):
+            yield (
+                name,
+                Fate.RUNS,
+                f"{name!r} was {before} and has no encoding, so it is read as {converters[name].description}",
+            )
+        try:
+            converters[name].from_parameter(text, drops_fields=False)
+        except TypeError as error:
+            yield name, Fate.RUNS, str(error)

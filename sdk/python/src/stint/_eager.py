@@ -1,6 +1,7 @@
 """Runs submitted functions at once in this process, with the same encoding and validation as on a cluster."""
 
 import asyncio
+import atexit
 import contextvars
 import inspect
 import os
@@ -16,12 +17,13 @@ from typing import Any, Unpack
 from . import _hooks, errors, v0
 from . import _limits as limits
 from ._client import AsyncClient
-from ._control import NoRetry, Snooze, control_of, describe, is_failure, truncate
+from ._control import NoRetry, Snooze, control_of, describe, expecting_return, truncate
+from ._converter import Encoded
 from ._frameworks import uses_django
 from ._refusals import check_batch, check_submission, invalid, refusal
 from ._result import job_failed
 from ._settings import missing_submits
-from ._signature import Signature, variable_name
+from ._signature import Signature, variables_of
 from ._submission import Submission, batch, submission
 from ._values import set_variables
 from ._waits import Deadline, Outcome
@@ -34,6 +36,7 @@ class Definition:
     function: Callable[..., Any]
     signature: Signature
     keys: Mapping[str, Any]
+    policy: _hooks.Policy
     # Whether the submitter passed a client, which can have its own credentials.
     has_client: bool
 
@@ -78,6 +81,8 @@ class Eager:
 
 # The open `eager` blocks, innermost last. They are global, so that they also cover the threads of a test server.
 active: list[Eager] = []
+# They outlast a block, as the pools of a module do.
+idle_loops: list[asyncio.Runner] = []
 # The job whose function is running.
 current: contextvars.ContextVar[EagerJob | None] = contextvars.ContextVar("stint_job", default=None)
 
@@ -105,7 +110,7 @@ class EagerClient(AsyncClient):
         definition, caller = state._definitions[action], current.get()
         parent = caller if caller and self._is_child(caller, action) else None
         check_submission(request)
-        variables = {variable_name(name): value for name, value in (parameters or {}).items()}
+        variables = variables_of(request.parameters.entries, request.encodings.entries)
         key = (caller and caller.id, request.idempotency_key)
         if earlier := state._by_key.get(key):
             if (earlier.action, earlier._record.parameters) != (action, request.parameters):
@@ -113,7 +118,9 @@ class EagerClient(AsyncClient):
             return earlier._record
         may_run = is_met(request.when, [(await self.job(id)).status for id in request.after])
         job = EagerJob(str(uuid.uuid4()), action, definition.signature.arguments(variables), options, parent)
-        job._record = v0.Job(id=job.id, action=action, parameters=request.parameters, status=job.status)
+        job._record = v0.Job(
+            id=job.id, action=action, parameters=request.parameters, encodings=request.encodings, status=job.status
+        )
         job._generation = parent._generation + 1 if parent else 0
         state.jobs.append(job)
         state._by_id[job.id] = job
@@ -196,13 +203,11 @@ class EagerClient(AsyncClient):
         return False
 
     async def _run(self, job: EagerJob, definition: Definition, variables: dict[str, str], retries: int) -> None:
-        final_codes = definition.keys.get("no_retry_exit_codes") or ()
         while retries >= 0 and job.status != "done":
             await self._attempt(job, definition, variables, retries)
-            exit_code = job.error.code if isinstance(job.error, SystemExit) else 1
             if isinstance(control_of(job.error), Snooze) and job.attempts < limits.ATTEMPTS_MAX:
                 continue
-            if isinstance(control_of(job.error), NoRetry) or (job.error and exit_code in final_codes):
+            if job.error and definition.policy.forbids_retry(job.error):
                 return
             retries -= 1
 
@@ -219,21 +224,20 @@ class EagerClient(AsyncClient):
         job.status, job.error = "running", None
         try:
             # On a worker, a job's change of directory does not outlast the job.
-            with exported(identity), chdir(os.curdir), _hooks.applied(run, context):
-                value = context.run(definition.function, **definition.signature.arguments(variables))
-                if inspect.iscoroutine(value):
-                    value = await self._run_coroutine(value, context)
-                data = definition.signature.encode_result(value)
-            if len(data) > self._state.result_bytes_max:
+            with exported(identity), chdir(os.curdir), _hooks.applied(run, context, definition.policy):
+                with expecting_return():
+                    value = context.run(definition.function, **definition.signature.arguments(variables))
+                    if inspect.iscoroutine(value):
+                        value = await self._run_coroutine(value, context)
+                result = Encoded("") if definition.policy.ignores_result else definition.signature.encode_result(value)
+            if len(data := result.encode()) > self._state.result_bytes_max:
                 raise NoRetry(
                     f"the job ran, but its result of {len(data)} bytes is over {self._state.result_bytes_max}: "
                     "set worker.results_dir to keep such results as files, and result_bytes_max in eager mode"
                 )
-            job._record.result = data.decode()
+            job._record.result, job._record.result_encoding = "" if value is None else result, result.encoding
         except (Exception, SystemExit) as error:
-            job._record.result = ""
-            if isinstance(control_of(error), Snooze) or is_failure(error):
-                job._record.result, job.error = truncate(describe(error)), error
+            job._record.result, job.error = truncate(describe(error)), error
         if job._failed_children and not job.error:
             job._record.result = f"{job._failed_children} of its children failed"
         job.status = "error" if job.error or job._failed_children else "done"
@@ -245,13 +249,25 @@ class EagerClient(AsyncClient):
             from asgiref.sync import async_to_sync
 
             async def await_result() -> object:
-                return await coroutine
+                return await asyncio.to_thread(run_in_loop, coroutine, contextvars.copy_context())
 
             # This runs the job's queries in the calling thread, and so in the test's transaction.
             return context.run(async_to_sync(await_result))
         # This thread may already run an event loop.
         with ThreadPoolExecutor(1) as thread:
-            return thread.submit(context.run, asyncio.run, coroutine).result()
+            return thread.submit(run_in_loop, coroutine, context).result()
+
+
+def run_in_loop(coroutine: Coroutine[Any, Any, object], context: contextvars.Context) -> object:
+    """Runs a job in the event loop that was idle last, as a worker's process keeps its own for connection pools."""
+    try:
+        runner = idle_loops.pop()
+    except IndexError:
+        atexit.register((runner := asyncio.Runner(loop_factory=asyncio.new_event_loop)).close)
+    try:
+        return runner.run(coroutine, context=context)
+    finally:
+        idle_loops.append(runner)
 
 
 def is_in_event_loop() -> bool:

@@ -1,16 +1,17 @@
 """Compares an argument with the value that a worker would decode, so that a submission can report a change."""
 
+import base64
 import copy
 import dataclasses
 import functools
 import re
-from collections import deque
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence, Set
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence, Set
 from datetime import datetime, time
 from enum import Enum, IntEnum
 from typing import Annotated, Any, ForwardRef, Literal, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
 
-from pydantic import BaseModel, RootModel
+from pydantic import AliasChoices, BaseModel, RootModel
 from pydantic_core import PydanticUndefined
 
 SCALARS = {str, int, float, bool, type(None)}
@@ -58,14 +59,16 @@ def find_changes(sent: Any, received: Any, types: set[object], path: str = "valu
         yield from find_model_changes(sent, received, path)
     elif (children := pair_children(sent, received)) is not None:
         changes = (change for old, new in children for change in find_changes(old, new, types, f"{path}[...]"))
-        # The elements of a set have no fixed place in the JSON, so their unset fields cannot be marked.
+        # The elements of a set have no fixed place in the JSON, so they cannot get their unset fields back.
         yield from documented(changes, Severity.FIELDS_SET) if isinstance(received, Set) else changes
     elif types & {Iterable, Generator} and isinstance(received, list) and not isinstance(sent, COLLECTIONS):
         return
     elif not is_equal(sent, received):
         is_changed = True
         yield from find_losses(sent, received, path)
-    elif isinstance(sent, datetime | time) and getattr(sent.tzinfo, "key", "UTC") != "UTC":
+    elif isinstance(sent, datetime | time) and getattr(sent.tzinfo, "key", "UTC") != getattr(
+        received.tzinfo, "key", "UTC"
+    ):
         advice = "convert it to UTC, and pass the zone as another argument"
         yield Change(Severity.DOCUMENTED, f"{path} arrives without its time zone", advice)
     if is_changed:
@@ -148,7 +151,7 @@ def find_dropped_key(given: object, validated: object) -> str | None:
 
 
 class Items(list[Any]):
-    """A list that also supports `next()`, because up to 0.2.0 every `Iterable` argument arrived as an iterator."""
+    """A list that also supports `next()`, as the manual promises for every `Iterable` argument."""
 
     def __next__(self) -> Any:
         if not self:
@@ -158,17 +161,29 @@ class Items(list[Any]):
 
 def read_iterators(value: Any, *, in_models: bool = True, into: type[list[Any]] = list) -> Any:
     """Returns a copy in which every iterator is a list, or the value itself if it has none."""
+    convert = functools.partial(read_iterators, in_models=in_models, into=into)
+    if isinstance(value, Iterator) and not isinstance(value, list):
+        return into(map(convert, value))
+    return value if isinstance(value, BaseModel) and not in_models else convert_parts(value, convert)
+
+
+def with_base64(value: Any) -> Any:
+    """Returns a copy in which the bytes that are not UTF-8 are in Base64, so that JSON can hold them."""
+    if isinstance(value, bytes) and value.decode(errors="ignore").encode() != value:
+        return base64.b64encode(value)
+    return convert_parts(value, with_base64)
+
+
+def convert_parts(value: Any, convert: Callable[[Any], Any]) -> Any:
+    """Returns a copy of a container or model with converted parts, or the value itself if none has changed."""
     if type(value) in SCALARS:
         return value
-    convert = functools.partial(read_iterators, in_models=in_models, into=into)
-    if isinstance(value, Iterator):
-        return into(map(convert, value))
     old: dict[Any, Any] = {}
     if isinstance(value, dict):
         old = value
     elif isinstance(value, list | tuple | deque):
         old = dict(enumerate(value))
-    elif is_model(value) and (in_models or not isinstance(value, BaseModel)):
+    elif is_model(value):
         old = {name: getattr(value, name, None) for name in field_types(value.__class__)}
     read = {key: new for key, each in old.items() if (new := convert(each)) is not each}
     if not read:
@@ -219,6 +234,17 @@ def field_types(kind: Any) -> dict[str, set[object]]:
 
 
 @functools.cache
+def json_names(kind: Any) -> dict[str, str]:
+    """Returns the field of a model or a dataclass for each key that its JSON can have."""
+    names = {name: name for name in [*field_types(kind), *getattr(kind, "__pydantic_fields__", ())]}
+    for name, field in getattr(kind, "__pydantic_fields__", {}).items():
+        read = field.validation_alias
+        aliases = [*(read.choices if isinstance(read, AliasChoices) else [read]), field.serialization_alias]
+        names |= {alias: name for alias in aliases if isinstance(alias, str)}
+    return names
+
+
+@functools.cache
 def unsent_attributes(kind: Any) -> dict[str, Severity]:
     """Returns the excluded fields and private attributes. They can hold anything, such as a cycle or an open file."""
     fields = getattr(kind, "__pydantic_fields__", {})
@@ -243,3 +269,35 @@ def is_model(value: object) -> bool:
 def model_class(value: object) -> object:
     """Returns the class without its type arguments."""
     return getattr(type(value), "__pydantic_generic_metadata__", {}).get("origin") or type(value)
+
+
+def find_lost_fields(sent: object, received: object) -> str | None:
+    """Detects an instance of a subclass that arrives as its base class, without its own fields."""
+    before, after = Counter(model_classes(sent)), Counter(model_classes(received))
+    for subclass in before - after:
+        for base in after - before:
+            if issubclass(subclass, base) and (lost := field_names(subclass) - field_names(base)):
+                names = subclass.__name__, base.__name__
+                return f"a {names[0]} would lose {', '.join(sorted(lost))}: annotate it as {' | '.join(names)}"
+    return None
+
+
+def model_classes(value: object) -> Iterator[type]:
+    """Yields the class of each model and dataclass within a value."""
+    children: Collection[object] = ()
+    if isinstance(value, BaseModel) or dataclasses.is_dataclass(type(value)):
+        yield type(value)
+        children = [getattr(value, name, None) for name in field_names(type(value))]
+    elif isinstance(value, Mapping):
+        children = value.values()
+    elif isinstance(value, list | tuple | set | frozenset | deque):
+        children = value
+    for child in children:
+        yield from model_classes(child)
+
+
+def field_names(kind: type[Any]) -> set[str]:
+    """Returns the fields that a model or a dataclass serializes."""
+    if issubclass(kind, BaseModel):
+        return {name for name, field in kind.model_fields.items() if not field.exclude}
+    return {field.name for field in dataclasses.fields(kind)}

@@ -33,6 +33,13 @@ HAZARDS = {
     ("sqlite3", "Connection"): "share",
     ("asyncio", "SelectorEventLoop"): "share",
 }
+# The connection pools that work again after they have been emptied, by module and name, and the method for that.
+POOLS = {
+    ("httpcore", "ConnectionPool"): "close",
+    ("redis", "ConnectionPool"): "disconnect",
+    ("sqlalchemy.pool", "QueuePool"): "dispose",
+    ("urllib3", "PoolManager"): "clear",
+}
 
 
 class Inheritance:
@@ -49,6 +56,7 @@ class Inheritance:
 
     def prepare(self) -> None:
         """Runs after the import. Its warnings go to the output of the first job."""
+        empty_pools(gc.get_objects())
         objects = gc.get_objects()
         # Not isinstance, which would evaluate the lazy proxies of web frameworks.
         pools = [each for each in objects if issubclass(type(each), ThreadPoolExecutor)]
@@ -86,6 +94,17 @@ class Inheritance:
         if numpy and numpy.mtrand._rand._bit_generator._seed_seq is not None:
             numpy.seed()
         separate_read_positions()
+
+
+def empty_pools(objects: list[Any]) -> None:
+    """Closes idle connections. A process that still has one afterwards does not fork."""
+    for (module, name), method in POOLS.items():
+        kind = getattr(sys.modules.get(module), name, None)
+        for pool in (each for each in objects if kind and issubclass(type(each), kind)):
+            # An asynchronous pool can be closed only in its event loop.
+            if not getattr(pool, "_is_asyncio", False):
+                with suppress(Exception):
+                    getattr(pool, method)()
 
 
 def find_hazards(objects: list[Any]) -> Iterator[str]:

@@ -37,6 +37,16 @@ def uses_django() -> bool:
     return "django.db" in sys.modules and bool(sys.modules["django.conf"].settings.configured)
 
 
+def time_zone() -> str | None:
+    """Returns the zone that a Django project has set."""
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    return (
+        settings.TIME_ZONE
+        if settings is not None and settings.configured and settings.is_overridden("TIME_ZONE")
+        else None
+    )
+
+
 def after_import() -> None:
     """Closes the connections that an import has opened, so that forked processes do not share them."""
     if uses_django():

@@ -16,7 +16,9 @@ R = TypeVar("R")
 class AsyncHandle(Generic[R]):
     id: str
     _client: AsyncClient = field(repr=False)
-    _decode: Callable[[bytes], R] = field(repr=False)
+    _decode: Callable[[bytes, str], R] = field(repr=False)
+    existing: bool = field(default=False, repr=False, compare=False)
+    """Whether the submission created nothing, because this unfinished job has its unique key."""
     # Holds the job once it has succeeded. A failure is not cached, because a manual retry can still follow it.
     _succeeded: list[v0.Job] = field(default_factory=list, repr=False, compare=False)
 
@@ -53,12 +55,14 @@ class AsyncHandle(Generic[R]):
                     raise
 
     async def _result_of(self, job: v0.Job) -> R:
-        return self._decode(await self._client._result_of(job) or b"null")
+        return self._decode(await self._client._result_of(job), job.result_encoding)
 
 
 class Handle(Generic[R]):
     def __init__(self, inner: AsyncHandle[R]) -> None:
         self.id, self._inner = inner.id, inner
+        self.existing = inner.existing
+        """Whether the submission created nothing, because this unfinished job has its unique key."""
 
     def __repr__(self) -> str:
         return f"Handle(id={self.id!r})"

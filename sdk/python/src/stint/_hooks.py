@@ -7,12 +7,15 @@ cause finished work to be repeated.
 import contextvars
 import inspect
 import logging
+import os
+import signal
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Self, TypeVar
 
-from ._control import is_failure
+from ._control import NoRetry, control_of, is_failure, leaves
 
 log = logging.getLogger("stint")
 
@@ -43,6 +46,32 @@ class Run:
             parameters=parameters,
             trace={name: value for name, value in trace.items() if value},
         )
+
+
+@dataclass(frozen=True)
+class Policy:
+    """What a function does with its outcome."""
+
+    retry_on: tuple[type[BaseException], ...]
+    ignores_result: bool
+    final_exit_codes: Any
+    final_hooks: list[Callable[..., object]] = field(default_factory=list)
+
+    def forbids_retry(self, error: BaseException) -> bool:
+        if isinstance(error, SystemExit):
+            return error.code in self.final_exit_codes
+        if control := control_of(error):
+            return isinstance(control, NoRetry)
+        return 1 in self.final_exit_codes or not any(
+            isinstance(each, self.retry_on) for each in [error, *leaves(error)]
+        )
+
+    def is_final(self, run: Run, error: BaseException) -> bool:
+        """Returns whether a failure ends the job. A SIGTERM before the deadline is a cancellation or a shutdown."""
+        is_stopped = isinstance(error, SystemExit) and error.code == 128 + signal.SIGTERM
+        if is_stopped and time.time() < float(os.environ.get("STINT_DEADLINE_MS", "inf")) / 1000 - 1:
+            return False
+        return not run.retries_left or self.forbids_retry(error)
 
 
 Hook = TypeVar("Hook", bound=Callable[[Run], object])
@@ -96,7 +125,7 @@ def plain(hook: Callable[..., object]) -> Callable[..., object]:
 
 
 @contextmanager
-def applied(run: Run, context: contextvars.Context) -> Iterator[None]:
+def applied(run: Run, context: contextvars.Context, policy: Policy) -> Iterator[None]:
     """Runs the hooks around a block. They share `context` with the job's function."""
     entered: list[AbstractContextManager[object]] = []
     outcome: tuple[Any, Any, Any] = (None, None, None)
@@ -111,7 +140,7 @@ def applied(run: Run, context: contextvars.Context) -> Iterator[None]:
     except BaseException as error:
         if is_failure(error):
             outcome = (type(error), error, error.__traceback__)
-            for report in failure:
+            for report in [*failure, *(policy.final_hooks if policy.is_final(run, error) else ())]:
                 context.run(call_logging_errors, report, run, error)
         raise
     finally:

@@ -88,9 +88,28 @@ class Jobs(Calls):
             if not refusal.is_repetition:
                 raise
 
-    async def retry(self, id: str, *, idempotency_key: str = "", failed: bool = False, again: bool = False) -> v0.Job:
-        """Runs a job's undone work, and returns the new job. Work that is done raises `Conflict`, unless `again`."""
-        request = v0.RetryJobRequest(id=id, idempotency_key=idempotency_key, failed=failed, again=again)
+    async def retry(
+        self,
+        id: str,
+        *,
+        idempotency_key: str = "",
+        failed: bool = False,
+        again: bool = False,
+        parameters: Mapping[str, str] | None = None,
+        without: Iterable[str] = (),
+    ) -> v0.Job:
+        """Runs a job's undone work, and returns the new job. Work that is done raises `Conflict`, unless `again`.
+
+        `parameters` and `without` correct the retry, or a job that is waiting for a worker.
+        """
+        request = v0.RetryJobRequest(
+            id=id,
+            idempotency_key=idempotency_key,
+            failed=failed,
+            again=again,
+            parameters=values.parameters(parameters),
+            without=values.string_list(without),
+        )
         return await self.call(rpc.Jobs.RetryJob, request)
 
     async def dismiss(self, id: str) -> None:

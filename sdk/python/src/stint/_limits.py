@@ -80,10 +80,10 @@ LOG_FLUSH_TIMEOUT = 5.0
 LOG_FLUSH_POLL_INTERVAL = 0.0005
 # The number of tasks and threads whose stacks a stopped job prints. It may have thousands.
 STACKS_MAX = 50
-# The size above which an argument's unset fields are not marked. A parameter and its name must fit in one variable.
-MARKED_ARGUMENT_BYTES_MAX = VARIABLE_BYTES_MAX - 256
 # The delay of a job that has reached a worker without the code for it. Its 1,000 attempts then last for hours.
 OTHER_CODE_SNOOZE = 10.0
+# The attempts for which a job waits if the code cannot take its values. The delay grows, for about an hour in all.
+MISFIT_ATTEMPTS_MAX = 26
 # How long a job waits for the deployment of a function that it submits, and how often it tries. It holds its slot.
 DEPLOYMENT_TIMEOUT = 900.0
 DEPLOYMENT_POLL_INTERVAL = 1.0
@@ -96,6 +96,7 @@ WATCH_INTERVAL = 0.3
 
 # The cluster's limits, which eager mode applies too.
 RESULT_BYTES_MAX = 64 << 10
+ENCODING_BYTES_MAX = 64 << 10
 PARAMETERS_BYTES_MAX = 256 << 10
 BATCH_JOBS_MAX = 10_000
 BATCH_BYTES_MAX = 4 << 20

@@ -68,12 +68,15 @@ class Preloaded:
         files = open_files()
         # A logging handler may have opened /dev/stdout. Each copy must follow its stream to the job's own pipe.
         self._copies = {fd: stream for stream in (2, 1) for fd in files if os.path.samestat(files[fd], files[stream])}
-        self._connections = {fd: found for fd, found in files.items() if stat.S_ISSOCK(found.st_mode) and peer(fd)}
+        self._connections = [fd for fd, found in files.items() if stat.S_ISSOCK(found.st_mode) and peer(fd)]
 
     def serve(self) -> bool:
         """Returns True in each forked process, or False in this one if the worker wants no forks."""
         for fd in self._connections:
-            print(f"preload: forks lose the import's connection to {peer(fd)}: connect in the job", file=sys.stderr)
+            print(
+                f"preload: not forking, because the import is connected to {peer(fd)}: connect in the job",
+                file=sys.stderr,
+            )
         flush()
         first_output = os.dup(1), os.dup(2)
         self._redirect(self._null, self._null)
@@ -102,7 +105,8 @@ class Preloaded:
             flush()
             # After a failure, the worker sees the descriptors close and starts the job without a fork.
             with suppress(OSError):
-                if len(fds) == len(Request._fields) and os.fork() == 0:
+                # Jobs that shared a connection would read each other's replies.
+                if len(fds) == len(Request._fields) and not self._connections and os.fork() == 0:
                     return Request(*fds)
             close(*fds)
 
@@ -113,7 +117,6 @@ class Preloaded:
             os.dup2(request.stdin, 0)
             self._redirect(request.stdout, request.stderr)
             close(*request)
-            self._disconnect()
             # The worker sends the job only once the guardian is ready.
             with open(0, "rb", closefd=False) as worker:
                 variables: dict[str, str | None] = json.loads(worker.readline())
@@ -129,16 +132,6 @@ class Preloaded:
     def _redirect(self, stdout: int, stderr: int) -> None:
         for fd, stream in self._copies.items():
             os.dup2(stdout if stream == 1 else stderr, fd, inheritable=fd <= 2)
-
-    def _disconnect(self) -> None:
-        """Makes inherited connections look closed by the peer. Jobs that shared one would read each other's replies."""
-        for fd, found in self._connections.items():
-            # A library's own fork handler may have closed it already.
-            with suppress(OSError):
-                if os.path.samestat(os.fstat(fd), found):
-                    ours, theirs = socket.socketpair()
-                    with ours, theirs:
-                        os.dup2(ours.fileno(), fd, inheritable=False)
 
 
 def fork_under_guardian(request: Request) -> None:

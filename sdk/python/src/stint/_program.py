@@ -4,9 +4,7 @@ import functools
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -17,7 +15,7 @@ from ._control import Snooze
 from ._declare import application_functions
 from ._function import Function
 from ._project import Project
-from ._signature import DEPLOYED_ARGUMENTS, DEPLOYED_AT, variable_name
+from ._signature import DEPLOYED_ARGUMENTS, encoding_name, variable_name
 
 AnyFunction = Function[..., Any, Any]
 
@@ -31,7 +29,7 @@ class Target:
     gathered: Sequence[str]
 
     def load(self) -> list[AnyFunction]:
-        return [find(self.name)[0]]
+        return [find(self.name)]
 
     def describe(self) -> dict[str, object]:
         """Describes a step of an application, which this code can either run or not."""
@@ -43,22 +41,30 @@ class Target:
             return variables
         # Such a step also gets the parameters of its run, which must not replace the function's defaults.
         given = {name: variables[name] for name in map(variable_name, [*self.plain, *self.gathered])}
+        given |= {name: variables.get(name, "") for name in map(encoding_name, [*self.plain, *self.gathered])}
         for name in map(variable_name, self.gathered):
             given[name] = Path(given[name]).read_text(encoding="utf-8")
         return given
 
     def function(self, variables: Mapping[str, str]) -> AnyFunction:
-        return find(self.name)[0]
+        return find(self.name)
 
-    def newer_arguments(self, variables: Mapping[str, str]) -> list[str]:
-        """Returns the job's arguments that the loaded function does not take yet. Newer code has removed them."""
+    def arguments(
+        self, function: AnyFunction, variables: Mapping[str, str], environment: Mapping[str, str]
+    ) -> dict[str, object]:
+        if unknown := self.unknown_arguments(variables):
+            raise TypeError(
+                f"{self.name} on this worker has no argument {unknown[0]!r}, so it was not called: "
+                "give the worker code that takes it, or correct the job with `stint job retry`"
+            )
+        return function.signature.arguments(environment)
+
+    def unknown_arguments(self, variables: Mapping[str, str]) -> list[str]:
+        """Returns the job's arguments that the loaded function does not take."""
         # An action that was written or edited by hand may have more parameters, for other purposes.
         unknown = unknown_arguments(self.name, variables.get(DEPLOYED_ARGUMENTS, ""))
         given = [name for name in unknown if variable_name(name) in variables]
-        if self.gathered:
-            given = [name for name in given if name in (*self.plain, *self.gathered)]
-        known_at = given and (variables.get(DEPLOYED_AT) or variables.get("STINT_SCHEDULED_AT"))
-        return [] if known_at and find(self.name)[1] > datetime.fromisoformat(str(known_at)).timestamp() else given
+        return [name for name in given if not self.gathered or name in (*self.plain, *self.gathered)]
 
 
 class Application:
@@ -103,7 +109,21 @@ class Application:
                 return function
         raise Snooze(limits.OTHER_CODE_SNOOZE, f"this worker's code of {self.name} cannot run the job")
 
-    def newer_arguments(self, variables: Mapping[str, str]) -> list[str]:
+    def arguments(
+        self, function: AnyFunction, variables: Mapping[str, str], environment: Mapping[str, str]
+    ) -> dict[str, object]:
+        """Lets a job wait for other code, if another version of the function has accepted its values."""
+        arguments, attempt = {}, int(variables.get("STINT_ATTEMPT", "1"))
+        for name, text in function.signature.received(environment).items():
+            try:
+                arguments[name] = function.signature.converters[name].from_parameter(text)
+            except TypeError as error:
+                if text.encoding and "STINT_STEP" not in variables and attempt <= limits.MISFIT_ATTEMPTS_MAX:
+                    raise Snooze(limits.OTHER_CODE_SNOOZE * attempt, f"waiting for code that fits: {error}") from None
+                raise
+        return arguments
+
+    def unknown_arguments(self, variables: Mapping[str, str]) -> list[str]:
         return []
 
 
@@ -130,12 +150,11 @@ def watched_files(modules: Sequence[ModuleType]) -> list[str]:
 
 @functools.cache
 def unknown_arguments(target: str, deployed: str) -> list[str]:
-    return find(target)[0].signature.unknown(deployed.split())
+    return find(target).signature.unknown(deployed.split())
 
 
 @functools.cache
-def find(target: str) -> tuple[AnyFunction, float]:
-    """Imports a function, and also returns the time at which its file was written."""
+def find(target: str) -> AnyFunction:
     module, _, name = target.partition(":")
     function = getattr(_frameworks.import_jobs(module), name, None)
     if not isinstance(function, Function):
@@ -143,6 +162,4 @@ def find(target: str) -> tuple[AnyFunction, float]:
     # Read the signature once, and not in each forked process.
     _ = function.signature
     _frameworks.after_import()
-    with suppress(OSError, KeyError, AttributeError):
-        return function, os.path.getmtime(sys.modules[function.function.__module__].__file__ or "")
-    return function, 0
+    return function

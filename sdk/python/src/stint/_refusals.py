@@ -12,7 +12,9 @@ def check_submission(request: v0.SubmitJobRequest) -> None:
     for name, value in entries.items():
         if "\0" in value or len(f"{variable_name(name)}={value}".encode()) >= limits.VARIABLE_BYTES_MAX:
             raise invalid(f"parameter {name!r} does not fit in an environment variable: at most 128 KiB, and no NUL")
-    total = sum(len(f"{name}{value}".encode()) for name, value in entries.items())
+    total = sum(
+        len(f"{name}{value}".encode()) for name, value in [*entries.items(), *request.encodings.entries.items()]
+    )
     sizes = [
         ("the size of parameters", total, limits.PARAMETERS_BYTES_MAX),
         ("the size of unique_key", len(request.unique_key.encode()), limits.UNIQUE_KEY_BYTES_MAX),

@@ -21,6 +21,10 @@ def read_referenced(job: v0.Job) -> bytes:
     """Reads a large result from the worker's file, if this host shares that file system."""
     reference = job.result_reference
     path = Path(reference.location)
+    if not path.is_absolute():
+        error = errors.ResultElsewhere(f"job {job.id}: its result is in {reference.location}")
+        error.job = job
+        raise error
     try:
         if path.stat().st_size == reference.bytes and path.is_file():
             data = path.read_bytes()

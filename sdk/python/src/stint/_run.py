@@ -10,12 +10,14 @@ import os
 import signal
 import sys
 import time
+from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
+from typing import NoReturn
 
 from . import _frameworks, _hooks
 from . import _limits as limits
-from ._control import describe, directive, leaves, truncate
+from ._control import EXITED_EARLY, NoRetry, describe, directive, expecting_return, leaves, truncate
 from ._forks import Inheritance, flush_logs
 from ._leftovers import Leftovers, prepare_exit
 from ._preload import preload
@@ -52,7 +54,7 @@ def serve(target: Program) -> int:
                 worker.write(load())
             return 0
         preload(load_for_forks)
-        if inheritance.is_fork and target.newer_arguments(os.environ):
+        if inheritance.is_fork and target.unknown_arguments(os.environ):
             # The preloaded process outlives a failed job, so its forks would never see the code that has arrived since.
             os.chdir(directory)
             os.execv(sys.executable, sys.orig_argv)
@@ -84,13 +86,14 @@ def run_jobs(target: Program) -> int:
         except Exception as error:
             return report_failure(error)
         print_stacks_on_sigterm()
+        process.fail_early_exits()
         while True:
             code, is_intact, result = 0, True, b""
             try:
                 result = process.run_job()
             except (Exception, asyncio.CancelledError) as error:
                 # Exit after an unexpected failure, so that the next job does not inherit broken state.
-                code, is_intact = report_failure(error), all(map(directive, leaves(error)))
+                code, is_intact = report_failure(error, process.policy), all(map(directive, leaves(error)))
             if process.leftovers and (work := process.leftovers.find(runner)):
                 prepare_exit(work, code)
                 return code
@@ -123,42 +126,67 @@ class Process:
         self._directory, self._context = os.getcwd(), contextvars.copy_context()
         self.leftovers = Leftovers(modules) if is_reused else None
         self.uses_event_loop = False
+        self.policy: _hooks.Policy | None = None
+        self._is_in_function = False
         # The variables of the current job. A dictionary is many times faster than `os.environ`.
         self._variables = dict(os.environ)
 
+    def fail_early_exits(self) -> None:
+        """Keeps `os._exit(0)` in a function from passing for its success."""
+        original, pid = os._exit, os.getpid()
+
+        def exit(status: int) -> NoReturn:
+            is_early = status == 0 and self._is_in_function and os.getpid() == pid
+            original(report_failure(NoRetry(EXITED_EARLY)) if is_early else status)
+
+        os._exit = exit
+
     def run_job(self) -> bytes:
         """Runs the current job. Returns its result if that belongs in the reply, and otherwise writes the file."""
-        variables = self._variables
+        variables, self.policy = self._variables, None
         function = self._target.function(variables)
         signature, context = function.signature, self._context.copy()
         environment = self._target.environment(variables)
         os.chdir(self._directory)
         run = _hooks.Run._from_variables(variables, signature.received(environment))
-        with _frameworks.around_job(), _hooks.applied(run, context):
-            if unknown := self._target.newer_arguments(variables):
-                raise TypeError(
-                    f"{self._target.name} on this worker has no argument {unknown[0]!r}, so it was not called: "
-                    "give the worker the code that was deployed"
-                )
-            with self.leftovers.recording() if self.leftovers else nullcontext():
-                value = context.run(function.function, **signature.arguments(environment))
-                if inspect.iscoroutine(value):
-                    self.uses_event_loop = True
-                    value = self._runner.run(value, context=context)
-            data = signature.encode_result(value)
-        if value is None:
+        self.policy = policy = function._policy
+        with _frameworks.around_job(), _hooks.applied(run, context, policy):
+            arguments = self._target.arguments(function, variables, environment)
+            with self.leftovers.recording() if self.leftovers else nullcontext(), expecting_return():
+                value = self._call(function.function, arguments, context)
+            if policy.ignores_result:
+                return b""
+            result = signature.encode_result(value)
+        # A function may write the file itself.
+        has_file = os.access(variables["STINT_RESULT"], os.F_OK) and os.path.getsize(variables["STINT_RESULT"]) > 0
+        start = f"::stint-encoding {result.encoding}\t" if "STINT_PROTOCOL" in variables else ""
+        data = f"{start}{'' if value is None else result}".encode()
+        if value is None and (has_file or not data):
             return b""
-        if self._fits_reply(data):
+        if not has_file and self._fits_reply(data):
             return data
         with open(variables["STINT_RESULT"], "wb") as file:
             file.write(data)
         return b""
 
+    def _call(
+        self, function: Callable[..., object], arguments: dict[str, object], context: contextvars.Context
+    ) -> object:
+        self._is_in_function = True
+        try:
+            value = context.run(function, **arguments)
+            if inspect.iscoroutine(value):
+                self.uses_event_loop = True
+                value = self._runner.run(value, context=context)
+            return value
+        finally:
+            self._is_in_function = False
+
     def _fits_reply(self, result: bytes) -> bool:
         # After leftover work, the process may exit instead of replying.
         will_reply = self.leftovers is not None and not self.leftovers.first_pending()
         fits = len(result) <= int(self._variables.get("STINT_INLINE_RESULT_BYTES", 0)) and b"\n" not in result
-        return will_reply and fits and not os.access(self._variables["STINT_RESULT"], os.F_OK)
+        return will_reply and fits
 
     def next_job(self, worker: io.BufferedRWPair, code: int, result: bytes) -> bool:
         """Reports the job's outcome and loads the next job's environment. Returns False if there is no next job."""
@@ -179,11 +207,12 @@ class Process:
         return True
 
 
-def report_failure(error: BaseException) -> int:
+def report_failure(error: BaseException, policy: _hooks.Policy | None = None) -> int:
     """Writes the reason to the output and the result file, and returns the exit code."""
     sys.stderr.write(text := describe(error))
     if result := os.environ.get("STINT_RESULT"):
-        Path(result).write_text(directive(error) + truncate(text), encoding="utf-8")
+        start = directive(NoRetry() if policy and policy.forbids_retry(error) else error)
+        Path(result).write_text(start + truncate(text), encoding="utf-8")
     return 1
 
 

@@ -3,10 +3,15 @@
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Literal
+from types import GenericAlias
+from typing import Any, Literal, Optional
 
 from . import _values as values
+from ._client import AsyncClient
+from ._converter import Converter
 from ._function import Function
+from ._project import Project
+from ._submitter import Submitter
 
 When = Literal["success", "failure", "always", "none_failed"]
 
@@ -46,15 +51,20 @@ class Step(Value):
     gathered: tuple[str, ...] = ()
 
 
-class Workflow:
+class Workflow(Submitter[..., Any]):
     """An action with steps. `keys` are the other keys of `[actions.NAME]`, which `stint apply` validates."""
 
     def __init__(self, name: str, **keys: object) -> None:
         if derived := keys.keys() & {"steps", "parameters"}:
             raise TypeError(f"workflow {name!r}: `{min(derived)}` is derived from calls of its methods; remove it")
-        self.name, self.keys = name, keys
+        super().__init__(name)
+        self.keys = keys
         self.parameters: dict[str, Mapping[str, object]] = {}
         self.steps: dict[str, Step] = {}
+        # The converters of the arguments that take each parameter whole.
+        self._converters: dict[str, list[Converter]] = {}
+        # The action of the step whose result is that of a run, and whether it runs for each item.
+        self._last: tuple[object, bool] = "", False
 
     def parameter(self, name: str, **keys: object) -> Value:
         """Declares a parameter of the workflow, with keys such as `default` or `required`, and returns its value."""
@@ -80,7 +90,12 @@ class Workflow:
         constants = {key: value for key, value in arguments.items() if not isinstance(value, Value)}
         if function:
             function.signature.check_names(arguments)
-            constants = {key: function.signature.parameter(key, value) for key, value in constants.items()}
+            constants = {key: function.signature.constant(key, value) for key, value in constants.items()}
+        for key, value in arguments.items():
+            if isinstance(value, Value) and value.placeholder in self.parameters:
+                inner = action._converters.get(key, []) if isinstance(action, Workflow) else []
+                own = [function.signature.converters[key]] if function else inner
+                self._converters.setdefault(value.placeholder, []).extend(own)
         parameters = {key: self._template(constants.get(key, value)) for key, value in arguments.items()}
         table: dict[str, object] = {
             "action": target,
@@ -93,7 +108,10 @@ class Workflow:
         gathered = tuple(key for key, value in arguments.items() if isinstance(value, Step) and is_fan_out(value))
         name = name or target
         table |= self._order(after, when)
-        return self._add(Step(f"result:{name}", name, table, function, tuple(arguments), gathered))
+        step = self._add(Step(f"result:{name}", name, table, function, tuple(arguments), gathered))
+        if when not in ("failure", "always"):
+            self._last = action, for_each is not None
+        return step
 
     def approval(
         self,
@@ -107,6 +125,41 @@ class Workflow:
         """Adds a step that waits for a person."""
         table = {"approval": {"message": message or None, "timeout": timeout}, **self._order(after, when)}
         return self._add(Step(f"result:{name}", name, table))
+
+    def _parameters(self, /, *args: object, **kwargs: object) -> dict[str, str]:
+        """Encodes the arguments of a run, and checks each against the functions that take it."""
+        if args:
+            raise TypeError(f"workflow {self.name!r} takes its arguments by name")
+        if unknown := kwargs.keys() - self.parameters.keys():
+            raise TypeError(f"workflow {self.name!r} has no parameter {min(unknown)!r}: declare it with parameter()")
+        parameters: dict[str, str] = {}
+        for name, value in kwargs.items():
+            first, *others = self._converters.get(name) or [Converter(f"workflow {self.name!r}: {name!r}", Any)]
+            parameters[name] = first.to_parameter(value, is_bare=True)
+            for other in others:
+                other.from_parameter(parameters[name])
+        return parameters
+
+    def _result_hint(self) -> Any:
+        action, is_list = self._last
+        hint = action._result_hint() if isinstance(action, Workflow) else Any
+        if isinstance(action, Function) and not action._policy.ignores_result:
+            hint = action.signature.result.hint
+        # A skipped item or step has no result.
+        hint = Optional[hint]  # noqa: UP045
+        return GenericAlias(list, hint) if is_list else hint
+
+    def _decode(self, result: bytes, encoding: str) -> Any:
+        converter = Converter(f"workflow {self.name!r}: the result", self._result_hint())
+        return converter.from_result(result, encoding) if result else None
+
+    def _eager_client(self, *, is_blocking: bool) -> AsyncClient:
+        raise TypeError(f"workflow {self.name!r} cannot run in eager mode: test it with stint_cluster")
+
+    def _is_being_deployed(self) -> bool:
+        return Project.running is not None and any(
+            step.function and Project.running.has(step.function.function) for step in self.steps.values()
+        )
 
     def _add(self, step: Step) -> Step:
         if self.steps.setdefault(step.name, step) is not step:

@@ -169,6 +169,7 @@ impl Scenario {
         run.code = (cause == ExitCause::Own).then_some(0);
         let exit = Exit { cause, code: 0, signal: None };
         let runs = vec![Finished {
+            result_encoding: None,
             job,
             lease,
             exit,

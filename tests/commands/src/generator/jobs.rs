@@ -39,6 +39,9 @@ impl Generator<'_> {
 
     pub(super) fn new_job(&self) -> NewJob {
         let mut new = NewJob::new(self.job_id(), self.id_sequence(), self.spec());
+        if self.encoding().is_some() {
+            new.spec.parameters = Some(self.encoded_parameters());
+        }
         let is_run = self.state().workflow(&new.spec.action).is_some();
         if !is_run {
             new.retries = self.maybe(2, || self.retries());
@@ -158,6 +161,10 @@ impl Generator<'_> {
     }
 
     pub(super) fn retry(&mut self) {
+        if self.encoding().is_some() {
+            let (job, parameters) = (self.some_jobs(1)[0], self.encoded_parameters());
+            return self.propose(Command::Correct { job, parameters });
+        }
         let live = || self.pick(self.state().jobs()).filter(|_| self.is_faulty(4));
         let Some(job) = live().or_else(|| self.ended_job()) else { return };
         self.propose(if self.uses(Feature::Failures, 4) {

@@ -101,6 +101,7 @@ impl Generator<'_> {
             })
         });
         Finished {
+            result_encoding: self.encoding().map(Arc::from),
             job: id,
             lease,
             exit: self.exit(is_stopped),

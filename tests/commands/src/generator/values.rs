@@ -5,8 +5,8 @@ use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
 
 use stint_core::{
-    CapacityMap, JobId, Labels, Parameters, Placement, Prefer, Selector, Span, Timeout, Timestamp,
-    TokenHash, WorkerId, limits,
+    CapacityMap, JobId, Labels, Level, Parameters, Placement, Prefer, Selector, Span, Timeout,
+    Timestamp, TokenHash, WorkerId, limits,
 };
 
 use super::Generator;
@@ -197,6 +197,27 @@ impl Generator<'_> {
         };
         let names = self.one_of(&[&["a"][..], &["a"], &["a", "c"], &["c"], &[]]);
         names.iter().map(|name| ((*name).to_owned(), value().to_owned())).collect()
+    }
+
+    /// Returns the encoding of a value, which need not fit it.
+    pub(super) fn encoding(&self) -> Option<&'static str> {
+        let all = [
+            "{}",
+            r#"{"type":"any","version":2}"#,
+            r#"{"items":[{},{"type":"date"}],"at":[1,0,7]}"#,
+            r#"{"fields":{"a":{"type":"uuid"}},"rest":3}"#,
+        ];
+        (self.has(Feature::Deployments) && self.is_at(Level::new(9)) && self.one_in(2))
+            .then(|| self.one_of(&all))
+    }
+
+    /// Returns parameters of which some have an encoding.
+    pub(super) fn encoded_parameters(&self) -> Parameters {
+        let mut all = self.parameters(limits::PARAMETER_BYTES_MAX);
+        if let Some(encoding) = self.encoding() {
+            all.set_encoding("a", encoding);
+        }
+        all
     }
 
     /// Returns amounts of up to `amount_max`, for a job or a worker.

@@ -105,6 +105,7 @@ impl Model {
             Command::SubmitAll(_)
             | Command::Renew(_)
             | Command::NumberChildren { .. }
+            | Command::Correct { .. }
             | Command::ForceCancel { .. }
             | Command::StartMaintenance(_)
             | Command::EndMaintenance { .. }

@@ -122,7 +122,16 @@ pub fn registration(
 /// Returns the report of a run whose process exited with this code.
 pub fn exited(job: JobId, lease: LeaseId, code: i32) -> Finished {
     let exit = Exit { cause: ExitCause::Own, code, signal: None };
-    Finished { job, lease, exit, result: None, usage: None, output: None, error_line: None }
+    Finished {
+        result_encoding: None,
+        job,
+        lease,
+        exit,
+        result: None,
+        usage: None,
+        output: None,
+        error_line: None,
+    }
 }
 
 /// Returns the output line with this number.

@@ -13,6 +13,9 @@ use crate::state::State;
 /// The parameters of a step, in which only `{item}` is left to fill in.
 pub(super) struct StepParameters {
     all: BTreeMap<String, BoundTemplate>,
+    encodings: BTreeMap<String, String>,
+    /// The encoding of the list that the items come from.
+    list_encoding: Option<String>,
     version: Option<StepVersion>,
 }
 
@@ -53,8 +56,14 @@ impl StepParameters {
         let (step, version) = version::fitting(state, job, step)?;
         let mut reader = JsonReader::default();
         let inherited = scope.parameters.filter(|_| step.kind == StepKind::Command);
-        let inherited = inherited.into_iter().flatten();
+        let encodings = inherited.into_iter().flat_map(Parameters::encodings);
+        let mut encodings: BTreeMap<_, _> = encodings
+            .filter(|(name, _)| !step.parameters.contains_key(*name))
+            .map(|(name, text)| (name.to_owned(), text.to_owned()))
+            .collect();
         let mut all: BTreeMap<_, _> = inherited
+            .into_iter()
+            .flatten()
             .map(|(name, value)| (name.to_owned(), BoundTemplate::literal(value)))
             .collect();
         let mut bytes = 0;
@@ -68,16 +77,23 @@ impl StepParameters {
                     .map_err(|problem| Phrase::in_parameter(name, problem))?
             };
             bytes += bound.text_bytes();
+            if let Some(text) = template.encoding(scope, &mut reader) {
+                bytes += text.len();
+                encodings.insert(name.clone(), text);
+            }
             check_size(bytes)?;
             all.insert(name.clone(), bound);
         }
-        Ok(Self { all, version })
+        let list_encoding =
+            step.for_each.as_ref().and_then(|it| it.items.encoding(scope, &mut reader));
+        Ok(Self { all, encodings, list_encoding, version })
     }
 
     /// Returns about the most text that [`Self::fill`] builds for an item. It may build that much and then fail.
     pub(super) fn expanded_bytes(&self, item: &str) -> u64 {
         let sizes = self.all.values().map(|one| one.text_bytes() + one.item_count() * item.len());
-        count(sizes.sum::<usize>().min(limits::ITEM_LIST_BYTES_MAX))
+        let encodings = self.encodings.values().chain(&self.list_encoding).map(String::len);
+        count(sizes.chain(encodings).sum::<usize>().min(limits::ITEM_LIST_BYTES_MAX))
     }
 
     /// Adds the parameters to the defaults of a step's job, and validates them like those of a submission. `item` is
@@ -87,15 +103,26 @@ impl StepParameters {
         if !self.all.is_empty() {
             let mut all = spec.parameters.as_ref().map(BTreeMap::from).unwrap_or_default();
             let (mut bytes, mut reader) = (0, JsonReader::default());
+            let mut encodings = Vec::new();
+            let of_item = self.list_encoding.as_deref().zip(job.step().and_then(|link| link.item));
             for (name, template) in &self.all {
                 let value = template
                     .expand(item, &mut reader)
                     .map_err(|problem| Phrase::in_parameter(name, problem))?;
-                bytes += value.len();
+                let encoding = of_item
+                    .and_then(|(list, index)| {
+                        template.item_encoding(list, index, item, &mut reader)
+                    })
+                    .or_else(|| self.encodings.get(name).cloned());
+                bytes += value.len() + encoding.as_ref().map_or(0, String::len);
                 check_size(bytes)?;
                 all.insert(name.clone(), value);
+                encodings.extend(encoding.map(|text| (name, text)));
             }
-            spec.parameters = Some(all.into());
+            let all = spec.parameters.insert(all.into());
+            for (name, text) in encodings {
+                all.set_encoding(name, &text);
+            }
         }
         if let Some(problem) = description::of_invalid_parameters(state, &spec) {
             return Err(problem);

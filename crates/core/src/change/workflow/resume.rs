@@ -69,7 +69,15 @@ impl State {
         let mut all = BTreeMap::from(&declared_parameters(self, run));
         all.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let has_any = !all.is_empty() || run.spec.parameters.is_some();
-        JobSpec { parameters: has_any.then(|| all.into()), ..run.spec.clone() }
+        let mut all = Parameters::from(all);
+        if let Some(old) = &run.spec.parameters {
+            for (name, encoding) in old.encodings() {
+                if old.get(name) == all.get(name) {
+                    all.set_encoding(name, encoding);
+                }
+            }
+        }
+        JobSpec { parameters: has_any.then_some(all), ..run.spec.clone() }
     }
 }
 

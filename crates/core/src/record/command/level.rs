@@ -1,6 +1,8 @@
 //! The commands that need a feature level above the floor.
 
-use crate::record::{Command, DeclaredChange, Feature, Level, NewCron, Rule, SecretsChange};
+use crate::record::{
+    Bulk, Command, DeclaredChange, Feature, Level, NewCron, NewJob, Rule, SecretsChange,
+};
 
 impl Command {
     /// Returns the newest feature that the cluster must support before this command may enter the log. Versions
@@ -14,8 +16,23 @@ impl Command {
             Some(Feature::SharedSets)
         } else if matches!(self, Self::NumberChildren { .. }) {
             Some(Feature::NumberedChildren)
+        } else if self.has_encodings() {
+            Some(Feature::Encodings)
         } else {
             self.has_cron_kind().then_some(Feature::CronKinds)
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other commands have no encodings")]
+    fn has_encodings(&self) -> bool {
+        let has = |new: &NewJob| new.spec.parameters.iter().any(|all| all.encodings().count() > 0);
+        match self {
+            Self::Correct { .. } => true,
+            Self::Submit(new) => has(new),
+            Self::SubmitAll(all) => all.iter().any(has),
+            Self::Bulk(bulk) => matches!(&**bulk, Bulk::Retry(all) if all.iter().any(has)),
+            Self::Finish { runs, .. } => runs.iter().any(|run| run.result_encoding.is_some()),
+            _ => false,
         }
     }
 

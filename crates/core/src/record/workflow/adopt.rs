@@ -161,6 +161,8 @@ impl Workflow {
             let mut record = StepRecord { is_adopted: true, ..record.clone() };
             let result = job.filter(|_| is_read).and_then(|job| job.extra().result.as_deref());
             record.set_result(result.map(JobResult::for_steps).as_ref());
+            record.result_encoding =
+                job.filter(|_| is_read).and_then(|it| it.extra().result_encoding.clone());
             let is_usable = step.for_each.is_some() || self.can_read(step, &record, earlier);
             return Ok(is_usable.then_some(Adopted { record: Some(record), ..adopted }));
         }

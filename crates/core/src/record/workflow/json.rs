@@ -38,17 +38,23 @@ impl<'a> JsonReader<'a> {
         text: &'a str,
         path: &[String],
     ) -> Result<Cow<'a, str>, Phrase> {
+        let value = self.json_at(text, path)?;
+        let string = value.starts_with('"').then(|| from_str(value).ok()).flatten();
+        Ok(string.map_or(Cow::Borrowed(value), Cow::Owned))
+    }
+
+    /// Returns the JSON text at a path.
+    pub(super) fn json_at(&mut self, text: &'a str, path: &[String]) -> Result<&'a str, Phrase> {
         let parsed = self.texts.entry(location(text)).or_insert_with(|| from_str(text).ok());
         let mut value = parsed.ok_or_else(|| Phrase::not_json(&excerpt(text)))?;
         for name in path {
             let missing = || Phrase::no_field(name, &excerpt(value.get()));
             value = self.member(value.get(), name).ok_or_else(missing)?;
         }
-        let string = value.get().starts_with('"').then(|| from_str(value.get()).ok()).flatten();
-        Ok(string.map_or(Cow::Borrowed(value.get()), Cow::Owned))
+        Ok(value.get())
     }
 
-    fn member(&mut self, text: &'a str, name: &str) -> Option<&'a RawValue> {
+    pub(super) fn member(&mut self, text: &'a str, name: &str) -> Option<&'a RawValue> {
         if let Ok(index) = name.parse::<usize>()
             && let Some(items) =
                 self.arrays.entry(location(text)).or_insert_with(|| from_str(text).ok())

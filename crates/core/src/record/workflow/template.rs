@@ -2,6 +2,7 @@
 //!
 //! The log stores a template as text, so a change to this grammar needs a new feature level.
 
+use super::encoding;
 use super::json::{self, JsonReader};
 use crate::record::bounds::{count, truncated};
 use crate::record::{Level, OldRule, Parameters, Phrase, ScheduledTime, WorkflowRun, limits};
@@ -173,6 +174,23 @@ impl Template {
         self.parts.iter().map(fields).max().unwrap_or(0)
     }
 
+    /// Returns the encoding of its value, if the template is a single reference to a value that has one.
+    pub(crate) fn encoding<'a>(
+        &self,
+        scope: Scope<'a>,
+        reader: &mut JsonReader<'a>,
+    ) -> Option<String> {
+        if let [Part::Parameter(name)] = self.parts.as_slice() {
+            return scope.parameters?.encoding(name).map(str::to_owned);
+        }
+        let [Part::Result { step, path, default }] = self.parts.as_slice() else { return None };
+        let record = scope.run.steps.get(scope.run.workflow.position(step)?)?;
+        let whole = record.result_encoding.as_deref()?;
+        let result = record.result.as_deref().or(default.is_none().then_some("null"))?;
+        let value = reader.json_at(result, path).ok()?;
+        encoding::of_parameter(encoding::of_part(reader, whole, path), value)
+    }
+
     /// Fills in the parameters and results of a run.
     pub(crate) fn bind<'a>(
         &self,
@@ -284,9 +302,12 @@ impl<'a> Scope<'a> {
             if is_list { limits::ITEM_LIST_BYTES_MAX } else { limits::RESULT_BYTES_MAX };
         let value = match &record.result {
             Some(text) => read(reader, text, path),
-            None if record.result_bytes == 0 => {
-                default.map(str::to_owned).ok_or_else(Phrase::no_result)
-            }
+            None if record.result_bytes == 0 => match default {
+                Some(text) => Ok(text.to_owned()),
+                // The step's handler has returned nothing, which is a value too.
+                None if record.result_encoding.is_some() => read(reader, "null", path),
+                None => Err(Phrase::no_result()),
+            },
             // From level 7, a result is also dropped if the cluster is full.
             None if !self.level.replays(OldRule::UnboundedWorkflows)
                 && record.result_bytes <= count(bytes_max) =>
@@ -325,6 +346,23 @@ impl BoundTemplate {
     /// Returns a template that expands to this text.
     pub(crate) fn literal(text: &str) -> Self {
         Self(vec![BoundPart::Text(text.to_owned())])
+    }
+
+    /// Returns the encoding of its value, if that is the item at `index` of a list with this encoding, or a part of it.
+    pub(crate) fn item_encoding<'a>(
+        &self,
+        list: &'a str,
+        index: usize,
+        item: &'a str,
+        reader: &mut JsonReader<'a>,
+    ) -> Option<String> {
+        let [BoundPart::Item { path }] = self.0.as_slice() else { return None };
+        let value = reader.json_at(item, path).ok()?;
+        let index = index.to_string();
+        encoding::of_parameter(
+            encoding::of_part(reader, list, [&index].into_iter().chain(path)),
+            value,
+        )
     }
 
     /// Returns its size without the items.

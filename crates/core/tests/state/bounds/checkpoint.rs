@@ -79,6 +79,7 @@ fn next(number: u64, state: &State) -> Command {
         (2, Some(run)) => {
             let lease = run.lease().expect("the job is running");
             let runs = vec![stint_core::Finished {
+                result_encoding: None,
                 job: run.id,
                 lease,
                 exit: exit(1),

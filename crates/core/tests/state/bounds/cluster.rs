@@ -196,6 +196,7 @@ impl Cluster {
     pub(crate) fn finish(&mut self, job: &Job, exit: Exit) -> Vec<Event> {
         let lease = job.lease().expect("the job is running");
         let runs = vec![Finished {
+            result_encoding: None,
             job: job.id,
             lease,
             exit,

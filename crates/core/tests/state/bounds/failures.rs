@@ -127,6 +127,7 @@ fn causes_beyond_the_limit_share_one_group() {
         let lease = cluster.claim(1)[0].lease().expect("a lease");
         let error_line = Some("x".repeat(length));
         let runs = vec![Finished {
+            result_encoding: None,
             job: id,
             lease,
             exit: exit(1),

@@ -109,6 +109,7 @@ impl Cluster {
     pub(super) fn ending(&self, job: JobId, code: i32) -> Command {
         let run = self.live(job).running_attempt().expect("the job is running");
         let runs = vec![Finished {
+            result_encoding: None,
             job,
             lease: run.lease,
             exit: exit(code),

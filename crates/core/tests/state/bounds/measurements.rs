@@ -144,6 +144,7 @@ fn an_attempt_keeps_its_resource_use() {
     let run = cluster.claim(1).remove(0);
     let (lease, usage) = (run.lease().unwrap(), Some(Usage { cpu_us: 7, ..Usage::default() }));
     let runs = vec![Finished {
+        result_encoding: None,
         job: run.id,
         lease,
         exit: exit(1),

@@ -48,6 +48,7 @@ fn a_run_ends_whether_or_not_its_last_lines_fit() {
         let (job, lease) = (run.id, run.lease().unwrap());
         let output = Some(Box::new(NewLines { first, lines: chunk(3) }));
         let runs = vec![Finished {
+            result_encoding: None,
             job,
             lease,
             exit: exit(0),

@@ -12,6 +12,7 @@ use super::cluster::{Cluster, exit, job, new_job, worker};
 fn finish(job: &Job, exit: Exit, bytes: usize) -> Command {
     let result = Some(Arc::new(JobResult::Inline("x".repeat(bytes).into())));
     let runs = vec![Finished {
+        result_encoding: None,
         job: job.id,
         lease: job.lease().expect("the job is running"),
         exit,

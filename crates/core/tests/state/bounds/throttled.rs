@@ -157,6 +157,7 @@ impl Play {
         let run = job.running_attempt().expect("the job is running");
         let exit = exit(self.rng.one_in(2).into());
         let runs = vec![Finished {
+            result_encoding: None,
             job: job.id,
             lease: run.lease,
             exit,

@@ -395,6 +395,11 @@ fn register(words: &mut Words<'_>) -> Result<Command, String> {
     }))
 }
 
+fn finished(job: JobId, lease: LeaseId, exit: Exit) -> Finished {
+    let (result, result_encoding, usage, output, error_line) = Default::default();
+    Finished { job, lease, exit, result, result_encoding, usage, output, error_line }
+}
+
 /// Parses a command whose first argument is a worker.
 fn of_worker(
     verb: &str,
@@ -463,9 +468,7 @@ fn of_worker(
         }
         "finish" => {
             let (job, lease) = run(words, state, names)?;
-            let (exit, result, usage, output) = (exit(words)?, None, None, None);
-            let runs = vec![Finished { job, lease, exit, result, usage, output, error_line: None }];
-            Command::Finish { worker, epoch, runs }
+            Command::Finish { worker, epoch, runs: vec![finished(job, lease, exit(words)?)] }
         }
         _ => return Err(format!("{verb} is not a command")),
     })

@@ -333,6 +333,7 @@ impl Cluster {
         let lease = self.job(job).lease().expect("the job is running");
         let result = (!result.is_empty()).then(|| Arc::new(JobResult::Inline(result.into())));
         let runs = vec![Finished {
+            result_encoding: None,
             job,
             lease,
             exit: Exit { cause, code, signal: None },

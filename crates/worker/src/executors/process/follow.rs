@@ -117,12 +117,11 @@ impl ProcessRun<'_> {
             return conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         }
         let mut exit = exit(finished.outcome, &stop);
-        context.put_usage(job_run_id.lease, usage);
-        if let Some(reason) = out_of_memory {
-            // A failed job's result is shown as its reason. A result that the job wrote itself takes
-            // precedence.
-            context.put_result(job_run_id.lease, JobResult::Inline(reason.into()));
-        }
+        context.report(job_run_id.lease, |report| {
+            report.usage = usage;
+            // A failed job's result is shown as its reason. A result that the job wrote itself takes precedence.
+            report.result = out_of_memory.map(|reason| Arc::new(JobResult::Inline(reason.into())));
+        });
         let cause = out_of_memory.map(str::to_owned).or_else(|| sandbox_note(&mut exit));
         let note = leftovers.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}"));
         let exit = conclude(context, job_run_id, exit, note, result_file, lines, orders).await;

@@ -4,7 +4,9 @@ A job has an empty parameter `with_NAME` for each argument of the call. The clus
 each worker. A task that has no action yet runs as its queue's action.
 """
 
+import importlib
 import inspect
+import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -56,5 +58,11 @@ def functions_of(
 
 
 def signature_of(task: Any) -> inspect.Signature:
-    parameters = list(inspect.signature(task.func).parameters.values())
+    # From Python 3.14, an annotation may name what is imported only for type checkers. Only the names matter here.
+    lazy = (
+        {"annotation_format": importlib.import_module("annotationlib").Format.FORWARDREF}
+        if sys.version_info >= (3, 14)
+        else {}
+    )
+    parameters = list(inspect.signature(task.func, **lazy).parameters.values())
     return inspect.Signature(parameters[1:] if task.takes_context else parameters)

@@ -4,9 +4,7 @@ Each queue is one action, and in an application each task has another. A job's p
 hold everything that a `TaskResult` needs, so there is no table in the database.
 """
 
-import functools
 import json
-import logging
 import os
 import re
 import sys
@@ -17,7 +15,6 @@ from typing import Any
 
 from django.apps import apps
 from django.conf import settings
-from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks import DEFAULT_TASK_QUEUE_NAME, Task, TaskContext, TaskResult, TaskResultStatus
 from django.tasks.backends.base import BaseTaskBackend
@@ -32,21 +29,21 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from .. import _eager, errors, v0
 from .. import _limits as limits
 from .._client import run
-from .._control import NoRetry, Snooze, describe, is_failure
+from .._control import NoRetry, Snooze, describe, expecting_return, is_failure
 from .._frameworks import trace_context
-from .._function import Function, is_undeclared
+from .._function import Function
 from .._hooks import current_run
 from .._project import DJANGO_QUEUES, Project, current_project
 from .._refusals import check_submission
 from .._result import job_failed
-from .._signature import Signature, variable_name
+from .._signature import Signature, variables_of
 from .._submission import Submission, submission
+from .._submitter import is_undeclared
 from .._waits import is_over
 from . import _actions, _deferred
 
 # Starts the line of a stored traceback that has the exception's import path.
 CLASS_NOTE = "exception class: "
-ON_COMMIT_HINT = 'Set "on_commit": True in OPTIONS to wait for the commit, or False to enqueue at once.'
 
 
 class Backend(BaseTaskBackend):  # type: ignore[misc]
@@ -59,8 +56,8 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         common = dict(self.options)
         prefix = common.pop("prefix", "tasks" if alias == "default" else f"tasks-{alias}")
         by_queue = common.pop("queues", {})
-        self.on_commit = common.pop("on_commit", None)
-        if not isinstance(self.on_commit, bool | None):
+        self.on_commit = common.pop("on_commit", True)
+        if not isinstance(self.on_commit, bool):
             raise ImproperlyConfigured(f"TASKS[{alias!r}]: on_commit must be True or False, not {self.on_commit!r}")
         # An empty QUEUES allows any name. The queues without their own keys then share the default queue's action.
         queues = self.queues or {DEFAULT_TASK_QUEUE_NAME, *by_queue}
@@ -91,17 +88,8 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
                 queue, self._keys[name], [it for it in tasks if self._queue_of(it) is queue]
             )
 
-    def check(self, **kwargs: object) -> list[checks.CheckMessage]:
-        if self.on_commit is not None:
-            return []
-        message = f"TASKS[{self.alias!r}]: a task that is enqueued in a transaction can run before the commit."
-        # A higher level would fail `check --fail-level WARNING` in projects that defer their tasks themselves.
-        return [checks.Info(message, hint=ON_COMMIT_HINT, id="stint.I001")]
-
     def enqueue(self, task: Task, args: Sequence[object], kwargs: Mapping[str, object]) -> TaskResult:
         self.validate_task(task)
-        if self.on_commit is None and _deferred.open_transactions():
-            warn_of_early_task(self.alias, task.module_path)
         transactions, now = _deferred.open_transactions() if self.on_commit else [], timezone.now()
         id = _deferred.new_id(task.run_after or now) if transactions else ""
         call = Call(self.alias, task.queue_name, int(task.priority), task.run_after, now, id)
@@ -156,7 +144,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         # The cluster also accepts a prefix of an id, which a visitor could guess.
         if first.id != job_id or not is_task or last.status == "deleted":
             raise TaskResultDoesNotExist(result_id)
-        variables = {variable_name(name): value for name, value in first.parameters.entries.items()}
+        variables = variables_of(first.parameters.entries, first.encodings.entries)
         arguments: dict[str, Any] = SIGNATURE.arguments(variables)
         attempts = [attempt for job in jobs for attempt in job.attempts]
         result = replace(
@@ -207,7 +195,8 @@ def run_task(task: str, args: list[Any], kwargs: dict[str, Any], call: Call) -> 
     context = [TaskContext(task_result=result)] if result.task.takes_context else []
     try:
         task_started.send(sender, task_result=result)
-        value = to_json(result.task.call(*context, *args, **kwargs))
+        with expecting_return():
+            value = to_json(result.task.call(*context, *args, **kwargs))
     except BaseException as error:
         if is_failure(error):
             path = f"{type(error).__module__}.{type(error).__qualname__}"
@@ -222,14 +211,7 @@ def run_task(task: str, args: list[Any], kwargs: dict[str, Any], call: Call) -> 
     return value
 
 
-SIGNATURE = Signature(run_task)
-
-
-@functools.cache
-def warn_of_early_task(alias: str, task: str) -> None:
-    """Logs once for each task. A Python warning would fail the request under `-W error`."""
-    message = "TASKS[%r]: %s was enqueued in a transaction, so it can run before the commit, or after a rollback. %s"
-    logging.getLogger("stint").warning(message, alias, task, ON_COMMIT_HINT)
+SIGNATURE = Signature(run_task, is_exact=False)
 
 
 def new_result(id: str, task: str, args: list[Any], kwargs: dict[str, Any], call: Call) -> TaskResult:
