@@ -1,25 +1,27 @@
-"""A temporary PostgreSQL server."""
+"""A PostgreSQL server for one test."""
 
+import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 
-@contextmanager
-def postgres() -> Iterator[str]:
-    """Yields the directory with the socket of a server that has the default limit on connections."""
-    with tempfile.TemporaryDirectory() as directory:
+class Postgres:
+    """A server that listens only on a socket in its own directory."""
 
-        def control(*words: str) -> None:
-            command = ["pg_ctl", "--silent", "--log=log", f"--pgdata={directory}/data", *words]
-            subprocess.run(command, cwd=directory, user="nobody", check=True)
+    def __init__(self) -> None:
+        self.directory = tempfile.mkdtemp()
+        # PostgreSQL refuses to run as root.
+        self._user = "nobody" if os.geteuid() == 0 else None
+        if self._user:
+            shutil.chown(self.directory, self._user)
+        self.control("init", "-o", "--auth=trust --username=shop --no-sync --no-locale --encoding=UTF8")
+        self.control("start", "-o", f"-k {self.directory} -p 5432 -c listen_addresses= -c fsync=off")
 
-        shutil.chown(directory, "nobody")
-        control("init", "-o", "--auth=trust --username=cms --no-sync --no-locale --encoding=UTF8")
-        control("start", "-o", f"-k {directory} -c listen_addresses= -c fsync=off")
-        try:
-            yield directory
-        finally:
-            control("stop", "--mode=immediate")
+    def control(self, *arguments: str) -> None:
+        command = ["pg_ctl", "--silent", "--log=log", f"--pgdata={self.directory}/data", *arguments]
+        subprocess.run(command, cwd=self.directory, user=self._user, check=True)
+
+    def close(self) -> None:
+        self.control("stop", "--mode=immediate")
+        shutil.rmtree(self.directory)

@@ -119,8 +119,14 @@ export function defineJob<Payload = void, Output = void>(
       );
     },
     job: (client, id) => handleOf(client, { id }),
-    handle: (handler, keys) =>
-      Object.assign((run: ServedRun) => handler(payloadOf(run), run), { action, version, keys }),
+    handle: (handler, keys) => {
+      const serve = async (run: ServedRun): Promise<unknown> => {
+        const output = await handler(payloadOf(run), run);
+        // A handle could not tell unchanged bytes from JSON.
+        return output instanceof Uint8Array ? encode("the result", output, version) : output;
+      };
+      return Object.assign(serve, { action, version, keys });
+    },
   };
 }
 

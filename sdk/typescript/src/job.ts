@@ -6,7 +6,7 @@ import { inspect } from "node:util";
 import { type Application, describe, namesOf } from "./application.js";
 import { directiveOf, isSnooze, NoRetry, Snooze } from "./control.js";
 import type { ActionHandler } from "./definition.js";
-import { encode } from "./encoding.js";
+import { encode, isEncoded } from "./encoding.js";
 import { Leftovers } from "./leftovers.js";
 import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_TURNS } from "./limits.js";
 import { refuseUnknown } from "./options.js";
@@ -192,7 +192,7 @@ function writeResult(file: string, value: unknown, version: number | undefined):
   try {
     if (value instanceof Uint8Array) writeFileSync(file, value);
     else if (value !== undefined) {
-      const { text, encoding } = encode("the result", value, version);
+      const { text, encoding } = isEncoded(value) ? value : encode("the result", value, version);
       writeFileSync(file, process.env.STINT_PROTOCOL ? `::stint-encoding ${encoding}\t${text}` : text);
     }
   } catch (cause) {

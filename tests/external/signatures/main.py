@@ -7,11 +7,12 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
+from contextlib import closing
 from pathlib import Path
 
 import harness
 import psycopg
-from postgres import postgres
+from postgres import Postgres
 
 import stint
 from stint import rpc, v0
@@ -33,7 +34,7 @@ from decimal import Decimal
 import fastapi, pydantic, sqlalchemy, stint
 from sqlalchemy.orm import Session
 
-engine = sqlalchemy.create_engine("postgresql+psycopg://cms@/postgres")
+engine = sqlalchemy.create_engine("postgresql+psycopg://shop@/postgres")
 with engine.begin() as connection:
     connection.exec_driver_sql("create table if not exists ledger (call text, value text)")
 app = fastapi.FastAPI()
@@ -115,11 +116,11 @@ def exercise(client: stint.Client, work: Path, released: str, generator: random.
 
 def main(program: str, released: str, seed: str) -> None:
     print("seed", seed, flush=True)
-    with tempfile.TemporaryDirectory() as work, postgres() as host:
-        harness.ENVIRONMENT["PGHOST"] = os.environ["PGHOST"] = host
+    with tempfile.TemporaryDirectory() as work, closing(Postgres()) as server:
+        harness.ENVIRONMENT["PGHOST"] = os.environ["PGHOST"] = server.directory
         with harness.Cluster(program, settings=['worker.pass_environment=["PG*"]']) as cluster:
             os.environ["STINT_ADDRESS"] = cluster.address
-            with stint.Client() as client, psycopg.connect(dbname="postgres", user="cms") as database:
+            with stint.Client() as client, psycopg.connect(dbname="postgres", user="shop") as database:
                 calls = exercise(client, Path(work), released, random.Random(seed))
                 jobs = {job.parameters.entries["call"]: job for job in client.jobs(action="record")}
                 ledger = database.execute("select call, value from ledger").fetchall()

@@ -7,7 +7,7 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
@@ -15,7 +15,7 @@ import harness
 import psycopg
 from celery import Celery
 from harness import Cluster, Daemon
-from postgres import postgres
+from postgres import Postgres
 from releases import FUNCTIONS, write_release
 
 import stint
@@ -37,7 +37,8 @@ class Site:
             (self.work / name).mkdir()
         subprocess.check_output(["wagtail", "start", "cms", self.work / "template"])
         self.releases = {number: write_release(self.work / "template", number) for number in (1, 2, 3)}
-        variables = {"PGHOST": stack.enter_context(postgres()), "PGUSER": "cms", "CMS_IMPORTS": str(self.imports)}
+        database = stack.enter_context(closing(Postgres()))
+        variables = {"PGHOST": database.directory, "PGUSER": "shop", "CMS_IMPORTS": str(self.imports)}
         harness.ENVIRONMENT.update(variables)
         self.cluster = Cluster(program, local_workers=False, requires_tokens=True, settings=REPLICA_SETTINGS)
         stack.enter_context(self.cluster)

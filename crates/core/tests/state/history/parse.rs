@@ -48,7 +48,7 @@ use std::collections::BTreeMap;
 
 use stint_core::{
     ActionConfig, ActionConfigId, ActionName, ActionOffer, Bulk, COMPACTION_ACTION, CapacityMap,
-    Change, Command, Compaction, CronId, CronPolicy, Declaration, Epoch, Finished, Incarnation,
+    Change, Command, Compaction, CronId, CronPolicy, Declaration, Epoch, Exit, Finished, Incarnation,
     JobId, JobSpec, LeaseId, Level, NewCron, NewJob, NewToken, Offer, OnWorkerLoss, Parameters,
     Parent, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, State, Stream,
     Timeout, Timestamp, TokenHash, TokenId, WorkerId,
