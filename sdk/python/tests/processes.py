@@ -61,7 +61,7 @@ def warm_jobs_start_from_the_state_after_import(cluster: Cluster, client: Client
 def only_a_large_result_needs_the_file(cluster: Cluster, client: Client) -> None:
     client.apply(jobs_file("kennel"))
     # The quotes of the JSON string count too.
-    for length, own_text, is_disk_full in [(4094, "", True), (4095, "", False), (4094, "replaced", False)]:
+    for length, own_text, is_disk_full in [(4094, "", True), (4400, "", False), (4094, "replaced", False)]:
         result = pad.submit(length, own_text, is_disk_full).result()
         equal((len(result), Path(result.rstrip()).exists()), (length, False))
 

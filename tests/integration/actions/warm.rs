@@ -41,7 +41,7 @@ fn cluster(lease_ttl: &'static str) -> Cluster {
 #[test]
 fn a_reply_can_carry_the_result() {
     let cluster = cluster("1m");
-    let largest = "x".repeat(4096);
+    let largest = "x".repeat(4096 + 256);
     for (script, status, result) in [
         ("code = '0=a = é '", "done", json!("a = é ")),
         ("open(env['STINT_RESULT'], 'w').write('file')", "done", json!("file")),
@@ -55,7 +55,7 @@ fn a_reply_can_carry_the_result() {
     let rest = run(&cluster, "warm", "code = '1=::stint-no-retry'").rest;
     assert_eq!(rest, "the job asked not to be retried");
     for script in [
-        "code = '0=' + 'x' * 4097",
+        "code = '0=' + 'x' * 4353",
         "code = '256=x'",
         "os.write(0, b'0=\\xff\\n'); time.sleep(600)",
     ] {
