@@ -2,6 +2,7 @@
 
 mod background;
 mod declared;
+mod environment_file;
 pub(crate) mod gathered;
 mod guards;
 pub(crate) mod prefetch;

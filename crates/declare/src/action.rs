@@ -53,6 +53,8 @@ pub struct Action {
     /// The configured environment variables. They are added to a fixed `PATH`, which they may override. The
     /// process inherits only the variables of the worker's `pass_environment`.
     pub environment: BTreeMap<String, String>,
+    /// The files with more variables, which a worker reads for each job. A leading `-` makes one optional.
+    pub environment_files: Vec<String>,
     /// The values that a job gets if its submission does not set them.
     pub defaults: JobOptions,
     /// The explicit parameter rules. A parameter that the command line uses is required unless it has a
@@ -162,6 +164,7 @@ impl Action {
             command,
             working_dir: None,
             environment: BTreeMap::new(),
+            environment_files: Vec::new(),
             defaults: JobOptions::default(),
             declarations: Declarations::default(),
             traits: ActionTraits { backoff: Backoff::DEFAULT, ..ActionTraits::default() },

@@ -11,6 +11,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("deadline", &["timeout", "time_limit", "max_runtime"]),
     ("environment", &["env", "envs", "env_vars", "variables"]),
     ("max_running", &["concurrency", "parallelism", "max_concurrency"]),
+    ("environment_file", &["env_file", "dotenv"]),
     ("parameters", &["params", "arguments", "inputs"]),
     ("paused", &["disabled", "suspend", "enabled"]),
     ("retries", &["retry", "attempts", "max_retries", "max_attempts"]),

@@ -148,11 +148,30 @@ pub(crate) fn cron_policy(request: &v0::PutCronRequest) -> Result<CronPolicy, Ap
         shift: shift(&request.shift)?,
         expires,
         everywhere: request.everywhere,
+        starts: non_empty(&request.starts),
+        ends: non_empty(&request.ends),
+        every: non_empty(&request.every),
     };
     match stint_schedule::Schedule::shift_problem(&request.schedule, &policy) {
         Some(problem) => Err(ApiError::invalid_value("shift", problem.to_owned())),
         None => Ok(policy),
     }
+}
+
+/// Returns the calendars and dates of a preview.
+pub(crate) fn preview_policy(request: &v0::PreviewScheduleRequest) -> CronPolicy {
+    CronPolicy {
+        except: request.except.iter().cloned().collect(),
+        only: request.only.iter().cloned().collect(),
+        starts: non_empty(&request.starts),
+        ends: non_empty(&request.ends),
+        every: non_empty(&request.every),
+        ..CronPolicy::default()
+    }
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
 }
 
 pub(crate) fn shift(text: &str) -> Result<Option<Shift>, ApiError> {

@@ -46,6 +46,8 @@ pub struct Imported {
     pub notes: Vec<String>,
     /// The differences from the original. They are also comments in the file.
     pub warnings: Vec<Warning>,
+    /// The actions whose schedules are paused, because they would do something else than before.
+    pub paused: Vec<String>,
 }
 
 /// A difference between an imported job and the original.
@@ -93,7 +95,14 @@ fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Importe
             action.keys.set("where", format!("{on_host}{}", others.unwrap_or_default()));
         }
     }
-    plan.actions_mut().for_each(plan::literal::protect);
+    for action in plan.actions_mut() {
+        plan::literal::protect(action);
+        action.finish_schedules();
+        // Only Kubernetes starts a job again after the loss of its host.
+        if tool != Tool::Kubernetes {
+            action.keys.set("on_worker_loss", "abandon");
+        }
+    }
     plan.parts.splice(0..0, options.skipped.iter().cloned().map(plan::Item::Remark));
     let set = names::set_name(tool, plan.scope.as_deref(), options);
     let mut imported = write::imported(&plan, &set, options);

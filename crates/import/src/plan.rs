@@ -6,6 +6,7 @@ pub(crate) mod shared;
 use std::collections::BTreeMap;
 
 use derive_more::From;
+use stint_schedule::ScheduleError;
 
 use crate::shell;
 use shared::Mail;
@@ -40,6 +41,8 @@ pub(crate) struct Action {
     /// Warnings about settings that have no equivalent.
     pub(crate) remarks: Vec<String>,
     pub(crate) schedules: Vec<Schedule>,
+    /// Whether the job would do something else than before, so that the user has to edit it first.
+    pub(crate) needs_pause: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -76,6 +79,29 @@ pub(crate) enum Value {
     Mail(Mail),
     /// The shared limit that replaces a lock on this file.
     Lock(String),
+}
+
+impl Action {
+    /// Drops the schedules that never fire, and pauses the others if the job needs an edit.
+    pub(crate) fn finish_schedules(&mut self) {
+        let never_fires = |schedule: &mut Schedule| {
+            let read = stint_schedule::Schedule::parse(
+                schedule.keys.text("schedule").unwrap_or_default(),
+                None,
+            );
+            matches!(read, Err(ScheduleError::NeverFires { .. }))
+        };
+        for mut dropped in self.schedules.extract_if(.., never_fires) {
+            let text = dropped.keys.text("schedule").unwrap_or_default();
+            self.above.append(&mut dropped.above);
+            self.remarks.push(format!(
+                "The schedule {text} never fires, so it is omitted; use `stint job submit`."
+            ));
+        }
+        for schedule in self.schedules.iter_mut().filter(|_| self.needs_pause) {
+            schedule.keys.set("paused", Value::True);
+        }
+    }
 }
 
 impl Keys {
@@ -149,7 +175,7 @@ pub(crate) struct Unsupported {
     /// For each reason, the position of its first occurrence and its settings.
     reasons: BTreeMap<String, (usize, Vec<String>)>,
     /// Whether the job must not run before the user has edited it.
-    pub(crate) needs_pause: bool,
+    needs_pause: bool,
 }
 
 impl Unsupported {
@@ -162,26 +188,32 @@ impl Unsupported {
         }
     }
 
-    /// Records an unsupported setting and pauses the schedules, because the job could do harm without it, for
-    /// example with an incomplete path.
+    /// Records an unsupported setting and pauses the schedules, because the job does something else without it.
     pub(crate) fn add_and_pause(&mut self, what: impl Into<String>, why: &str) {
         self.needs_pause = true;
         self.add(what, &format!("{why}. The schedules are paused until you set `paused = false`"));
     }
 
-    /// Returns one warning per reason.
-    pub(crate) fn into_remarks(self) -> impl Iterator<Item = String> {
+    /// Like [`Self::add`], but pauses the schedules if the setting `matters`.
+    pub(crate) fn add_or_pause(&mut self, what: String, why: &str, matters: bool) {
+        if matters { self.add_and_pause(what, why) } else { self.add(what, why) }
+    }
+
+    /// Gives the action one warning per reason.
+    pub(crate) fn report(self, action: &mut Action) {
+        action.needs_pause |= self.needs_pause;
         let mut reasons: Vec<_> = self.reasons.into_iter().collect();
         reasons.sort_by_key(|(_, (position, _))| *position);
-        reasons.into_iter().map(|(why, (_, all))| format!("{}: {why}.", all.join(", ")))
+        action.remarks.extend(
+            reasons.into_iter().map(|(why, (_, all))| format!("{}: {why}.", all.join(", "))),
+        );
     }
 }
 
 impl Plan {
-    /// Returns the name of the action if there is exactly one.
-    pub(crate) fn only_action(&self) -> Option<&str> {
-        let mut actions = self.actions();
-        actions.next().filter(|_| actions.next().is_none()).map(|action| action.name.as_str())
+    /// Returns the name of the first action. It tells imports apart, unlike a file name such as `cronjob.yaml`.
+    pub(crate) fn first_action(&self) -> Option<&str> {
+        self.actions().next().map(|action| action.name.as_str())
     }
 
     pub(crate) fn actions(&self) -> impl Iterator<Item = &Action> {

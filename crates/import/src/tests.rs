@@ -112,6 +112,31 @@ fn input_for_another_tool_names_the_right_command() {
 }
 
 #[test]
+fn a_schedule_that_never_fires_leaves_an_action() {
+    let applied = Applied::of(Tool::Crontab, "0 1 * * * backup\n0 0 31 2 * restore\n");
+    assert_eq!(
+        (applied.names(), applied.schedules()),
+        (vec!["backup", "restore"], vec!["0 1 * * *"])
+    );
+    assert_eq!(applied.action().traits.on_worker_loss, stint_core::OnWorkerLoss::Abandon);
+}
+
+#[test]
+fn manifests_with_one_file_name_get_different_sets() {
+    let set = |name: &str| {
+        let text = format!(
+            "kind: CronJob\nmetadata: {{name: {name}}}\nspec: {{schedule: '@daily', jobTemplate: {{spec: {{template: \
+             {{spec: {{containers: [{{image: a, envFrom: [{{secretRef: {{name: b}}}}]}}]}}}}}}}}}}"
+        );
+        let options = Options { input_name: Some("cronjob".to_owned()), ..Options::default() };
+        let applied = Applied::of_files(Tool::Kubernetes, &[("/cronjob.yaml", &text)], options);
+        assert!(applied.is_paused(), "it lacks its secret");
+        applied.imported.text.lines().find(|line| line.starts_with("set = ")).map(str::to_owned)
+    };
+    assert_ne!(set("shop"), set("blog"));
+}
+
+#[test]
 fn reports_all_errors_with_their_lines() {
     let error = import_error(Tool::Crontab, "61 * * * * /bin/a\n\n0 0 * * * /bin/b\nhello\n");
     assert!(

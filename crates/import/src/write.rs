@@ -22,6 +22,7 @@ const ORDER: &[&str] = &[
     "where",
     "working_dir",
     "environment",
+    "environment_file",
     "user",
     "group",
     "umask",
@@ -35,6 +36,7 @@ const ORDER: &[&str] = &[
     "deadline",
     "stop_timeout",
     "retries",
+    "on_worker_loss",
     "max_running",
     "uses",
     "notify",
@@ -57,7 +59,7 @@ pub(crate) fn imported(plan: &Plan, set: &str, options: &Options) -> Imported {
         file.wrapped_comment(note);
     }
     file.blank_line();
-    file.line(&format!("set = {}\nexclusive = true", toml_string(set)));
+    file.line(&format!("set = {}", toml_string(set)));
     file.share(Shared::of(plan, options.host.as_deref()), mail_server);
     for part in &plan.parts {
         match part {
@@ -77,7 +79,9 @@ pub(crate) fn imported(plan: &Plan, set: &str, options: &Options) -> Imported {
     }
     let schedules = plan.actions().map(|action| action.schedules.len()).sum();
     let File { text, warnings, .. } = file;
+    let paused = plan.actions().filter(|action| action.needs_pause && !action.schedules.is_empty());
     Imported {
+        paused: paused.map(|action| action.name.clone()).collect(),
         text,
         actions: plan.actions().count(),
         schedules,

@@ -16,7 +16,14 @@ use crate::proxy::Proxy;
 
 /// The proxy settings. The default connects directly.
 #[derive(Debug, Clone, Default)]
-pub struct Outbound(Option<Arc<Matcher>>);
+pub struct Outbound(Option<Arc<Matchers>>);
+
+#[derive(Debug)]
+struct Matchers {
+    all: Matcher,
+    /// One for each exception with a port, which the library does not support.
+    by_port: Vec<(u16, Matcher)>,
+}
 
 impl Outbound {
     /// Creates the settings from the URL of a proxy, or from the process's variables if `proxy` is `environment`.
@@ -36,21 +43,35 @@ impl Outbound {
             Matcher::builder().all(proxy_url(proxy)?)
         };
         // The matcher knows no `*.` prefix, and applies `*` only to names.
-        let exceptions = exceptions.split([',', ' ']).map(|entry| match entry {
-            "*" => "*,0.0.0.0/0,::/0",
-            _ => entry.trim_start_matches("*.").trim_matches(['[', ']']),
-        });
-        Ok(Self(Some(Arc::new(builder.no(exceptions.collect::<Vec<_>>().join(",")).build()))))
+        let hosts = |entry: &str| match entry {
+            "*" => "*,0.0.0.0/0,::/0".to_owned(),
+            _ => entry.trim_start_matches("*.").trim_matches(['[', ']']).to_owned(),
+        };
+        let (mut plain, mut by_port) = (Vec::new(), Vec::new());
+        for entry in exceptions.split([',', ' ']) {
+            let split = entry
+                .rsplit_once(':')
+                .filter(|(host, _)| host.ends_with(']') || !host.contains(':'));
+            match split.and_then(|(host, port)| Some((host, port.parse().ok()?))) {
+                Some((host, port)) => by_port
+                    .push((port, Matcher::builder().all("http://proxy").no(hosts(host)).build())),
+                None => plain.push(hosts(entry)),
+            }
+        }
+        Ok(Self(Some(Arc::new(Matchers { all: builder.no(plain.join(",")).build(), by_port }))))
     }
 
     /// Returns the proxy for a destination. Loopback never has one, because it would mean the proxy's own host.
     pub fn proxy_for(&self, to: &Origin) -> Option<Proxy> {
-        let matcher = self.0.as_ref()?;
+        let Matchers { all, by_port } = &**self.0.as_ref()?;
         if to.is_loopback() {
             return None;
         }
         let scheme = if to.is_encrypted { "https" } else { "http" };
-        let found = matcher.intercept(&format!("{scheme}://{}", to.authority()).parse().ok()?)?;
+        let uri = format!("{scheme}://{}", to.authority()).parse().ok()?;
+        let is_excepted =
+            by_port.iter().any(|(port, it)| *port == to.port && it.intercept(&uri).is_none());
+        let found = all.intercept(&uri).filter(|_| !is_excepted)?;
         Some(Proxy { server: Origin::of(found.uri()), authorization: found.basic_auth().cloned() })
     }
 
@@ -129,6 +150,10 @@ mod tests {
             ("10.0.0.0/8", "http://10.1.2.3", true),
             ("[fd00::1]", "http://[fd00::1]", true),
             ("*", "http://10.1.2.3", true),
+            ("example.org:443", "https://a.example.org", true),
+            ("example.org:8443", "https://example.org", false),
+            ("[fd00::1]:4317", "http://[fd00::1]:4317", true),
+            ("fd00::1:80", "http://[fd00::1]", false),
         ] {
             let outbound = Outbound::new("proxy:3128", &[exception.to_owned()]).unwrap();
             assert_eq!(proxy_for(&outbound, url).is_none(), is_direct, "{exception} {url}");

@@ -2,8 +2,9 @@
 
 use std::str::FromStr as _;
 
-use chrono::{Datelike as _, NaiveDate, NaiveDateTime};
+use chrono::{Datelike as _, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 
+use crate::dates::DateRange;
 use crate::error::{ScheduleError, truncated};
 use crate::field::{Dialect, Field};
 use crate::values::Values;
@@ -19,6 +20,8 @@ pub(crate) struct Calendar {
     time_fields: Box<[Values; 3]>,
     is_interval: bool,
     shifted: Option<Box<shift::ShiftedDays>>,
+    /// The dates that can match, before any shift.
+    pub(crate) range: DateRange,
 }
 
 /// One expression for the `cron` crate, in which all fields must match.
@@ -78,7 +81,7 @@ impl Calendar {
             return Err(ScheduleError::NeverFires { days, months });
         }
         let time_fields = Box::new([hours, minutes, seconds]);
-        Ok(Self { branches, time_fields, is_interval, shifted: None })
+        Ok(Self { branches, time_fields, is_interval, shifted: None, range: DateRange::default() })
     }
 
     /// Checks whether the expression is an interval and not a fixed time: its seconds, minutes or hours start
@@ -92,14 +95,28 @@ impl Calendar {
         if let Some(shifted) = &self.shifted {
             return shifted.next(self, after);
         }
-        self.branches.iter().filter_map(|branch| branch.next(after)).min()
+        let mut after = after;
+        // Each round moves to a later day, and the branches end with the calendar.
+        loop {
+            let time = self.branches.iter().filter_map(|branch| branch.next(after)).min()?;
+            let date = self.range.first_from(time.date())?;
+            if date == time.date() {
+                return Some(time);
+            }
+            after = date.and_time(NaiveTime::MIN) - TimeDelta::seconds(1);
+        }
     }
 
     pub(crate) fn contains(&self, time: NaiveDateTime) -> bool {
         if let Some(shifted) = &self.shifted {
             return shifted.contains(self, time);
         }
-        self.branches.iter().any(|branch| branch.contains(time))
+        self.names(time)
+    }
+
+    /// Like [`Self::contains`], before any shift.
+    fn names(&self, time: NaiveDateTime) -> bool {
+        self.range.has(time.date()) && self.branches.iter().any(|branch| branch.contains(time))
     }
 
     /// Returns the number of matching times before this second of a matching day.

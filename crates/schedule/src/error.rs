@@ -28,9 +28,12 @@ pub enum ScheduleError {
     /// The seventh field restricts the year.
     #[error(
         "the seventh field \"{0}\" restricts the year, which is not supported: use * or omit it, and \
-         delete the schedule when you no longer need it"
+         set `starts` and `ends`"
     )]
     Year(String),
+    /// `starts`, `ends` or `every` is invalid.
+    #[error("{key}: {problem}")]
+    Dates { key: &'static str, problem: String },
     /// `@reboot` is not supported.
     #[error(
         "@reboot is not supported, because a cluster keeps running while its hosts restart: use a \

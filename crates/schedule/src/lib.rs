@@ -9,6 +9,7 @@
 //! Start with [`Schedule`].
 
 mod calendar;
+mod dates;
 mod error;
 mod field;
 #[cfg(test)]

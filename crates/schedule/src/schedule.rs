@@ -54,9 +54,10 @@
 
 use chrono::{DateTime, Utc};
 use stint_core::limits::{EVERY_MAX, EVERY_MIN, SCHEDULE_BYTES_MAX, SCHEDULE_END};
-use stint_core::{Span, Timeout, Timestamp};
+use stint_core::{CronPolicy, NewCron, Span, Timeout, Timestamp};
 
 use crate::calendar::Calendar;
+use crate::dates::{self, DateRange};
 use crate::error::{ScheduleError, truncated};
 use crate::field::Dialect;
 use crate::wall;
@@ -82,6 +83,7 @@ pub struct Schedule {
     time_zone: Option<String>,
     zone: Zone,
     ticks: Ticks,
+    range: DateRange,
     stand_ins: Vec<stored::StandIn>,
 }
 
@@ -125,6 +127,7 @@ impl Schedule {
                     time_zone,
                     zone,
                     ticks: Ticks::Every(every),
+                    range: DateRange::default(),
                     stand_ins: Vec::new(),
                 });
             }
@@ -146,13 +149,48 @@ impl Schedule {
             other => return Err(ScheduleError::FieldCount(other.len())),
         };
         let ticks = Ticks::Calendar(calendar);
-        Ok(Self { text: text.to_owned(), time_zone, zone, ticks, stand_ins: Vec::new() })
+        Ok(Self {
+            text: text.to_owned(),
+            time_zone,
+            zone,
+            ticks,
+            range: DateRange::default(),
+            stand_ins: Vec::new(),
+        })
+    }
+
+    /// Keeps only the ticks on the dates of the policy's `starts`, `ends` and `every`.
+    pub fn within(mut self, policy: &CronPolicy) -> Result<Self, ScheduleError> {
+        self.range = DateRange::of(policy)?;
+        match &mut self.ticks {
+            Ticks::Calendar(calendar) => calendar.range = self.range,
+            Ticks::Every(_) if self.range.every.is_some() => {
+                return Err(dates::invalid(
+                    "every",
+                    "@every has its own interval; use a cron expression",
+                ));
+            }
+            Ticks::Every(_) => {}
+        }
+        Ok(self)
+    }
+
+    /// Like [`Self::within`], for a new schedule. It also fails if the dates never have a tick.
+    pub fn checked_within(self, policy: &CronPolicy) -> Result<Self, ScheduleError> {
+        let schedule = self.within(policy)?;
+        let has_ticks = !policy.has_dates()
+            || matches!(schedule.ticks, Ticks::Every(_))
+            || schedule.next_after(Timestamp::ZERO, Timestamp::ZERO).is_some();
+        let key = if policy.every.is_some() { "every" } else { "starts" };
+        has_ticks
+            .then_some(schedule)
+            .ok_or_else(|| dates::invalid(key, "the schedule has no tick on these dates"))
     }
 
     /// Returns the first tick of a cron that is created at `anchor`, which the proposer needs for
-    /// [`stint_core::NewCron`]. Fails if the schedule has no more ticks.
+    /// [`NewCron`]. Fails if the schedule has no more ticks, unless its `ends` is the reason.
     pub fn first_run(&self, anchor: Timestamp) -> Result<Timestamp, ScheduleError> {
-        let first = self.next_after(anchor, anchor);
+        let first = self.next_after(anchor, anchor).or(self.range.ends.map(|_| NewCron::ENDED));
         first.ok_or_else(|| ScheduleError::Ended(truncated(self.text.trim())))
     }
 
@@ -204,10 +242,19 @@ impl Schedule {
         self.stand_ins.iter().map(|it| it.stored).filter(|at| *at > after).chain(next).min()
     }
 
+    /// Returns the last millisecond of the date in `ends`.
+    fn end(&self) -> Option<Timestamp> {
+        self.before(day_of(self.range.ends?.succ_opt()?))
+    }
+
     /// Like [`Self::next_after`], without the ticks that a cron has stored.
     fn next_by_rules(&self, after: Timestamp, anchor: Timestamp) -> Option<Timestamp> {
         match &self.ticks {
-            Ticks::Every(every) => next_every(*every, after, anchor),
+            Ticks::Every(every) => {
+                let start = self.range.starts.and_then(|date| self.before(day_of(date)));
+                next_every(*every, after.max(start.unwrap_or(after)), anchor)
+                    .filter(|tick| self.end().is_none_or(|end| *tick <= end))
+            }
             Ticks::Calendar(calendar) => {
                 if after >= SCHEDULE_END {
                     return None;

@@ -2,6 +2,7 @@
 
 mod schedule {
     mod count;
+    mod dates;
     mod days;
     mod dialect;
     mod differential;

@@ -102,6 +102,7 @@ impl Store {
         disk: &Disk,
     ) -> Result<Self, Error> {
         reserve::release_if_needed(dir);
+        reserve::renew(dir)?;
         let log = format::open_log(dir, &lock, disk)?;
         if !dir.join(STATE).is_file() {
             return Err(Error::Missing { path: dir.join(STATE) });

@@ -14,6 +14,7 @@ mod pem;
 mod secret;
 mod spaces;
 mod time;
+mod variables;
 
 use std::fs::File;
 use std::io::Read;
@@ -26,6 +27,7 @@ pub use pem::pem;
 pub use secret::{secret, secret_warning};
 pub use spaces::{find_lookalike_space, line, normalize_spaces, pasted_key, pasted_value, word};
 pub use time::normalize_offset;
+pub use variables::{Variables, variables};
 
 /// Reads a text file, and converts its line endings to `\n`.
 ///

@@ -1,7 +1,7 @@
 //! The ways to run a job: as a process, in a container, or inside the worker.
 
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{Epoch, Exit, Signature};
@@ -93,7 +93,8 @@ pub(crate) async fn command(
     }
     let watch = disk_watch::files_of(&context, &job, attempt.lease, &files)
         .map(|files| disk_watch::start(&context, attempt.lease, files, &mut orders));
-    let run = Arc::new(RunInputs { context, job, attempt, action, access, mask: OnceLock::new() });
+    let (mask, notes) = Default::default();
+    let run = Arc::new(RunInputs { context, job, attempt, action, access, mask, notes });
     match watch {
         Some(watch) => Box::pin(watch.during(execute(run, files, volumes, orders))).await,
         None => execute(run, files, volumes, orders).await,

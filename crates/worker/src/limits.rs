@@ -393,8 +393,8 @@ pub(crate) const FORK_EXIT_PAUSE: Duration = Duration::from_millis(2);
 /// The maximum size of a warm process reply without its result: an exit code, or enough of an invalid reply to show it.
 pub(crate) const WARM_REPLY_BYTES_MAX: usize = 64;
 
-/// The largest result in such a reply. A process writes this much to a socket in one call.
-pub(crate) const INLINE_RESULT_BYTES_MAX: usize = 4_096;
+/// The largest result in such a reply: 4 KiB, and room for its encoding. A process writes this much to a socket in one call.
+pub(crate) const INLINE_RESULT_BYTES_MAX: usize = 4_096 + 256;
 
 /// The maximum size of a result file. It is copied before the job finishes.
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
@@ -498,3 +498,6 @@ pub(crate) const CODE_ERROR_CHARS_MAX: usize = 200;
 
 /// The delay of a claimed job that the code cannot run. The worker's new offer arrives within that time.
 pub(crate) const CODE_SNOOZE: Duration = Duration::from_secs(2);
+
+/// The most doubtful lines of one environment file that a job's output names.
+pub(crate) const ENVIRONMENT_NOTES_MAX: usize = 10;

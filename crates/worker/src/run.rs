@@ -21,6 +21,7 @@ mod context;
 mod directive;
 mod disk_share;
 pub(crate) mod disk_watch;
+mod environment_file;
 pub(crate) mod hand_back;
 pub(crate) mod handle;
 pub(crate) mod input;
@@ -63,6 +64,8 @@ pub(crate) struct RunInputs {
     pub(crate) access: Vec<(String, String)>,
     /// Set once the run's secrets have been read.
     pub(crate) mask: OnceLock<Mask>,
+    /// The first lines of the output. Set once the process has been prepared.
+    pub(crate) notes: OnceLock<Vec<String>>,
 }
 
 /// A job and the attempt that this worker has claimed.

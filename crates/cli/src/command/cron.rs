@@ -74,7 +74,7 @@ fn cron_of(caller: &Caller, One { action, name }: One) -> OneCron {
 }
 
 fn preview(args: Next) -> v0::PreviewScheduleRequest {
-    let Next { what, count, zone, name, except, only, shift } = args;
+    let Next { what, count, zone, name, except, only, shift, dates } = args;
     let is_schedule = what.starts_with('@') || what.trim().contains(char::is_whitespace);
     let (action, schedule) =
         if is_schedule { (String::new(), what) } else { (what, String::new()) };
@@ -89,6 +89,9 @@ fn preview(args: Next) -> v0::PreviewScheduleRequest {
         except,
         only,
         shift: shift.unwrap_or_default(),
+        starts: dates.starts.unwrap_or_default(),
+        ends: dates.ends.unwrap_or_default(),
+        every: dates.every.unwrap_or_default(),
     }
 }
 
@@ -115,6 +118,9 @@ fn put_request(args: Put) -> Result<v0::PutCronRequest, Usage> {
         except: args.except,
         only: args.only,
         shift: args.shift.unwrap_or_default(),
+        starts: args.dates.starts.unwrap_or_default(),
+        ends: args.dates.ends.unwrap_or_default(),
+        every: args.dates.every.unwrap_or_default(),
         expires: args.expires.unwrap_or_default(),
         everywhere: args.everywhere,
     })

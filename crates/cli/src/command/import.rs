@@ -49,7 +49,7 @@ pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
 
 /// Returns the lines for standard error: the assumptions, the differences, and the counts.
 fn summary(imported: &Imported) -> Vec<String> {
-    let Imported { actions, schedules, notes, warnings, .. } = imported;
+    let Imported { actions, schedules, notes, warnings, paused, .. } = imported;
     let mut lines: Vec<_> = notes.iter().map(|note| format!("note: {note}")).collect();
     lines.extend(warnings.iter().take(WARNINGS_MAX).map(warning));
     let count = format!("{} with {}", counted(*actions, "action"), counted(*schedules, "schedule"));
@@ -58,6 +58,12 @@ fn summary(imported: &Imported) -> Vec<String> {
         all @ ..=WARNINGS_MAX => format!("{count}; {}", counted(all, "warning")),
         all => format!("{count}; {all} warnings, the rest of which are comments in the output"),
     });
+    if !paused.is_empty() {
+        lines.push(format!(
+            "paused until you have added what the warnings name: {}",
+            paused.join(", ")
+        ));
+    }
     lines
 }
 

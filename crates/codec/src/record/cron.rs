@@ -59,7 +59,7 @@ record! {
         times,
         kind,
     }
-    CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, shift, expires, everywhere }
+    CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, shift, expires, everywhere, starts, ends, every }
     TickRecord => TickRecord { first: first_ms, last: last_ms, count, at: at_ms, fate: (reason, job), worker }
     TickPeriod => TickPeriod { after: after_ms, until: until_ms, day, outcome, has_failed, repeats_success }
     TimeRange => TimeRange { after: after_ms, until: until_ms }

@@ -76,6 +76,9 @@ pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
     Arc::make_mut(&mut crons[0]).pause = Some(pause);
     let cron = Arc::make_mut(&mut crons[0]);
     (cron.policy.missed, cron.policy.overlap) = (Missed::One, Overlap::Allow);
+    let [starts, ends, every] =
+        ["2027-01-04", "2027-12-31", "2w"].map(|text| Some(text.to_owned()));
+    (cron.policy.starts, cron.policy.ends, cron.policy.every) = (starts, ends, every);
     cron.history.periods.kind = Some(CronKind::Dates);
     let firing = Firing { kind: cron.history.periods.kind, ..super::configuration::firing() };
     let identities = vec![(Subject::Action("a".into()), Subject::Action("b".into()))];

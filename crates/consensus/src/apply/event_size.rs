@@ -218,6 +218,9 @@ fn of_cron(cron: &Cron) -> usize {
                 shift: _,
                 expires,
                 everywhere: _,
+                starts,
+                ends,
+                every,
             },
         anchor: _,
         jitter_hash: _,
@@ -232,6 +235,7 @@ fn of_cron(cron: &Cron) -> usize {
         + of_strings(name)
         + of_strings(set)
         + of_strings(time_zone.iter().chain(except).chain(only))
+        + of_strings([starts, ends, every].into_iter().flatten())
         + of_timeouts([window, jitter, expires])
         + history.records.len() * size_of::<TickRecord>()
         + size_of_val(history.fired_early.as_slice())

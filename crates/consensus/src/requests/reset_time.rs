@@ -79,7 +79,7 @@ impl EarlyTicks {
 
     fn plan(&mut self, cron: &Cron) -> Result<CronReset, Error> {
         let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref());
-        let schedule = schedule.map_err(|error| {
+        let schedule = schedule.and_then(|it| it.within(&cron.policy)).map_err(|error| {
             let (action, key) = (&cron.spec.action, cron.key());
             Error::Unavailable(format!(
                 "action \"{action}\": this replica cannot parse its {key}: {error}; ask another replica, or \

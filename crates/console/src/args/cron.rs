@@ -62,6 +62,8 @@ pub struct Next {
     #[arg(long, value_parser = ["next", "previous"])]
     pub shift: Option<String>,
     #[command(flatten)]
+    pub dates: Dates,
+    #[command(flatten)]
     pub zone: Zone,
     #[command(flatten)]
     pub name: Name,
@@ -183,6 +185,8 @@ pub struct Put {
     #[arg(long, value_parser = ["next", "previous"])]
     pub shift: Option<String>,
     #[command(flatten)]
+    pub dates: Dates,
+    #[command(flatten)]
     pub options: JobFlags,
     /// On each tick, create one job for every worker that can run the action.
     #[arg(long)]
@@ -193,6 +197,20 @@ pub struct Put {
     /// Replace an existing schedule without asking. Confirmation is only requested on a terminal.
     #[arg(short, long)]
     pub yes: bool,
+}
+
+/// The dates on which a schedule has ticks.
+#[derive(Debug, Args)]
+pub struct Dates {
+    /// The first date with ticks, such as 2027-01-04.
+    #[arg(long, value_name = "DATE", value_parser = date_parser())]
+    pub starts: Option<String>,
+    /// The last date with ticks.
+    #[arg(long, value_name = "DATE", value_parser = date_parser())]
+    pub ends: Option<String>,
+    /// Only tick in every few days, weeks or months from --starts, such as 3d, 2w or 3mo.
+    #[arg(long, value_name = "INTERVAL")]
+    pub every: Option<String>,
 }
 
 /// Cleans a date that may have been pasted. The cluster validates it.

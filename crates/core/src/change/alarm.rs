@@ -3,11 +3,13 @@
 //! The deadlines are part of the state, so each alarm is raised once, by the first entry that reaches its
 //! deadline. Maintenance moves a deadline when it is reached.
 
+use std::sync::Arc;
+
 use crate::change::new_job::{alarms_of, due_at, late_from};
 use crate::change::{expected, notify};
 use crate::record::{
-    Alarm, Events, FinishedRun, Job, JobId, LongRun, Notification, Occasion, OldRule, Phrase, Slow,
-    Status, Subject, Timestamp, limits,
+    Alarm, Cron, Events, FinishedRun, Job, JobId, LongRun, Notification, Occasion, OldRule, Phrase,
+    Slow, Span, Status, Subject, Timestamp, limits,
 };
 use crate::state::State;
 
@@ -84,9 +86,22 @@ fn silenced_until(state: &State, job: &Job) -> Option<Timestamp> {
     state.job_silenced_until(job, threshold.unwrap_or_default())
 }
 
+/// Returns when to check a subject again whose schedules have all ended, or have not started yet.
+fn dormant_until(state: &State, subject: &Subject, every: Span) -> Option<Timestamp> {
+    let own = |cron: &&Arc<Cron>| !matches!(subject, Subject::Schedule(key) if *key != cron.key());
+    let each = state.crons_of(subject.action()?).filter(own).map(|cron| match cron.next_run {
+        None => cron.policy.ends.as_ref().map(|_| state.now),
+        Some(first) => {
+            (cron.policy.starts.is_some() && cron.last_tick <= Some(cron.anchor)).then_some(first)
+        }
+    });
+    Some(each.min()??.plus(every)).filter(|until| *until > state.now)
+}
+
 fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at: Timestamp) {
     let every = state.alerts(&subject).and_then(|alerts| alerts.expect_every).unwrap_or_default();
-    if let Some(until) = subject.action().and_then(|action| state.silenced_until(action, every)) {
+    let silenced = subject.action().and_then(|action| state.silenced_until(action, every));
+    if let Some(until) = silenced.or_else(|| dormant_until(state, &subject, every)) {
         return state.healths.change(&subject, |health| {
             let alarms = health.workers.values_mut().chain([&mut health.missing]);
             alarms

@@ -117,6 +117,9 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     at_most("bytes of the schedule", new.schedule.len(), limits::SCHEDULE_BYTES_MAX)?;
     let zone_bytes = new.time_zone.as_ref().map_or(0, String::len);
     at_most("length of the time zone name", zone_bytes, limits::NAME_BYTES_MAX)?;
+    for text in new.policy.dates().into_iter().flatten() {
+        at_most("length of starts, ends or every", text.len(), limits::CRON_DATE_BYTES_MAX)?;
+    }
     calendar::check_exist(state, new)?;
     let CronPolicy { window, jitter, expires, .. } = &new.policy;
     span_within("expires in milliseconds", expires.as_ref(), limits::EXPIRES_MAX)?;

@@ -48,7 +48,7 @@ pub struct NewCron {
     pub policy: CronPolicy,
     /// The time from which the schedule counts, on the proposer's clock.
     pub anchor: Timestamp,
-    /// Its first tick, after the anchor.
+    /// Its first tick, after the anchor. [`Self::ENDED`] stands for none.
     pub next_run: Timestamp,
     /// The undecided ticks of the cron being replaced, if the proposer knows of one. See
     /// `change/cron/undecided.rs`.
@@ -103,6 +103,9 @@ pub struct Pause {
 }
 
 impl NewCron {
+    /// The `next_run` of a schedule whose `ends` has passed. A file with such a schedule can still be applied.
+    pub const ENDED: Timestamp = Timestamp::from_ms(1 << 62);
+
     pub fn key(&self) -> CronKey {
         CronKey { action: self.spec.action.clone(), name: self.name.clone() }
     }
@@ -117,6 +120,7 @@ impl NewCron {
 impl Cron {
     /// Creates a cron that is not paused and has had no ticks.
     pub fn new(new: NewCron, generation: Generation) -> Self {
+        let has_ended = new.policy.ends.is_some() && new.next_run == NewCron::ENDED;
         Self {
             id: new.id,
             generation,
@@ -130,7 +134,7 @@ impl Cron {
             anchor: new.anchor,
             jitter_hash: None,
             last_tick: None,
-            next_run: Some(new.next_run),
+            next_run: (!has_ended).then_some(new.next_run),
             pause: None,
             history: TickHistory::default(),
         }
@@ -260,7 +264,9 @@ impl Cron {
     }
 
     pub(crate) fn has_same_schedule(&self, new: &NewCron) -> bool {
-        self.schedule == new.schedule && self.time_zone == new.time_zone
+        self.schedule == new.schedule
+            && self.time_zone == new.time_zone
+            && self.policy.dates() == new.policy.dates()
     }
 
     /// Inherits the id, pause and history of a cron that had a different schedule. Ticks must stay in order,
@@ -279,7 +285,7 @@ impl Cron {
             self.last_tick = Some(record.last);
             self.history.add(record);
         }
-        if self.next_run <= self.last_tick {
+        if self.next_run.is_some() && self.next_run <= self.last_tick {
             return Err(Refusal::TicksChanged(self.key()));
         }
         Ok(())

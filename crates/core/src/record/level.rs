@@ -43,6 +43,8 @@ pub enum Feature {
     ScopedCursors,
     /// The encodings of parameters and results, and the correction of a queued job.
     Encodings,
+    /// The `starts`, `ends` and `every` of a schedule.
+    CronDates,
 }
 
 impl Feature {
@@ -61,7 +63,8 @@ impl Feature {
             | Self::RelativeDelays
             | Self::CountedCopies
             | Self::ScopedCursors
-            | Self::Encodings => Level(9),
+            | Self::Encodings
+            | Self::CronDates => Level(9),
         }
     }
 }

@@ -269,6 +269,9 @@ pub const EVERY_MIN: Span = Span::from_ms(1_000);
 /// weekday (four years, for 29 February). Anything near Go's maximum of 292 years is a typo.
 pub const EVERY_MAX: Span = Span::from_ms(10 * 365 * 24 * 60 * 60 * 1_000);
 
+/// The longest `starts`, `ends` or `every` of a schedule, which is the length of a date.
+pub const CRON_DATE_BYTES_MAX: usize = 10;
+
 /// The end of all schedules except `@every`: 2100-01-01T00:00:00Z. The built-in time zone rules end with
 /// 2099, and the `cron` crate's years with 2100. This also bounds the search for a tick. The rarest, 29
 /// February on a given weekday, occurs every 28 years.

@@ -50,6 +50,7 @@ impl Action {
             && self.command == other.command
             && self.working_dir == other.working_dir
             && self.environment == other.environment
+            && self.environment_files == other.environment_files
             && self.confinement == other.confinement
             && self.merges_stderr == other.merges_stderr
             && self.reuse == other.reuse

@@ -12,7 +12,7 @@ use stint_core::{Declaration, OnWorkerLoss, Placement, Prefer, Selector};
 use toml::Spanned;
 
 use super::{Action, BackoffValue, SHELL};
-use crate::schema::{Amounts, StringList, Strings, Table, Text, table, variants};
+use crate::schema::{Amounts, StringList, Strings, Table, Text, table, value, variants};
 use crate::text::{Delay, Length, Size, Time, Umask};
 use crate::toml_text::{Keys, line, list, text};
 use crate::{CommandLine, Container};
@@ -43,6 +43,7 @@ table! {
     pub working_dir: Option<Spanned<PathBuf>> => working_dir,
     #[serde(default)]
     pub(super) environment: Strings => environment,
+    pub(super) environment_file: Option<Spanned<Files>> => environment_files,
     pub user: Option<Spanned<String>> => confinement.user,
     pub group: Option<Spanned<String>> => confinement.group,
     pub(super) umask: Option<Umask> => confinement.umask,
@@ -87,6 +88,19 @@ table! {
     pattern: Option<String> => pattern,
 }
 
+/// The value of `environment_file`.
+#[derive(Debug)]
+pub(super) struct Files(pub(super) Vec<String>);
+
+impl<'de> Deserialize<'de> for Files {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        StringList { expected: "a path or a list of paths", allows_single: true }
+            .read(from)
+            .map(Self)
+    }
+}
+
+value!(Files => Vec<String>, |files| files.0, |files| list(files));
 variants!(OnLoss => OnWorkerLoss { Reclaim, Abandon });
 
 /// The keys of `[defaults]` that become part of the definition of each command in the file.

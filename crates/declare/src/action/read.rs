@@ -67,6 +67,7 @@ fn validate(
         }
     }
     check_environment(&mut errors, &raw.environment);
+    check_environment_files(&mut errors, &raw);
     errors.check_range("retries", raw.retries.as_ref(), 0..=limits::RETRIES_MAX);
     check_capacity(&mut errors, raw.capacity.as_ref());
     let parameters = declarations(&mut errors, command.as_ref(), mem::take(&mut raw.parameters));
@@ -185,6 +186,7 @@ fn check_container(errors: &mut Errors, raw: &Raw) {
     for (key, is_set) in [
         ("umask", raw.umask.is_some()),
         ("nice", raw.nice.is_some()),
+        ("environment_file", raw.environment_file.is_some()),
         ("private_pids", raw.private_pids.is_some()),
         ("wait_for_background", raw.wait_for_background == Some(true)),
     ] {
@@ -266,6 +268,19 @@ fn check_environment(errors: &mut Errors, raw: &Strings) {
             );
             errors.report(variable, "environment", &what);
         }
+    }
+}
+
+fn check_environment_files(errors: &mut Errors, raw: &Raw) {
+    let is_absolute = |path: &String| path.starts_with('/') || path.starts_with("-/");
+    if let Some(files) =
+        raw.environment_file.as_ref().filter(|it| !it.get_ref().0.iter().all(is_absolute))
+    {
+        errors.report(
+            files,
+            "environment_file",
+            "must be an absolute path, after a - if the file is optional",
+        );
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) struct Raw {
 
 /// A date such as `2026-12-25`, quoted or not.
 #[derive(Debug, Clone, Copy)]
-struct Date(NaiveDate);
+pub(super) struct Date(pub(super) NaiveDate);
 
 impl<'de> Deserialize<'de> for Date {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -11,7 +11,7 @@ use super::rules::{AlertsTable, Period, SlowValue};
 use crate::error::{Errors, KeyError};
 use crate::names::{check_capacity, check_label};
 use crate::notify::NotifyTable;
-use crate::schema::{Amounts, ParameterValues, Table as _, table, variants};
+use crate::schema::{Amounts, ParameterValues, Table as _, table, value, variants};
 use crate::text::Time;
 use crate::toml_text::line;
 
@@ -22,6 +22,9 @@ table! {
     renamed_from: Option<Spanned<String>>,
     schedule: Spanned<String> = line(&schedule.schedule),
     time_zone: Option<Spanned<String>> = schedule.time_zone.as_deref().map(line),
+    starts: Option<Spanned<DateText>> => policy.starts,
+    ends: Option<Spanned<DateText>> => policy.ends,
+    every: Option<Spanned<String>> => policy.every,
     except: Option<BTreeSet<String>> => policy.except,
     only: Option<BTreeSet<String>> => policy.only,
     shift: Option<Spanned<ShiftName>> => policy.shift,
@@ -43,6 +46,10 @@ table! {
     notify: Option<NotifyTable>,
 }
 
+/// A date, quoted or not.
+type DateText = super::calendar::Date;
+
+value!(DateText => String, |date| date.0.to_string(), |text| line(text));
 variants!(MissedName => Missed { Skip, One, All, Auto });
 variants!(ShiftName => Shift { Next, Previous });
 variants!(OverlapName => Overlap { Allow, Skip, Replace, Wait, Auto });
@@ -96,8 +103,16 @@ pub(super) fn schedule(
     let alerts = AlertsTable { late, slow, expect_every, notify: raw.notify.take() };
     let schedule =
         Schedule { action: action.into(), name, schedule, time_zone, ..Schedule::default() };
-    let shift = raw.shift.clone();
+    let (shift, expression) = (raw.shift.clone(), raw.schedule.clone());
     let schedule = raw.read(schedule);
+    if schedule.policy.has_dates()
+        && let Err(ScheduleError::Dates { key, problem }) =
+            stint_schedule::Schedule::parse(&schedule.schedule, schedule.time_zone.as_deref())
+                .and_then(|it| it.checked_within(&schedule.policy))
+    {
+        errors.report(&expression, key, &problem);
+        return Err(errors.all);
+    }
     let problem = stint_schedule::Schedule::shift_problem(&schedule.schedule, &schedule.policy);
     if let Some((shift, problem)) = shift.zip(problem) {
         errors.report(&shift, "shift", problem);

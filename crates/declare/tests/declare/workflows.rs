@@ -230,6 +230,9 @@ fn misplaced_pipeline_keys_are_rejected() {
         ("steps.a = { shell = 'a', max_failures = 0 }", "requires `for_each`"),
         ("steps.a.wait_for = { action = 'x', by = 'period', offset = '-1d' }", "selects a date"),
         ("steps.a = { shell = 'a', working_dir = '{workspace}x' }", "absolute path"),
+        ("schedules = [{ schedule = '@daily', every = '2w' }]", "counts from the date in `starts`"),
+        ("schedules = [{ schedule = '@weekly', starts = 2027-01-04, every = '7d' }]", "no tick"),
+        ("schedules = [{ schedule = '@daily', starts = 2027-01-04, every = '5m' }]", "@every 5m"),
         ("schedules = [{ schedule = '@daily', shift = 'next' }]", "add `except` or `only`"),
         (
             "schedules = [{ schedule = '@every 1h', shift = 'next', only = ['a'] }]",

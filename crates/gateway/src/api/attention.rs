@@ -6,6 +6,7 @@
 mod cluster;
 mod held;
 mod holes;
+mod messages;
 mod runs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +96,7 @@ impl Api {
                 all.add_problems(state, &found);
                 all.add_unresolved(state);
                 all.add_deadlocks(state);
+                all.add_delayed_messages(state, view);
                 all.add_blocking(state, blocking);
                 all.add_maintenance(state, caller);
                 all.add_approvals(state);
@@ -182,6 +184,7 @@ impl Attention {
         self.add_stuck(state, view, &found, &mut overdue);
         self.add_overdue(state, &overdue);
         self.add_paused(state, &overdue, &found, crons());
+        self.add_problems(state, &problems::actions::ending_calendars(state, crons()));
         let team_workers = view.workers(state);
         for worker in &team_workers {
             self.add_lingering(state, worker);

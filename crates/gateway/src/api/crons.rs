@@ -81,7 +81,8 @@ impl Api {
         let (spec, retries) = parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
             .into_spec(request.action, parse::parameters(request.parameters));
         check_spec_size("schedule", &spec)?;
-        let schedule = Schedule::parse(&request.schedule, Some(&request.time_zone))?;
+        let schedule = Schedule::parse(&request.schedule, Some(&request.time_zone))?
+            .checked_within(&policy)?;
         let id = CronId::from_bytes(Uuid::now_v7().into_bytes());
         // The first tick must be later than any time that the log has already processed.
         let new = |undecided| -> Result<NewCron, ApiError> {
@@ -182,9 +183,8 @@ impl Api {
         request: v0::PreviewScheduleRequest,
     ) -> Result<v0::PreviewScheduleResponse, ApiError> {
         let shift = parse::shift(&request.shift)?;
-        let v0::PreviewScheduleRequest { schedule, time_zone, count, except, only, .. } = request;
-        let (except, only) = (except.into_iter().collect(), only.into_iter().collect());
-        let policy = CronPolicy { except, only, ..CronPolicy::default() };
+        let policy = parse::preview_policy(&request);
+        let v0::PreviewScheduleRequest { schedule, time_zone, count, .. } = request;
         let max = limits::PREVIEW_MAX;
         let count = count.unwrap_or(limits::PREVIEW_DEFAULT);
         if !(1..=max).contains(&count) {
@@ -196,8 +196,8 @@ impl Api {
             key.action.is_empty(),
             schedule.is_empty(),
         ) {
-            (false, true) if policy.has_calendars() || shift.is_some() => {
-                let reason = "`shift`, `except` and `only` require `schedule`: an existing schedule uses its own calendars";
+            (false, true) if policy != CronPolicy::default() || shift.is_some() => {
+                let reason = "calendars, `shift` and dates require `schedule`: an existing schedule uses its own";
                 return Err(ApiError::InvalidParameters(reason.to_owned()));
             }
             (false, true) => {
@@ -209,11 +209,12 @@ impl Api {
                 (schedule, cron.anchor, first, Some(cron), days)
             }
             (true, false) => {
-                let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
+                let schedule =
+                    Schedule::parse(&schedule, Some(&time_zone))?.checked_within(&policy)?;
                 let days = self.calendar_days(caller, &policy).await?;
                 let schedule = schedule.shifted(shift, days.as_ref());
-                let first = schedule.first_run(now)?;
-                (schedule, now, Some(first), None, days)
+                let first = Some(schedule.first_run(now)?).filter(|tick| *tick != NewCron::ENDED);
+                (schedule, now, first, None, days)
             }
             (true, true) | (false, false) => {
                 let expected = "either a schedule or the `action` of an existing one";

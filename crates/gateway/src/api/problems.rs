@@ -70,6 +70,8 @@ pub enum ProblemKind {
     Unoffered(ActionName),
     /// A calendar or the cluster's alerts will not work as declared.
     Declaration,
+    /// This calendar runs out before a schedule that needs it.
+    CalendarEnds(String),
     /// Stored secrets are lost, or a backup could not restore them.
     Secrets,
     /// The scheduled backups do not protect the cluster. The title stays the same while that lasts.
@@ -131,6 +133,7 @@ fn of_state(status: &ClusterStatus, state: &State, of_actions: Vec<Problem>) -> 
     all.extend(of_actions);
     let of_declarations = actions::calendars(state).chain(notifiers::outage_gap(state, status));
     all.extend(of_declarations.map(|text| ProblemKind::Declaration.with(text)));
+    all.extend(actions::ending_calendars(state, state.crons()));
     all.extend(secrets::warnings(state).map(|text| ProblemKind::Secrets.with(text)));
     all.extend(forecasts::full_disks(status));
     all

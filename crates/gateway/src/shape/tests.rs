@@ -160,6 +160,9 @@ static POLICY: CronPolicy = CronPolicy {
     only: BTreeSet::new(),
     everywhere: false,
     shift: None,
+    starts: None,
+    ends: None,
+    every: None,
     expires: None,
 };
 

@@ -40,6 +40,7 @@ fn move_references(action: &mut Action) {
     let (moved, lost): (Vec<_>, Vec<_>) =
         moved.into_iter().partition(|(name, _)| shell::is_name(name) && (has_script || has_env));
     for (name, _) in lost {
+        action.needs_pause = true;
         action.remarks.push(format!(
             "The variable {name} is omitted: a worker would replace the `secret:` placeholder in its value."
         ));

@@ -210,11 +210,7 @@ impl Reader<'_> {
         if fields.never_ran {
             schedule.keys.set("paused", Value::True);
         }
-        self.add(
-            Action { name: String::new(), above: comment, keys, remarks, schedules: vec![] },
-            schedule,
-            command,
-        );
+        self.add(Action { above: comment, keys, remarks, ..Action::default() }, schedule, command);
     }
 
     /// Adds `schedule` to an earlier action with the same keys, or else to `action`.
@@ -273,10 +269,6 @@ impl Reader<'_> {
                     .to_owned(),
             );
         }
-        notes.push(
-            "Unlike under cron, a run starts again if its worker is lost. See `on_worker_loss`."
-                .to_owned(),
-        );
         Ok(self.plan)
     }
 }

@@ -54,7 +54,7 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
     if plan.parts.is_empty() && problems.is_empty() {
         problems.push("the input has no jobs; `curl DKRON:8080/v1/jobs` prints them".to_owned());
     }
-    plan.scope = options.input_name.as_deref().or(plan.only_action()).map(str::to_owned);
+    plan.scope = plan.first_action().map(str::to_owned);
     plan.notes.push(timing::zone_note(&Options { time_zone: server.name, ..Options::default() }));
     plan.notes.push(
         "Commands do not inherit the user, directory and variables of the Dkron agent. Set `user`, \
@@ -114,7 +114,7 @@ fn action(
             None => report_unsupported_field(&name, &value, source, &mut unsupported),
         }
     }
-    action.remarks.extend(unsupported.into_remarks());
+    unsupported.report(&mut action);
     Ok(action)
 }
 
@@ -137,13 +137,18 @@ fn report_unsupported_field(
         "processors" => "output is always stored; read it with `stint job logs`",
         "dependent_jobs" => "submit them with `stint job submit` at the end of this job",
         "ephemeral" | "starts_at" | "expires_at" => {
-            "a schedule is active from when it is applied until it is removed"
+            "set the dates `starts` and `ends` on the schedule"
         }
         _ => "not supported; the job runs without it",
     };
     let is_false = value.as_text().is_some_and(|text| matches!(text, "false" | "0"));
     if value.has_content() && !is_false {
-        unsupported.add(value.describe(name, source), why);
+        let matters = ["tags", "dependent_jobs", "ephemeral", "starts_at", "expires_at"];
+        unsupported.add_or_pause(
+            value.describe(name, source),
+            why,
+            matters.contains(&name.text.as_str()),
+        );
     }
 }
 

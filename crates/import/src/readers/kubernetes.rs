@@ -20,6 +20,10 @@ const POOLS: &str = "Workers on Kubernetes have no container engine, so there th
      `user` and `group`, write the whole command with the image's entry point and without `docker run`, and set \
      `where = \"pool == NAME\"`. See docs/operations/kubernetes.md.";
 
+/// The fields without which a job does something else, unless they have their defaults.
+const EFFECTIVE: &str = "volumeMounts volumeDevices envFrom initContainers parallelism completions nodeSelector \
+    nodeName serviceAccountName serviceAccount hostAliases hostNetwork hostPID dnsConfig lifecycle";
+
 /// The default `backoffLimit` of Kubernetes.
 const RETRIES_DEFAULT: i64 = 6;
 
@@ -68,8 +72,7 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
     }
     if plan.actions().next().is_some() {
         plan.notes.extend([CONTAINERS.to_owned(), POOLS.to_owned(), timing::zone_note(options)]);
-        let input = options.input_name.as_deref().or(plan.only_action());
-        let parts: Vec<_> = plan.scope.as_deref().into_iter().chain(input).collect();
+        let parts: Vec<_> = plan.scope.as_deref().into_iter().chain(plan.first_action()).collect();
         plan.scope = Some(parts.join("-"));
     } else if problems.is_empty() {
         problems.push("the input has no object with `kind: CronJob`".to_owned());
@@ -156,7 +159,7 @@ impl Reader<'_> {
         }
         schedule.above.extend(self.comments.take(first, last));
         action.above.append(&mut schedule.above);
-        action.remarks.extend(unsupported.into_remarks());
+        unsupported.report(&mut action);
         action.schedules.push(schedule);
         Ok(action)
     }
@@ -251,7 +254,13 @@ impl Reader<'_> {
             if value.last > name.line {
                 self.comments.take(name.line, value.last);
             }
-            unsupported.add(value.describe(&name, self.source), reason(&name.text));
+            let matters = EFFECTIVE.split_whitespace().any(|field| field == name.text)
+                && !matches!(value.as_text(), Some("1" | "false" | "default"));
+            unsupported.add_or_pause(
+                value.describe(&name, self.source),
+                reason(&name.text),
+                matters,
+            );
         }
     }
 }
@@ -277,9 +286,10 @@ fn reason(name: &str) -> &'static str {
         "nodeSelector" | "affinity" | "tolerations" | "topologySpreadConstraints" => {
             "label the workers and set `where` on the action"
         }
-        "namespace" | "labels" | "annotations" | "serviceAccountName" | "serviceAccount" => {
-            "only relevant to Kubernetes"
+        "serviceAccountName" | "serviceAccount" => {
+            "the job gets none of that account's credentials"
         }
+        "namespace" | "labels" | "annotations" => "only relevant to Kubernetes",
         _ => "not supported; the job runs without it",
     }
 }

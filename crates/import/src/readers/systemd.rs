@@ -11,6 +11,7 @@ use crate::readers::timing::{self, Dialect, Timing};
 mod calendar;
 mod command;
 mod drop_ins;
+mod dropped;
 mod manager;
 mod unit;
 mod words;
@@ -31,18 +32,16 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
     let mut drop_ins = DropIns::take(&mut units);
     let (timers, services): (Vec<_>, Vec<_>) = units.into_iter().partition(Unit::is_timer);
     let mut services = Services::new(services);
-    // Maps each imported service's name to the position of its action, and whether the action is paused.
+    // Maps each imported service's name to the position of its action.
     let mut actions = BTreeMap::new();
     let mut scopes = Vec::new();
     for mut timer in timers {
         drop_ins.apply(&mut timer);
         let wanted = service_name(&mut timer, options);
-        if let Some(&(at, needs_pause)) = wanted.as_ref().and_then(|name| actions.get(name))
+        if let Some(&at) = wanted.as_ref().and_then(|name| actions.get(name))
             && let Some(Item::Action(action)) = plan.parts.get_mut(at)
         {
-            let mut unsupported = Unsupported::default();
-            unsupported.needs_pause = needs_pause;
-            add_timer(timer, action, unsupported, options);
+            add_timer(timer, action, Unsupported::default(), options);
             continue;
         }
         let Some(mut service) = services.start(wanted.as_deref()) else {
@@ -61,8 +60,7 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
         names.set_scope(user.as_deref());
         match action(&mut timer, &mut service, &manager, options, &mut names) {
             Ok((mut action, unsupported)) => {
-                actions
-                    .extend(wanted.map(|name| (name, (plan.parts.len(), unsupported.needs_pause))));
+                actions.extend(wanted.map(|name| (name, plan.parts.len())));
                 scopes.push([user, stem(&timer, &service)]);
                 add_timer(timer, &mut action, unsupported, options);
                 plan.parts.push(Item::Action(Box::new(action)));
@@ -78,8 +76,10 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
         );
     }
     plan.scope = match scopes.as_slice() {
-        [only] => Some(only.iter().flatten().cloned().collect::<Vec<_>>().join("-")),
-        all => all.first().and_then(|[user, _]| user.clone()),
+        [[user, _], _, ..] if options.input_name.is_some() => user.clone(),
+        all => {
+            all.first().map(|first| first.iter().flatten().cloned().collect::<Vec<_>>().join("-"))
+        }
     };
     plan.notes = notes(options);
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
@@ -192,12 +192,10 @@ fn add_timer(
             timer.place
         ));
     }
-    if action.schedules.len() > 1 {
-        // systemd does not start a running service again, whichever schedule fires.
-        action.keys.set("max_running", 1);
-    }
-    report_unsupported(&timer, &mut unsupported);
-    action.remarks.extend(unsupported.into_remarks());
+    // systemd does not start a running service again, whoever asks for it.
+    action.keys.set("max_running", 1);
+    dropped::report(&timer, &mut unsupported);
+    unsupported.report(action);
 }
 
 /// Returns the action for a service, without schedules, and the settings that were not imported.
@@ -227,42 +225,8 @@ fn action(
     }
     limits(service, &mut action, &mut unsupported);
     lifetime(service, &mut action, &mut unsupported);
-    report_unsupported(service, &mut unsupported);
+    dropped::report(service, &mut unsupported);
     Ok((action, unsupported))
-}
-
-/// Records the remaining settings of a unit as not imported.
-fn report_unsupported(unit: &Unit, unsupported: &mut Unsupported) {
-    for entry in unit.entries.iter().filter(|entry| !entry.is_ignorable()) {
-        if ["RootDirectory", "RootImage"].contains(&entry.key.as_str()) && !entry.value.is_empty() {
-            unsupported.add_and_pause(
-                entry.display(),
-                "not supported; the job would see the host's files",
-            );
-        } else {
-            unsupported.add(entry.display(), reason(entry));
-        }
-    }
-}
-
-fn reason(entry: &Entry) -> &'static str {
-    match (entry.section.as_str(), entry.key.as_str()) {
-        ("Install", _) => "a schedule is active as soon as it is applied",
-        ("Timer", "AccuracySec") => "schedules always fire at the exact time",
-        ("Unit", key) if key.starts_with("Condition") || key.starts_with("Assert") => {
-            "the job runs without this condition; a `shell` can test it"
-        }
-        ("Unit", "OnFailure") => "use `notify` to report failures",
-        ("Unit", _) => "only relevant to systemd",
-        (_, "StandardOutput" | "StandardError" | "SyslogIdentifier") => {
-            "output is always stored; read it with `stint job logs`"
-        }
-        (_, "Restart" | "RestartSec") => "use `retries` to retry a failed job",
-        (_, "ExecStop" | "ExecStopPost" | "ExecReload") => {
-            "an action has one command; use `trap` in a `shell` script"
-        }
-        _ => "not supported; the job runs without it",
-    }
 }
 
 /// Sets the resource limits of a run.
@@ -352,7 +316,6 @@ fn schedules(
         }
         Some(_) | None => {}
     }
-    let needs_pause = unsupported.needs_pause;
     let is_deferred = timer.last("Timer", "DeferReactivation").is_some_and(|entry| entry.is_true());
     let mut add = |timing: Timing, overlap: &str| {
         let mut schedule = Schedule::default();
@@ -369,9 +332,6 @@ fn schedules(
         }
         if let Some(seconds) = jitter {
             schedule.keys.set("jitter", duration::format(seconds.min(jitter_max)));
-        }
-        if needs_pause {
-            schedule.keys.set("paused", Value::True);
         }
         action.schedules.push(schedule);
     };

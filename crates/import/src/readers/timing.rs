@@ -3,7 +3,7 @@
 //! All three agree on `30 2 * * *`. They differ on steps in the day fields and on steps that exceed the range
 //! of their field. Such expressions are rewritten to keep their meaning.
 
-use stint_schedule::Schedule;
+use stint_schedule::{Schedule, ScheduleError};
 
 use crate::options::Options;
 use crate::plan::Keys;
@@ -64,7 +64,11 @@ pub(crate) fn of(text: &str, dialect: Dialect, time_zone: Option<&str>) -> Resul
     if timing.text == "@every_minute" || timing.text == "@minutely" {
         "* * * * *".clone_into(&mut timing.text);
     }
-    let schedule = Schedule::parse(&timing.text, time_zone).map_err(|error| error.to_string())?;
+    let schedule = match Schedule::parse(&timing.text, time_zone) {
+        // February 31 is the usual way to keep a job for manual runs.
+        Err(ScheduleError::NeverFires { .. }) => return Ok(timing),
+        read => read.map_err(|error| error.to_string())?,
+    };
     timing.time_zone = schedule.time_zone().and_then(non_default_zone).map(str::to_owned);
     Ok(timing)
 }

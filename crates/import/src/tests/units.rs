@@ -111,26 +111,32 @@ fn a_condition_can_skip_the_command() {
 }
 
 #[test]
-fn an_environment_file_is_read_at_each_run() {
+fn an_environment_file_is_left_to_the_worker() {
     let applied = service(
-        "Environment=ID=none\nEnvironmentFile=-/no/such/file\nEnvironmentFile=/etc/os-release\n\
-         ExecStart=/usr/bin/test ${ID} != none ; printenv PATH",
+        "Environment=ID=none\nEnvironmentFile=-/etc/a\nEnvironmentFile=/etc/b\nExecStart=/bin/a ${ID}",
     );
-    assert!(applied.run("/").contains("sbin"));
-    applied.assert_warns("the shell now reads this file");
+    assert_eq!(applied.action().environment_files, ["-/etc/a", "/etc/b"]);
+    assert!(applied.words()[2].contains("\"${ID}\""), "a file can replace the value");
+    assert_eq!(applied.imported.warnings, []);
 }
 
 #[test]
-fn an_environment_file_can_have_windows_line_endings() {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, "; a comment\r\nA=shop\r\n\r\nB='two words'\r\n").unwrap();
-    let settings = format!("EnvironmentFile={}\nExecStart=printenv A B", file.path().display());
-    assert_eq!(service(&settings).run("/"), "shop\ntwo words\n");
-}
-
-#[test]
-fn a_missing_environment_file_stops_the_job() {
-    assert_eq!(service("EnvironmentFile=/no/such/file\nExecStart=printenv PATH").run("/"), "");
+fn only_a_setting_that_changes_the_job_pauses_it() {
+    for (setting, matters) in [
+        ("Wants=prune.service", true),
+        ("OnSuccess=upload.service", true),
+        ("RequiresMountsFor=/mnt/vault", true),
+        ("ConditionPathExists=/etc/a\nConditionPathExists=", false),
+        ("Wants=network-online.target a.timer\nAfter=db.service", false),
+    ] {
+        let applied = service(&format!("ExecStart=/bin/a\n[Unit]\n{setting}"));
+        assert_eq!(
+            (applied.is_paused(), applied.imported.paused == ["a"]),
+            (matters, matters),
+            "{setting}"
+        );
+        assert!(applied.imported.text.contains("max_running = 1"), "{}", applied.imported.text);
+    }
 }
 
 #[test]

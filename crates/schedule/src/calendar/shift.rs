@@ -38,7 +38,7 @@ impl Calendar {
     }
 
     fn is_nominal(&self, day: i32) -> bool {
-        self.time_on(day, 0).is_some_and(|time| self.branches.iter().any(|it| it.contains(time)))
+        self.time_on(day, 0).is_some_and(|time| self.names(time))
     }
 
     /// Returns the matching time of a day that has `index` others before it.

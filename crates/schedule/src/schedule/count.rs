@@ -28,6 +28,7 @@ impl Schedule {
             let more_max = count_max - passed.count - 1;
             let (more, length_ms) = match &self.ticks {
                 Ticks::Every(every) => {
+                    let until = self.end().map_or(until, |end| end.min(until));
                     let more = more_max.min(until.since(tick).as_ms() / every.as_ms());
                     (more, more * every.as_ms())
                 }

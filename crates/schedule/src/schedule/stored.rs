@@ -81,7 +81,7 @@ impl Schedule {
         last: Option<Timestamp>,
     ) -> Result<Self, ScheduleError> {
         let schedule = Self::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
-        Ok(schedule.shifted_after(cron.policy.shift, days, last))
+        Ok(schedule.within(&cron.policy)?.shifted_after(cron.policy.shift, days, last))
     }
 
     fn shifted_after(

@@ -1,6 +1,10 @@
 //! systemd integration: readiness, watchdog and stopping notifications. Without systemd these do nothing.
 
 use std::convert::Infallible;
+use std::ffi::OsStr;
+use std::io;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
 use sd_notify::NotifyState;
@@ -83,7 +87,35 @@ async fn keepalives() -> tokio::time::Interval {
 }
 
 fn notify(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
+    if let Some(socket) = std::env::var_os("NOTIFY_SOCKET")
+        && let Err(error) = send(&socket, states)
+    {
         tracing::warn!(%error, "sd_notify failed");
+    }
+}
+
+/// Sends the states to a path, or to an abstract socket after `@`, which the library does not support.
+fn send(socket: &OsStr, states: &[NotifyState<'_>]) -> io::Result<usize> {
+    let address = match socket.as_encoded_bytes().strip_prefix(b"@") {
+        Some(name) => SocketAddr::from_abstract_name(name),
+        None => SocketAddr::from_pathname(socket),
+    };
+    let lines: Vec<_> = states.iter().map(|state| state.to_string() + "\n").collect();
+    UnixDatagram::unbound()?.send_to_addr(lines.concat().as_bytes(), &address?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_abstract_socket_is_notified() {
+        let name = format!("stint-notify-{}", std::process::id());
+        let socket =
+            UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+        send(format!("@{name}").as_ref(), &[NotifyState::Ready]).unwrap();
+        let mut received = [0; 8];
+        socket.recv(&mut received).unwrap();
+        assert_eq!(&received, b"READY=1\n");
     }
 }

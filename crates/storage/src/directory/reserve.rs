@@ -30,7 +30,10 @@ pub(crate) fn refill(dir: &Path) -> Result<bool, Error> {
     let path = dir.join(NAME);
     let file = File::options().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(|error| io_error("create", &path, error))?;
-    match fallocate(&file, FallocateFlags::empty(), 0, RESERVE_FILE_BYTES) {
+    // Btrfs frees only whole extents, so each step gets its own.
+    let step =
+        |at| fallocate(&file, FallocateFlags::empty(), at * RESERVE_STEP_BYTES, RESERVE_STEP_BYTES);
+    match (0..RESERVE_FILE_BYTES / RESERVE_STEP_BYTES).try_for_each(step) {
         Ok(()) => Ok(true),
         // Some file systems cannot preallocate, and give no guarantee before data is written.
         Err(Errno::OPNOTSUPP) => Ok(false),
@@ -38,11 +41,29 @@ pub(crate) fn refill(dir: &Path) -> Result<bool, Error> {
     }
 }
 
+/// Allocates the reserve anew if there is space, because 0.3.0 allocated it in one piece.
+pub(crate) fn renew(dir: &Path) -> Result<(), Error> {
+    if free_bytes(dir)? >= 2 * NEW_WORK_FREE_BYTES + RESERVE_FILE_BYTES
+        && fs::remove_file(dir.join(NAME)).is_ok()
+    {
+        refill(dir)?;
+    }
+    Ok(())
+}
+
 /// Releases one step of the reserve to the file system. Returns `false` if none is left.
 pub(crate) fn release_step(dir: &Path) -> bool {
     let left = bytes(dir);
     let file = File::options().write(true).open(dir.join(NAME));
-    let cut = |file: File| file.set_len(left.saturating_sub(RESERVE_STEP_BYTES));
+    let cut = |file: File| {
+        let free = free_bytes(dir).ok();
+        file.set_len(left.saturating_sub(RESERVE_STEP_BYTES))?;
+        // Btrfs shows the space only after its next commit. A failure here is reported by the write that follows.
+        if free_bytes(dir).ok() <= free {
+            rustix::fs::syncfs(&file).ok();
+        }
+        Ok(())
+    };
     left > 0 && file.and_then(cut).is_ok()
 }
 

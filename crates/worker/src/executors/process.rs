@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use stint_core::Exit;
+use stint_core::{Exit, Line, Stream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -73,7 +73,12 @@ pub(super) async fn run(
     let Started { guardian, pipes, warm, result_file, loading } = started;
     let output = Output::new(pipes, action.output, job.extra().line_count)
         .map_err(|error| format!("cannot read the job's output: {error}"))?;
-    let pump = Pump::new(run.sink(), output.masked(run.mask()), job.extra().line_count);
+    let mut pump = Pump::new(run.sink(), output.masked(run.mask()), job.extra().line_count);
+    if let Some(notes) = run.notes.get().filter(|notes| !notes.is_empty()) {
+        pump.add(
+            notes.iter().map(|text| Line { stream: Stream::Note, text: text.clone() }).collect(),
+        );
+    }
     let lines = Lines::new(pump.paced_by(&context.progress_pacer));
     let running = Running { run_id: run.run_id(), guardian, lines, result_file, input_files };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
@@ -140,7 +145,8 @@ fn start(run: &Arc<RunInputs>, source: Source) -> Result<Option<Started>, NotSta
 fn prepare(run: &RunInputs) -> Result<(Invocation, ResultFile), NotStarted> {
     let Context { lease, records, job_dir, .. } = &run.context;
     let mut invocation = run.invocation().map_err(service::with_sandbox)?;
-    isolate(&run.context, &run.job.spec.action, &run.action, &mut invocation)?;
+    let notes = isolate(&run.context, &run.job.spec.action, &run.action, &mut invocation)?;
+    run.notes.get_or_init(|| notes);
     let account = invocation.account.as_ref();
     let dir = if account.is_some() { records.dir.clone() } else { job_dir.join(FILES) };
     let result_file = ResultFile::for_process(&dir, run.attempt.lease, account)?.with_rules_of(run);

@@ -161,6 +161,7 @@ pub(crate) async fn exchange(
     let stream = connect::open(&mut delivery, proxy.as_ref(), webhooks).await?;
     let opening = HttpConnection::open(stream, HttpVersion::One).await;
     let mut connection = opening.map_err(|error| error.to_string())?;
+    let uri = delivery.request.uri().clone();
     let response = connection.send(delivery.request).await;
     let response = response.map_err(|error| format!("no response: {error}"))?;
     let status = response.status();
@@ -169,7 +170,8 @@ pub(crate) async fn exchange(
     {
         return Err(proxy.refusal(&delivery.origin, status).to_string());
     }
-    let wait = if status.is_success() { None } else { retry_after::of(response.headers()) };
+    let wait =
+        if status.is_success() { None } else { retry_after::of(uri.path(), response.headers()) };
     let is_forwarded = proxy.is_some() && !delivery.origin.is_encrypted;
     let kind = response.headers().get(http::header::CONTENT_TYPE);
     let is_page = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));

@@ -160,7 +160,7 @@ impl Pump {
     }
 
     /// Adds a batch to the window, or keeps it for the result.
-    fn add(&mut self, lines: Vec<Line>) {
+    pub(crate) fn add(&mut self, lines: Vec<Line>) {
         self.send_at = None;
         self.error_line.observe(&lines);
         let encoded = self.sink.cluster.compress(&lines);

@@ -1,21 +1,23 @@
-//! Completes the process of a job with its isolation and its own `HOME`.
+//! Completes the process of a job with its isolation, its own `HOME`, and the variables of its files.
 
 use std::path::Path;
 
 use stint_declare::Action;
 use stint_guardian::Mechanism;
 
-use super::Context;
 use super::invocation::Invocation;
+use super::{Context, environment_file};
 use crate::isolation::{HOME, JobProcess};
 
-/// Prepares a process of the action `name`, or returns why it cannot start. Reads the disk.
+/// Prepares a process of the action `name`, or returns why it cannot start. Returns notes for its output. Reads
+/// the disk.
 pub(crate) fn isolate(
-    Context { isolator, job_dir, workspace, .. }: &Context,
+    context: &Context,
     name: &str,
     action: &Action,
     invocation: &mut Invocation,
-) -> Result<(), String> {
+) -> Result<Vec<String>, String> {
+    let Context { isolator, job_dir, workspace, .. } = context;
     let Invocation { account, confinement, environment, program, working_dir, .. } = invocation;
     let process = JobProcess {
         action_name: name,
@@ -57,7 +59,8 @@ pub(crate) fn isolate(
     {
         environment.entry("TMPDIR".to_owned()).or_insert(home);
     }
+    let notes = environment_file::add(context, action, |path| hiding(path).is_some(), environment)?;
     invocation.release.rules_date = isolation.as_ref().and_then(|_| isolator.rules_date());
     invocation.isolation = isolation;
-    Ok(())
+    Ok(notes)
 }

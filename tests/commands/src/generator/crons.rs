@@ -114,6 +114,9 @@ impl Generator<'_> {
             let known = known.take(self.count(1..=1, limits::CRON_CALENDARS_MAX / 2));
             known.chain(self.is_faulty(4).then(|| self.calendar_name())).collect()
         };
+        let has_dates = self.state().level().supports(stint_core::Feature::CronDates);
+        let date =
+            || (has_dates && self.uses(Feature::Calendars, 6)).then(|| "2027-01-04".to_owned());
         CronPolicy {
             missed: self.one_of(&Missed::ALL),
             window: span(self.one_of(&["", "", "100ms", "0s", "1s", "24h"])),
@@ -132,6 +135,9 @@ impl Generator<'_> {
                 ""
             }),
             everywhere: self.uses(Feature::Placement, 3),
+            starts: date(),
+            ends: date(),
+            every: date().map(|_| "2w".to_owned()),
         }
         .at_level(self.state().level())
     }

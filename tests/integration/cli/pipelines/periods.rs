@@ -119,6 +119,31 @@ fn a_renamed_workflow_still_lists_its_holes() {
 }
 
 #[test]
+fn a_schedule_runs_only_between_its_dates() {
+    let file = |dates: &str| {
+        format!(
+            "calendars.off.dates = [2020-01-01, 2020-12-25]\n[actions.pay]\nshell = 'true'\n\
+             schedules = [{{ schedule = '* * * * * *', except = ['off'], {dates} }}]"
+        )
+    };
+    let cluster = start(Options::one_replica(), &file("ends = 2020-12-01"));
+    let cron = || cluster.get_with_retry(0, "/api/v0/crons/pay");
+    assert_eq!(cron()["nextRun"].as_str().unwrap_or_default(), "", "an ended schedule is accepted");
+    cluster.stint_ok(&["status"]);
+
+    cluster.apply(&file("starts = 2090-01-01"));
+    assert_eq!(cron()["nextRun"], "2090-01-01T00:00:00Z");
+    let status = cluster.stint(&["status"]).out;
+    assert!(status.contains("the calendar \"off\" is 2020-12-25"), "{status}");
+
+    cluster.apply(&file("starts = 2020-01-01"));
+    wait_for("a tick", || cron()["lastJobID"].as_str().map(drop).ok_or("none"));
+    stint(&cluster, "cron set noop @weekly --starts 2020-01-05 --ends 2020-02-29 --every 2w");
+    let plan = stint(&cluster, "cron backfill noop --from 2019-12-01 --to 2020-03-31 --dry-run");
+    assert!(plan.contains("4 ticks"), "{plan}");
+}
+
+#[test]
 fn a_new_holiday_moves_the_next_tick_to_today() {
     let holiday = |at: DateTime<Utc>| format!("calendars.off.dates = ['{}']", at.format("%F"));
     let cluster = start(Options::one_replica(), &holiday(DateTime::UNIX_EPOCH));

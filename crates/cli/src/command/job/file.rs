@@ -103,7 +103,10 @@ fn objects(mut rest: &str) -> Result<Vec<WithLine<&str>>, WithLine<String>> {
             _ => {
                 return Err((
                     line,
-                    format!("expected a job like {{\"action\":\"noop\"}}, got {first:?}"),
+                    format!(
+                        "expected a job in JSON, got {first:?}. The file needs one object on each line, such as \
+                         {{\"action\":\"mail\",\"parameters\":{{\"to\":\"ann\"}}}}, and cannot be CSV"
+                    ),
                 ));
             }
         };
@@ -200,8 +203,10 @@ mod tests {
         let job = |json| job_of_json(json).unwrap();
         let defaults =
             job(r#"{"action":"a","priority":9,"retries":2,"parameters":{"A":"1","B":"1"}}"#);
-        let line = job(r#"{"retries":0,"parameters":{"A":"2"}}"#);
-        let both = job(r#"{"action":"a","priority":9,"retries":0,"parameters":{"A":"2","B":"1"}}"#);
+        let line = job(r#"{"retries":0,"parameters":{"A":2,"C":true}}"#);
+        let both = job(
+            r#"{"action":"a","priority":9,"retries":0,"parameters":{"A":"2","B":"1","C":"true"}}"#,
+        );
         assert_eq!(with_defaults(&line, &defaults), Ok(both));
         let defaults = job(r#"{"action":"a","capacityMap":{"x":1},"idempotencyKey":"k"}"#);
         let line = job(r#"{"action":"b","capacityMap":{"y":1}}"#);

@@ -1,7 +1,7 @@
 //! The commands that need a feature level above the floor.
 
 use crate::record::{
-    Bulk, Command, DeclaredChange, Feature, Level, NewCron, NewJob, Rule, SecretsChange,
+    Bulk, Command, CronPolicy, DeclaredChange, Feature, Level, NewCron, NewJob, Rule, SecretsChange,
 };
 
 impl Command {
@@ -18,8 +18,13 @@ impl Command {
             Some(Feature::NumberedChildren)
         } else if self.has_encodings() {
             Some(Feature::Encodings)
+        } else if self.puts_cron(CronPolicy::has_dates) {
+            Some(Feature::CronDates)
         } else {
-            self.has_cron_kind().then_some(Feature::CronKinds)
+            let has_kind =
+                matches!(self, Self::Fire(firings) if firings.iter().any(|it| it.kind.is_some()));
+            (has_kind || self.puts_cron(|policy| policy.clone().at_level(Level::FLOOR) != *policy))
+                .then_some(Feature::CronKinds)
         }
     }
 
@@ -37,12 +42,11 @@ impl Command {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other commands have no policy")]
-    fn has_cron_kind(&self) -> bool {
-        let is_new = |new: &NewCron| new.policy.clone().at_level(Level::FLOOR) != new.policy;
+    fn puts_cron(&self, has: impl Fn(&CronPolicy) -> bool) -> bool {
+        let is_new = |new: &NewCron| has(&new.policy);
         let puts =
             |change: &DeclaredChange| matches!(change, DeclaredChange::PutCron(new) if is_new(new));
         match self {
-            Self::Fire(firings) => firings.iter().any(|firing| firing.kind.is_some()),
             Self::PutCron(new) => is_new(new),
             Self::Declare(new) => new.changes.iter().any(puts),
             _ => false,

@@ -79,6 +79,12 @@ pub struct CronPolicy {
     /// Whether each tick creates one job per eligible worker. `overlap` then applies to each worker
     /// separately.
     pub everywhere: bool,
+    /// The first date with ticks. Like `ends` and `every`, it is part of the schedule, which this crate does not parse.
+    pub starts: Option<String>,
+    /// The last date with ticks.
+    pub ends: Option<String>,
+    /// The interval of the days, weeks or months with ticks, counted from `starts`.
+    pub every: Option<String>,
 }
 
 impl CronPolicy {
@@ -112,6 +118,15 @@ impl CronPolicy {
     /// Returns the names of all calendars that the policy refers to.
     pub fn calendars(&self) -> impl Iterator<Item = &String> {
         self.except.iter().chain(&self.only)
+    }
+
+    /// Returns `starts`, `ends` and `every`.
+    pub fn dates(&self) -> [Option<&str>; 3] {
+        [&self.starts, &self.ends, &self.every].map(Option::as_deref)
+    }
+
+    pub fn has_dates(&self) -> bool {
+        self.dates().iter().any(Option::is_some)
     }
 
     pub fn has_calendars(&self) -> bool {

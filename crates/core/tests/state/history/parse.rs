@@ -48,10 +48,10 @@ use std::collections::BTreeMap;
 
 use stint_core::{
     ActionConfig, ActionConfigId, ActionName, ActionOffer, Bulk, COMPACTION_ACTION, CapacityMap,
-    Change, Command, Compaction, CronId, CronPolicy, Declaration, Epoch, Exit, Finished, Incarnation,
-    JobId, JobSpec, LeaseId, Level, NewCron, NewJob, NewToken, Offer, OnWorkerLoss, Parameters,
-    Parent, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, State, Stream,
-    Timeout, Timestamp, TokenHash, TokenId, WorkerId,
+    Change, Command, Compaction, CronId, CronPolicy, Declaration, Epoch, Exit, Finished,
+    Incarnation, JobId, JobSpec, LeaseId, Level, NewCron, NewJob, NewToken, Offer, OnWorkerLoss,
+    Parameters, Parent, Policy, Priority, Registration, Retention, Role, SettingsChange, Span,
+    State, Stream, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
 };
 
 use super::print::Names;

@@ -34,7 +34,7 @@ impl Attention {
                         of_worker(id, |_| None)
                     });
                 }
-                ProblemKind::Declaration | ProblemKind::Quota(_) => {
+                ProblemKind::Declaration | ProblemKind::CalendarEnds(_) | ProblemKind::Quota(_) => {
                     self.add_up_to(ATTENTION_PER_KIND_MAX / 2, ItemKind::Warning, item);
                 }
                 ProblemKind::Unreachable(id) if is_dead(id) => {}

@@ -304,8 +304,9 @@ fn change(
     }))
 }
 
-/// A cache of first runs by schedule and time zone. Thousands of crons usually share a few schedules.
-type FirstRuns = BTreeMap<(String, Option<String>), Result<Timestamp, ScheduleError>>;
+/// A cache of first runs by schedule, time zone and dates. Thousands of crons usually share a few schedules.
+type FirstRuns =
+    BTreeMap<(String, Option<String>, [Option<String>; 3]), Result<Timestamp, ScheduleError>>;
 
 fn new_cron(
     wanted: &Schedule,
@@ -314,19 +315,23 @@ fn new_cron(
     first_runs: &mut FirstRuns,
 ) -> Result<NewCron, ApiError> {
     let zone = wanted.time_zone.as_deref();
-    let first =
-        first_runs.entry((wanted.schedule.clone(), wanted.time_zone.clone())).or_insert_with(
-            || stint_schedule::Schedule::parse(&wanted.schedule, zone)?.first_run(anchor),
-        );
+    let parse = || stint_schedule::Schedule::parse(&wanted.schedule, zone)?.within(&wanted.policy);
+    let dates = wanted.policy.dates().map(|text| text.map(str::to_owned));
+    let first = first_runs
+        .entry((wanted.schedule.clone(), wanted.time_zone.clone(), dates))
+        .or_insert_with(|| parse()?.first_run(anchor));
     let mut next_run = *first.as_ref().map_err(|error| {
         ApiError::InvalidParameters(format!("actions.{}.schedules: {error}", wanted.action))
     })?;
-    let is_other =
-        |cron: &&Cron| cron.schedule != wanted.schedule || cron.time_zone.as_deref() != zone;
+    let is_other = |cron: &&Cron| {
+        cron.schedule != wanted.schedule
+            || cron.time_zone.as_deref() != zone
+            || cron.policy.dates() != wanted.policy.dates()
+    };
     let undecided = previous.filter(is_other).and_then(|cron| undecided(cron, anchor));
     let mut anchor = anchor;
     if previous.as_ref().is_some_and(is_other) {
-        let schedule = stint_schedule::Schedule::parse(&wanted.schedule, zone)?;
+        let schedule = parse()?;
         anchor = schedule.anchor_after(previous, anchor);
         next_run = schedule.first_run(anchor)?;
     }

@@ -1,10 +1,14 @@
 //! The problems of single actions and calendars.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use stint_core::limits::CALENDAR_DAYS_MAX;
-use stint_core::{ActionName, QueuePause, Selector, State, Stuck};
+use stint_core::{ActionName, Cron, CronPolicy, Day, QueuePause, Selector, State, Stuck};
 use stint_text::counted;
 
 use super::{Problem, ProblemKind};
+use crate::limits::CALENDAR_WARNING_DAYS;
 
 /// Returns the problems of paused queues, of jobs that no worker can run, and of schedules whose action none offers.
 pub(in crate::api) fn find<'a>(
@@ -90,4 +94,40 @@ pub(super) fn calendars(state: &State) -> impl Iterator<Item = String> {
             calendar.set
         ))
     })
+}
+
+/// Returns a problem for each calendar whose last day is near or past, and that one of `crons` needs for longer.
+pub(in crate::api) fn ending_calendars<'a>(
+    state: &State,
+    crons: impl Iterator<Item = &'a Arc<Cron>>,
+) -> Vec<Problem> {
+    let soon = Day(Day::utc(state.now()).0.saturating_add(CALENDAR_WARNING_DAYS));
+    let last_day = |name: &String| state.calendar(name)?.days.last().copied();
+    // A single closure or freeze is meant to end.
+    let is_list = |name: &&String| {
+        let first = state.calendar(name).and_then(|calendar| calendar.days.first());
+        first
+            .zip(last_day(name))
+            .is_some_and(|(first, last)| last.0 - first.0 > CALENDAR_WARNING_DAYS)
+    };
+    let mut all = BTreeMap::new();
+    for cron in crons.filter(|cron| cron.next_run.is_some() && !cron.is_paused()) {
+        let CronPolicy { only, except, ends, .. } = &cron.policy;
+        let only = only.iter().max_by_key(|name| last_day(name)).map(|name| (name, "does not run"));
+        let except = except.iter().filter(is_list).map(|name| (name, "skips none of its days"));
+        for (name, effect) in only.into_iter().chain(except) {
+            // Dates sort like their texts.
+            let is_needed = |last: &Day| {
+                *last <= soon && ends.as_ref().is_none_or(|ends| *ends > last.to_string())
+            };
+            if let Some(last) = last_day(name).filter(is_needed) {
+                all.entry(name).or_insert_with(|| format!(
+                    "the last day of the calendar \"{name}\" is {last}, and after it the action \"{}\" {effect}. \
+                     Add days, or set `ends` on the schedule",
+                    cron.spec.action
+                ));
+            }
+        }
+    }
+    all.into_iter().map(|(name, text)| ProblemKind::CalendarEnds(name.clone()).with(text)).collect()
 }

@@ -39,7 +39,9 @@ pub(super) fn batch(body: &[u8]) -> Result<Batch, ApiError> {
         let is_object = |_| ApiError::field("jobs", "an array of objects", "an object");
         jobs = serde_json::from_str(value.get()).map_err(is_object)?;
     }
-    Batch::read(jobs.unwrap_or_default(), |job| Submission::from_request(request_of(job.get())?))
+    Batch::read(jobs.unwrap_or_default(), |job| {
+        Submission::from_request(request_of(job.get(), false)?)
+    })
 }
 
 /// Parses one job's JSON as `POST /jobs/batch` does, and converts it to a gRPC request. The action may be
@@ -48,7 +50,7 @@ pub(super) fn batch(body: &[u8]) -> Result<Batch, ApiError> {
 /// # Errors
 /// Returns a message that names the invalid field and the expected value.
 pub fn job_of_json(text: &str) -> Result<v0::SubmitJobRequest, String> {
-    let request = request_of(text).map_err(|error| error.to_string())?;
+    let request = request_of(text, true).map_err(|error| error.to_string())?;
     let job = Submission::from_request(request.clone()).map_err(|error| error.to_string())?;
     // The command line derives idempotency keys from the request, so equal values must be spelled alike.
     let duration =
@@ -62,7 +64,8 @@ pub fn job_of_json(text: &str) -> Result<v0::SubmitJobRequest, String> {
     })
 }
 
-fn request_of(text: &str) -> Result<v0::SubmitJobRequest, ApiError> {
+/// In a file, as in a jobs file, a parameter can also be a boolean or an integer.
+fn request_of(text: &str, is_from_file: bool) -> Result<v0::SubmitJobRequest, ApiError> {
     if !text.starts_with('{') {
         let reason =
             format!("expected an object like {{\"action\":\"noop\"}}, got {}", quoted(text));
@@ -73,7 +76,14 @@ fn request_of(text: &str) -> Result<v0::SubmitJobRequest, ApiError> {
         return Err(ApiError::InvalidParameters(reason));
     }
     let names = v0::SubmitJobRequest::FIELDS.iter().map(|field| (field.json_name, Value::Null));
-    let fields = json::parse(text.as_bytes(), Fields::new(names.collect()))?;
+    let mut fields = json::parse(text.as_bytes(), Fields::new(names.collect()))?;
+    if is_from_file && let Some(Value::Object(parameters)) = fields.slot("parameters") {
+        for value in
+            parameters.values_mut().filter(|it| it.is_boolean() || it.is_i64() || it.is_u64())
+        {
+            *value = value.to_string().into();
+        }
+    }
     let Some(name) = fields.unknown.first() else { return fields.into_request() };
     let mut names: Vec<_> = fields.names().filter(|name| *name != "wait").collect();
     names.sort_by_key(|name| *name != "idempotencyKey");

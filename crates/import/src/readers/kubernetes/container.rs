@@ -42,7 +42,7 @@ impl Reader<'_> {
         self.container(container, &account, &mut action.keys, unsupported)?;
         for other in containers {
             let place = self.source.lines(other.first, other.last);
-            unsupported.add(
+            unsupported.add_and_pause(
                 format!("another container ({place})"),
                 "an action starts one program; put them into one script",
             );
@@ -118,7 +118,7 @@ impl Reader<'_> {
             let value = expansion.expand(&value).map_err(|what| format!("{place}: {what}"))?;
             if let Some(from) = one.take("valueFrom") {
                 let what = format!("{name} ({place}{})", origin(from));
-                unsupported.add(what, VALUES_IN_KUBERNETES);
+                unsupported.add_and_pause(what, VALUES_IN_KUBERNETES);
                 expansion.values.remove(&name);
                 variables.push(Variable { name, value: None, is_in_environment: false });
                 continue;

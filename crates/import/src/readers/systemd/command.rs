@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::limits::EXPANSION_BYTES_MAX;
 use crate::options::Options;
-use crate::plan::{Keys, Unsupported};
+use crate::plan::{Keys, Unsupported, Value};
 use crate::shell;
 
 use super::manager::Manager;
@@ -13,9 +13,6 @@ use super::words::{self, Argument, Piece};
 
 /// The `PATH` of services. Debian 12 has the last two directories; elsewhere they are links to the others.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-
-/// Prints an `EnvironmentFile` for the shell. For systemd, a carriage return ends a line, and `;` starts a comment.
-const READ_VARIABLES: &str = r"command -p sed 's/\r$//; s/\r/\n/g; s/^[[:blank:]]*;/#/'";
 
 /// One command of a service.
 struct Command {
@@ -30,8 +27,8 @@ struct Reader<'a> {
     manager: &'a Manager,
     unsupported: &'a mut Unsupported,
     environment: BTreeMap<String, String>,
-    /// Whether an `EnvironmentFile` may set any variable.
-    has_files: bool,
+    /// The environment files, which may set any variable.
+    files: Vec<String>,
     /// Whether systemd set `HOME`, `USER`, `LOGNAME` and `SHELL`.
     has_login: bool,
     is_root: bool,
@@ -53,7 +50,7 @@ pub(super) fn run(
         manager,
         unsupported,
         environment: options.host_variables.iter().cloned().collect(),
-        has_files: false,
+        files: Vec::new(),
         has_login: manager.is_user_instance,
         is_root: false,
         prologue: Vec::new(),
@@ -68,8 +65,11 @@ pub(super) fn run(
             commands.extend(reader.commands(&entry)?);
         }
     }
-    let Reader { environment, prologue: mut lines, .. } = reader;
+    let Reader { environment, files, prologue: mut lines, .. } = reader;
     keys.environment(environment);
+    if !files.is_empty() {
+        keys.set("environment_file", Value::Words(files));
+    }
     match commands.as_slice() {
         [] => return Err(format!("{}: the service has no ExecStart", service.place)),
         [one] if lines.is_empty() && one.is_plain() => {
@@ -165,22 +165,12 @@ impl Reader<'_> {
             }
         }
         for entry in service.all("Service", "EnvironmentFile") {
-            self.has_files = true;
-            let value = self.expand(&entry.value, &entry, None);
-            let optional = value.strip_prefix('-');
-            let file = shell::quoted(optional.unwrap_or(&value));
-            let guard = optional.map(|_| format!("[ ! -e {file} ] || ")).unwrap_or_default();
-            self.prologue.push(format!("_variables=$({guard}{READ_VARIABLES} {file})"));
-            self.prologue.push("set -a; eval \"$_variables\"; set +a".to_owned());
-            if value.contains(['*', '?']) {
+            let file = self.expand(&entry.value, &entry, None);
+            if file.contains(['*', '?', '[']) {
                 self.unsupported
                     .add_and_pause(entry.display(), "patterns are not supported; name each file");
             }
-            self.unsupported.add(
-                entry.display(),
-                "the shell now reads this file, as the job's user; check that the user may read it and \
-                 that values with spaces, `$` or other shell syntax are in single quotes",
-            );
+            self.files.push(file);
         }
     }
 
@@ -227,13 +217,13 @@ impl Reader<'_> {
     /// Warns of the prefixes and program names whose effect is not reproduced.
     fn check(&mut self, entry: &Entry, prefixes: &str, program: &str) {
         let has_own_path = self.environment.get("PATH").is_some_and(|path| path != PATH);
+        if prefixes.contains(['+', '!']) && !self.is_root {
+            let why = "systemd ran this command as root; it would run as `user`";
+            self.unsupported.add_and_pause(entry.display(), why);
+        }
         for (applies, why) in [
             (prefixes.contains('@'), "the program gets its path as its name (argv[0])"),
             (prefixes.contains('|'), "the user's login shell does not read this command"),
-            (
-                prefixes.contains(['+', '!']) && !self.is_root,
-                "systemd ran this command as root; it now runs as `user`",
-            ),
             (
                 has_own_path && !program.contains(['/', '%']),
                 "the program is now looked up in the unit's PATH, not in systemd's",
@@ -281,7 +271,7 @@ impl Reader<'_> {
         }
         let is_login_variable =
             self.has_login && ["HOME", "USER", "LOGNAME", "SHELL"].contains(&name);
-        if self.has_files && shell::is_name(name) || is_login_variable && known.is_none() {
+        if !self.files.is_empty() && shell::is_name(name) || is_login_variable && known.is_none() {
             return None;
         }
         if known.is_none() {

@@ -20,7 +20,7 @@ pub(super) fn observe(
     problems: Vec<Problem>,
     open: &BTreeSet<String>,
 ) -> BTreeMap<String, String> {
-    let [mut all, mut workers, mut teams] = [const { Vec::new() }; 3];
+    let [mut all, mut workers, mut least_urgent] = [const { Vec::new() }; 3];
     // The other problems of an unreachable replica are unknown, so its open conditions stay unchanged.
     for member in
         status.members.iter().filter(|it| it.is_reachable != Some(true) || it.condition.is_none())
@@ -38,8 +38,8 @@ pub(super) fn observe(
         }
         let list = if matches!(kind, ProblemKind::DeadWorker(_)) {
             &mut workers
-        } else if matches!(kind, ProblemKind::Quota(_)) {
-            &mut teams
+        } else if matches!(kind, ProblemKind::Quota(_) | ProblemKind::CalendarEnds(_)) {
+            &mut least_urgent
         } else {
             &mut all
         };
@@ -55,7 +55,7 @@ pub(super) fn observe(
             format!("{} more, for example: {example}. See `stint worker list`", rest.len());
         all.push(("many workers need attention".to_owned(), detail));
     }
-    all.extend(teams);
+    all.extend(least_urgent);
     // Half of the limit with the schedules, because conditions that are ending stay in the report for the grace period.
     let all = all.into_iter().take(CONDITIONS_MAX / 2 - ALERTS_SCHEDULES_MAX - 1);
     all.map(|(title, detail)| (title, truncate(detail, CONDITION_DETAIL_BYTES_MAX))).collect()
@@ -72,6 +72,9 @@ fn title(state: &State, kind: &ProblemKind) -> Option<String> {
         ProblemKind::StandbyLag(id) => format!("standby {id} lags"),
         ProblemKind::PeerList => "cluster.peers differs from the members".to_owned(),
         ProblemKind::DeadWorker(id) => of_worker(state.worker(*id)?)?,
+        ProblemKind::CalendarEnds(name) => {
+            format!("calendar {} runs out", truncate(name.clone(), NAME_BYTES_MAX / 2))
+        }
         ProblemKind::Backup(title) => (*title).to_owned(),
         ProblemKind::Quota(team) => {
             format!("team {} is near a quota", truncate(team.to_string(), NAME_BYTES_MAX / 2))

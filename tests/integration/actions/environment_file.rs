@@ -1,0 +1,30 @@
+//! Variables from files on the worker.
+
+use std::fs;
+
+use super::scripts::wait_for_finish;
+use crate::support::{Cluster, Options};
+
+#[test]
+fn each_job_reads_its_files() {
+    let options = Options { worker: "declared_actions = true", ..Options::one_replica() };
+    let cluster = Cluster::start(&options);
+    let dir = tempfile::tempdir().expect("no temp dir");
+    let file = dir.path().join("shop.env");
+    cluster.apply(&format!(
+        "[actions.show]\nshell = 'printenv A STINT_ACTION'\nenvironment.A = 'default'\n\
+         environment_file = ['-/no/such/file', {file:?}]"
+    ));
+    let run = || wait_for_finish(&cluster, &cluster.submit(0, r#"{"action":"show"}"#));
+    run().assert_failed("shop.env: cannot be read");
+
+    fs::write(&file, "\u{feff}A=green$tea7&b\r\nSTINT_ACTION=other\r\nexport B=1\r\n")
+        .expect("I/O error");
+    let job = run();
+    assert_eq!(job.out, ["green$tea7&b", "show"]);
+    assert!(job.rest.contains("shop.env: line 3: ignored"), "{job:?}");
+
+    fs::remove_file(&file).expect("I/O error");
+    std::os::unix::fs::symlink(&cluster.replicas[0].config, &file).expect("I/O error");
+    run().assert_failed("belongs to stint");
+}
