@@ -27,14 +27,18 @@ pub(crate) use stint_console::print::{
 };
 pub(crate) use workflow::step_tree;
 
-/// Prints an output line exactly as the job wrote it, unless it has a time.
-fn write_log_line(log: &v0::LogLine) -> Result<(), Error> {
-    let Written { mut bytes, is_ended } = Written::of(log);
-    bytes.splice(..0, time_prefix(log).into_bytes());
-    if is_ended || log.at.is_some() {
-        bytes.push(b'\n');
+/// Prints output lines exactly as the job wrote them, unless they have a time.
+fn write_log_lines(lines: impl Iterator<Item = v0::LogLine>) -> Result<(), Error> {
+    let mut all = Vec::new();
+    for log in lines {
+        let Written { bytes, is_ended } = Written::of(&log);
+        all.extend_from_slice(time_prefix(&log).as_bytes());
+        all.extend_from_slice(&bytes);
+        if is_ended || log.at.is_some() {
+            all.push(b'\n');
+        }
     }
-    Ok(write(io::stdout().lock(), &bytes)?)
+    Ok(write(io::stdout().lock(), &all)?)
 }
 
 /// Returns the time of a line and a space, or nothing if it has no time.
@@ -121,6 +125,9 @@ impl Printer {
             Output::Table if total.dry_run => {
                 total.ids.iter().try_for_each(|id| line(id))?;
                 note(&bulk_summary(total));
+                if total.matched > 0 {
+                    note(&format!("to change only these, use --selection {}", total.selection));
+                }
             }
             Output::Table => line(&bulk_summary(total))?,
             Output::Json => return json(total),
@@ -144,10 +151,10 @@ impl Printer {
         self.list("jobs", jobs, "no jobs", |_| table::jobs(jobs, destination(), SystemTime::now()))
     }
 
-    pub(crate) fn log_line(self, log: &v0::LogLine) -> Result<(), Error> {
+    pub(crate) fn log_lines(self, mut lines: impl Iterator<Item = v0::LogLine>) -> Result<(), Error> {
         match self.0 {
-            Output::Table => write_log_line(log),
-            Output::Json => json(log),
+            Output::Table => write_log_lines(lines),
+            Output::Json => lines.try_for_each(|log| json(&log)),
         }
     }
 

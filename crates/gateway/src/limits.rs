@@ -493,12 +493,3 @@ pub(crate) const AFTER_TRIES_MAX: usize = 64;
 
 /// The steps that an error message lists, so that it stays short.
 pub(crate) const STEPS_NAMED_MAX: usize = 8;
-
-/// How many days ahead a full disk is announced, which leaves time to order a larger one.
-pub(crate) const DISK_FORECAST_DAYS: u64 = 14;
-
-/// How many days before its last day a calendar that schedules still need becomes a problem.
-pub(crate) const CALENDAR_WARNING_DAYS: i32 = 31;
-
-/// How long a message may wait for its next attempt before the status shows that.
-pub(crate) const MESSAGE_DELAY_LISTED_AFTER: stint_core::Span = stint_core::Span::from_ms(120_000);

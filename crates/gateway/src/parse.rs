@@ -308,6 +308,11 @@ pub(crate) fn truncate_action(text: &str) -> &str {
     text.get(..end).unwrap_or_default()
 }
 
+/// Checks whether a name passes the text filter of a list.
+pub(crate) fn has_text(name: &str, text: &str) -> bool {
+    text.is_empty() || name.to_lowercase().contains(&text.to_lowercase())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,16 +1,17 @@
 // Actions: what jobs can run, who says what they are, and when they run by themselves.
 
-import { act, dialog, fill, h, header, keyed, region, visible } from "./dom.js";
-import { declare, declareAsShown, get, may } from "./api.js";
+import { act, fill, h, header, keyed, region, visible } from "./dom.js";
+import { get, may } from "./api.js";
 import { backlogNotice } from "./backlog.js";
 import { called, declaredBy, edit, inWords, nextRun, outcome, place } from "./cron.js";
-import { differences, outdated } from "./diff.js";
 import { amounts, counted, number, parameters, selector } from "./format.js";
 import { gridView } from "./grid.js";
 import { historyView } from "./history.js";
 import { held, startButton } from "./maintenance.js";
 import { lookUpNames, workerLink } from "./names.js";
 import { outcomeStrip, summaries } from "./outcomes.js";
+import { revisionNote } from "./revisions.js";
+import { preview } from "./sets.js";
 import { submit } from "./submit.js";
 import { follow } from "./watch.js";
 import { go, ownPath } from "./site.js";
@@ -112,33 +113,35 @@ function one() {
       return void fill(main, h("div.title", h("h1", "No such action")), h("p", error.message), h("p", h("a", { href: "/actions" }, "All actions")));
     }
     const { crons } = await get("/crons", { all: true, action: chosen, limit: CRONS_MAX });
-    const [recent, names] = await Promise.all([summaries("crons", crons.map((it) => it.id)), lookUpNames(action.workerCount > WORKERS_NAMED ? [] : action.workers)]);
+    const [recent, names, { revisions }] = await Promise.all([summaries("crons", crons.map((it) => it.id)), lookUpNames(action.workerCount > WORKERS_NAMED ? [] : action.workers), get("/revisions", { action: chosen })]);
     for (const cron of crons) cron.recent = recent.get(cron.id);
     document.title = visible(`${chosen} · actions · stint`);
     hasSteps = isWorkflow(action);
     const canRun = hasSteps || action.workers.length > 0;
     fill(title, h("h1", chosen), !canRun && runners(action), held(action.maintenance), h("div.buttons",
-      may("SubmitJob", { action: chosen }) && canRun && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
+      may("SubmitJob", { action: chosen }) && canRun && !action.stepOf && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
       startButton(chosen),
-      may("Declare", action) && action.set && [
+      may("Declare", action) && action.set && !action.stepOf && [
         h("button", { type: "button", onclick: () => go(`/declare?set=${encode(action.set)}&action=${encode(chosen)}`) }, "Edit action"),
         act("Remove", { kind: "danger" }, () => removal(action))]));
-    drawFacts(action, names);
+    drawFacts(action, names, revisions[0]);
     table.hidden = !crons.length;
     none.hidden = crons.length > 0;
     keyed(rows, crons, called, row);
     if (hasSteps) await grid.load({ action: chosen });
-    if (!action.set || !may("GetDeclarations", action)) return void (definition.hidden = true);
+    if (!action.set || action.stepOf || !may("GetDeclarations", action)) return void (definition.hidden = true);
     const { text } = await get("/declarations", { set: action.set, action: chosen });
     fill(definition, h("h2", { id: "definition-title" }, "Definition"), h("pre.text", { tabindex: "0" }, text));
     definition.hidden = false;
   }
 
-  function drawFacts(action, names) {
+  function drawFacts(action, names, revision) {
     const row = (name, ...value) => (value.flat().some((it) => it) ? [h("dt", name), h("dd", value)] : []);
     const { first, factorPercent, max } = action.backoff;
     fill(facts, h("h2", "Action details"), action.description && h("p", action.description), h("dl.facts",
       row("Declared by", sayer(action)), row("Team", action.team), row("Tags", tagLinks("/actions", action.tags)),
+      row("Last change", revision && [revisionNote(revision), may("Declare", action) && [" ", h("a", { href: `/declare?set=${encode(action.set)}#revisions` }, "all revisions")]]),
+      row("Step of", action.stepOf && h("a", { href: `/actions/${encode(action.stepOf)}` }, action.stepOf)),
       row("Steps", action.steps?.map((it) => it.name).join(", ")),
       !hasSteps && row("Offered by", action.workerCount > WORKERS_NAMED ? runners(action) : action.workers.map((it, index) => [index > 0 && ", ", workerLink(it, names.get(it))])),
       row("Where", selector(action.where)), row("Prefer", action.prefer),
@@ -155,15 +158,9 @@ function one() {
   }
 
   // Shows what would go, with the schedules that came with it, before it does.
-  async function removal({ set }, isAgain = false) {
-    const wanted = { text: `set = ${JSON.stringify(set)}\n`, prune: true, action: chosen };
-    const planned = await declare({ ...wanted, dryRun: true });
-    const box = dialog(`Remove ${chosen}?`, h("div.stack", isAgain && outdated(), h("p", "New jobs will be rejected. Existing jobs will still run."), differences(planned.differences.map((it) => it.text), planned.leftOut),
-      h("div.buttons", act("Remove", { kind: "danger" }, async () => {
-        if (await declareAsShown(wanted, planned)) return go("/actions");
-        box.close();
-        await removal({ set }, true);
-      }), h("button", { type: "button", onclick: () => box.close() }, "Go back"))));
+  function removal({ set }) {
+    const request = { text: `set = ${JSON.stringify(set)}\n`, prune: true, action: chosen };
+    return preview({ title: `Remove ${chosen}?`, note: "New jobs will be rejected. Existing jobs will still run.", verb: "Remove", request, done: () => go("/actions") });
   }
   const refresh = follow(["crons", "cron jobs", "workers", "queues"], load);
   // `load` reports an action that the user may not see.

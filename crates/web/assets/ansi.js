@@ -1,20 +1,28 @@
 // Colours of terminals: what a program has written to one, as pieces of text with their looks.
 
-const SEQUENCE = /\x1b(?:\[([0-9;:]*)([@-~])|\][^\x07\x1b]*(?:\x07|\x1b\\)|[ -/]*[0-~])/g;
+const SEQUENCE = /\x1b(?:\[([0-?]*)[ -/]*([@-~])|\][^\x07\x1b]*(?:\x07|\x1b\\)|[ -/]*[0-~])/g;
+
+// The look that a line leaves behind for the next one.
+export function lookAfter(line, look = {}) {
+  if (!line.includes("\x1b")) return look;
+  return [...line.matchAll(SEQUENCE)].reduce(after, look);
+}
+
+const after = (look, [, codes, command]) => (command === "m" && /^[\d;:]*$/.test(codes) ? dress(look, codes) : look);
 
 // The pieces of a line: {text, classes, color, back}. Whatever is no colour is left out.
-export function pieces(line) {
+export function pieces(line, lookBefore = {}) {
   // A progress bar writes over itself: what stands there in the end counts.
   const last = line.replace(/\r+$/, "");
-  const text = last.slice(last.lastIndexOf("\r") + 1);
-  if (!text.includes("\x1b")) return [{ text: clean(text), classes: "" }];
+  const start = last.lastIndexOf("\r") + 1;
+  const text = last.slice(start);
   const found = [];
-  let look = {};
+  let look = lookAfter(last.slice(0, start), lookBefore);
   let place = 0;
   for (const match of text.matchAll(SEQUENCE)) {
     put(found, text.slice(place, match.index), look);
     place = match.index + match[0].length;
-    if (match[2] === "m") look = dress(look, match[1] ?? "");
+    look = after(look, match);
   }
   put(found, text.slice(place), look);
   return found;

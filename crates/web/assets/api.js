@@ -45,9 +45,9 @@ export function query(values) {
 }
 
 export const get = (path, values = {}) => ask("GET", path + query(values));
-export const post = (path, value, headers = {}) => ask("POST", path, value, headers);
-export const declare = (value) => ask("POST", "/declarations", value, {}, DECLARE_PATIENCE_MS);
-export const remove = (path) => ask("DELETE", path);
+export const post = (path, value, headers = {}) => change("POST", path, value, headers);
+export const declare = (value) => change("POST", "/declarations", value, {}, DECLARE_PATIENCE_MS);
+export const remove = (path) => change("DELETE", path);
 
 // Makes the changes that a dry run has shown. Resolves to false, with nothing changed, if they would be others by now.
 export async function declareAsShown(value, { plan }) {
@@ -57,6 +57,30 @@ export async function declareAsShown(value, { plan }) {
   } catch (error) {
     if (error.status === 409 && (await declare({ ...value, dryRun: true })).plan !== plan) return false;
     throw error;
+  }
+}
+
+// The routes that take an idempotency key.
+const KEYED = /^\/jobs(\/bulk|\/[^/]+\/(retry|resume))?(\?|$)/;
+// The keys of the requests that have no answer yet, or have lost it. Sending such a request again repeats nothing.
+const keys = new Map();
+
+async function change(method, path, value, headers = {}, patience) {
+  if (value?.dryRun) return ask(method, path, value, headers, patience);
+  const request = JSON.stringify([path, value]);
+  const isKeyed = method === "POST" && KEYED.test(path);
+  if (isKeyed && !keys.has(request)) keys.set(request, `page-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`);
+  try {
+    const answer = await ask(method, path, value, isKeyed ? { "idempotency-key": keys.get(request), ...headers } : headers, patience);
+    keys.delete(request);
+    return answer;
+  } catch (error) {
+    // The connection may also break within the answer.
+    if (error.status && error.detail.outcome !== "unknown") throw error;
+    throw new Refused(0, "UNKNOWN", isKeyed ? "No answer arrived, so it may have started. It is safe to try again unchanged: nothing runs twice."
+      : "No answer arrived, so it may have been done. Check before you try again.");
+  } finally {
+    bus.dispatchEvent(new Event("changed"));
   }
 }
 

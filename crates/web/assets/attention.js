@@ -84,7 +84,7 @@ function row(item) {
 
 function pageOf(item) {
   if (item.cronID) return place(item);
-  if (item.maintenance) return "/jobs?status=waiting";
+  if (item.maintenance) return "/jobs?status=waiting&due=true";
   const action = `/actions/${encode(item.action)}`;
   return { action, schedule: action, check: "/alarms", notifier: "/alarms", queue: "/queues", worker: `/workers?id=${item.workerID}` }[item.subject] ?? "/cluster";
 }
@@ -93,7 +93,7 @@ function links({ kind, action, count, jobID, retryID }) {
   const link = (label, name, href) => h("a.button", { href, "data-name": name }, label);
   return [
     jobID && (["late", "stuck", "approval"].includes(kind) ? link(kind === "approval" ? "Review" : "Job", "job", `/jobs/${jobID}`) : link("Output", "job", `/jobs/${jobID}#output`)),
-    COUNTED[kind] && count > (jobID ? 1 : 0) && link("Jobs", "jobs", `/jobs${query({ action, status: COUNTED[kind] })}`),
+    COUNTED[kind] && count > (jobID ? 1 : 0) && link("Jobs", "jobs", `/jobs${query({ action, status: COUNTED[kind], due: COUNTED[kind] === "waiting" || "" })}`),
     retryID && link("View retry", "retry", `/jobs/${retryID}`),
   ];
 }

@@ -26,7 +26,7 @@ const RERUNS = { none: "Missing and canceled", failed: "Missing, canceled and fa
 
 /**
  * Returns the button that starts a backfill. It shows what would run before it starts anything.
- * @param {{action: string, name: string | undefined, everywhere?: boolean, backfill?: Backfill}} cron
+ * @param {{action: string, name: string | undefined, timeZone?: string, everywhere?: boolean, backfill?: Backfill}} cron
  * @param {() => void} refresh Reloads the page's data.
  */
 export function backfillButton(cron, refresh) {
@@ -47,7 +47,7 @@ export function backfillButton(cron, refresh) {
       refresh();
     };
     const fields = [["First day", from], ["Last day", to], ["Ticks to run", rerun]].map(([label, input]) => h("label.field", h("span", label), input));
-    const box = dialog("Backfill", h("div.stack", fields, problem),
+    const box = dialog("Backfill", h("div.stack", h("p.faint", `Days are those of ${cron.timeZone || "UTC"}, the time zone of the schedule.`), fields, problem),
       h("div.buttons", act("Preview", { kind: "primary" }, () => start().catch((error) => fill(problem, error.message)))));
   });
 }
@@ -55,7 +55,7 @@ export function backfillButton(cron, refresh) {
 /**
  * Draws the cron's backfill into `card`, or hides the card if there is none.
  * @param {HTMLElement} card
- * @param {{action: string, name: string | undefined, backfill?: Backfill}} cron
+ * @param {{action: string, name: string | undefined, timeZone?: string, backfill?: Backfill}} cron
  * @param {() => void} refresh Reloads the page's data.
  * @returns {void}
  */
@@ -80,7 +80,7 @@ export function drawBackfill(card, cron, refresh) {
     h("div.card-head", h("h2", "Backfill"), h(status === "stopped" ? "span.pill.warn" : "span.pill", status === "done" ? "finished" : status), h("span.push"),
       status === "running" && may("CancelBackfill", cron) && act("Cancel backfill", { kind: "danger.small", "data-name": "cancel-backfill" }, cancel)),
     h("div.meters", h("div.meter", { role: "img", "aria-label": progress }, h("span.gauge", bar), h("span.num", progress))),
-    h("dl.facts", row("Days", `${from} to ${to}`), row("Stopped because", backfill.stopReason),
+    h("dl.facts", row("Days", `${from} to ${to}, ${cron.timeZone || "UTC"}`), row("Stopped because", backfill.stopReason),
       row("Succeeded", number(succeeded)), row("Failed", failed > 0 && h("a", { href: failedJobs }, number(failed))),
       row("Canceled", canceled > 0 && number(canceled)), row("Skipped", skipped > 0 && `${number(skipped)} that already had a job`),
       row("Unfinished", jobIDs.length > 0 && [jobIDs.slice(0, JOBS_SHOWN).map((id) => [h("a", { href: `/jobs/${id}` }, h("code", short(id, jobIDs))), " "]),

@@ -1,9 +1,8 @@
 // The same to all jobs that match a filter: first counted, then done.
 
 import { act, dialog, fill, h } from "./dom.js";
-import { post } from "./api.js";
 import { counted, number, short } from "./format.js";
-import { addSkipped, applyToAll, skipReasons } from "./retry.js";
+import { applyToAll, countAll, skipReasons } from "./retry.js";
 
 const WORDS = {
   cancel: ["Cancel", ["unfinished job will be canceled", "unfinished jobs will be canceled"]],
@@ -29,35 +28,24 @@ export function bulk(filter) {
     round += 1;
     const mine = round;
     fill(result, h("p.faint", "Counting…"));
-    let matched = 0;
-    let ids = [];
-    const skipped = {};
-    let next;
-    try {
-      do {
-        const part = await post("/jobs/bulk", form({ dryRun: true, next }));
-        if (mine !== round || !box.open) return;
-        matched += part.matched;
-        addSkipped(skipped, part.skipped);
-        ids = ids.concat(part.ids).slice(0, 20);
-        next = part.next;
-        fill(result, h("p.faint", `Counting… ${number(matched)}`));
-      } while (next);
-    } catch (error) {
-      return void fill(result, h("p.problem", error.message));
-    }
+    const isWanted = () => mine === round && box.open;
+    const all = await countAll(form(), (matched) => isWanted() && Boolean(fill(result, h("p.faint", `Counting… ${number(matched)}`)))).catch((error) => ({ error }));
+    if (!isWanted()) return;
+    if (all.error) return void fill(result, h("p.problem", all.error.message));
+    const { matched, skipped, ids, selection } = all;
     const [verb, [one, many]] = WORDS[operation()];
     fill(result, h("p", h("b", { class: "matched" }, number(matched)), ` ${matched === 1 ? one : many}.`, skipReasons(skipped)),
       ids.length > 0 && h("p.faint", ids.map((id) => [h("a", { href: `/jobs/${id}` }, h("code", short(id, ids))), " "]), matched > ids.length && "…"),
-      h("div.buttons", act(`${verb} ${counted(matched, "job")}`, { kind: operation() === "retry" ? "primary" : "danger", disabled: matched === 0 }, carryOut),
+      h("div.buttons", act(`${verb} ${counted(matched, "job")}`, { kind: operation() === "retry" ? "primary" : "danger", disabled: matched === 0 }, () => carryOut(selection)),
         h("button", { type: "button", onclick: () => box.close() }, "Go back")));
   }
 
-  async function carryOut() {
+  async function carryOut(selection) {
     for (const radio of choice.elements) radio.disabled = true;
-    const { changed, skipped } = await applyToAll(form(), (part) => fill(result, h("p", `${number(part.changed)} done, continuing…`)));
+    const { changed, skipped } = await applyToAll(form({ selection }), (part) => fill(result, h("p", `${number(part.changed)} done, continuing…`)));
     fill(result, h("p", `${number(changed)} done.`, skipReasons(skipped)));
     result.append(h("div.buttons", h("button.primary", { type: "button", onclick: () => box.close() }, "Close")));
+    result.querySelector("button").focus();
   }
   count();
 }

@@ -84,8 +84,8 @@ function row(cluster, member, health) {
     h("td", page ? h("a", { href: page }, h("code", member.clientAddress)) : h("span.faint", "–")),
     h("td", h("code", member.peerAddress)),
     h("td.acts",
-      may("TransferLeader") && !member.isLeader && member.isVoter && act("Make leader", { kind: "small", "aria-label": `Make leader: ${member.id}` }, async () => { await post(`/meta/members/${member.id}/lead`); toast(`${member.id} is now the leader.`); }),
-      may("RemoveReplica") && cluster.members.length > 1 && act("Remove", { kind: "small", "aria-label": `Remove ${member.id}` }, async () => {
+      may("TransferLeader") && !member.isLeader && member.isVoter && health === "OK" && act("Make leader", { kind: "small", "aria-label": `Make leader: ${member.id}` }, async () => { await post(`/meta/members/${member.id}/lead`); toast(`${member.id} is now the leader.`); }),
+      may("RemoveReplica") && cluster.leaderID && cluster.members.some((it) => it.isVoter && it !== member) && act("Remove", { kind: "small", "aria-label": `Remove ${member.id}` }, async () => {
         if (await confirm(`Remove replica ${member.id}?`, "This cannot be undone: its ID is never reused, and its worker gets no more jobs. If it still has some, remove it again when they have finished.", "Remove")) await remove(`/meta/members/${member.id}`);
       })));
 }

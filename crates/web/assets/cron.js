@@ -7,6 +7,7 @@ import { held } from "./maintenance.js";
 import { freeFields, isLine, lines, parametersOf, tell, whole } from "./form.js";
 import { parseAmounts, pill, shownZone, zoned } from "./format.js";
 import { lastRun, trouble } from "./health.js";
+import { onSubmit } from "./once.js";
 import { ago } from "./time.js";
 import { isUTC } from "./zone.js";
 
@@ -59,7 +60,7 @@ export function ticksOf({ ticks, timeZone, inWords: words }) {
 function written(it) {
   const keys = {
     schedule: it.schedule, time_zone: it.timeZone, capacity: it.capacityMap, retries: it.retries, deadline: it.deadline, stop_timeout: it.stopTimeout,
-    missed: it.isMissedAuto ? "auto" : it.missed, missed_window: it.missedWindow ?? "10s", overlap: it.isOverlapAuto ? "auto" : it.overlap, jitter: it.jitter, expires: it.expires, shift: it.shift, paused: it.paused || undefined,
+    missed: it.isMissedAuto ? "auto" : it.missed, missed_window: it.missedWindow ?? "10s", overlap: it.isOverlapAuto ? "auto" : it.overlap, jitter: it.jitter, expires: it.expires, shift: it.shift, starts: it.starts, ends: it.ends, every: it.every, paused: it.paused || undefined,
     except: it.except?.length ? it.except : undefined, only: it.only?.length ? it.only : undefined, everywhere: it.everywhere || undefined,
   };
   const said = Object.entries(keys).filter(([, value]) => value !== undefined && value !== null && value !== "");
@@ -81,7 +82,7 @@ function change(former, wanted) {
 export async function edit(cron, refresh = () => location.reload(), like = {}) {
   const known = (await get("/actions")).actions.filter((it) => may("PutCron", { action: it.name }));
   const zones = Intl.supportedValuesOf?.("timeZone") ?? [];
-  const field = (name, label, value, props = {}) => h("label.field", h("span", label), h("input", { name, value: value ?? "", autocomplete: props.type === "number" ? undefined : "off", ...props }));
+  const field = (name, label, value, props = {}) => h("label.field", h("span", label), h("input", { name, value: value ?? "", autocomplete: props.type ? undefined : "off", ...props }));
   const select = (name, label, value, options) => h("label.field", h("span", label), h("select", { name }, options.map(([it, text]) => h("option", { value: it, selected: it === value }, text))));
   const preview = h("div", { id: "preview", role: "status", "aria-live": "polite" });
   const changes = h("div", { id: "changes" });
@@ -104,6 +105,8 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
       field("missedWindow", "Missed after", cron?.missedWindow, { placeholder: "10s" }),
       select("overlap", "On overlap", cron && !cron.isOverlapAuto ? cron.overlap : "auto", [["auto", "as the action needs"], ["allow", "run anyway"], ["skip", "skip the new run"], ["replace", "cancel the previous job"], ["wait", "wait for the previous job"]]),
       field("expires", "Skip if not started within", cron?.expires, { placeholder: "no limit" }),
+      field("starts", "First day", cron?.starts, { type: "date" }), field("ends", "Last day", cron?.ends, { type: "date" }),
+      field("every", "Only every few days, weeks or months", cron?.every, { placeholder: "3d, 2w or 3mo" }),
       field("jitter", "Jitter", cron?.jitter, { placeholder: "none" }),
       field("except", "Skip days in these calendars", cron?.except?.join(", "), { placeholder: "holidays" }),
       field("only", "Only days in these calendars", cron?.only?.join(", "), { placeholder: "workdays" }),
@@ -121,7 +124,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
   function read() {
     const data = new FormData(form);
     const value = { action: data.get("action"), schedule: data.get("schedule").trim(), missed: data.get("missed"), overlap: data.get("overlap") };
-    for (const name of ["name", "timeZone", "missedWindow", "expires", "shift", "jitter", "deadline", "stopTimeout"]) if (data.get(name).trim()) value[name] = data.get(name).trim();
+    for (const name of ["name", "timeZone", "missedWindow", "expires", "shift", "starts", "ends", "every", "jitter", "deadline", "stopTimeout"]) if (data.get(name).trim()) value[name] = data.get(name).trim();
     for (const name of ["except", "only"]) if (calendars(name).length) value[name] = calendars(name);
     if (data.has("everywhere")) value.everywhere = true;
     value.retries = whole(form.elements.retries);
@@ -147,7 +150,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     const mine = round;
     const data = new FormData(form);
     compare();
-    const asked = { schedule: data.get("schedule"), timeZone: data.get("timeZone"), except: calendars("except").join(), only: calendars("only").join(), shift: data.get("shift") };
+    const asked = { schedule: data.get("schedule"), timeZone: data.get("timeZone"), except: calendars("except").join(), only: calendars("only").join(), shift: data.get("shift"), starts: data.get("starts"), ends: data.get("ends"), every: data.get("every").trim() };
     for (const name of Object.keys(asked)) form.elements[name].removeAttribute("aria-invalid");
     try {
       const next = await get("/schedules/next", { ...asked, n: 10 });
@@ -159,8 +162,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     }
   }
   form.addEventListener("input", () => { clearTimeout(typing); typing = setTimeout(look, 150); });
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
+  onSubmit(form, async () => {
     problem.hidden = true;
     try {
       const value = read();

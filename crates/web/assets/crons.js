@@ -11,7 +11,7 @@ import { historyView } from "./history.js";
 import { lookUpNames, workerLink } from "./names.js";
 import { outcomeStrip, summaries } from "./outcomes.js";
 import { ago } from "./time.js";
-import { RARE_LOOK_MS, follow } from "./watch.js";
+import { follow } from "./watch.js";
 import { go, ownPath } from "./site.js";
 import { offset } from "./zone.js";
 import { listFilters, tagLinks } from "./listing.js";
@@ -41,7 +41,7 @@ function all() {
   let rowsMax = ROWS;
   let crons = [];
   let stripped;
-  // The ticks that are known, by the cron's id: as time goes by they are drawn anew, and not asked for.
+  // The ticks that are known, by `timing`: as time goes by they are drawn anew, and not asked for.
   let ahead = new Map();
   fill(main,
     h("div.title", h("h1", "Schedules"), summary, h("div.buttons", may("PutCron") && h("button.primary", { type: "button", "data-key-press": "n", onclick: () => edit() }, "New schedule"))),
@@ -71,26 +71,31 @@ function all() {
     const said = crons.length ? `${more.hidden ? "" : "first "}${counted(crons.length, "schedule")}${failing ? `, ${failing} failing` : ""}${paused ? `, ${paused} paused` : ""}` : none;
     if (summary.textContent !== said) fill(summary, said);
     keyed(rows, crons, called, row);
-    const state = crons.map((it) => [it.id, it.isPaused]).join();
-    if (state !== stripped) await loadStrips();
+    const state = crons.map((it) => [timing(it), it.isPaused]).join();
+    if (state !== stripped || crons.some(hasCalendars)) await loadStrips();
     stripped = state;
   }
   async function loadStrips() {
     const live = crons.filter((it) => !it.isPaused).slice(0, STRIPS_MAX);
     const from = Date.now();
-    const known = await Promise.all(live.map(async ({ id, action, name }) => {
+    const known = await Promise.all(live.map(async (cron) => {
+      const [id, { action, name }] = [timing(cron), cron];
       const left = ahead.get(id)?.filter((it) => it >= from);
       // Of a cron that comes often only so many are known; the others are all that the window can have.
-      const isEnough = left && (left.length >= TICKS_MAX / 2 || ahead.get(id).length < TICKS_MAX && left.length > 0);
+      const isEnough = left && !hasCalendars(cron) && (left.length >= TICKS_MAX / 2 || ahead.get(id).length < TICKS_MAX && left.length > 0);
       return [id, isEnough ? ahead.get(id) : (await get("/schedules/next", { action, name, n: TICKS_MAX })).ticks.map((it) => Date.parse(it))];
     }));
     ahead = new Map(known);
-    const drawn = live.map((cron) => strip(cron, ahead.get(cron.id).filter((it) => it >= from), from, ahead.get(cron.id).length === TICKS_MAX));
+    const drawn = live.map((cron) => strip(cron, ahead.get(timing(cron)).filter((it) => it >= from), from, ahead.get(timing(cron)).length === TICKS_MAX));
     fill(strips, drawn.length ? [axis(from), drawn] : h("p.faint", "Nothing is scheduled."), crons.filter((it) => !it.isPaused).length > live.length && h("p.faint", `showing the first ${STRIPS_MAX}`));
   }
-  const refresh = follow(["crons", "cron jobs", "queues"], load, RARE_LOOK_MS);
+  const refresh = follow(["crons", "cron jobs", "queues"], load);
   setInterval(() => { if (!document.hidden) loadStrips().catch(() => {}); }, 30000);
 }
+
+// All that decides the ticks of a cron, except for the days of its calendars.
+const timing = ({ id, schedule, timeZone, jitter, shift, starts, ends, every, except, only }) => JSON.stringify([id, schedule, timeZone, jitter, shift, starts, ends, every, except, only]);
+const hasCalendars = (cron) => cron.except?.length > 0 || cron.only?.length > 0;
 
 const skipped = (cron) => {
   const reasons = Object.entries(cron.skipped ?? {}).filter(([, count]) => count > 0);
@@ -171,6 +176,7 @@ function one() {
       get("/jobs", { action: chosen, cron: cron.id, limit: JOBS_MAX })]);
     cron.recent = { runs };
     history.push(...jobs.filter((job) => job.retryFromID === job.id && !history.some((it) => !it.skipReason && it.jobID === job.id)).map(asTick));
+    for (const it of history) it.repair = latestRetry(it.jobID, jobs);
     history.sort((a, b) => Date.parse(b.decidedAt) - Date.parse(a.decidedAt) || Date.parse(b.first) - Date.parse(a.first));
     const names = await lookUpNames(history.map((it) => it.workerID).filter(Boolean));
     if (runFilter === undefined) {
@@ -189,7 +195,7 @@ function one() {
       h("div.buttons", actions(cron, refresh), backfillButton(cron, refresh), may("DeleteCron", cron) && act("Delete", { kind: "danger.small" }, async () => {
         if (!await confirm(`Delete the schedule of ${called(cron)}?`, "The jobs it created are kept.", "Delete")) return;
         await remove(place(cron));
-        go("/crons");
+        await go("/crons");
       })));
     const row = (name, value) => value && [h("dt", name), h("dd", value)];
     fill(facts, h("h2", "Schedule details"), h("dl.facts", row("Action", h("a", { href: `/actions/${encodeURIComponent(cron.action)}` }, cron.action)), row("Declared by", declaredBy(cron)),
@@ -199,13 +205,14 @@ function one() {
       row("Everywhere", cron.everywhere && "one job per worker that can run the action"),
       row("Needs", cron.needsEveryPeriod ? "every period" : "only the latest"), row("Missed runs", cron.isMissedAuto && cron.needsEveryPeriod ? "run each, in order" : { one: "run once", skip: "skip", all: "run each" }[cron.missed]), row("Missed after", cron.missedWindow),
       row("On overlap", { allow: "run anyway", skip: "skip the new run", replace: "cancel the previous job", wait: "wait for the previous job" }[cron.overlap]), row("Jitter", cron.jitter),
+      row("First day", cron.starts), row("Last day", cron.ends), row("Only every", cron.every),
       row("Skips days in", cron.except?.join(", ")), row("Only days in", cron.only?.join(", ")),
       row("On an excluded day", cron.shift && `run on the ${cron.shift} allowed day`), row("Expires after", cron.expires),
       row("Holes", cron.holes?.map((it) => `${it.from} to ${it.to}`).join(", ")),
       row("Parameters", parameters(cron.parameters)), row("Capacity", cron.capacityMap && amounts(cron.capacityMap)), row("Retries", cron.noRetries ? "none" : cron.retries ? String(cron.retries) : "action default"),
       row("Jobs", h("a", { href: `/jobs?action=${encodeURIComponent(chosen)}` }, "view those of the action")), row("Ticks fired", number(cron.fired)), row("Skipped", skipped(cron))));
     fill(next, h("h2", "Upcoming runs"), cron.isPaused && h("p.warn", "This schedule is paused and creates no jobs until it is resumed."),
-      cron.maintenance && h("p.warn", "The ticks before the end of the maintenance count as missed."), ticksOf(ahead));
+      cron.maintenance && h("p.warn", "The ticks before the end of the maintenance count as missed."), !cron.isPaused && ticksOf(ahead));
     fill(none, runs.length || cron.backfill ? "None of its runs is among the latest jobs in history." : "No runs yet.");
     none.hidden = history.length > 0 && history.length <= ROWS;
     if (history.length > ROWS) {
@@ -217,7 +224,7 @@ function one() {
     keyed(rows, history.map((it) => ({ ...it, shortID: it.jobID && short(it.jobID, ids), workerName: names.get(it.workerID), run: !it.skipReason && runs.find((run) => run.jobID === it.jobID) })), (it) => `${it.first} ${it.decidedAt} ${it.workerID} ${it.jobID}`, historyRow);
   }
   const refreshGrid = follow(["jobs", "crons"], () => runFilter && grid.load(runFilter));
-  const refresh = follow(["crons", "cron jobs", "queues"], load, RARE_LOOK_MS);
+  const refresh = follow(["crons", "cron jobs", "queues"], load);
 }
 
 // The cluster records only the latest ticks, and neither backfills nor manual runs. Their rows come from their jobs.
@@ -225,11 +232,19 @@ function asTick(job) {
   return { first: job.scheduledFor ?? job.cronTick ?? job.scheduledAt, decidedAt: job.scheduledAt, count: 1, jobID: job.id, origin: job.backfill ? "backfill" : "" };
 }
 
+function latestRetry(id, jobs) {
+  const next = jobs.find((it) => it.id === id)?.retriedByID;
+  const retry = jobs.find((it) => it.id === next);
+  return retry && (latestRetry(next, jobs) ?? { id: next, status: retry.status });
+}
+
 function historyRow(it) {
+  const status = it.repair?.status ?? it.jobStatus ?? it.run?.status;
   const late = Date.parse(it.decidedAt) - Date.parse(it.last ?? it.first);
   return h("tr",
     h("td.num", time(it.first), it.count > 1 && [" – ", time(it.last)]), h("td.num", number(it.count)),
-    h("td", it.skipReason ? h("span.pill.warn", "skipped") : h("a", { href: `/jobs/${it.jobID}` }, it.run ? [pill(it.run.status), " "] : "job ", h("code", it.shortID)),
+    h("td", it.skipReason ? h("span.pill.warn", "skipped") : h("a", { href: `/jobs/${it.repair?.id ?? it.jobID}` }, status ? [pill(status), " "] : "job ", h("code", it.repair ? short(it.repair.id) : it.shortID)),
+      !it.skipReason && it.repair && h("span.faint", " as a retry"),
       it.workerID && [" on ", workerLink(it.workerID, it.workerName)]),
     h("td.num", late >= 0 && it.origin === undefined ? span(late) : h("span.faint", "–")),
     h("td.num", it.run?.durationMs === undefined ? h("span.faint", "–") : span(it.run.durationMs)),

@@ -6,7 +6,9 @@
 import { fill, h, toast } from "./dom.js";
 import { declare, declareAsShown, get, may, me } from "./api.js";
 import { differences, outdated, summary } from "./diff.js";
-import { sited } from "./site.js";
+import { once, onSubmit } from "./once.js";
+import { changedLines, revisionList } from "./sets.js";
+import { go } from "./site.js";
 
 const asked = new URLSearchParams(location.search);
 const [set, action] = [asked.get("set") ?? "", asked.get("action") ?? ""];
@@ -42,14 +44,16 @@ if (may("Declare", set ? { set } : undefined)) open().catch((error) => toast(err
 else fill(main, h("div.title", h("h1", "Declarations")), h("p", may("Declare") ? "You are not an administrator of this set. " : "Only administrators can edit declarations. ", h("a", { href: "/actions" }, "All actions")));
 
 async function open() {
-  const text = kind === "new" ? beginning() : (await get("/declarations", { set, action })).text;
+  const stored = async () => (kind === "new" ? beginning() : (await get("/declarations", { set, action })).text);
+  // The text that the edit began with.
+  let text = await stored();
   const problems = h("div", { role: "alert", id: "problems" });
   const outcome = h("section", { "aria-live": "polite", "aria-label": "Planned changes" });
   const look = h("button.primary", "Preview changes");
   const { area, editor, mark } = textEditor(text, "Declarations");
   const form = h("form.stack", editor, problems, h("div.buttons", look, h("button", { type: "button", onclick: () => leave(kind === "action" ? `/actions/${encodeURIComponent(action)}` : "/actions") }, "Cancel")), outcome);
   document.title = `${heading} · stint`;
-  fill(main, h("div.title", h("h1", heading), h("p.faint", HINTS[kind])), form);
+  fill(main, h("div.title", h("h1", heading), h("p.faint", HINTS[kind])), h("div.stack", form, set && revisionList(set, () => leave(`/declare?set=${encodeURIComponent(set)}`))));
   area.focus();
   area.setSelectionRange(0, 0);
 
@@ -58,7 +62,7 @@ async function open() {
   addEventListener("beforeunload", (event) => { if (!isKept) event.preventDefault(); });
   function leave(path) {
     isKept = true;
-    location.assign(sited(path));
+    return go(path);
   }
 
   area.addEventListener("input", () => {
@@ -70,8 +74,7 @@ async function open() {
   });
   const wanted = () => ({ text: area.value, prune: kind !== "new", keep: kind === "new", action: kind === "action" ? action : undefined });
   // Sends the text, and says what is wrong with it beside its lines.
-  async function send(work, button) {
-    button.disabled = true;
+  async function send(work) {
     fill(problems);
     mark([]);
     try {
@@ -82,33 +85,38 @@ async function open() {
       mark(wrong.map((it) => it.line));
       fill(problems, h("ul.wrongs", wrong.map((it) => h("li", it.line && [h("button.small", { type: "button", onclick: () => goTo(area, it) }, `Line ${it.line}`), " "], it.words))));
       return undefined;
-    } finally {
-      button.disabled = false;
     }
   }
-  form.addEventListener("submit", (event) => {
-    event.preventDefault();
-    compare();
-  });
+  onSubmit(form, () => compare());
+  function showConflict(theirs) {
+    const keepMine = () => { text = theirs; compare(); };
+    const takeTheirs = () => { area.value = text = theirs; area.dispatchEvent(new Event("input")); };
+    fill(outcome, h("div.card", h("h2", "Conflict"), h("p.warn", { role: "alert" }, "Nothing was applied: someone has changed these declarations since you opened them."), changedLines(text, theirs),
+      h("div.buttons", h("button", { type: "button", onclick: takeTheirs }, "Discard my edit"), h("button.danger", { type: "button", onclick: keepMine }, "Preview undoing their change"))));
+    outcome.querySelector(".diffs").focus();
+  }
   async function compare(isAgain = false) {
     fill(outcome);
     const request = wanted();
-    const planned = await send(() => declare({ ...request, dryRun: true }), look);
-    if (!planned || area.value !== request.text) return;
+    const planned = await send(() => declare({ ...request, dryRun: true }));
+    // The plan is bound to what it saw, so a change after this check cannot slip through.
+    const theirs = planned && await send(stored);
+    if (theirs === undefined || area.value !== request.text) return;
+    if (theirs !== text && planned.changed) return showConflict(theirs);
     if (!planned.changed) return void fill(outcome, h("p.pill.good", planned.remaining.length ? `Nothing would change. ${planned.remaining.join(". ")}.` : "The cluster already matches: nothing would change."));
-    const go = h("button.primary", { type: "button" }, "Apply");
-    go.addEventListener("click", async () => {
-      const done = await send(() => declareAsShown(request, planned), go);
+    const apply = h("button.primary", { type: "button" }, "Apply");
+    apply.addEventListener("click", () => once(apply, async () => {
+      const done = await send(() => declareAsShown(request, planned));
       if (done === false) return compare(true);
       if (!done) return void fill(outcome);
       if (planned.differences.every((it) => ["defaults", "notifier", "check"].includes(it.kind))) return leave("/alarms");
       const named = planned.differences.filter((it) => it.kind === "action" && it.change !== "remove");
       const one = named.length === 1 ? named[0].action : kind === "action" && !planned.differences.some((it) => it.kind === "action") && action;
-      leave(one ? `/actions/${encodeURIComponent(one)}` : "/actions");
-    });
-    fill(outcome, h("div.card", h("h2", "Planned changes"), isAgain && outdated(), h("p.faint", summary(planned)), (planned.warnings ?? []).map((it) => h("p.warn", { role: "alert" }, it)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", go)));
+      await leave(one ? `/actions/${encodeURIComponent(one)}` : "/actions");
+    }));
+    fill(outcome, h("div.card", h("h2", "Planned changes"), isAgain && outdated(), h("p.faint", summary(planned)), (planned.warnings ?? []).map((it) => h("p.warn", { role: "alert" }, it)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", apply)));
     // A second Enter must not agree to what nobody has read.
-    (isAgain ? outcome.querySelector(".diffs") : go).focus();
+    (isAgain ? outcome.querySelector(".diffs") : apply).focus();
   }
 }
 

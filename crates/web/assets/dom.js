@@ -1,5 +1,7 @@
 // Elements: made, kept in step with what there is, and said aloud.
 
+import { keep } from "./keep.js";
+import { confirmOnEnter, once, settle } from "./once.js";
 import { sited } from "./site.js";
 
 const SVG = "http://www.w3.org/2000/svg";
@@ -56,7 +58,9 @@ function nodes(parent, things) {
 
 // Puts these in the place of what an element has.
 export function fill(element, ...things) {
+  const restore = keep(element);
   element.replaceChildren(...nodes(element, things));
+  restore(element);
   return element;
 }
 
@@ -64,7 +68,6 @@ export function fill(element, ...things) {
 // neither the focus nor a selection is lost.
 export function keyed(parent, items, keyOf, draw) {
   const known = new Map([...parent.children].map((child) => [child.dataset.key, child]));
-  const active = document.activeElement;
   let place = parent.firstElementChild;
   for (const item of items) {
     const key = String(keyOf(item));
@@ -76,10 +79,10 @@ export function keyed(parent, items, keyOf, draw) {
       drawn.dataset.key = key;
       drawn.state = state;
       if (child) {
-        const name = child.contains(active) ? active.dataset.name : undefined;
+        const restore = keep(child);
         if (place === child) place = drawn;
         child.replaceWith(drawn);
-        if (name) drawn.querySelector(`[data-name="${name}"]`)?.focus();
+        restore(drawn);
       }
       child = drawn;
     }
@@ -101,13 +104,17 @@ let dialogs = 0;
 
 // A dialog that is gone when it is closed. There may be one above another.
 export function dialog(title, ...content) {
+  // A button that first asks the cluster may have been pressed again meanwhile.
+  for (const it of document.querySelectorAll("dialog")) if (it.querySelector("h2").textContent === title) it.close();
   const id = `dialog-title-${dialogs += 1}`;
   const heading = h("h2", { id }, title);
   const close = h("button.quiet", { type: "button", "aria-label": "Close", onclick: () => box.close() }, "✕");
   const box = h("dialog", { "aria-labelledby": id }, h("div.dialog-head", heading, close), content);
-  box.addEventListener("close", () => box.remove());
+  box.addEventListener("close", () => { box.remove(); settle(); });
   document.body.append(box);
   box.showModal();
+  confirmOnEnter(box);
+  settle();
   return box;
 }
 
@@ -119,7 +126,6 @@ export function confirm(title, text, verb, kind = "danger") {
     const no = h("button", { type: "button", onclick: () => box.close() }, "Go back");
     const box = dialog(title, h(typeof text === "string" ? "p" : "div.stack", text), h("div.buttons", yes, no));
     box.addEventListener("close", () => resolve(answer));
-    yes.focus();
   });
 }
 
@@ -127,15 +133,6 @@ export function confirm(title, text, verb, kind = "danger") {
 export function act(label, props, work) {
   const { kind = "", ...others } = props;
   const button = h(`button${kind && `.${kind}`}`, { type: "button", ...others }, label);
-  button.addEventListener("click", async () => {
-    button.disabled = true;
-    try {
-      await work();
-    } catch (error) {
-      toast(error.message, "bad");
-    } finally {
-      button.disabled = false;
-    }
-  });
+  button.addEventListener("click", () => once(button, work).catch((error) => toast(error.message, "bad")));
   return button;
 }

@@ -4,7 +4,7 @@ import { act, confirm, fill, h, header, keyed, region, toast, visible } from "./
 import { get, may, post, query, remove } from "./api.js";
 import { amounts, bytes, clock, ending, pill, selector, short, span, statusName, time } from "./format.js";
 import { ago } from "./time.js";
-import { RARE_LOOK_MS, follow } from "./watch.js";
+import { follow } from "./watch.js";
 import { logView } from "./log.js";
 import { namer, workerLink } from "./names.js";
 import { addUsualDurations, drawRunning, progressText, runningSince, usage } from "./progress.js";
@@ -76,9 +76,8 @@ async function load() {
 }
 
 function draw() {
-  const focused = document.activeElement?.dataset?.name;
   fill(title, h("h1", job.action, " ", h("code", job.shortID ?? id)), pill(job.status), job.waitReason && h("span.warn", job.waitReason), buttons());
-  if (focused) title.querySelector(`[data-name="${focused}"]`)?.focus();
+  output.firstChild?.markAttempts();
   drawRunning(running, job);
   const row = (name, ...value) => (value.flat().some((it) => it) ? [h("dt", name), h("dd", value)] : []);
   fill(facts, h("h2", "Details"), h("dl.facts",
@@ -153,14 +152,14 @@ function buttons() {
         if (error.status !== 409) throw error;
         return await confirm("Run this job again?", error.message, "Run it anyway") && runAgain(job);
       });
-      if (created) go(`/jobs/${created.id}`);
+      if (created) await go(`/jobs/${created.id}`);
     }),
     canDismiss(job) && dismissButton(job, refresh),
     may("SubmitJob", job) && !isSender() && !job.runID && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit a copy"),
     may("DeleteJob", job) && job.status !== "deleted" && act("Delete", { kind: "danger", "data-name": "delete" }, async () => {
       if (!await confirm("Delete this job?", "The job and its output will be permanently deleted.", "Delete")) return;
       await remove(`/jobs/${id}`);
-      go("/jobs");
+      await go("/jobs");
     }));
 }
 
@@ -228,5 +227,5 @@ async function loadNotifications() {
     h("span.faint", time(it.lastUpdated), it.retriedByID && ", retried"), it.waitReason && h("span.why", it.waitReason)));
 }
 
-const refreshNotifications = follow(["queues"], loadNotifications, RARE_LOOK_MS);
+const refreshNotifications = follow(["queues"], loadNotifications);
 const refresh = follow(["jobs", "queues"], load);

@@ -19,14 +19,14 @@ const OVER = ["done", "error", "cancel", "worker_dead", "worker_shutdown", "dele
 const state = Object.fromEntries(new URLSearchParams(location.search));
 const chosen = new Set();
 let page = { jobs: [], next: undefined };
-let behind = [];
+let behind = history.state?.behind ?? [];
 
 // What the list asks for: everything of the address that is a filter.
 export function filters() {
   const { action, tag, set, worker, status, text, since, until, parent, uses, cause, exitCode } = state;
   // A link to the jobs of a notifier's own action must show them.
   const withoutNotifications = !state.notifications && !action;
-  const of = { action, tag, set, worker, status, text, parent, uses, cause, unresolved: Boolean(state.unresolved), since: instant(since), until: instant(until), withoutNotifications };
+  const of = { action, tag, set, worker, status, text, parent, uses, cause, unresolved: Boolean(state.unresolved), since: instant(since), until: state.due ? [instant(until), new Date().toISOString()].sort()[0] : instant(until), withoutNotifications };
   return { ...Object.fromEntries(Object.entries(of).filter(([, value]) => value)), ...(exitCode && { exitCode: Number(exitCode) }) };
 }
 
@@ -92,6 +92,7 @@ function filterForm() {
     h("div.field", h("span", { "aria-hidden": "true" }, "Status"), status),
     input("since", "Scheduled since", { type: "datetime-local", step: 1 }),
     input("until", "until", { type: "datetime-local", step: 1 }), size, direction,
+    h("label.check", h("input", { type: "checkbox", name: "due", checked: Boolean(state.due) }), "Not for later"),
     h("label.check", h("input", { type: "checkbox", name: "unresolved", checked: Boolean(state.unresolved) }), "Unresolved"),
     h("label.check", h("input", { type: "checkbox", name: "notifications", checked: Boolean(state.notifications) }), "Notification jobs"),
     h("button.quiet", { type: "button", onclick: clear }, "Clear"));
@@ -106,6 +107,7 @@ function filterForm() {
     state.status = data.getAll("status").join(",");
     state.notifications = data.get("notifications");
     state.unresolved = data.get("unresolved");
+    state.due = data.get("due");
     state.limit = data.get("limit") === "50" ? "" : data.get("limit");
     // In an order of the page's own the cluster's would not be seen.
     if (data.get("order") !== order()) Object.assign(state, { order: data.get("order"), sort: "" });
@@ -145,7 +147,7 @@ function limit() {
 }
 
 function clear() {
-  for (const name of ["text", "action", "tag", "set", "uses", "cause", "exitCode", "worker", "since", "until", "status", "parent", "notifications", "unresolved"]) delete state[name];
+  for (const name of ["text", "action", "tag", "set", "uses", "cause", "exitCode", "worker", "since", "until", "status", "parent", "notifications", "unresolved", "due"]) delete state[name];
   fillForm();
   turn();
 }
@@ -271,11 +273,14 @@ async function retry(job) {
 }
 
 async function load() {
-  const { jobs, next } = await get("/jobs", { ...filters(), order: order(), after: state.after, limit: limit(), shortIDs: true });
+  const { jobs, next, refusal } = await get("/jobs", { ...filters(), order: order(), after: state.after, limit: limit(), shortIDs: true }).catch((error) => {
+    if (![400, 403, 404].includes(error.status)) throw error;
+    return { jobs: [], refusal: error.message };
+  });
   const name = namer(jobs);
   for (const job of jobs) job.workerName = name(job);
   await addUsualDurations(jobs);
-  page = { jobs, next };
+  page = { jobs, next, refusal };
   draw();
   loadCounts().catch(() => {});
 }
@@ -312,7 +317,7 @@ function draw() {
   const isFiltered = used.length > 0;
   const collapsed = used.filter((it) => it !== "text").length;
   fill(form.querySelector('[data-name="filters"]'), collapsed ? `Filters (${collapsed})` : "Filters");
-  const none = page.next ? "No matches on this page. There are more pages to search." : isFiltered ? "No job matches." : "No jobs yet.";
+  const none = page.refusal ? h("span.problem", page.refusal) : page.next ? "No matches on this page. There are more pages to search." : isFiltered ? "No job matches." : "No jobs yet.";
   fill(summary, jobs.length === 0 ? none : `${counted(jobs.length, "job")}${behind.length ? `, page ${behind.length + 1}` : ""}${page.next ? ", and more" : ""}${isOldestFirst() ? ", oldest first" : ""}${of ? `; only this page is sorted by ${label.toLowerCase()}` : ""}`);
   parentBar.hidden = !state.parent;
   if (state.parent) fill(parentBar, h("span", "Children of ", h("a", { href: `/jobs/${encodeURIComponent(state.parent)}` }, h("code", short(state.parent))), " only"), h("button.quiet", { type: "button", onclick: () => { state.parent = ""; turn(); } }, "All jobs"));

@@ -4,8 +4,7 @@
 import { act, fill, h, region, toast } from "./dom.js";
 import { get } from "./api.js";
 import { counted, number } from "./format.js";
-import { pieces } from "./ansi.js";
-import { lineTime } from "./logtime.js";
+import { lineReader, lineText, lineTime, searched } from "./logtext.js";
 import { sited } from "./site.js";
 
 const BLOCK = 200;
@@ -49,7 +48,7 @@ export function logView(id, current, ended) {
   wrap.addEventListener("change", () => { box.classList.toggle("wrap", wrap.checked); rebuild(); });
   count.addEventListener("change", () => tail().catch(problem));
   let typing;
-  search.addEventListener("input", () => { clearTimeout(typing); typing = setTimeout(find, 200); });
+  search.addEventListener("input", () => { clearTimeout(typing); typing = setTimeout(() => searchAll().catch(problem), 200); });
   search.addEventListener("keydown", (event) => { if (event.key === "Enter") { event.preventDefault(); step(event.shiftKey ? -1 : 1); } });
   earlier.addEventListener("click", () => loadEarlier().catch(problem));
   later.addEventListener("click", () => loadLater().catch(problem));
@@ -93,6 +92,7 @@ export function logView(id, current, ended) {
     setFollowing(true);
     toEnd();
     listen();
+    if (search.value) await searchAll();
   }
 
   async function head() {
@@ -170,6 +170,7 @@ export function logView(id, current, ended) {
     const fresh = lines.filter((line) => line.lineNum >= view.next);
     if (!fresh.length) return;
     for (const line of fresh) view.lines.push(line);
+    fresh.forEach(view.read);
     view.next = fresh.at(-1).lineNum + 1;
     const shown = fresh.filter(fits);
     for (const line of shown) {
@@ -177,7 +178,7 @@ export function logView(id, current, ended) {
       view.shown.push(line);
     }
     resize();
-    if (view.lines.length > KEPT_MAX) {
+    if (view.lines.length > KEPT_MAX && !search.value) {
       view.lines = view.lines.slice(-KEPT_MAX / 2);
       view.first = view.lines[0].lineNum;
       rebuild();
@@ -193,6 +194,9 @@ export function logView(id, current, ended) {
     for (const block of view.blocks) observer.unobserve(block);
     body.replaceChildren();
     view.blocks = [];
+    view.attempt = current().attempt;
+    view.read = lineReader(current().attempts);
+    view.lines.forEach(view.read);
     view.shown = view.lines.filter(fits);
     for (let at = 0; at < view.shown.length; at += BLOCK) addBlock();
     for (const block of view.blocks) block.style.height = `${linesOf(block) * lineHeight()}px`;
@@ -236,7 +240,7 @@ export function logView(id, current, ended) {
     block.isDrawn = true;
     const from = block.number * BLOCK;
     const lines = view.shown.slice(from, from + BLOCK);
-    for (const line of lines.slice(block.childElementCount)) block.append(lineOf(line));
+    for (let at = block.childElementCount; at < lines.length; at += 1) block.append(lineOf(lines[at], view.shown[from + at - 1]));
     block.style.height = "";
   }
 
@@ -247,41 +251,41 @@ export function logView(id, current, ended) {
     block.replaceChildren();
   }
 
-  function lineOf(line) {
-    const words = search.value.toLowerCase();
-    const parts = pieces(line.data).map((piece) => {
-      const element = h("span", words ? marked(piece.text, words) : piece.text);
-      if (piece.classes) element.className = piece.classes;
-      if (piece.color) element.style.color = piece.color;
-      if (piece.back) element.style.backgroundColor = piece.back;
-      return element;
-    });
-    return h(`div.line${line.source === "stdout" ? "" : `.${line.source}`}`, { "data-n": `${line.lineNum} ${SOURCES[line.source] ?? ""}` }, times.checked && lineTime(line), parts);
+  function lineOf(line, previous) {
+    const isFirst = line.attempt > (previous?.attempt ?? (view.first ? Infinity : 1));
+    return h(`div.line${line.source === "stdout" ? "" : `.${line.source}`}`, { "data-n": `${line.lineNum} ${SOURCES[line.source] ?? ""}`, "data-attempt": isFirst && line.attempt },
+      times.checked && lineTime(line), lineText(line, search.value.toLowerCase()));
   }
 
-  function marked(text, words) {
-    const parts = [];
-    const low = text.toLowerCase();
-    let place = 0;
-    for (let at = low.indexOf(words); at >= 0; at = low.indexOf(words, place)) {
-      parts.push(text.slice(place, at), h("mark", text.slice(at, at + words.length)));
-      place = at + words.length;
+  const isWhole = () => view.first === 0 && view.isAtEnd;
+
+  async function loadAll() {
+    view.source?.close();
+    view.source = null;
+    const { lineCount } = await get(`/jobs/${id}`);
+    show(0, await fetchLines(0, lineCount), lineCount);
+  }
+
+  // A search covers the whole output, so it first loads what the view lacks.
+  async function searchAll() {
+    if (search.value && !isWhole()) {
+      fill(found, "searching…");
+      await (view.loading ??= loadAll().finally(() => { view.loading = undefined; listen(); }));
     }
-    parts.push(text.slice(place));
-    return parts;
+    find();
   }
 
   function find(isQuiet = false) {
     const words = search.value.toLowerCase();
     view.hits = [];
-    if (words) view.shown.forEach((line, at) => { if (line.data.toLowerCase().includes(words)) view.hits.push(at); });
+    if (words) view.shown.forEach((line, at) => { if (searched(line).includes(words)) view.hits.push(at); });
     for (const block of view.blocks) if (block.isDrawn) { block.replaceChildren(); draw(block); }
     if (isQuiet !== true) { view.hit = -1; if (view.hits.length) step(1); }
     tellFound();
   }
 
   function tellFound() {
-    fill(found, search.value && (view.hits.length ? `${Math.max(0, view.hit) + 1} of ${number(view.hits.length)}` : "no matches"));
+    fill(found, search.value && (view.hits.length ? `${Math.max(0, view.hit) + 1} of ${number(view.hits.length)}` : "no matches"), search.value && !isWhole() && " in the loaded lines");
   }
 
   function step(way) {
@@ -320,11 +324,14 @@ export function logView(id, current, ended) {
   }
 
   tail().catch((error) => { say(error.message); setTimeout(() => again().then(() => tail()).catch(problem), RETRY_MS); });
-  return h("section.card.output", { "aria-labelledby": "output-title" },
+  const element = h("section.card.output", { "aria-labelledby": "output-title" },
     h("div.tools", h("h2", { id: "output-title" }, "Output"), said,
       h("span.push"), search, found, h("button.small", { type: "button", "aria-label": "Previous match", onclick: () => step(-1) }, "↑"), h("button.small", { type: "button", "aria-label": "Next match", onclick: () => step(1) }, "↓"),
       which, count, h("label.check", wrap, " wrap"), h("label.check", times, " timestamps")),
     box,
     h("div.tools", act("Start", { "data-key-press": "s" }, head), act("End", { "data-key-press": "e" }, () => (view.isAtEnd ? (setFollowing(true), toEnd()) : tail())), follow,
       h("span.push"), act("Download", {}, download)));
+  // The lines of a new attempt may arrive before the page knows of it.
+  element.markAttempts = () => view.attempt !== current().attempt && rebuild();
+  return element;
 }

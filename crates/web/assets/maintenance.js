@@ -3,6 +3,7 @@
 import { act, confirm, dialog, fill, h, toast } from "./dom.js";
 import { get, may, post, remove } from "./api.js";
 import { counted, time } from "./format.js";
+import { onSubmit } from "./once.js";
 
 /**
  * @typedef {{id: string, by: string, reason: string, until: string}} Hold
@@ -77,7 +78,6 @@ function openForm(action) {
   const duration = h("input", { name: "duration", value: "1h", required: true });
   const reason = h("input", { name: "reason", maxlength: 256 });
   const problem = h("p.problem", { role: "alert" });
-  const submit = h("button.primary", "Hold jobs");
   kind.addEventListener("change", () => { names.disabled = kind.value === "all"; });
   const start = async () => {
     const selected = names.disabled || names.value.split(/[\s,]+/).filter(Boolean);
@@ -86,14 +86,10 @@ function openForm(action) {
     box.close();
     toast(`Holding ${counted(started.actionCount, "action")}.`);
   };
-  /** @param {Event} event */
-  const onsubmit = (event) => {
-    event.preventDefault();
-    submit.disabled = true;
-    start().catch((error) => fill(problem, error.message)).finally(() => { submit.disabled = false; });
-  };
   const fields = [["Hold", kind], ["Names, separated by commas", names], ["Duration, such as 30m or 2h", duration], ["Reason", reason]];
-  const box = dialog("Start maintenance", h("form.stack", { onsubmit },
+  const form = h("form.stack",
     h("p.faint", "Jobs, workflow steps and ticks wait, and their alarms are silent. Running jobs continue."),
-    fields.map(([label, input]) => h("label.field", h("span", label), input)), problem, h("div.buttons", submit)));
+    fields.map(([label, input]) => h("label.field", h("span", label), input)), problem, h("div.buttons", h("button.primary", "Hold jobs")));
+  onSubmit(form, () => start().catch((error) => fill(problem, error.message)));
+  const box = dialog("Start maintenance", form);
 }

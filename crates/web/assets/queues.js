@@ -27,7 +27,7 @@ fill(document.getElementById("main"), h("div.title", h("h1", "Queues"), summary)
 function draw() {
   // Sorting by the counts themselves would move a row from under the pointer.
   const rank = (/** @type {Queue} */ it) => (it.due || it.unresolved || it.paused || it.maintenance || it.running || it.completionsPerMinute ? 0 : 1);
-  const matching = queues.filter((it) => it.action.includes(search.value.trim())).sort((a, b) => rank(a) - rank(b));
+  const matching = queues.filter((it) => it.action.toLowerCase().includes(search.value.trim().toLowerCase())).sort((a, b) => rank(a) - rank(b));
   const sum = (/** @type {"due" | "running" | "unresolved"} */ name) => number(matching.reduce((all, it) => all + it[name], 0));
   fill(summary, `${sum("due")} waiting, ${sum("running")} running, ${sum("unresolved")} failed and unresolved`);
   keyed(rows, matching.slice(0, ROWS_MAX), (/** @type {Queue} */ it) => it.action, row);
@@ -40,7 +40,7 @@ function row(queue) {
   /** @type {(name: string, count: number, href: string) => unknown} */
   const jobs = (name, count, href) => count > 0 && h("a", { href, "data-name": name }, number(count));
   const figures = [
-    jobs("waiting", queue.due, `/jobs${query({ action, status: "waiting" })}`),
+    jobs("waiting", queue.due, `/jobs${query({ action, status: "waiting", due: true })}`),
     jobs("running", queue.running, `/jobs${query({ action, status: "running,cancel_request" })}`),
     jobs("failed", queue.unresolved, unresolvedJobs(queue)),
     queue.scheduled && number(queue.scheduled),

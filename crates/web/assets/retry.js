@@ -19,13 +19,13 @@ const hasFailed = (job) => Boolean(job.finishedAt) && (FAILED.includes(job.statu
  * Runs the work of a job only if it is undone. Resolves to the new job.
  * @param {Job} job
  */
-export const retryOnce = (job) => post(`/jobs/${job.id}/retry?failed=${hasFailed(job)}`);
+export const retryOnce = (job) => post(`/jobs/${job.id}/retry?failed=${hasFailed(job) && !job.dismissed}`);
 
 /**
- * Runs a job again, whatever became of its work. A double click counts once.
+ * Runs a job again, whatever became of its work.
  * @param {Job} job
  */
-export const runAgain = (job) => post(`/jobs/${job.id}/retry?again=true`, undefined, { "idempotency-key": `page-${job.id}-${job.retriedByID ?? job.lastUpdated}` });
+export const runAgain = (job) => post(`/jobs/${job.id}/retry?again=true`);
 
 /** @param {Job} job */
 export const canDismiss = (job) => hasFailed(job) && !job.dismissed && !job.retriedByID && !job.runID;
@@ -38,17 +38,31 @@ export const dismissButton = (job, refresh) => may("DismissJob", job) && act("Di
 });
 
 /**
+ * Counts the jobs of a bulk operation. With the returned `selection`, the operation changes no others.
+ * @param {object} request
+ * @param {(matched: number) => boolean} [goesOn] Called between requests.
+ */
+export async function countAll(request, goesOn = () => true) {
+  const all = { skipped: {}, ...await post("/jobs/bulk", { ...request, dryRun: true }) };
+  while (all.next && goesOn(all.matched)) {
+    const { matched, skipped, ids, next } = await post("/jobs/bulk", { ...request, dryRun: true, next: all.next, selection: all.selection });
+    addSkipped(all.skipped, skipped);
+    Object.assign(all, { matched: all.matched + matched, ids: all.ids.length ? all.ids : ids, next });
+  }
+  return all;
+}
+
+/**
  * Runs a bulk operation to its end.
  * @param {object} request
  * @param {(totals: Totals) => void} report Called between requests.
  */
 export async function applyToAll(request, report) {
-  const key = { "idempotency-key": `page-${crypto.randomUUID?.() ?? Math.random()}` };
   /** @type {Totals} */
   const totals = { changed: 0, skipped: {} };
   let next = "";
   do {
-    const part = await post("/jobs/bulk", { ...request, next }, key);
+    const part = await post("/jobs/bulk", { ...request, next });
     totals.changed += part.changed;
     addSkipped(totals.skipped, part.skipped);
     next = part.next;
@@ -58,7 +72,7 @@ export async function applyToAll(request, report) {
 }
 
 /** @type {(sums: Totals["skipped"], more?: Totals["skipped"]) => void} */
-export function addSkipped(sums, more = {}) {
+function addSkipped(sums, more = {}) {
   for (const [reason, count] of Object.entries(more)) sums[reason] = (sums[reason] ?? 0) + count;
 }
 

@@ -26,6 +26,9 @@ export function revisionLines(revisions, { from, until, x, top, bottom }) {
   });
 }
 
+/** @param {Revision} revision */
+export const revisionNote = ({ set, number, at, user, summary, rollbackOf }) =>
+  [h("b", `r${number}`), ` of ${set}, ${clock(at)}${user ? ` by ${user}` : ""}${rollbackOf ? `, rollback to r${rollbackOf}` : ""}: ${summary}`];
+
 /** @param {Revision[]} revisions Newest first. */
-export const revisionNotes = (revisions) => revisions.slice(0, LISTED_MAX).map(({ set, number, at, user, summary, rollbackOf }) =>
-  h("div", h("b", `r${number}`), ` of ${set}, ${clock(at)}${user ? ` by ${user}` : ""}${rollbackOf ? `, rollback to r${rollbackOf}` : ""}: ${summary}`));
+export const revisionNotes = (revisions) => revisions.slice(0, LISTED_MAX).map((it) => h("div", revisionNote(it)));

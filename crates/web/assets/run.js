@@ -32,7 +32,7 @@ export const canResume = (job) => may("ResumeJob", job) && job.role === "run" &&
  */
 export async function resume(job, from) {
   const created = await post(`/jobs/${job.id}/resume`, { from }, { "idempotency-key": `page-resume-${job.id}-${job.lastUpdated}-${from ?? ""}` });
-  go(`/jobs/${created.id}`);
+  await go(`/jobs/${created.id}`);
 }
 
 /**

@@ -4,7 +4,9 @@ import { act, confirm, dialog, fill, h, header, keyed, region, toast } from "./d
 import { get, may, post, remove } from "./api.js";
 import { tell, whole } from "./form.js";
 import { number, roles, short, time } from "./format.js";
+import { onSubmit } from "./once.js";
 import { ago } from "./time.js";
+import { follow } from "./watch.js";
 import { parseField } from "./zone.js";
 
 const AUDIT_ROWS = 50;
@@ -16,7 +18,7 @@ const audit = h("section", { "aria-labelledby": "audit-title" });
 
 fill(main, h("div.title", h("h1", "Settings")), h("div.stack", retention, may("ListTokens") && tokens, may("ListAudit") && audit));
 loadRetention().catch(problem);
-if (may("ListTokens")) loadTokens().catch(problem);
+if (may("ListTokens")) follow(["workers"], loadTokens);
 if (may("ListAudit")) drawAudit();
 
 function problem(error) {
@@ -34,8 +36,7 @@ async function loadRetention() {
     h("label.field", h("span", "Maximum number of jobs"), keep), h("label.field", h("span", "Maximum age"), age), note,
     canChange ? h("div.buttons", h("button.primary", "Save")) : h("p.faint", "Only administrators of the cluster can change this."));
   for (const input of [enabled, keep, age]) input.disabled = !canChange;
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
+  onSubmit(form, async () => {
     try {
       await post("/meta/settings", { jobHistoryCompactionEnabled: enabled.checked, jobHistoryToKeep: whole(keep) ?? 0, jobHistoryMaxAge: age.value.trim() });
       fill(note, "Saved. This takes effect on the next run of onlinegc_joblogs.");
@@ -78,8 +79,7 @@ function give() {
     h("label.field", h("span", "Description"), h("input", { name: "description", autocomplete: "off" })),
     note, h("div.buttons", h("button.primary", "Create"), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
   const box = dialog("New token", form);
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
+  onSubmit(form, async () => {
     const { role, team, ...data } = Object.fromEntries(new FormData(form));
     try {
       const { token, secret } = await post("/tokens", team.trim() ? { ...data, teams: { [team.trim()]: role } } : { ...data, role });
@@ -94,13 +94,13 @@ function give() {
 }
 
 function drawAudit() {
-  let start = 0;
+  let start = history.state?.start ?? 0;
   const rows = h("tbody");
   const pages = h("div.pages");
   const none = h("span.faint", { role: "status" });
   const form = h("form.filters", { role: "search", "aria-label": "Filter the audit log" },
-    h("label.field", h("span", "User"), h("input", { name: "user", autocomplete: "off", "data-search": "" })),
-    h("label.field", h("span", "Since"), h("input", { name: "since", type: "datetime-local", step: 1 })),
+    h("label.field", h("span", "User"), h("input", { name: "user", value: history.state?.user, autocomplete: "off", "data-search": "" })),
+    h("label.field", h("span", "Since"), h("input", { name: "since", value: history.state?.since, type: "datetime-local", step: 1 })),
     h("button", "Search"));
   form.addEventListener("submit", (event) => { event.preventDefault(); start = 0; load().catch(problem); });
   fill(audit, h("h2.apart", { id: "audit-title" }, "Audit log"), form,
@@ -109,10 +109,11 @@ function drawAudit() {
     h("div.under", none, pages));
   async function load() {
     const since = form.elements.since.value;
+    history.replaceState({ start, since, user: form.elements.user.value }, "");
     const { records } = await get("/audit", { start, limit: AUDIT_ROWS + 1, user: form.elements.user.value.trim(), since: since && parseField(since).toISOString() });
     keyed(rows, records.slice(0, AUDIT_ROWS), (it) => it.index, (it) => h("tr",
       h("td.num", time(it.at)), h("td", it.user || h("span.faint", "anonymous")), h("td", it.operation),
-      h("td", /^[0-9a-f-]{36}$/.test(it.object) ? h("a", { href: `/jobs/${it.object}` }, h("code", short(it.object))) : h("code", it.object)),
+      h("td", /Job/.test(it.operation) && /^[0-9a-f-]{36}$/.test(it.object) ? h("a", { href: `/jobs/${it.object}` }, h("code", short(it.object))) : h("code", it.object)),
       h("td", it.result === "OK" ? h("span.pill.good", "OK") : h("span.pill.bad", it.result)), h("td", h("code", it.remote)), h("td", h("code", it.requestID))));
     const turn = (to) => { start = to; load().catch(problem); };
     fill(none, records.length === 0 && "No record matches.");

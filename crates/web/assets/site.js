@@ -8,8 +8,16 @@ const prefix = document.body.dataset.prefix ?? "";
  */
 export const sited = (link) => (link.startsWith("/") ? prefix + link : link);
 
-/** @param {string} path */
-export const go = (path) => location.assign(sited(path));
+const LEAVING_MS = 5000;
+
+/**
+ * Opens another page. The promise keeps the control that waits for it busy, unless the page stays after all.
+ * @param {string} path
+ */
+export function go(path) {
+  location.assign(sited(path));
+  return new Promise((stayed) => { setTimeout(stayed, LEAVING_MS); });
+}
 
 /** Returns the path of this page without the prefix. */
 export const ownPath = () => (`${location.pathname}/`.startsWith(`${prefix}/`) ? location.pathname.slice(prefix.length) || "/" : location.pathname);

@@ -4,6 +4,7 @@ import { dialog, fill, h, toast } from "./dom.js";
 import { get, may, post } from "./api.js";
 import { freeFields, instant, parametersOf, tell, text, textOf, whole } from "./form.js";
 import { amounts, parseAmounts } from "./format.js";
+import { onSubmit } from "./once.js";
 import { go } from "./site.js";
 
 // Opens the form, filled with what `like` has, if it is there.
@@ -18,8 +19,6 @@ export async function submit(like) {
   const form = h("form.submit", { novalidate: true }, h("label.field", h("span", "Action"), choose), fields, problem,
     h("div.buttons", h("button.primary", "Submit"), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
   const box = dialog("Submit a job", form);
-  const key = crypto.randomUUID?.() ?? String(Math.random());
-  let attempt = 0;
   let others;
   draw();
 
@@ -45,22 +44,13 @@ export async function submit(like) {
         field("uniqueKey", "Unique key", { maxlength: 128 }))));
   }
 
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    const button = form.querySelector("button.primary");
-    button.disabled = true;
+  onSubmit(form, async () => {
     problem.hidden = true;
     try {
-      attempt += 1;
-      const job = await post("/jobs", read(), { "idempotency-key": `page-${key}-${attempt}` });
-      go(`/jobs/${job.id}`);
+      await go(`/jobs/${(await post("/jobs", read())).id}`);
     } catch (error) {
       const name = (error.detail?.field ?? "").replace(/^parameters\./, "p:");
-      // The outcome is not known: the same key asks for the same job again.
-      if (error.detail?.outcome === "unknown" || error.status === 0) attempt -= 1;
       tell(form, problem, error, error.input ?? (name && form.querySelector(`[name="${CSS.escape(name)}"]`)));
-    } finally {
-      button.disabled = false;
     }
   });
 
@@ -95,7 +85,7 @@ function parameter(declared, given) {
   const hint = [declared.description, bounds.join(", ")].filter(Boolean).join(" · ");
   const isNumber = declared.minimum !== undefined || declared.maximum !== undefined;
   const input = declared.values
-    ? h("select", common, !declared.required && h("option", { value: "" }, declared.default ? `${declared.default} (default)` : "–"),
+    ? h("select", common, h("option", { value: "" }, declared.default ? `${declared.default} (default)` : "–"),
       declared.values.map((it) => h("option", { value: it, selected: it === value }, it)))
     : text({ ...common, placeholder: declared.default, inputmode: isNumber ? "numeric" : undefined }, value);
   return h("label.field", h("span", declared.name, declared.required && h("b.needed", " required")), input, hint && h("small.faint", hint));

@@ -20,7 +20,7 @@ function tick(element) {
   const distance = Math.abs(Date.now() - element.until);
   // Whole seconds: tenths of what still goes on only flicker.
   const text = distance < 60000 ? `${Math.floor(distance / 1000)} s` : span(distance);
-  const whole = `${element.before}${text}${element.after}`;
+  const whole = element.before === "in " && element.until < Date.now() ? "due" : `${element.before}${text}${element.after}`;
   if (element.textContent !== whole) element.textContent = whole;
 }
 

@@ -3,7 +3,7 @@
 import { act, confirm, h, toast } from "./dom.js";
 import { may, query } from "./api.js";
 import { counted, number, time } from "./format.js";
-import { applyToAll, skipReasons } from "./retry.js";
+import { applyToAll, countAll, skipReasons } from "./retry.js";
 import { ago } from "./time.js";
 
 /**
@@ -72,9 +72,10 @@ const errorLine = (group) => h("span.error-line", h("code", group.errorLine));
 /** @type {(operation: keyof OPERATIONS, group: Group) => Promise<void>} */
 async function applyToGroup(operation, group) {
   const { verb, done, kind, effect } = OPERATIONS[operation];
-  const label = `${verb} ${counted(group.count, "job")}`;
-  if (!await confirm(`${label}?`, [errorLine(group), h("p", effect)], label, kind)) return;
   const request = { operation, filter: { cause: group.cause, unresolved: true } };
-  const { changed, skipped } = await applyToAll(request, (part) => toast(`${done} ${number(part.changed)} so far. Keep this page open.`));
+  const { matched, selection } = await countAll(request);
+  const label = `${verb} ${counted(matched, "job")}`;
+  if (!await confirm(`${label}?`, [errorLine(group), h("p", effect)], label, kind)) return;
+  const { changed, skipped } = await applyToAll({ ...request, selection }, (part) => toast(`${done} ${number(part.changed)} so far. Keep this page open.`));
   toast([`${done} ${counted(changed, "job")}.`, skipReasons(skipped)]);
 }

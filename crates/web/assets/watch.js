@@ -3,15 +3,15 @@
 const address = document.body.dataset.assets + "watcher.js";
 const port = self.SharedWorker ? new SharedWorker(address, "stint").port : new Worker(address);
 
-// Tells "status" (of the replica and its leader), "unreachable" and "leaderless" (as a request found it).
+// Tells "status" (of the replica and its leader), "unreachable" and "leaderless" (as a request found it), and "changed" (by this page).
 export const bus = new EventTarget();
 export let status = { replica: true, leader: true, cluster: null };
 
 // Between two loads of a view, however much happens.
 const PAUSE_MS = 500;
-// Alarms and the reports of checks are no events. Pages that are about them look so often, others rarely.
+// Alarms, dismissals and the reports of checks are no events. Pages that are about them look so often, others rarely.
 export const LOOK_MS = 5000;
-export const RARE_LOOK_MS = 15000;
+const RARE_LOOK_MS = 15000;
 const views = new Set();
 
 port.onmessage = ({ data }) => {
@@ -26,6 +26,7 @@ port.onmessage = ({ data }) => {
 const look = () => port.postMessage("ask");
 bus.addEventListener("unreachable", look);
 bus.addEventListener("leaderless", look);
+bus.addEventListener("changed", () => port.postMessage("changed"));
 const tellSeen = () => port.postMessage(document.hidden ? "unseen" : "seen");
 tellSeen();
 document.addEventListener("visibilitychange", tellSeen);
@@ -33,8 +34,8 @@ addEventListener("pagehide", () => port.postMessage("bye"));
 addEventListener("pageshow", (event) => event.persisted && tellSeen());
 
 // Calls `load` now, and whenever one of the topics has changed while somebody can see the page; never
-// twice at once. With `everyMs` also that often. Gives a function that asks for it out of turn.
-export function follow(topics, load, everyMs) {
+// twice at once, and at least every `everyMs`. Gives a function that asks for it out of turn.
+export function follow(topics, load, everyMs = RARE_LOOK_MS) {
   let isDue = false;
   let isRunning = false;
   async function run() {
@@ -55,7 +56,7 @@ export function follow(topics, load, everyMs) {
   }
   const view = { topics, due: () => { isDue = true; run(); } };
   views.add(view);
-  if (everyMs) setInterval(view.due, everyMs);
+  setInterval(view.due, everyMs);
   document.addEventListener("visibilitychange", run);
   view.due();
   return view.due;

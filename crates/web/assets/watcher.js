@@ -150,6 +150,7 @@ function join(port) {
     if (data === "seen" || data === "unseen") see(port, data === "seen");
     if (data === "bye") { see(port, false); ports.delete(port); }
     if (data === "ask") ask(true);
+    if (data === "changed") ALL.forEach(note);
   };
   port.postMessage({ status });
   see(port, false);

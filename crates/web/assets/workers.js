@@ -4,6 +4,7 @@ import { act, confirm, dialog, fill, h, keyed, toast } from "./dom.js";
 import { get, may, me, post, query } from "./api.js";
 import { counted, number, parameters, parseAmounts, short, time } from "./format.js";
 import { exactName, named, namer } from "./names.js";
+import { onSubmit } from "./once.js";
 import { ago } from "./time.js";
 import { timelineView } from "./timeline.js";
 import { follow } from "./watch.js";
@@ -75,6 +76,7 @@ function draw({ page: { workers, next, refused = [], total, live }, jobs, all })
 function card(worker) {
   const isLive = worker.status === "running";
   const names = [...new Set([...Object.keys(worker.capacityMap), ...Object.keys(worker.capacityInUse)])].sort();
+  const actions = [...new Set([...worker.actions, ...worker.declaredActions ?? []])].sort();
   const state = worker.revoked ? "revoked" : !isLive ? (worker.status === "dead" ? "dead" : "stopped") : worker.draining ? "draining" : "live";
   return h("section.card.worker", { id: worker.id, "aria-labelledby": `w-${worker.id}` },
     h("div.card-head", h("h2", { id: `w-${worker.id}` }, worker.name),
@@ -89,11 +91,11 @@ function card(worker) {
     worker.running > worker.runs.slice(0, RUNS_SHOWN).length
       ? h("p", h("a", { href: `/jobs?worker=${encodeURIComponent(exactName(named(worker)))}&status=running,cancel_request` }, `view all ${number(worker.running)} running jobs`))
       : worker.running === 0 && h("p.faint", "No running jobs."),
-    h("details", h("summary", counted(worker.actions.length, "action")), h("p.words", worker.actions.join(", ") || "none")),
+    h("details", h("summary", worker.hasMoreDeclaredActions && "more than ", counted(actions.length, "action")), h("p.words", actions.join(", ") || "none")),
     h("div.buttons",
-      may("SetWorkerCapacity") && h("button.small", { type: "button", "data-name": "capacity", onclick: () => edit(worker) }, "Capacity"),
+      may("SetWorkerCapacity") && !worker.revoked && h("button.small", { type: "button", "data-name": "capacity", onclick: () => edit(worker) }, "Capacity"),
       may("DrainWorker") && !worker.draining && isLive && h("button.small", { type: "button", "data-name": "drain", onclick: () => drain(worker) }, "Drain"),
-      may("ResumeWorker") && worker.draining && act("Resume", { kind: "small", "data-name": "resume" }, async () => { await post(`/workers/${worker.id}/resume`); refresh(); }),
+      may("ResumeWorker") && worker.draining && !worker.revoked && act("Resume", { kind: "small", "data-name": "resume" }, async () => { await post(`/workers/${worker.id}/resume`); refresh(); }),
       may("RevokeWorker") && worker.kind === "machine" && !worker.revoked && act("Revoke", { kind: "danger.small", "data-name": "revoke" }, () => revoke(worker))));
 }
 
@@ -121,8 +123,7 @@ function form(title, fields, verb, work) {
   const problem = h("p.problem", { role: "alert", hidden: true });
   const body = h("form.submit", fields, problem, h("div.buttons", h("button.primary", verb), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
   const box = dialog(title, body);
-  body.addEventListener("submit", async (event) => {
-    event.preventDefault();
+  onSubmit(body, async () => {
     try {
       await work(new FormData(body));
       box.close();

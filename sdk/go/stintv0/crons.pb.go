@@ -439,7 +439,7 @@ type ListCronsRequest struct {
 	AfterName string `protobuf:"bytes,3,opt,name=after_name,json=afterName,proto3" json:"after_name,omitempty"`
 	// Lists only crons of this action. Beyond v0.
 	Action string `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
-	// Lists only crons whose name or action contains this text. Beyond v0.
+	// Lists only crons whose name or action contains this text. Case is ignored. Beyond v0.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
 	// Only crons whose action has this tag. Beyond v0.
 	Tag string `protobuf:"bytes,110,opt,name=tag,proto3" json:"tag,omitempty"`

@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import time
 import urllib.request
 
 import websocket
@@ -152,12 +153,40 @@ class Browser:
         """Finds and clicks an element in one step, because a live page may redraw it in between."""
         script = """
             const [selector, words] = arguments;
-            const all = [...document.querySelectorAll(selector)].filter((it) => !it.disabled && it.checkVisibility());
+            const all = [...document.querySelectorAll(selector)].filter((it) => !it.disabled && !it.ariaDisabled && it.checkVisibility());
             const found = all.find((it) => !words || it.textContent.includes(words) || it.ariaLabel?.includes(words));
             found?.click();
             return Boolean(found);
         """
         until(f"{selector} with {words!r} to click", lambda: self.js(script, selector, words))
+
+    def click_twice(self, selector, words, pause=0.45):
+        """Clicks the place of an element twice with the pointer, whatever is there the second time."""
+        script = """
+            const [selector, words] = arguments;
+            const all = [...document.querySelectorAll(selector)].filter((it) => !it.disabled && !it.ariaDisabled && it.checkVisibility());
+            const found = all.find((it) => it.textContent.includes(words));
+            found?.scrollIntoView({ block: "center" });
+            const box = found?.getBoundingClientRect();
+            return box && { x: box.x + box.width / 2, y: box.y + box.height / 2 };
+        """
+        place = until(f"{selector} with {words!r} to click", lambda: self.js(script, selector, words))
+        # A key ends the previous gesture, as moving the hand would.
+        self.driver.execute_cdp_cmd("Input.dispatchKeyEvent", {"type": "rawKeyDown", "key": "Shift"})
+        self.twice("Input.dispatchMouseEvent", [{"type": it, "button": "left", "clickCount": 1, **place} for it in ("mousePressed", "mouseReleased")], pause)
+
+    def enter_twice(self, pause=0.1):
+        key = {"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13}
+        self.driver.execute_cdp_cmd("Input.dispatchKeyEvent", {"type": "rawKeyDown", "key": "Shift"})
+        self.twice("Input.dispatchKeyEvent", [{"type": "keyDown", "text": "\r", **key}, {"type": "keyUp", **key}], pause)
+
+    def twice(self, method, events, pause):
+        """The events carry their times, as those of a device do, so a busy machine cannot stretch the pause."""
+        began = time.time()
+        for at in (began, began + pause):
+            time.sleep(max(0, at - time.time()))
+            for event in events:
+                self.driver.execute_cdp_cmd(method, {**event, "timestamp": at})
 
     def fill(self, selector, text):
         element = self.find(selector)

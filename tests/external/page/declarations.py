@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 from selenium.webdriver.common.keys import Keys
 
 from cluster import until
-from roles_and_layout import declare
+from roles_and_layout import declare, fit
 
 NIGHTLY = """
 set = "page"
@@ -81,6 +81,8 @@ def declaring_an_action_shows_a_diff_first(cluster, browser):
     cluster.call("POST", "/declarations", {"text": text + WEEKLY})
     browser.click("button", "Apply")
     browser.until_text("Nothing was applied", "#main")
+    browser.until_text('+ name = "weekly"', ".diffs")
+    browser.click("button", "Preview undoing their change")
     browser.until_text("- schedule weekly of nightly", ".diffs")
     assert "bills" not in exported(cluster)
     browser.click("button", "Apply")
@@ -203,10 +205,51 @@ def cron_form_previews_changes(cluster, browser):
     browser.click("dialog button.primary", "Save")
     browser.until_text("paused", ".title")
     cron = cluster.call("GET", "/crons/greet?name=mornings")
-    assert cron["isPaused"] and cron["timeZone"] == "Europe/Berlin" and "set" not in cron, cron
+    assert cron["isPaused"] and cron["timeZone"] == "Europe/Berlin" and cron["set"] == "shop", cron
+
+
+def a_set_shows_conflicts_and_rolls_back(cluster, browser):
+    first = NIGHTLY.replace('"page"', '"undo"') + 'notify = { failure = "echo" }\n[notifiers.echo]\naction = "noop"\n'
+    first += '[actions.flow.steps.only]\nshell = "true"\n'
+    cluster.call("POST", "/declarations", {"text": first})
+    original = exported(cluster, "?set=undo")
+    try:
+        browser.sign_in(cluster.url(0), cluster.secrets["admin"], "/crons/nightly")
+        browser.click(".title button", "Edit")
+        browser.click("dialog button.primary", "Save")
+        until("the form to close", lambda: not browser.has("dialog"))
+        assert exported(cluster, "?set=undo") == original
+        browser.go(f"{cluster.url(0)}/actions/flow.only")
+        browser.until_text("Step of", "[aria-label='Action details']")
+        assert "Remove" not in browser.text(".title")
+        browser.go(f"{cluster.url(0)}/actions/nightly")
+        browser.click("a", "all revisions")
+        text = written(browser)
+        cluster.call("POST", "/declarations", {"text": first + '[actions.theirs]\nshell = "true"\n'})
+        write(browser, text.replace("orders", "bills"))
+        browser.click("button", "Preview changes")
+        browser.until_text("+ [actions.theirs]", ".diffs")
+        assert "Apply" not in browser.text("main form")
+        browser.shot("set-conflict")
+        browser.click("button", "Discard my edit")
+        assert "theirs" in written(browser) and "bills" not in written(browser)
+        browser.click("#revisions summary", "r2")
+        browser.until_text("+ action theirs", "#revisions .diffs")
+        browser.js("document.querySelector('#revisions').scrollIntoView()")
+        fit(browser, "revisions")
+        browser.click("#revisions button", "Roll back to r1")
+        browser.until_text("- action theirs", "dialog .diffs")
+        assert "theirs" in exported(cluster, "?set=undo"), "nothing is done yet"
+        browser.click_twice("dialog button.danger", "Roll back")
+        browser.until_text("rollback to r1", "#revisions")
+        assert exported(cluster, "?set=undo") == original
+        assert len(cluster.call("GET", "/revisions?set=undo")["revisions"]) == 3
+    finally:
+        cluster.call("POST", "/declarations", {"text": 'set = "undo"', "prune": True})
 
 
 TESTS = [
+    a_set_shows_conflicts_and_rolls_back,
     declaring_an_action_shows_a_diff_first,
     declaration_errors_show_line_numbers,
     action_and_cron_lists_show_origins_and_links,

@@ -79,6 +79,8 @@ def long_job_list_is_paged_and_sorted(cluster, browser):
         until("the next page", lambda: len(keys()) == size and keys() != seen[-1])
         seen.append(keys())
     assert len(set(sum(seen, []))) == 60
+    browser.driver.refresh()
+    browser.until_text("page 3", ".under")
     browser.driver.back()
     until("the page before", lambda: keys() == seen[1])
     browser.driver.back()

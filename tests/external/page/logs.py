@@ -3,7 +3,8 @@
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
 
-from cluster import IS_LONG, until
+from browser import Browser
+from cluster import IS_LONG, Cluster, until
 
 
 def log_viewer_follows_and_searches_output(cluster, browser):
@@ -112,4 +113,36 @@ def bidi_controls_cannot_reorder_the_page(cluster, browser):
     assert "\u202e" not in browser.js("return document.body.textContent")
 
 
-TESTS = [bidi_controls_cannot_reorder_the_page, log_viewer_follows_and_searches_output, log_viewer_pages_wraps_and_downloads_output, log_viewer_stays_responsive_with_100k_lines]
+def search_reads_the_visible_text_of_the_whole_output(cluster: Cluster, browser: Browser) -> None:
+    script = r"printf '\033[?25l\033[31mERROR:\033[0m disk full\n'; seq 5000; printf '\033[32mone\ntwo\033[0m\n'"
+    text = f"set = 'paint'\n[actions.paint]\nshell = '''{script} '''\n"
+    text += f"[actions.twice]\nshell = 'echo try; test -e {cluster.work}/tried || {{ touch {cluster.work}/tried; sleep 600; }}'\n"
+    cluster.call("POST", "/declarations", {"text": text})
+    job = cluster.submit("paint")
+    cluster.until_status(job, "done")
+    browser.sign_in(cluster.url(0), cluster.secrets["viewer"], f"/jobs/{job}")
+    browser.until_text("two", ".log")
+    assert [it.text for it in browser.all(".line .c-2")] == ["one", "two"]
+    browser.fill(".output [type=search]", "error: Disk")
+    browser.until_text("1 of 1", ".output")
+    assert browser.text(".line.current") == "ERROR: disk full"
+    assert browser.js("return [...document.querySelectorAll('mark')].map((it) => it.textContent).join('')") == "ERROR: disk"
+    browser.fill(".output [type=search]", "32m")
+    browser.until_text("no matches", ".output")
+
+    job = cluster.submit("twice")
+    browser.go(f"{cluster.url(0)}/jobs/{job}")
+    browser.until_text("try", ".log")
+    until("its mark", (cluster.work / "tried").exists)
+    worker = cluster.call("GET", f"/jobs/{job}")["workerID"]
+    cluster.call("POST", f"/workers/{worker}/drain", {"limit": "1s"})
+    cluster.until_status(job, "done")
+    cluster.call("POST", f"/workers/{worker}/resume")
+    browser.find(".line[data-attempt='2']")
+    assert len(browser.all(".line[data-attempt]")) == 1
+    browser.js("document.querySelector('.log').scrollIntoView()")
+    browser.shot("second-attempt")
+    cluster.call("POST", "/declarations", {"text": 'set = "paint"', "prune": True})
+
+
+TESTS = [search_reads_the_visible_text_of_the_whole_output, bidi_controls_cannot_reorder_the_page, log_viewer_follows_and_searches_output, log_viewer_pages_wraps_and_downloads_output, log_viewer_stays_responsive_with_100k_lines]

@@ -126,7 +126,7 @@ def admin_manages_replicas_and_leadership(cluster, browser):
     assert len(secret) > 20, secret
     browser.axe("an invitation")
     browser.click("dialog button", "✕")
-    browser.click("button", f"Make leader: {IDS[here]}")
+    browser.click_twice(f"button[aria-label='Make leader: {IDS[here]}']", "Make leader")
     until("it to lead", lambda: cluster.leader() == here)
     browser.until_text(f"led by {IDS[here]}", ".title")
     browser.click("button", f"Remove {IDS[gone]}")
@@ -135,7 +135,7 @@ def admin_manages_replicas_and_leadership(cluster, browser):
     until("the dialog to go", lambda: not browser.has("dialog"))
     assert len(cluster.call("GET", "/meta/cluster_status", at=here)["members"]) == 3
     browser.click("button", f"Remove {IDS[gone]}")
-    browser.click("dialog button.danger")
+    browser.click_twice("dialog button.danger", "Remove")
     until("it to be gone", lambda: len(cluster.call("GET", "/meta/cluster_status", at=here)["members"]) == 2)
     until("its row to be gone", lambda: IDS[gone] not in browser.text("main tbody"))
 

@@ -71,6 +71,9 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
         if total.ids.is_empty() {
             total.ids = page.ids;
         }
+        if request.next.is_empty() {
+            total.selection = page.selection;
+        }
         (total.operation, total.dry_run) = (page.operation, page.dry_run);
         if page.next.is_empty() {
             let printed = caller.printer.bulk(&total);
@@ -162,6 +165,7 @@ fn request(operation: Operation, many: &Many) -> Result<Option<v0::BulkJobsReque
             all: many.all,
             dry_run: many.dry_run,
             again: operation == Operation::RetryAgain,
+            selection: many.selection.clone().unwrap_or_default(),
             next: String::new(),
             idempotency_key: String::new(),
         })),

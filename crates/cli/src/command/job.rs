@@ -270,8 +270,10 @@ async fn logs_with(
             None => Ok(logs.next().await),
         };
         match next {
-            Ok(Ok(Some(line))) if options.admits(&line) => caller.printer.log_line(&line)?,
-            Ok(Ok(Some(_))) => {}
+            Ok(Ok(Some(line))) => {
+                let lines = std::iter::once(line).chain(logs.take_received());
+                caller.printer.log_lines(lines.filter(|line| options.admits(line)))?;
+            }
             Ok(Ok(None)) => return Ok(()),
             Ok(Err(error)) => return Err(error.into()),
             Err(_) => {

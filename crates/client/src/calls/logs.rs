@@ -102,6 +102,11 @@ impl Logs {
         }
     }
 
+    /// Takes the lines that have already arrived, for a caller that writes many at once.
+    pub fn take_received(&mut self) -> impl Iterator<Item = v0::LogLine> {
+        self.ready.drain(..)
+    }
+
     /// Converts this into a [`Stream`], which ends after the first error.
     pub fn into_stream(self) -> impl Stream<Item = Result<v0::LogLine, Error>> + Send {
         futures_util::stream::try_unfold(self, |mut logs| async {

@@ -50,7 +50,7 @@ impl Group {
         self.finish_change(&WireChange::Remove(replica.get()), replica).await
     }
 
-    /// Transfers leadership to a replica on behalf of a client.
+    /// Transfers leadership on behalf of a client. The entry is only the audit record, so it comes last.
     pub(crate) async fn transfer_leader(
         &self,
         origin: &Origin,
@@ -59,8 +59,8 @@ impl Group {
         if !self.node().members().0.contains(&replica.get()) {
             return Err(Error::NoSuchMember(replica));
         }
-        self.commit_change(origin, MembersChange::Lead { replica }).await?;
-        self.finish_change(&WireChange::Lead(replica.get()), replica).await
+        self.change(&WireChange::Lead(replica.get()), replica).await?;
+        self.commit_change(origin, MembersChange::Lead { replica }).await
     }
 
     /// Commits a client's membership request to the log.

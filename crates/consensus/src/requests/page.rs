@@ -165,9 +165,12 @@ impl ScanBudget {
     }
 }
 
+/// A record stores names and values apart, so this looks for each word of the text by itself.
 fn may_contain(bytes: &[u8], text: &str) -> bool {
-    let may_match = |part: &str| part.contains(text) || Detail::may_be_in(part);
-    text.is_empty() || bytes.utf8_chunks().any(|chunk| may_match(chunk.valid()))
+    let stored = String::from_utf8_lossy(bytes);
+    let lower = stored.to_lowercase();
+    text.to_lowercase().split([' ', '=']).all(|word| lower.contains(word))
+        || Detail::may_be_in(&stored)
 }
 
 /// Merges the sorted live jobs with history. Returns the page and the cursor of the next one.

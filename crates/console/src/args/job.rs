@@ -342,6 +342,9 @@ pub struct Many {
     /// Only count the jobs that match the filter and print some of their IDs.
     #[arg(long)]
     pub dry_run: bool,
+    /// Change only the jobs that were counted by the dry run that printed this token.
+    #[arg(long, value_name = "TOKEN", conflicts_with = "ids")]
+    pub selection: Option<String>,
     #[command(flatten)]
     pub filter: Box<Filter>,
 }

@@ -46,8 +46,10 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     let previous_bytes = previous.as_ref().map_or(0, |cron| cron.bytes());
     let bytes = (state.crons.bytes() - previous_bytes).saturating_add(new.bytes());
     at_most("bytes of all crons", bytes, limits::CRONS_BYTES_MAX)?;
-    if let Some(previous) = previous.as_ref().filter(|previous| previous.is_equivalent(&new)) {
-        // A manual pause or resume does not detach the cron from its set.
+    let stays =
+        |it: &&Arc<Cron>| state.level.supports(Feature::DeclaredPauses) || it.is_equivalent(&new);
+    if let Some(previous) = previous.as_ref().filter(stays) {
+        // A manual change does not detach the cron from its set, whose alarms it has.
         new.set = new.set.or_else(|| previous.set.clone());
     }
     let (generation, paused) = (state.last_generation.next(), new.paused);

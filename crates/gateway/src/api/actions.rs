@@ -25,6 +25,7 @@ pub(crate) struct ActionView {
     /// The total number of such workers.
     pub(crate) worker_count: usize,
     pub(crate) maintenance: Option<v0::Hold>,
+    pub(crate) step_of: String,
 }
 
 impl ActionView {
@@ -42,7 +43,9 @@ impl ActionView {
         let set = state.declared_action(name).map(|declared| declared.set.clone());
         let team = state.team_of_action(name).cloned();
         let maintenance = state.maintenance_of(name).map(|it| super::hold(it));
-        Some(Self { name: name.to_owned(), offer, set, team, workers, worker_count, maintenance })
+        let step_of = state.workflow_of_step(name).unwrap_or_default().to_owned();
+        let name = name.to_owned();
+        Some(Self { name, offer, set, team, workers, worker_count, maintenance, step_of })
     }
 
     pub(crate) fn is_built_in(&self) -> bool {
@@ -77,7 +80,7 @@ impl Api {
             };
             let last = names.last().filter(|_| names.len() == step);
             let last = last.map(|name| (*name).to_owned());
-            let matching = names.into_iter().filter(|name| name.contains(text));
+            let matching = names.into_iter().filter(|name| crate::parse::has_text(name, text));
             let matching = matching.filter(|name| super::tags::matches(state, name, tag, set));
             // The own command of a step is shown as part of its workflow.
             let matching = matching.filter(|name| state.workflow_of_step(name).is_none());

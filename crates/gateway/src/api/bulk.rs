@@ -25,6 +25,10 @@ use super::{Api, ApiError, Caller, IdempotencyKey, retries, tags};
 use crate::limits;
 use crate::parse::quoted;
 
+mod counted;
+
+use counted::Counted;
+
 /// The operation to apply to each job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum BulkOperation {
@@ -88,6 +92,8 @@ struct Cursor {
     /// The sequence number of the last job that existed when the operation began.
     up_to: u64,
     from: PageStart,
+    /// The dry run that the request names. It is not part of the cursor's text.
+    counted: Option<Counted>,
 }
 
 impl Cursor {
@@ -103,6 +109,7 @@ impl Cursor {
             id: id.parse().map_err(|_| invalid())?,
             up_to: up_to.parse().map_err(|_| invalid())?,
             from: parse_cursor("next", after)?,
+            counted: None,
         }))
     }
 
@@ -132,7 +139,10 @@ impl Api {
             let message = "an empty filter selects all jobs; add a filter, or set \"all\" to true";
             return Err(ApiError::InvalidParameters(message.to_owned()));
         }
-        let scope = self.replica.with_state(|state| CursorScope::new(state, &filter, ()));
+        let (scope, of_count) = self.replica.with_state(|state| {
+            (CursorScope::new(state, &filter, ()), CursorScope::new(state, &filter, operation))
+        });
+        let counted = Counted::parse(of_count.unbind("selection", &request.selection)?)?;
         let mut cursor = match Cursor::parse(scope.unbind("next", &request.next)?)? {
             Some(cursor) => cursor,
             None => self.begin_bulk(caller, key).await?,
@@ -146,7 +156,15 @@ impl Api {
         let Some(filter) = selection::read(filter)? else { return Ok(view) };
         let filter = self.within_view(caller, filter).await?;
         let filter = self.within_selection(caller, filter, &selector).await?;
-        let filter = Filter { created_up_to: Some(cursor.up_to), ..filter };
+        let mut filter = Filter { created_up_to: Some(cursor.up_to), ..filter };
+        if let Some(counted) = counted {
+            (cursor.counted, filter.created_up_to) = (Some(counted), Some(counted.up_to));
+            counted.restrict(&mut filter);
+        }
+        if view.dry_run && request.next.is_empty() {
+            let now = || self.replica.with_state(|state| Counted::new(state, &filter));
+            view.selection = of_count.bind(&counted.unwrap_or_else(now).text());
+        }
         loop {
             let mut step = view.clone();
             let rest = match self.bulk_page(caller, operation, &cursor, &filter, &mut step).await {
@@ -195,7 +213,7 @@ impl Api {
         let key_hash =
             |key: IdempotencyKey| Uuid::from_bytes(key.job_of(&caller.key_owner()).to_bytes());
         let id = key.map_or_else(Uuid::now_v7, key_hash);
-        Ok(Cursor { id, up_to, from: PageStart::default() })
+        Ok(Cursor { id, up_to, from: PageStart::default(), counted: None })
     }
 
     /// Processes the page at the cursor and counts it in `view`. Returns the start of the next page, if any.
@@ -281,6 +299,10 @@ impl Api {
         let mut jobs = Vec::new();
         for job in listed {
             let obstacle = self.replica.with_state(|state| operation.obstacle(state, &job));
+            let needs_finished =
+                !matches!(operation, BulkOperation::Cancel | BulkOperation::Delete);
+            let is_new = cursor.counted.is_some_and(|it| it.may_lack(&job, filter, needs_finished));
+            let obstacle = obstacle.or(is_new.then_some("changed after the count"));
             if !operation.runs_jobs() {
                 match obstacle {
                     Some(reason) => skip(view, reason),

@@ -31,7 +31,7 @@ fn matches(state: &State, request: &v0::ListCronsRequest, after: &CronKey, cron:
     let (cron_action, name) = (&cron.spec.action, &cron.name);
     (*is_all || name.is_none())
         && (action.is_empty() || cron_action == action)
-        && (cron_action.contains(text) || name.as_ref().is_some_and(|name| name.contains(text)))
+        && parse::has_text(&format!("{cron_action} {}", name.as_deref().unwrap_or_default()), text)
         && (cron_action, name) > (&after.action, &after.name)
         && (set.is_empty() || cron.set.as_deref() == Some(set.as_str()))
         && super::tags::matches(state, cron_action, tag, "")

@@ -23,6 +23,10 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// The most actions with failures that are listed. Each may need a search in history.
 const FAILED_MAX: usize = 50;
 
+/// The most searches for an action's last failure, and the jobs that each one reads.
+const SEARCHES_MAX: usize = 4;
+const SEARCH_JOBS: usize = 100;
+
 /// The number of slow actions that are listed, which a person takes in at a glance.
 const SLOWEST_MAX: usize = 5;
 
@@ -107,17 +111,27 @@ impl Api {
     ) -> Result<v0::ActionFailures, ApiError> {
         let mut last = day.last_failure;
         if let Some((hour, None)) = last {
-            let filter = Filter {
-                action: Some(day.action.clone()),
-                statuses: FAILED.into(),
-                until: Some(hour.plus(Span::from_ms(HOUR_MS))),
-                ended_since: Some(hour),
-                ..Filter::default()
-            };
             let _slot = self.acquire_page_slot(caller).await?;
-            let found = self.replica.list_jobs(&List { filter, limit: 1, ..List::default() }).await;
-            let (jobs, _) = found.map_err(ApiError::from_read_error)?;
-            last = jobs.first().map(|job| (job.last_updated, Some(job.id))).or(last);
+            // Lists go by the scheduled time, so search on until no failure has ended later.
+            let mut since = hour;
+            for _ in 0..SEARCHES_MAX {
+                let filter = Filter {
+                    action: Some(day.action.clone()),
+                    statuses: FAILED.into(),
+                    until: Some(hour.plus(Span::from_ms(HOUR_MS))),
+                    ended_since: Some(since),
+                    ..Filter::default()
+                };
+                let search = List { filter, limit: SEARCH_JOBS, ..List::default() };
+                let (jobs, rest) =
+                    self.replica.list_jobs(&search).await.map_err(ApiError::from_read_error)?;
+                let Some(job) = jobs.iter().max_by_key(|job| job.last_updated) else { break };
+                last = Some((job.last_updated, Some(job.id)));
+                since = job.last_updated.plus(Span::from_ms(1));
+                if rest.is_none() {
+                    break;
+                }
+            }
         }
         let unresolved =
             self.replica.with_state(|state| state.unresolved_counts().get(&day.action).copied());

@@ -1,9 +1,11 @@
 //! Operations on the queues of actions.
 
-use stint_core::{Command, QueueStatus, WaitReason};
+use std::collections::BTreeMap;
+
+use stint_core::{ActionName, Command, QueueStatus, Span, Subject, WaitReason};
 
 use super::{Api, ApiError, Caller};
-use crate::limits::NAMES_STEP;
+use crate::limits::{NAMES_STEP, RATE_STEP};
 use crate::metrics::Throughput;
 use crate::parse::truncate_action;
 
@@ -46,7 +48,24 @@ impl Api {
         .await
     }
 
-    pub(crate) fn backlog(&self, queue: &QueueStatus) -> Backlog {
+    /// Returns the usual durations of those actions whose long jobs have a backlog.
+    pub(crate) async fn long_durations(
+        &self,
+        queues: &[QueueStatus],
+    ) -> Result<BTreeMap<ActionName, Span>, ApiError> {
+        let busy = || queues.iter().filter(|queue| queue.due > 0 && queue.running > 0);
+        if busy().next().is_none() {
+            return Ok(BTreeMap::new());
+        }
+        let subjects = busy().map(|queue| Subject::Action(queue.action.clone())).collect();
+        let stats = self.replica.last_runs(subjects).await.map_err(ApiError::from_read_error)?;
+        let usual = busy().zip(stats).filter_map(|(queue, stats)| {
+            Some((queue.action.clone(), Span::from_ms(stats.usual_duration_ms()?.median)))
+        });
+        Ok(usual.filter(|(_, usual)| *usual >= RATE_STEP).collect())
+    }
+
+    pub(crate) fn backlog(&self, queue: &QueueStatus, usual: Option<Span>) -> Backlog {
         let (unresolved, limit) = self.replica.with_state(|state| {
             (
                 state.unresolved_counts().get(&queue.action).copied().unwrap_or(0),
@@ -55,9 +74,14 @@ impl Api {
         });
         let due = u64::try_from(queue.due).unwrap_or(u64::MAX);
         let now = self.replica.now();
-        let mut throughput = self.metrics.rates.lock().of(&queue.action, due, now);
+        let rates = self.metrics.rates.lock();
+        let mut throughput = rates.of(&queue.action, due, now);
         if !limit.as_ref().is_some_and(lets_jobs_through) {
             throughput.empty_in_seconds = None;
+        } else if let Some(usual) = usual
+            && !matches!(limit, Some(WaitReason::Rate { .. }))
+        {
+            throughput.empty_in_seconds = rates.empty_in(queue, usual, now);
         }
         Backlog { unresolved, limit, throughput }
     }

@@ -163,7 +163,11 @@ impl CursorScope {
         if cursor.contains('~') {
             return Err(ApiError::field(
                 field,
-                "the `next` value of a request with the same filter and order",
+                if field == "selection" {
+                    "the `selection` of a dry run with the same operation and filter"
+                } else {
+                    "the `next` value of a request with the same filter and order"
+                },
                 quoted(text),
             ));
         }

@@ -158,22 +158,22 @@ impl Call {
     ) -> Result<Items<v0::Queue>> {
         let (api, caller) = self.authorize(Resource::Any).await?;
         let queues = api.list_queues(caller, &request.after).await?;
-        let api = Arc::clone(api);
-        Ok(Box::new(
-            queues.into_iter().map(move |queue| shape::queue(&queue, &api.backlog(&queue))),
-        ))
+        let (usual, api) = (api.long_durations(&queues).await?, Arc::clone(api));
+        Ok(Box::new(queues.into_iter().map(move |queue| {
+            shape::queue(&queue, &api.backlog(&queue, usual.get(&queue.action).copied()))
+        })))
     }
 
     pub(crate) async fn pause_queue(&self, request: v0::PauseQueueRequest) -> Result<v0::Queue> {
         let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
         let queue = api.pause_queue(caller, &request.action, request.reason).await?;
-        let queue = shape::queue(&queue, &api.backlog(&queue));
+        let queue = shape::queue(&queue, &api.backlog(&queue, None));
         Ok(v0::Queue { continuing_steps: api.continuing_steps(&request.action), ..queue })
     }
 
     pub(crate) async fn resume_queue(&self, request: v0::ResumeQueueRequest) -> Result<v0::Queue> {
         let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
         let queue = api.resume_queue(caller, &request.action).await?;
-        Ok(shape::queue(&queue, &api.backlog(&queue)))
+        Ok(shape::queue(&queue, &api.backlog(&queue, None)))
     }
 }

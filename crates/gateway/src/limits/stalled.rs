@@ -19,3 +19,12 @@ pub(crate) const BLOCKING_AGE_DEFAULT: Span = Span::from_ms(3_600_000);
 
 /// The most such runs whose statistics one search reads from disk, oldest first.
 pub(crate) const BLOCKING_RUNS_MAX: usize = 256;
+
+/// How many days ahead a full disk is announced, which leaves time to order a larger one.
+pub(crate) const DISK_FORECAST_DAYS: u64 = 14;
+
+/// How many days before its last day a calendar that schedules still need becomes a problem.
+pub(crate) const CALENDAR_WARNING_DAYS: i32 = 31;
+
+/// How long a message may wait for its next attempt before the status shows that.
+pub(crate) const MESSAGE_DELAY_LISTED_AFTER: Span = Span::from_ms(120_000);

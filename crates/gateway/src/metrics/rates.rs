@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use stint_core::{ActionName, Event, Span, Timestamp};
+use stint_core::{ActionName, Event, QueueStatus, Span, Timestamp};
 
 use crate::limits::{IDLE_RATE_WINDOW_MIN, RATE_STEP, RATE_WINDOW, SHRINKING_MIN};
 
@@ -90,6 +90,22 @@ impl Rates {
                 .map(|(jobs, time)| due.saturating_mul(time.as_ms()).div_ceil(jobs * 1_000)),
         }
     }
+
+    /// Estimates the seconds until no job is due, from the usual duration of jobs. Long jobs end too rarely, and
+    /// too many at once, for the rate of their completions to say that.
+    pub(crate) fn empty_in(&self, queue: &QueueStatus, usual: Span, now: Timestamp) -> Option<u64> {
+        let steps = self.0.get(&queue.action).into_iter().flatten();
+        let recent = steps.filter(|step| now.since(step.start) < IDLE_RATE_WINDOW_MIN);
+        let mut arrivals: Vec<_> =
+            recent.map(|step| u64::try_from(step.arrivals).unwrap_or(0)).collect();
+        // The burst that filled the queue may lie in two steps.
+        arrivals.sort_unstable();
+        let arrived: u64 = arrivals.iter().rev().skip(2).sum();
+        let (window, usual) = (IDLE_RATE_WINDOW_MIN.as_ms(), usual.as_ms());
+        let [due, running] = [queue.due, queue.running].map(|it| u64::try_from(it).unwrap_or(0));
+        let spare = running.saturating_mul(window).checked_sub(arrived.saturating_mul(usual))?;
+        due.saturating_mul(usual).saturating_mul(window / 1_000).checked_div(spare)
+    }
 }
 
 /// Returns by how many jobs a queue has shrunk since it first reached its greatest length, and when that was. The burst
@@ -130,6 +146,20 @@ mod tests {
             empty_in_seconds: Some(190),
         };
         assert_eq!([0, 45].map(|second| after_burst(second, 0)), [expected; 2]);
+    }
+
+    #[test]
+    fn long_jobs_are_estimated_from_their_duration() {
+        let queue = stint_core::State::default().queue_of("mail");
+        let queue = QueueStatus { due: 490, running: 5, ..queue };
+        let mut rates = Rates::default();
+        let mut after = |second: u64, arrivals, completions| {
+            let start = Timestamp::from_ms(second * 1_000);
+            rates.add(&queue.action, RateStep { start, arrivals, completions });
+            rates.empty_in(&queue, Span::from_ms(40_000), start)
+        };
+        assert_eq!([after(0, 500, 0), after(40, 0, 5), after(79, 0, 0)], [Some(3_920); 3]);
+        assert_eq!([after(82, 9, 0), after(85, 9, 0), after(88, 9, 0)][2], None);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::api::ActionView;
 
 pub(crate) fn action(view: ActionView) -> v0::Action {
     let (is_built_in, backoff_max) = (view.is_built_in(), view.backoff_max());
-    let ActionView { name, offer, set, team, workers, worker_count, maintenance } = view;
+    let ActionView { name, offer, set, team, workers, worker_count, maintenance, step_of } = view;
     let (r#where, prefer) = placement(offer.placement.as_deref());
     let text = |timeout: Option<Timeout>| timeout.map_or(String::new(), |time| time.to_string());
     let backoff = offer.traits.backoff;
@@ -18,6 +18,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         tags: offer.tags.into_iter().collect(),
         is_built_in,
         maintenance,
+        step_of,
         workers: workers.iter().map(ToString::to_string).collect(),
         on_worker_loss: on_worker_loss(offer.traits.on_worker_loss).to_owned(),
         disconnect_timeout: offer

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use regex_lite::Regex;
 use stint_client::{Code, Error, LogRange, Written, v0};
 use stint_console::args::job::{List, Logs};
@@ -11,6 +12,12 @@ use stint_console::usage::Usage;
 
 use crate::command::{Caller, ids};
 use crate::print::{self, counted};
+
+/// The jobs whose output a search reads at once. Each read is mostly a round trip.
+const SEARCHED_AT_ONCE: usize = 16;
+
+/// The longest output that is read ahead, and so is held in memory.
+const READ_AHEAD_LINES_MAX: u64 = 1_000;
 
 /// The choice of lines to print, and of their form.
 #[derive(Default)]
@@ -70,8 +77,13 @@ async fn search(
         let page = caller.client.page_jobs(request.clone()).await?;
         let left = usize::try_from(jobs_max - searched).unwrap_or(usize::MAX);
         let (jobs, rest) = page.jobs.split_at(left.min(page.jobs.len()));
-        for job in jobs {
-            if job.role == "run" {
+        let reads = jobs.iter().map(async |job| (job, read_ahead(caller, job, options).await));
+        let mut reads = stream::iter(reads).buffered(SEARCHED_AT_ONCE);
+        while let Some((job, lines)) = reads.next().await {
+            if let Some(lines) = lines {
+                let mut found = lines.iter().filter(|line| options.admits(line));
+                found.try_for_each(|line| caller.printer.found_line(job, line))?;
+            } else if job.role == "run" {
                 Box::pin(super::workflow::logs(caller, &job.id, LogRange::default(), options))
                     .await?;
             } else {
@@ -87,6 +99,15 @@ async fn search(
     let more = if has_more { "; raise --jobs to search older ones" } else { "" };
     print::note(&format!("searched {}{more}", counted(searched, "job")));
     Ok(())
+}
+
+/// Reads the short output of a job that is no part of a run. After an error, [`search_job`] reads it again.
+async fn read_ahead(caller: &Caller, job: &v0::Job, options: &LineOptions) -> Option<Vec<v0::LogLine>> {
+    if !job.role.is_empty() || !job.step.is_empty() || !(1..=READ_AHEAD_LINES_MAX).contains(&job.line_count) {
+        return None;
+    }
+    let logs = caller.client.job_logs(&job.id, LogRange::default()).timestamps(options.timestamps);
+    logs.into_stream().try_collect().await.ok()
 }
 
 /// Prints the matching lines of a job, unless it has been searched as part of its run.

@@ -88,7 +88,7 @@ impl Model {
             if is_same && (is_sent_again || stays && has_the_rest) {
                 return Ok(Reply::Ok);
             }
-            if is_same && new.set.is_none() {
+            if (is_same || self.level >= 9) && new.set.is_none() {
                 cron.set.clone_from(&previous.set);
             }
         }
@@ -98,6 +98,7 @@ impl Model {
         if let Some(previous) = previous.map(|c| &mut self.configuration.crons[c])
             && stays
             && (&previous.schedule, &previous.time_zone) == (&new.schedule, &new.time_zone)
+            && previous.policy.dates() == new.policy.dates()
         {
             (previous.spec, previous.policy) = (cron.spec, cron.policy);
             (previous.retries, previous.set) = (cron.retries, cron.set);

@@ -349,7 +349,7 @@ export type ListCronsRequest = Message<"stint.v0.ListCronsRequest"> & {
   action: string;
 
   /**
-   * Lists only crons whose name or action contains this text. Beyond v0.
+   * Lists only crons whose name or action contains this text. Case is ignored. Beyond v0.
    *
    * @generated from field: string text = 5;
    */
