@@ -1,7 +1,7 @@
 //! Read-only queries: single records, counts and ordered job lists.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet, btree_set};
+use std::collections::{BTreeMap, btree_set};
 use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
