@@ -151,7 +151,10 @@ impl Printer {
         self.list("jobs", jobs, "no jobs", |_| table::jobs(jobs, destination(), SystemTime::now()))
     }
 
-    pub(crate) fn log_lines(self, mut lines: impl Iterator<Item = v0::LogLine>) -> Result<(), Error> {
+    pub(crate) fn log_lines(
+        self,
+        mut lines: impl Iterator<Item = v0::LogLine>,
+    ) -> Result<(), Error> {
         match self.0 {
             Output::Table => write_log_lines(lines),
             Output::Json => lines.try_for_each(|log| json(&log)),

@@ -102,8 +102,15 @@ async fn search(
 }
 
 /// Reads the short output of a job that is no part of a run. After an error, [`search_job`] reads it again.
-async fn read_ahead(caller: &Caller, job: &v0::Job, options: &LineOptions) -> Option<Vec<v0::LogLine>> {
-    if !job.role.is_empty() || !job.step.is_empty() || !(1..=READ_AHEAD_LINES_MAX).contains(&job.line_count) {
+async fn read_ahead(
+    caller: &Caller,
+    job: &v0::Job,
+    options: &LineOptions,
+) -> Option<Vec<v0::LogLine>> {
+    if !job.role.is_empty()
+        || !job.step.is_empty()
+        || !(1..=READ_AHEAD_LINES_MAX).contains(&job.line_count)
+    {
         return None;
     }
     let logs = caller.client.job_logs(&job.id, LogRange::default()).timestamps(options.timestamps);
