@@ -39,6 +39,18 @@ def documented_examples_run(cluster: Cluster, client: Client) -> None:
     equal(client.result(run.id), b"42")
 
 
+def documented_application_runs(cluster: Cluster, client: Client) -> None:
+    module, caller = blocks("application.md", "python")
+    work = cluster.work / "application"
+    (work / "shop").mkdir(parents=True)
+    (work / "shop/jobs.py").write_text(module)
+    (work / "pyproject.toml").write_text(*blocks("application.md", "toml"))
+    (work / "stint").symlink_to(os.path.dirname(stint.__file__))
+    subprocess.run([sys.executable, "-m", "stint", "deploy"], cwd=work, check=True, capture_output=True)
+    equal(subprocess.check_output([sys.executable, "-c", caller], cwd=work, text=True), "42\n")
+    client.apply('set = "shop"', prune=True)
+
+
 def celery_table_holds(cluster: Cluster, client: Client) -> None:
     page = (ROOT / "docs/guides/from-celery.md").read_text()
     sections = {section.partition("\n")[0]: section for section in page.split("\n## ")}
@@ -74,4 +86,9 @@ def plain_grpcio_fails_over_from_a_dead_replica(cluster: Cluster, client: Client
     equal(client.job(id.decode().strip()).action, "noop")
 
 
-TESTS = [documented_examples_run, celery_table_holds, plain_grpcio_fails_over_from_a_dead_replica]
+TESTS = [
+    documented_examples_run,
+    documented_application_runs,
+    celery_table_holds,
+    plain_grpcio_fails_over_from_a_dead_replica,
+]
