@@ -206,7 +206,7 @@ fn time_pages(
         jobs = page["jobs"].as_array().expect("no jobs").len();
         if matches!(paging, Paging::After) {
             let next = page.get("next").and_then(Value::as_str);
-            after = next.map(|next| format!("&after={next}")).unwrap_or_default();
+            after = next.map_or_default(|next| format!("&after={next}"));
         }
     }
     latencies.sort_unstable();

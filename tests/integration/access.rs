@@ -20,7 +20,7 @@ fn admin(cluster: &Cluster) -> &str {
 /// Sends a request with this token to replica `i`, and returns the status and the error code, if any.
 fn status(cluster: &Cluster, i: usize, method: &str, path: &str, token: &str) -> (u16, String) {
     let bearer = format!("Bearer {token}");
-    let authorization = Some(bearer.as_str()).filter(|_| !token.is_empty());
+    let authorization = (!token.is_empty()).then_some(bearer.as_str());
     let body = (method == "POST").then_some(r#"{"action":"noop"}"#);
     let response = http::request(&cluster.replicas[i].address, method, path, authorization, body);
     let response = response.expect("request failed");

@@ -18,7 +18,6 @@ mod worker_secret;
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::WebPkiServerVerifier;
@@ -183,7 +182,7 @@ fn a_certificate_of_an_old_authority_spans_under_398_days() {
     let certificate = tls::server_certificate(&address, Path::new(&ca)).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(tls::certificates(Path::new(&ca)));
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = stint_tls::crypto_provider();
     let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
     let (verifier, name) = (verifier.unwrap(), "stint".try_into().unwrap());
     let verify = |day: u64| {

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -44,7 +43,7 @@ fn handshake(
     for certificate in certificates(ca) {
         roots.add(certificate).map_err(|error| error.to_string())?;
     }
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ClientConfig::builder_with_provider(stint_tls::crypto_provider())
         .with_safe_default_protocol_versions()
         .expect("no TLS versions")
         .with_root_certificates(roots);
@@ -91,8 +90,7 @@ pub(crate) fn request(
     authorization: Option<&str>,
     body: Option<&str>,
 ) -> Result<Response, String> {
-    let authorization =
-        authorization.map(|value| format!("Authorization: {value}\r\n")).unwrap_or_default();
+    let authorization = authorization.map_or_default(|value| format!("Authorization: {value}\r\n"));
     let client = connect(address, host(address), ca, None)?;
     exchange(client, address, method, path, &authorization, body.unwrap_or_default())
 }

@@ -59,7 +59,7 @@ async fn measure(
 
 fn declarations(steps: u16) -> String {
     let chain = (0..steps).map(|step| {
-        let after = step.checked_sub(1).map(|before| format!("'s{before}'")).unwrap_or_default();
+        let after = step.checked_sub(1).map_or_default(|before| format!("'s{before}'"));
         format!("[actions.{CHAIN}.steps.s{step}]\naction = '{NOOP_ACTION}'\nafter = [{after}]\n")
     });
     let others = format!(

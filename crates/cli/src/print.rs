@@ -43,9 +43,7 @@ fn write_log_lines(lines: impl Iterator<Item = v0::LogLine>) -> Result<(), Error
 
 /// Returns the time of a line and a space, or nothing if it has no time.
 fn time_prefix(log: &v0::LogLine) -> String {
-    log.at
-        .map(|at| format!("{} ", stint_console::local::with_milliseconds(&at)))
-        .unwrap_or_default()
+    log.at.map_or_default(|at| format!("{} ", stint_console::local::with_milliseconds(&at)))
 }
 
 /// Wraps a list in an object with one field, as the API does.

@@ -222,8 +222,7 @@ fn backfill(change: &BackfillChange) -> (&'static str, String) {
 
 fn secrets(change: &SecretsChange) -> (&'static str, String) {
     // An invalid name may be a value that was passed in its place.
-    let valid =
-        |id: &SecretId| id.check_name().map(|()| named(&id.to_string())).unwrap_or_default();
+    let valid = |id: &SecretId| id.check_name().map_or_default(|()| named(&id.to_string()));
     match change {
         SecretsChange::Put { id, .. } | SecretsChange::RefuseOversized { id } => {
             ("SetSecret", valid(id))

@@ -81,7 +81,7 @@ macro_rules! empty_is_none {
     ($($core:ty => $wire:ty,)*) => {
         convert! {$(
             Option<$core> => $wire {
-                |value| value.as_ref().map(Convert::<$wire>::to_wire).unwrap_or_default(),
+                |value| value.as_ref().map_or_default(Convert::<$wire>::to_wire),
                 |wire| (wire != <$wire>::default()).then(|| from_wire(wire)).transpose(),
             }
         )*}
@@ -155,7 +155,7 @@ convert! {
     Detail => String { |detail| detail.as_stored().to_owned(), |wire| Ok(Self::from_stored(wire)) }
     /// A duration is stored as the user wrote it.
     Option<Timeout> => String {
-        |timeout| timeout.as_ref().map(ToString::to_string).unwrap_or_default(),
+        |timeout| timeout.as_ref().map_or_default(ToString::to_string),
         |text| Timeout::parse(&text).map_err(|error| DecodeError::new("duration", error)),
     }
     Parameters => pb::StringMap {

@@ -370,20 +370,20 @@ mod tests {
             let offers = std::collections::BTreeMap::from([(ActionName::from("a"), offer)]);
             Arc::make_mut(worker).actions = offers.into();
         }
-        assert!(decoded(&parts).parts == parts);
+        assert!(decoded(&parts).parts == parts, "the parts have changed");
     }
 
     #[test]
     fn a_record_larger_than_a_chunk_round_trips() {
         let parts = with_large_team();
-        assert!(decoded(&parts).parts == parts);
+        assert!(decoded(&parts).parts == parts, "the parts have changed");
     }
 
     #[test]
     fn a_record_that_has_only_defaults_round_trips() {
         let secret = from_wire(pb::StoredSecret::default()).unwrap();
         let parts = Parts { secrets: vec![Arc::new(secret)], ..Parts::default() };
-        assert!(decoded(&parts).parts == parts);
+        assert!(decoded(&parts).parts == parts, "the parts have changed");
     }
 
     #[test]

@@ -156,7 +156,11 @@ stint_proto::service!(Peer for PeerService, AppendEntriesStream = AppendStream, 
 });
 
 impl PeerService {
-    #[expect(clippy::unused_async, reason = "the service macro requires async methods")]
+    #[expect(
+        clippy::unused_async,
+        clippy::unused_async_trait_impl,
+        reason = "the service macro requires async methods"
+    )]
     async fn append_entries(
         &self,
         request: Request<Streaming<pb::AppendEntriesRequest>>,

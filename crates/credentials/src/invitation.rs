@@ -25,7 +25,7 @@ impl Invitation {
     pub fn reveal(&self) -> String {
         let peers: Vec<_> = self.peers.iter().map(|(id, at)| format!("{id}={at}")).collect();
         let cluster = hex::encode(self.cluster);
-        let authority = self.authority.map(|it| format!("/{it}")).unwrap_or_default();
+        let authority = self.authority.map_or_default(|it| format!("/{it}"));
         format!("{}/{cluster}/{}{authority}", self.secret.reveal(), peers.join(","))
     }
 

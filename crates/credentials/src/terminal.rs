@@ -39,7 +39,7 @@ pub struct TerminalKey {
 
 impl fmt::Display for TerminalKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let suffix = self.issued_at.map(|at| Self::suffix(at, self.is_check)).unwrap_or_default();
+        let suffix = self.issued_at.map_or_default(|at| Self::suffix(at, self.is_check));
         write!(f, "{}{suffix}", BASE64_URL_SAFE_NO_PAD.encode(self.hash.0))
     }
 }

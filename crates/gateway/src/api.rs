@@ -143,11 +143,7 @@ impl Api {
         let followers_each = config.followers_max / limits::FOLLOWERS_CLIENT_DIVISOR;
         Self {
             metrics: Metrics::new(replica.clone(), Arc::new(Connections::new(config))),
-            prefix: config
-                .public_url
-                .as_ref()
-                .map(|url| url.prefix().to_owned())
-                .unwrap_or_default(),
+            prefix: config.public_url.as_ref().map_or_default(|url| url.prefix().to_owned()),
             sign_ins: config.single_sign_on.clone().map(SignIns::new),
             is_open: config.is_open,
             is_leaving: AtomicBool::new(false),

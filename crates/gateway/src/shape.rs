@@ -204,10 +204,10 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         result_reference,
         result_encoding: or_empty(job.extra().result_encoding.as_ref()),
         encodings: job.spec.parameters.as_ref().and_then(encodings),
-        end_detail: job.end_reason().map(|reason| reason.detail.to_string()).unwrap_or_default(),
+        end_detail: job.end_reason().map_or_default(|reason| reason.detail.to_string()),
         role: workflow::role(job).to_owned(),
         run_id: job.step().map_or_else(String::new, |link| link.run.to_string()),
-        step: job.step().map(|link| link.name.clone()).unwrap_or_default(),
+        step: job.step().map_or_default(|link| link.name.clone()),
         item: job.step().and_then(|link| u32::try_from(link.item?).ok()),
         after: job.after().iter().flat_map(|it| &it.jobs).map(|one| one.job.to_string()).collect(),
         when: job.after().map_or("", |after| after.when.name()).to_owned(),
@@ -336,8 +336,7 @@ fn attempt(attempt: &Attempt, hosts: &Hosts) -> v0::Attempt {
         disconnect_timeout: attempt
             .traits
             .disconnect_timeout
-            .map(stint_core::Span::in_seconds)
-            .unwrap_or_default(),
+            .map_or_default(stint_core::Span::in_seconds),
         started_at: Some(timestamp(attempt.started_at)),
         ended_at: attempt.end.as_ref().map(|(at, _)| timestamp(*at)),
         end: end.map_or("", reason::name).to_owned(),

@@ -39,7 +39,7 @@ impl Transport {
         let host = HeaderValue::from_str(host).map_err(io::Error::other)?;
         head.headers.insert(header::HOST, host);
         head.headers.insert(header::USER_AGENT, HeaderValue::from_static("stint"));
-        head.uri = head.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+        head.uri = head.uri.path_and_query().cloned().map_or_default(Uri::from);
         let mut connection = HttpConnection::open(stream, HttpVersion::One).await?;
         let (head, body) =
             connection.send(http::Request::from_parts(head, body)).await?.into_parts();

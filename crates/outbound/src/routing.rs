@@ -53,12 +53,17 @@ impl Outbound {
                 .rsplit_once(':')
                 .filter(|(host, _)| host.ends_with(']') || !host.contains(':'));
             match split.and_then(|(host, port)| Some((host, port.parse().ok()?))) {
-                Some((host, port)) => by_port
-                    .push((port, Matcher::builder().all("http://proxy").no(hosts(host)).build())),
+                Some((host, port)) => by_port.push((
+                    port,
+                    Matcher::builder().all("http://proxy").no(hosts(host)).build_lossy(),
+                )),
                 None => plain.push(hosts(entry)),
             }
         }
-        Ok(Self(Some(Arc::new(Matchers { all: builder.no(plain.join(",")).build(), by_port }))))
+        Ok(Self(Some(Arc::new(Matchers {
+            all: builder.no(plain.join(",")).build_lossy(),
+            by_port,
+        }))))
     }
 
     /// Returns the proxy for a destination. Loopback never has one, because it would mean the proxy's own host.

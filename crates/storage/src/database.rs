@@ -9,8 +9,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use derive_more::From;
 pub(crate) use redb::{
-    AccessGuard, ReadOnlyTable, ReadTransaction, ReadableTable, ReadableTableMetadata,
-    StorageBackend, Table, TableDefinition, TableError, WriteTransaction,
+    AccessGuard, ReadOnlyTable, ReadTransaction, ReadableTable, ReadableTableMetadata, Table,
+    TableDefinition, TableError, WriteTransaction,
 };
 use redb::{Durability, ReadableDatabase as _};
 

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use redb::BackendError;
+
 use crate::directory::reserve;
 use crate::error::is_full;
 
@@ -103,36 +105,56 @@ impl DiskFile {
     fn with_hook(&self, call: impl FnOnce(&dyn FileHook) -> io::Result<()>) -> io::Result<()> {
         self.hook.as_deref().map_or(Ok(()), call)
     }
-}
 
-/// There is no file locking here, because the data directory's lock excludes other processes.
-impl redb::StorageBackend for DiskFile {
-    fn len(&self) -> io::Result<u64> {
+    pub(crate) fn len(&self) -> io::Result<u64> {
         self.health.record(self.file.metadata().map(|metadata| metadata.len()), false)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    pub(crate) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let result =
             self.with_hook(|hook| hook.read()).and_then(|()| self.file.read_exact_at(out, offset));
         self.health.record(result, false)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
         let result = self
             .with_hook(|hook| hook.set_len(len))
             .and_then(|()| self.retry_with_reserve(|| self.file.set_len(len)));
         self.health.record(result, false)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    pub(crate) fn sync_data(&self) -> io::Result<()> {
         let result = self.with_hook(|hook| hook.sync()).and_then(|()| self.file.sync_data());
         self.health.record(result, true)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    pub(crate) fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let result = self
             .with_hook(|hook| hook.write(offset, data))
             .and_then(|()| self.retry_with_reserve(|| self.file.write_all_at(data, offset)));
         self.health.record(result, false)
+    }
+}
+
+/// There is no file locking here, because the data directory's lock excludes other processes.
+impl redb::StorageBackend for DiskFile {
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.len()?)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.read(offset, out)?)
+    }
+
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.set_len(len)?)
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.sync_data()?)
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.write(offset, data)?)
     }
 }

@@ -25,6 +25,9 @@ mod trust;
 mod trusted;
 mod unverified;
 
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
@@ -49,3 +52,12 @@ pub use unverified::connect_unverified;
 
 /// A plaintext or TLS connection.
 pub type Stream = Either<TcpStream, Encrypted>;
+
+/// Returns the cryptography of all TLS connections.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but stored secrets and certificates use it too"
+)]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}

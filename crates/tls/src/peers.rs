@@ -12,7 +12,6 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use rustls::client::Resumption;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
@@ -188,7 +187,7 @@ async fn announce(mut config: ClientConfig, to: PeerName, address: SocketAddr) -
 /// the current certificates and CAs.
 fn build_configs(me: PeerName, files: &[Pem]) -> Result<Configs, Error> {
     let [certificate, key, ca] = files else { unreachable!("three files are read") };
-    let provider = Arc::new(default_provider());
+    let provider = crate::crypto_provider();
     let verifier =
         Verifier::new(me, ca.roots()?, &provider).map_err(|reason| ca.unusable(reason))?;
     let verifier = Arc::new(verifier);

@@ -7,7 +7,6 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use tokio::net::TcpStream;
@@ -110,7 +109,7 @@ impl Server {
 
 fn build_configs(files: &[Pem]) -> Result<Configs, Error> {
     let [certificate, key, ca @ ..] = files else { unreachable!("at least two files are read") };
-    let provider = Arc::new(default_provider());
+    let provider = crate::crypto_provider();
     let (verifier, authorities) = match ca.first() {
         None => (WebPkiClientVerifier::no_client_auth(), Vec::new()),
         Some(ca) => {

@@ -8,7 +8,6 @@ use std::path::Path;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -61,7 +60,11 @@ impl Trust {
     }
 
     fn new(roots: RootCertStore, pinned: Vec<CertificateDer<'static>>) -> Self {
-        Self { roots, pinned, algorithms: default_provider().signature_verification_algorithms }
+        Self {
+            roots,
+            pinned,
+            algorithms: crate::crypto_provider().signature_verification_algorithms,
+        }
     }
 
     /// Verifies the chain, in DER, that `host` has presented in the handshake of another library.

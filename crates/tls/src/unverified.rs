@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::ring::default_provider;
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
@@ -25,7 +24,7 @@ pub async fn connect_unverified(stream: TcpStream) -> io::Result<TlsStream<TcpSt
 }
 
 pub(crate) fn config() -> ClientConfig {
-    let provider = Arc::new(default_provider());
+    let provider = crate::crypto_provider();
     ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .expect("ring has the ciphers of TLS 1.2 and 1.3")

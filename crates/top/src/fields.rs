@@ -64,7 +64,7 @@ pub fn status_with_percent(job: &Job) -> String {
 /// Formats the job's last progress report, such as `42% copying orders`.
 fn progress(job: &Job) -> String {
     let Some(progress) = &job.progress else { return String::new() };
-    let percent = progress.percent.map(|percent| format!("{percent}% ")).unwrap_or_default();
+    let percent = progress.percent.map_or_default(|percent| format!("{percent}% "));
     format!("{percent}{}", progress.message).trim_end().to_owned()
 }
 
@@ -95,7 +95,7 @@ pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
         ("run", Field::text(&job.run_id)),
         ("step", Field::text(&step_name(job))),
         ("action", Field::text(&job.action)),
-        ("revision", Field::Text(job.revision.map(|it| it.to_string()).unwrap_or_default())),
+        ("revision", Field::Text(job.revision.map_or_default(|it| it.to_string()))),
         ("status", Field::text(&job.status)),
         ("prefetched", Field::text_if(job.prefetched, "behind other jobs on its worker")),
         ("progress", Field::text(&progress(job))),

@@ -120,7 +120,7 @@ impl Traces {
 
     /// Returns how many spans were sent and lost.
     pub fn totals(&self) -> ExportTotals {
-        self.0.as_ref().map(|exporter| exporter.counters.totals.lock().clone()).unwrap_or_default()
+        self.0.as_ref().map_or_default(|exporter| exporter.counters.totals.lock().clone())
     }
 
     /// Flushes pending spans and stops. Blocks up to a timeout.

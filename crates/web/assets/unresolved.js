@@ -54,7 +54,7 @@ export function groupRow(group, refresh) {
   const actions = Object.entries(group.actions).sort(([, a], [, b]) => b - a);
   const named = actions.slice(0, ACTIONS_NAMED).map(([action, count], place) => [place > 0 && ", ",
     h("a", { href: `/actions/${encodeURIComponent(action)}`, "data-name": `action ${place}` }, action), ` (${number(count)})`]);
-  /** @param {keyof OPERATIONS} operation */
+  /** @param {keyof typeof OPERATIONS} operation */
   const button = (operation) => act(`${OPERATIONS[operation].verb} all`, { "data-name": operation }, () => applyToGroup(operation, group).finally(refresh));
   return h("li", h("span.pill.bad", "failed"),
     h("div", h("a.plain", { href: jobs, "data-name": "open" }, title),
@@ -69,7 +69,7 @@ export function groupRow(group, refresh) {
 /** @param {Group} group */
 const errorLine = (group) => h("span.error-line", h("code", group.errorLine));
 
-/** @type {(operation: keyof OPERATIONS, group: Group) => Promise<void>} */
+/** @type {(operation: keyof typeof OPERATIONS, group: Group) => Promise<void>} */
 async function applyToGroup(operation, group) {
   const { verb, done, kind, effect } = OPERATIONS[operation];
   const request = { operation, filter: { cause: group.cause, unresolved: true } };

@@ -167,7 +167,7 @@ impl Output {
             (Some(_), Some(1..)) if self.allowance.is_exhausted => {}
             (Some(source), Some(count @ 1..)) => source.split(count, &self.mask, &mut lines),
             (_, Some(0) | None) | (None, Some(_)) => {
-                lines = source.take().map(|source| source.finish(&self.mask)).unwrap_or_default();
+                lines = source.take().map_or_default(|source| source.finish(&self.mask));
             }
         }
         for line in lines {

@@ -138,7 +138,7 @@ export class Calls {
       return yield* this.#watch(request as WatchInit, signal) as AsyncGenerator<MessageShape<O>>;
     }
     const failover = this.startFailover(signal);
-    for (let hasStarted = false; ; ) {
+    for (let hasStarted = false; ;) {
       try {
         for await (const response of failover.replica.stream(method, request, { signal, timeoutMs: undefined })) {
           hasStarted = true;
@@ -163,7 +163,7 @@ export class Calls {
     let seen = { index: -1n, number: 0 };
     // A restarted replica retains fewer events than the others.
     const compacted = new Set<Replica>();
-    for (const failover = this.startFailover(signal); ; ) {
+    for (const failover = this.startFailover(signal); ;) {
       let failure = new AttemptFailed("the replica closed the watch");
       let hasReceived = false;
       try {

@@ -162,7 +162,7 @@ export class Client extends Calls {
     const { followRetries, signal } = options;
     const pending = new Set(ids);
     const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
-    for (const failover = this.startFailover(signal); pending.size > 0; ) {
+    for (const failover = this.startFailover(signal); pending.size > 0;) {
       const request = { ids: [...pending].slice(0, limits.WAIT_IDS_MAX), followRetries };
       try {
         for await (const { jobs } of failover.replica.stream(v0.Waits.method.waitJobs, request, attempt)) {
@@ -193,7 +193,7 @@ export class Client extends Calls {
     const { follow = false, offset: first = 0, signal } = options;
     let offset = BigInt(first);
     const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
-    for (let failover = this.startFailover(signal); ; ) {
+    for (let failover = this.startFailover(signal); ;) {
       const [startOffset, started] = [offset, performance.now()];
       let failure: AttemptFailed | undefined;
       try {

@@ -118,10 +118,9 @@ function withoutHandler(run: ServedRun): never {
 
 /** Runs `work`, and fails if the process would end before it has. Node.js exits with 0 once nothing is left to wait for. */
 async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise<T> {
-  let onIdle = () => {};
-  const idle = new Promise<never>((_, reject) => {
-    onIdle = () => reject(new Error("the handler never returns: it awaits a promise that nothing can settle any more"));
-  });
+  const { promise: idle, reject } = Promise.withResolvers<never>();
+  const onIdle = () =>
+    reject(new Error("the handler never returns: it awaits a promise that nothing can settle any more"));
   const onExit = (code: number) => {
     if (code !== 0) return;
     // Its work may be done or not, so it gets no retry.

@@ -135,10 +135,8 @@ export class Replica {
    */
   async #connect(connection: Connection, signal: AbortSignal | undefined, timeoutMs: number | undefined) {
     const [{ session }, started, limitMs] = [connection, performance.now(), limits.CONNECT_TIMEOUT_MS];
-    let giveUp = () => {};
-    const gaveUp = new Promise<undefined>((resolve) => {
-      giveUp = () => resolve(undefined);
-    });
+    const { promise: gaveUp, resolve } = Promise.withResolvers<undefined>();
+    const giveUp = () => resolve(undefined);
     const timer = setTimeout(giveUp, Math.min(timeoutMs ?? limitMs, limitMs));
     signal?.addEventListener("abort", giveUp);
     const state = await Promise.race([session.connect(), gaveUp]);

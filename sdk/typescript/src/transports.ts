@@ -28,7 +28,7 @@ export async function flushTransports(): Promise<void> {
   // A transport confirms a flush while its last write is still in the thread pool. One scan can miss work that is
   // passing from one thread to another.
   const end = performance.now() + TRANSPORT_WRITE_MS;
-  for (let idleScans = 0; idleScans < 2 && performance.now() < end; ) {
+  for (let idleScans = 0; idleScans < 2 && performance.now() < end;) {
     await sleep(1);
     idleScans = hasBusyThread() ? 0 : idleScans + 1;
   }

@@ -62,7 +62,7 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
         if let Some(other) = by_key.insert(key, job.id) {
             violations.push(format!("submission {key} created two jobs: {other} and {}", job.id));
         }
-        let calls = calls.get(key).map(Vec::as_slice).unwrap_or_default();
+        let calls = calls.get(key).map_or_default(Vec::as_slice);
         if !calls.iter().any(|call| call.started <= entry.at) {
             violations.push(format!("no client submitted job {} of entry {index}", job.id));
         } else if calls

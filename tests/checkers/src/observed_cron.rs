@@ -91,7 +91,7 @@ impl ObservedCron<'_> {
             // The job may not have run yet.
             return;
         }
-        let runs = self.runs.get(&id).map(Vec::as_slice).unwrap_or_default();
+        let runs = self.runs.get(&id).map_or_default(Vec::as_slice);
         if job.is_done && runs.is_empty() || runs.len() > job.attempts {
             report(format!("{action}: {record:?}: unexpected run count {}: {job:?}", runs.len()));
         }

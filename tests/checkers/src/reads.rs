@@ -34,7 +34,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     }
     let has_gap = history.has_gap();
     for (job, mut calls) in calls {
-        let job_versions = versions.get(&job).map(Vec::as_slice).unwrap_or_default();
+        let job_versions = versions.get(&job).map_or_default(Vec::as_slice);
         calls.sort_by_key(|call| call.ended);
         // The end time of each processed call and the index of its assigned version.
         let mut assigned: Vec<(Duration, usize)> = Vec::new();

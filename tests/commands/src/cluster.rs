@@ -249,7 +249,7 @@ impl Cluster {
     }
 
     pub(crate) fn short_digest(&self) -> String {
-        format!("{:.16x}", self.digest.clone().finalize())
+        hex::encode(self.digest.clone().finalize().split_at(8).0)
     }
 
     pub(crate) fn finish(&mut self) {

@@ -6,7 +6,6 @@
 //! `tests/README.md` lists the variables that select other seeds. A failure prints the command that repeats it.
 
 #![expect(
-    clippy::indexing_slicing,
     clippy::print_stdout,
     clippy::wildcard_enum_match_arm,
     reason = "the test should panic on anything unexpected"

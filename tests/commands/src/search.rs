@@ -166,7 +166,7 @@ fn catch_panics_quietly() {
         panic::set_hook(Box::new(move |info| {
             CAUGHT.with_borrow_mut(|caught| {
                 let Some(failure) = caught else { return print(info) };
-                failure.place = info.location().map(ToString::to_string).unwrap_or_default();
+                failure.place = info.location().map_or_default(ToString::to_string);
                 failure.message = info.payload_as_str().unwrap_or("").chars().take(4_000).collect();
             });
         }));

@@ -71,7 +71,7 @@ impl Caller {
         key: Option<&str>,
         body: &str,
     ) -> Result<Response, String> {
-        let key = key.map(|key| format!("Idempotency-Key: {key}\r\n")).unwrap_or_default();
+        let key = key.map_or_default(|key| format!("Idempotency-Key: {key}\r\n"));
         let header = format!("{}{key}", self.header);
         tls::request_with_timeout(REQUEST_TIMEOUT, address, &self.ca, method, path, &header, body)
     }

@@ -70,7 +70,7 @@ impl Operator {
             via: FOUNDER,
             accepted: Vec::new(),
             backed_up: Vec::new(),
-            released: released_program().map(with_program).unwrap_or_default(),
+            released: released_program().map_or_default(with_program),
             passed: 0,
             jump: 0,
             config: String::new(),

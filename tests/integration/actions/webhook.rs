@@ -228,7 +228,7 @@ fn tls_server(authority: &Authority, host: &str, base: &Path) -> String {
     let read = |ending: &str| fs::read(format!("{}{ending}", base.display())).expect("I/O error");
     let chain = CertificateDer::pem_slice_iter(&read(".pem")).collect::<Result<Vec<_>, _>>();
     let key = PrivateKeyDer::from_pem_slice(&read(".key")).expect("invalid key");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = stint_tls::crypto_provider();
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("no TLS versions")

@@ -84,7 +84,10 @@ fn a_managed_cluster_restores_its_secrets() {
     site.set_up(1, &["cluster", "join", invited["invitation"].as_str().unwrap()]).succeeds();
     site.serve(1);
     wait_for("the new replica to get the key", || fs::read(site.path(1, "data/secret-keys")));
-    assert!(site.read(1, "data/secret-keys") == site.read(0, "data/secret-keys"));
+    assert!(
+        site.read(1, "data/secret-keys") == site.read(0, "data/secret-keys"),
+        "the keys differ"
+    );
 }
 
 #[test]

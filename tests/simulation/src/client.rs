@@ -67,7 +67,7 @@ pub(crate) async fn send(
         if body.is_some() {
             request = request.header("content-type", "application/json");
         }
-        let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
+        let body = body.map_or_default(|body| Bytes::from(body.to_string()));
         let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
         let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
         let status = response.status();

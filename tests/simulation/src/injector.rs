@@ -137,7 +137,7 @@ impl FaultInjector {
     }
 
     fn name(&self, index: usize) -> String {
-        self.host(index).map(|host| host.name.clone()).unwrap_or_default()
+        self.host(index).map_or_default(|host| host.name.clone())
     }
 
     fn inject(&mut self, sim: &mut Sim<'_>, now: Duration, fault: Fault) -> io::Result<()> {

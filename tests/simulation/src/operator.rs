@@ -87,7 +87,7 @@ impl Operator {
 
     /// Returns whether an invited replica has yet to join.
     fn is_joining(&mut self) -> bool {
-        let last = self.hosts.last().map(|(name, _)| name.clone()).unwrap_or_default();
+        let last = self.hosts.last().map_or_default(|(name, _)| name.clone());
         self.is_waiting &= !self.trace.observations().members.contains(&last);
         self.is_waiting
     }

@@ -98,7 +98,7 @@ impl NameCache {
         }
         if !self.0.contains_key(id.as_str()) {
             let list = caller.client.workers_where(v0::ListWorkersRequest::default()).await;
-            let workers = list.map(|list| list.workers).unwrap_or_default();
+            let workers = list.map_or_default(|list| list.workers);
             let names = WorkerNames::of_workers(&workers);
             // A worker that has joined reports its host only when it registers.
             let hosts = workers.iter().map(|one| (worker_host(one), &one.id));

@@ -63,8 +63,7 @@ async fn watch(client: &Client, from: Option<u64>) -> anyhow::Result<Infallible>
 }
 
 fn headline(job: &v0::Job) -> String {
-    let at =
-        job.last_updated.map(|at| local::full(&Timestamp { nanos: 0, ..at })).unwrap_or_default();
+    let at = job.last_updated.map_or_default(|at| local::full(&Timestamp { nanos: 0, ..at }));
     let attempt = job.attempts.last().filter(|_| job.status != "done");
     let reason = attempt.map_or(&job.end_detail, |attempt| &attempt.reason);
     let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };

@@ -101,5 +101,5 @@ fn actions(group: &v0::FailureGroup, max: usize) -> String {
 }
 
 fn since(group: &v0::FailureGroup) -> String {
-    group.since.as_ref().map(local::brief).unwrap_or_default()
+    group.since.as_ref().map_or_default(local::brief)
 }

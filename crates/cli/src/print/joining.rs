@@ -15,7 +15,7 @@ impl Printer {
                 plain(&one.id),
                 plain(&one.kind),
                 format!("{}/{}", one.used, one.uses),
-                one.expires_at.as_ref().map(local::with_zone_name).unwrap_or_default(),
+                one.expires_at.as_ref().map_or_default(local::with_zone_name),
                 plain(&labels.join(",")),
             ]
         };

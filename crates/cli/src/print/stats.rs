@@ -102,7 +102,7 @@ fn table(periods: &[StatsPeriod], by: Period, unit: &str) -> String {
     };
     let rows = periods.iter().map(|period| {
         // The start as 2026-01-02T03:00, cut to the date for a day.
-        let start = period.start.map(|start| start.to_string()).unwrap_or_default();
+        let start = period.start.map_or_default(|start| start.to_string());
         [
             start.chars().take(if by == Period::Day { 10 } else { 16 }).collect(),
             period.runs.to_string(),

@@ -250,7 +250,7 @@ fn amounts(map: &BTreeMap<String, i64>) -> String {
 
 /// Says who holds work, why, and until when. It is empty without maintenance.
 pub(crate) fn held(hold: Option<&v0::Hold>) -> String {
-    hold.map(|hold| stint_top::held(hold, &at(hold.until.as_ref()))).unwrap_or_default()
+    hold.map_or_default(|hold| stint_top::held(hold, &at(hold.until.as_ref())))
 }
 
 pub(crate) fn at(time: Option<&Timestamp>) -> String {

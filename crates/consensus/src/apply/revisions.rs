@@ -34,7 +34,7 @@ impl PendingRevision {
         origin: Option<&Origin>,
     ) -> Vec<Self> {
         let Command::Declare(new) = command else { return Vec::new() };
-        let mut user = origin.map(|origin| origin.user.clone()).unwrap_or_default();
+        let mut user = origin.map_or_default(|origin| origin.user.clone());
         shorten(&mut user, NAME_BYTES_MAX);
         let numbered = new.revisions().cloned().zip(state.revision_of_set(&new.set) + 1..);
         let pending = numbered.map(|(NewRevision { note, body }, number)| {
@@ -78,7 +78,7 @@ impl Applied {
             let spend = |left: u64| left.checked_sub(bytes);
             if self
                 .revision_bytes_left
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, spend)
                 .is_err()
             {
                 self.sweep_revisions(paused)?;
@@ -104,7 +104,7 @@ impl Applied {
     /// Returns the encoded body of a revision, which is empty if it is no longer stored.
     pub(crate) fn revision_body(&self, revision: &Revision) -> Result<Vec<u8>, Error> {
         let row = self.store().state.stats(vec![body_key(revision)])?.pop();
-        Ok(row.map(|row| row.body).unwrap_or_default())
+        Ok(row.map_or_default(|row| row.body))
     }
 
     /// Calls `visit` with the stored revisions of each set.

@@ -183,6 +183,7 @@ impl StateMachine {
     }
 }
 
+#[expect(clippy::unused_async_trait_impl, reason = "all methods of the trait have one form")]
 impl RaftStateMachine<Types> for StateMachine {
     type SnapshotData = SnapshotData;
     type SnapshotBuilder = Checkpointer;

@@ -84,7 +84,7 @@ pub(crate) async fn exchange(
     own: Option<&Keyring>,
 ) -> Result<Keyring, Status> {
     let mut client = peers.client(member, address, Lane::Request)?;
-    let keyring = own.map(Keyring::reveal).unwrap_or_default();
+    let keyring = own.map_or_default(Keyring::reveal);
     let request = pb::KeyringMessage { cluster: cluster.to_vec(), keyring };
     let answer = tokio::time::timeout(KEYRING_EXCHANGE_TIMEOUT, client.exchange_keyring(request));
     let answer =

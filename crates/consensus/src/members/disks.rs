@@ -81,7 +81,7 @@ impl Disks {
     pub(crate) fn read(log: &Log) -> Result<Self, Error> {
         let stored = log.get(PEER_DISKS_KEY).map_err(Error::log_failed)?;
         let known = stored.unwrap_or_default();
-        let known = known.chunks_exact(ENTRY_BYTES).filter_map(|entry| {
+        let known = known.as_chunks::<ENTRY_BYTES>().0.iter().filter_map(|entry| {
             let (id, disk) = entry.split_first_chunk::<8>()?;
             Some((u64::from_le_bytes(*id), DiskId::try_from(disk).ok()?))
         });

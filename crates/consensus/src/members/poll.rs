@@ -84,7 +84,7 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
         sender: node.id.get(),
         disk: group.disks.own.to_vec(),
         run: group.rollback.run.to_vec(),
-        peer_address: group.advertised().map(|own| own.peer_address.clone()).unwrap_or_default(),
+        peer_address: group.advertised().map_or_default(|own| own.peer_address.clone()),
     });
     request.set_timeout(PEER_POLL_TIMEOUT);
     failpoint!("consensus::clock::ask").ok()?;

@@ -158,7 +158,7 @@ async fn poll_transitively(
             polls.push(timeout_at(end, poll_until_answered(id, address)));
         }
         let Some(answer) = polls.next().await else { return answers };
-        peers = answer.as_ref().map(|answer| answer.routes.clone()).unwrap_or_default();
+        peers = answer.as_ref().map_or_default(|answer| answer.routes.clone());
         answers.extend(answer);
     }
 }

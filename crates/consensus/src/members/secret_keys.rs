@@ -154,7 +154,7 @@ pub(crate) async fn answer(
         return Err(Status::permission_denied("only members receive the secret key"));
     }
     let key = request.wanted.try_into().ok().and_then(|id| requests.node.secret_keys.get(id));
-    Ok(pb::SecretKeyResponse { key: key.map(|key| key.reveal().to_vec()).unwrap_or_default() })
+    Ok(pb::SecretKeyResponse { key: key.map_or_default(|key| key.reveal().to_vec()) })
 }
 
 fn offer(revision: u64, key: &Key) -> pb::SecretKeyRequest {

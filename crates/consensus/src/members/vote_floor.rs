@@ -124,7 +124,7 @@ impl VoteFloor {
     }
 
     pub(super) async fn set(&self, required: Option<RequiredLog>) -> Result<(), Error> {
-        let (log, stored) = (self.log.clone(), required.as_ref().map(to_wire).unwrap_or_default());
+        let (log, stored) = (self.log.clone(), required.as_ref().map_or_default(to_wire));
         let put = blocking(move || log.put(VOTE_FLOOR_KEY, &stored, Durable::Now));
         let put = put.await.map_err(Error::failed)?;
         put.map_err(Error::log_failed)?;

@@ -43,7 +43,7 @@ pub(crate) async fn answer(
     }
     // A new replica calls this before it has a disk ID.
     let your_disk = other.and_then(|id| group.disks.of(id.get()));
-    let your_disk = your_disk.map(|disk| disk.to_vec()).unwrap_or_default();
+    let your_disk = your_disk.map_or_default(|disk| disk.to_vec());
     let memory = group.requests.memory.usage();
     let (members, membership_index) = node.members();
     let own = group.condition.lock().clone();

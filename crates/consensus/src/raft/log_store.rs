@@ -218,6 +218,7 @@ impl LogStore {
     }
 }
 
+#[expect(clippy::unused_async_trait_impl, reason = "all methods of the trait have one form")]
 impl RaftLogReader<Types> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -265,6 +266,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     (start, end)
 }
 
+#[expect(clippy::unused_async_trait_impl, reason = "all methods of the trait have one form")]
 impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 

@@ -60,6 +60,7 @@ impl Network {
     }
 }
 
+#[expect(clippy::unused_async_trait_impl, reason = "all methods of the trait have one form")]
 impl RaftNetworkFactory<Types> for Network {
     type Network = PeerConnection;
 

@@ -39,7 +39,7 @@ fn overdue(node: &Node) -> Duration {
 
 async fn is_unanswered(node: &Node, leader: u64, term: u64) -> bool {
     let Some((member, _)) = node.nodes().remove(&leader) else { return false };
-    let round_trip = node.peer_table.report(leader).map(|it| it.round_trip).unwrap_or_default();
+    let round_trip = node.peer_table.report(leader).map_or_default(|it| it.round_trip);
     let (started, patience) = (Instant::now(), overdue(node) + PROBE_ROUND_TRIPS * round_trip);
     let wait = async {
         for _ in 0..PROBE_STEPS {

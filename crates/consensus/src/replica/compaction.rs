@@ -126,7 +126,7 @@ fn select_jobs(
             }
             is_in_prefix &= is_reserved && !is_outdated && ids.is_empty();
             if is_in_prefix {
-                let mut owners = prefix.take().map(|prefix| prefix.owners).unwrap_or_default();
+                let mut owners = prefix.take().map_or_default(|prefix| prefix.owners);
                 owners.insert(owner);
                 *prefix = Some(ReservedPrefix { last: *end, owners, declared_number });
             } else if is_outdated {

@@ -152,10 +152,8 @@ fn value_of(applied: &Applied, id: JobId) -> Result<Value, Error> {
         return value_of(applied, inner);
     }
     let Some(fan_out) = job.fan_out() else {
-        let extra = Some(job.extra()).filter(|_| job.status == Status::Done);
-        return Ok(extra
-            .map(|it| (it.result.clone(), it.result_encoding.clone()))
-            .unwrap_or_default());
+        let extra = (job.status == Status::Done).then(|| job.extra());
+        return Ok(extra.map_or_default(|it| (it.result.clone(), it.result_encoding.clone())));
     };
     match gather(applied, fan_out, 0, ITEM_LIST_BYTES_MAX)? {
         Some(Gathered { text, encodings, next: None }) => Ok((

@@ -107,8 +107,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
     if let Some(detail) = &detail {
         notify::notify_job(state, events, &job, Occasion::WorkerLost, detail.clone());
     }
-    let on_loss =
-        job.extra().attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
+    let on_loss = job.extra().attempts.last().map_or_default(|run| run.traits.on_worker_loss);
     let (status, now) = (loss.status(), state.now);
     if job.status == Status::CancelRequest {
         state.change(id, |job| job.set_status(status, now));

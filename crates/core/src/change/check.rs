@@ -46,9 +46,8 @@ pub(crate) fn report(
         Report::Failure { exit_code, output } => {
             let run = LastRun { job: None, at: now, status: Status::Error, exit_code };
             let what = health::fail(state, subject, run, None);
-            let detail = exit_code
-                .map(|code| Phrase::exit_code(code).store(state.level))
-                .unwrap_or_default();
+            let detail =
+                exit_code.map_or_default(|code| Phrase::exit_code(code).store(state.level));
             // The output becomes an environment variable, which cannot contain NUL.
             let output = output.replace('\0', "");
             if health::is_streak_reported(state, &what.subject) {

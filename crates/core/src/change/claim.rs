@@ -51,7 +51,7 @@ fn lease(
         .filter_map(|job| state.jobs.get(&job))
         .map(|record| {
             let offer = state.offer_by(worker, &record.spec.action);
-            let mut traits = offer.map(|offer| offer.traits).unwrap_or_default();
+            let mut traits = offer.map_or_default(|offer| offer.traits);
             traits.disconnect_timeout = disconnect::timeout_for(state, worker, record);
             (record.id, traits)
         })

@@ -73,7 +73,7 @@ impl Expansion {
         let valid = state
             .workflow(action)
             .filter(|_| workflow::check::step_count(state, action, 0).is_ok());
-        valid.map(|workflow| Self::of_steps(state, workflow)).unwrap_or_default()
+        valid.map_or_default(|workflow| Self::of_steps(state, workflow))
     }
 
     /// Estimates the memory for the parameters of one job of a cron, including those of its steps.

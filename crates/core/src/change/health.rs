@@ -187,7 +187,7 @@ pub(crate) fn notify_success(
         }
     }
     if !others.is_empty() {
-        let host = job.map(|job| notify::host_of(state, job)).unwrap_or_default();
+        let host = job.map_or_default(|job| notify::host_of(state, job));
         let what = Notification { host, ..notification_for(Occasion::Success, subject, run) };
         notify::send_or_fold(state, events, &others, &what, is_change);
     }

@@ -51,7 +51,7 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
     }
     let inherited = state.workers.get(&new.worker).map(|it| (&it.runs, &it.capacity_in_use));
     let (runs, capacity_in_use) =
-        inherited.map(|(runs, in_use)| (runs.clone(), in_use.clone())).unwrap_or_default();
+        inherited.map_or_default(|(runs, in_use)| (runs.clone(), in_use.clone()));
     let epoch = Epoch(previous.as_ref().map_or(0, |worker| worker.epoch.0) + 1);
     let mut worker = Worker {
         id: new.worker,
@@ -258,7 +258,7 @@ fn lose_runs(
     loss: Loss,
     has_ended: impl Fn(&Attempt) -> bool,
 ) {
-    let runs = state.workers.get(&id).map(|worker| worker.runs.clone()).unwrap_or_default();
+    let runs = state.workers.get(&id).map_or_default(|worker| worker.runs.clone());
     for job in runs.into_keys() {
         if state.jobs.get(&job).and_then(|job| job.running_attempt()).is_some_and(&has_ended) {
             attempt::lose(state, events, job, loss);

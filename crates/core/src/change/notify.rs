@@ -54,7 +54,7 @@ pub(crate) fn host_of(state: &State, job: &Job) -> Detail {
         let selected = || allowed.find(|worker| placement.allows(worker)).map(|it| it.id);
         placement.worker.or(job.extra().attempts.last().map(|run| run.worker)).or_else(selected)
     });
-    worker.map(|id| Detail::verbatim(&host_name(state, id))).unwrap_or_default()
+    worker.map_or_default(|id| Detail::verbatim(&host_name(state, id)))
 }
 
 /// Returns the `host` label of a worker, or else its id.

@@ -63,6 +63,6 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
 
 /// Returns the delay before this job's retry.
 pub(crate) fn backoff_of(failed: &Job) -> Span {
-    let backoff = failed.extra().attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
+    let backoff = failed.extra().attempts.last().map_or_default(|run| run.traits.backoff);
     backoff.wait(failed.retries_total.saturating_sub(failed.retries_left), failed.id)
 }

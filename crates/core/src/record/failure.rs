@@ -83,7 +83,7 @@ impl CauseId {
         let words = text.split(|letter| !is_in_word(letter)).map(|word| word.trim_matches('.'));
         let mut bytes = kind.to_be_bytes().to_vec();
         for word in words.flat_map(constant_parts) {
-            bytes.extend(word.bytes().chain([b' ']));
+            bytes.extend(word.bytes().chain(*b" "));
         }
         Self(Uuid::new_v5(&Uuid::NAMESPACE_OID, &bytes).as_u64_pair().0 >> 16)
     }

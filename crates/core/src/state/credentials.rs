@@ -32,7 +32,7 @@ impl State {
 
     /// Returns the ids of the lines that a replica has last reported for a shared secret.
     pub fn reported_lines(&self, kind: SharedSecretKind, replica: WorkerId) -> BTreeSet<[u8; 16]> {
-        self.credentials.lines.get(&(kind, replica)).map(|it| it.ids.clone()).unwrap_or_default()
+        self.credentials.lines.get(&(kind, replica)).map_or_default(|it| it.ids.clone())
     }
 
     pub(crate) fn check_not_retired(&self, id: [u8; 16]) -> Result<(), Refusal> {

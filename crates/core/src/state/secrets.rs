@@ -81,7 +81,7 @@ impl State {
                     action.offer.allows(worker) && self.owner_admits(worker, &action.name)
                 })
             });
-            return declared.map(|action| self.secrets_for_action(action)).unwrap_or_default();
+            return declared.map_or_default(|action| self.secrets_for_action(action));
         }
         let name = job.spec.parameters.as_ref().and_then(|parameters| parameters.get("secret"));
         let name = name.map(|name| format!("{WEBHOOK_SECRET_PREFIX}{name}"));
@@ -101,7 +101,7 @@ impl State {
         if !self.secret(&id).is_some_and(|secret| secret.is_lost()) {
             return Some(reason.to_owned());
         }
-        let team = id.team.map(|team| format!(" --team {team}")).unwrap_or_default();
+        let team = id.team.map_or_default(|team| format!(" --team {team}"));
         Some(format!(
             "the stored secret \"{name}\" lost its value, as in a restore without the recovery key; set it \
              again with `stint secret set {name}{team}`"

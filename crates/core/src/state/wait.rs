@@ -400,7 +400,7 @@ impl State {
             return self.all_saturated(&free).unwrap_or(otherwise);
         }
         let takes = |job: &JobId| {
-            let held = self.jobs.get(job).map(|job| job.need()).unwrap_or_default();
+            let held = self.jobs.get(job).map_or_default(|job| job.need());
             need.iter().any(|(name, amount)| amount > 0 && held.amount(name) > 0)
         };
         let holders = open.iter().flat_map(|worker| worker.runs.keys().copied()).filter(takes);

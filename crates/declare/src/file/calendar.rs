@@ -112,8 +112,8 @@ fn read_file(source: &SourceFile, file: &Path, raw: &Raw) -> Result<Calendar, St
 
 /// Returns the days of the selected events, and those of `dates`. `today` matters only if there are too many.
 fn read_text(text: &str, raw: &Raw, today: NaiveDate) -> Result<Calendar, String> {
-    let [include, exclude] = [&raw.include, &raw.exclude]
-        .map(|texts| texts.clone().map(Spanned::into_inner).unwrap_or_default());
+    let [include, exclude] =
+        [&raw.include, &raw.exclude].map(|texts| texts.clone().map_or_default(Spanned::into_inner));
     let (mut filter, mut days) = (Filter::new(include, exclude), Days::new(today));
     let mut budget = Budget::default();
     for calendar in &components::parse(text)? {

@@ -73,7 +73,7 @@ fn by_name(entry: &Value) -> Value {
 fn of<T: DeserializeOwned>() -> Value {
     describe(&|text| {
         let error = ValueDeserializer::parse(text).and_then(T::deserialize).err();
-        error.map(|error| error.message().trim().to_owned()).unwrap_or_default()
+        error.map_or_default(|error| error.message().trim().to_owned())
     })
 }
 

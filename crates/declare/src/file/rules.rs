@@ -266,7 +266,7 @@ pub(super) fn notifier(
     let storm = split_off(&mut value, &["storm"]);
     let storm = storm.and_then(|keys| keys.get_ref().get("storm").cloned());
     let storm = storm.and_then(|storm| table::<Storm>(&format!("{path}.storm"), storm, errors));
-    let Storm { max, within } = storm.map(|read| read.value).unwrap_or_default();
+    let Storm { max, within } = storm.map_or_default(|read| read.value);
     let notifier = |action: String, parameters| Notifier {
         action: action.into(),
         parameters,

@@ -37,7 +37,7 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
         let keys = || rules::keys(rule);
         match rule {
             Rule::Notifier(name, _) => {
-                let sender = file.senders.get(name).map(Sender::definition).unwrap_or_default();
+                let sender = file.senders.get(name).map_or_default(Sender::definition);
                 table(&header("notifiers", name), &(sender + &keys()));
             }
             Rule::Pool(name, _) => match name.strip_prefix(APPLICATION_LIMIT_PREFIX) {
@@ -114,8 +114,7 @@ fn write_actions(
     let mut schedules = schedules.peekable();
     let action_keys = |name: &ActionName, has_item: bool| {
         let action = file.actions.get(name).filter(|_| !is_written(name));
-        let mut keys =
-            action.map(|it| definition_keys(file, name, it, has_item)).unwrap_or_default();
+        let mut keys = action.map_or_default(|it| definition_keys(file, name, it, has_item));
         keys.extend(keys_of(RuleKey::RenamedFrom(Subject::Action(name.clone()))));
         keys.extend(keys_of(RuleKey::Limits(name.clone())));
         keys.extend(keys_of(RuleKey::Alerts(Subject::Action(name.clone()))));

@@ -169,7 +169,7 @@ fn read(caller: &Caller, request: v0::StartMaintenanceRequest) -> Result<NewMain
             "select either `all`, or 1 to {SELECTOR_NAMES_MAX} names in `actions`, `tags`, `sets` and `uses`"
         )));
     }
-    let span = parse::timeout("duration", &duration)?.map(|it| it.span()).unwrap_or_default();
+    let span = parse::timeout("duration", &duration)?.map_or_default(|it| it.span());
     if !(MAINTENANCE_DURATION_MIN..=MAINTENANCE_DURATION_MAX).contains(&span) {
         let expected =
             format!("a duration from {MAINTENANCE_DURATION_MIN} to {MAINTENANCE_DURATION_MAX}");

@@ -122,7 +122,7 @@ fn view(state: &State, (name, set, notifier): (&str, &str, &Notifier)) -> v0::No
         action: queue.action.to_string(),
         worker_ids: capable.iter().map(|worker| worker.id.to_string()).collect(),
         problem: unrunnable_reason(state, action).or(paused).or(draining).unwrap_or_default(),
-        health: Some(health.map(|health| health_message(health)).unwrap_or_default()),
+        health: Some(health.map_or_default(|health| health_message(health))),
     }
 }
 

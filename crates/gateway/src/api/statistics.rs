@@ -44,7 +44,7 @@ impl Api {
             replica: self.replica.id().to_string(),
             interval_seconds: limits::SAMPLE_INTERVAL.as_secs(),
             samples: samples.into_iter().map(sample).collect(),
-            jobs: jobs.as_ref().map(without_notifications).unwrap_or_default(),
+            jobs: jobs.as_ref().map_or_default(without_notifications),
             notification_jobs: notifications
                 .map(|(status, count)| (status.name().to_owned(), *count))
                 .collect(),

@@ -50,7 +50,7 @@ impl Api {
             self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?;
         let runs = jobs.into_iter().filter(|job| job.workflow_run().is_some());
         let runs = runs.map(|job| self.run_view(self.view(caller, job))).collect();
-        Ok((runs, scope.bind(&rest.map(format_cursor).unwrap_or_default())))
+        Ok((runs, scope.bind(&rest.map_or_default(format_cursor))))
     }
 
     async fn run_query(

@@ -38,7 +38,7 @@ impl FromStr for Origin {
         let own_port = if scheme == "https" { 443 } else { 80 };
         let host = uri.host().filter(|host| !host.is_empty()).ok_or_else(other)?;
         let port = uri.port_u16().filter(|port| *port != own_port);
-        let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+        let port = port.map_or_default(|port| format!(":{port}"));
         // Require the canonical form, because origins are compared byte by byte.
         if text != format!("{scheme}://{host}{port}").to_ascii_lowercase() {
             return Err(other());

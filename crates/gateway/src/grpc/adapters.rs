@@ -108,7 +108,7 @@ pub(super) async fn list_crons(
     let all = call.list_crons(request.into_inner()).await?;
     let (crons, next) = page::take_page(all, |cron| &cron.action);
     let last = crons.last().filter(|_| !next.is_empty());
-    let next_name = last.map(|cron| cron.name.clone()).unwrap_or_default();
+    let next_name = last.map_or_default(|cron| cron.name.clone());
     Ok(v0::ListCronsResponse { crons, next, next_name })
 }
 

@@ -97,7 +97,7 @@ impl Call {
 
     pub(crate) async fn get_authority(&self, _: v0::GetAuthorityRequest) -> Result<v0::Authority> {
         let (api, _) = self.authorize(Resource::Any).await?;
-        Ok(api.keyring().as_ref().map(shape::authority).unwrap_or_default())
+        Ok(api.keyring().as_ref().map_or_default(shape::authority))
     }
 
     pub(crate) async fn rotate_authority(

@@ -69,5 +69,5 @@ fn listed(secret: &StoredSecret) -> v0::Secret {
 }
 
 fn key_id(id: Option<[u8; 16]>) -> String {
-    id.map(hex::encode).unwrap_or_default()
+    id.map_or_default(hex::encode)
 }

@@ -34,8 +34,8 @@ pub(super) async fn page(mut reader: JobsReader) -> Result<Response, ApiError> {
 
 /// Renders the end of the response. A cursor needs no JSON escaping.
 fn end(reader: &JobsReader) -> Vec<u8> {
-    let next = reader.rest().map(|next| format!(",\"next\":\"{next}\"")).unwrap_or_default();
-    let from = reader.watch_from.map(|from| format!(",\"watchFrom\":{from}")).unwrap_or_default();
+    let next = reader.rest().map_or_default(|next| format!(",\"next\":\"{next}\""));
+    let from = reader.watch_from.map_or_default(|from| format!(",\"watchFrom\":{from}"));
     format!("]{next}{from}}}\n").into_bytes()
 }
 

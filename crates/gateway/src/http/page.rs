@@ -112,7 +112,7 @@ pub(crate) async fn receive(
         Visit::Login if api.is_open() => redirect("/"),
         Visit::Login => {
             let query = Query::parse(request.uri().query().unwrap_or_default());
-            let next = query.map(|query| query.text("next").to_owned()).unwrap_or_default();
+            let next = query.map_or_default(|query| query.text("next").to_owned());
             login(api, StatusCode::OK, "", &next)
         }
         Visit::SignIn => sign_in(api, session, context, request).await,

@@ -11,6 +11,6 @@ use crate::identity::Credentials;
 pub(super) const EXCHANGE_PATH: &str = "/auth/token";
 
 pub(super) async fn exchange(headers: HeaderMap) -> Response {
-    let token = Credentials::texts(&headers).map(|(_, token)| token).unwrap_or_default();
+    let token = Credentials::texts(&headers).map_or_default(|(_, token)| token);
     answer::secret(StatusCode::OK, &json!({"token": token}))
 }

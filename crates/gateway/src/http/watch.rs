@@ -70,7 +70,7 @@ fn chunks(
                 false
             }
         };
-        Some((Ok(bytes.into()), Some(reader).filter(|_| has_more)))
+        Some((Ok(bytes.into()), has_more.then_some(reader)))
     })
 }
 

@@ -24,8 +24,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         disconnect_timeout: offer
             .traits
             .disconnect_timeout
-            .map(stint_core::Span::in_seconds)
-            .unwrap_or_default(),
+            .map_or_default(stint_core::Span::in_seconds),
         backoff: Some(v0::Backoff {
             first: backoff.first.in_seconds(),
             factor_percent: backoff.factor_percent,
@@ -43,7 +42,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         team: team.unwrap_or_default().into(),
         r#where,
         prefer,
-        steps: offer.workflow.as_deref().map(super::workflow::steps).unwrap_or_default(),
+        steps: offer.workflow.as_deref().map_or_default(super::workflow::steps),
         worker_count: u32::try_from(worker_count).unwrap_or(u32::MAX),
     }
 }

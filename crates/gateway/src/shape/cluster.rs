@@ -67,7 +67,6 @@ fn disk_space(member: &MemberStatus) -> Option<(u64, u64)> {
 /// Returns only the public part of a keyring.
 pub(crate) fn authority(keyring: &Keyring) -> v0::Authority {
     let certificates = keyring.client_authorities();
-    let fingerprint =
-        Fingerprint::of_first(&certificates).map(|it| it.to_string()).unwrap_or_default();
+    let fingerprint = Fingerprint::of_first(&certificates).map_or_default(|it| it.to_string());
     v0::Authority { certificates, fingerprint, is_rotating: keyring.is_rotating() }
 }

@@ -13,16 +13,16 @@ use crate::limits::GRPC_LIST_BYTES_MAX;
 pub(crate) fn run(view: &WorkflowRunView) -> v0::Run {
     let job = &*view.view.job;
     let run = job.workflow_run();
-    let definitions = run.map(|run| steps(&run.workflow)).unwrap_or_default();
+    let definitions = run.map_or_default(|run| steps(&run.workflow));
     let failure = run.and_then(|run| run.failure.as_ref());
     let resumed_from = run.filter(|run| run.is_resumed).map(|_| job.retry_from);
     v0::Run {
         job: Some(super::job(&view.view)),
         steps: definitions.into_iter().zip(&view.steps).map(run_step).collect(),
         started_at: job.started_at().map(timestamp),
-        failed_step: failure.map(|failure| failure.step.clone()).unwrap_or_default(),
-        failed_job_id: failure.map(|failure| failure.job.to_string()).unwrap_or_default(),
-        resumed_from_id: resumed_from.map(|id| id.to_string()).unwrap_or_default(),
+        failed_step: failure.map_or_default(|failure| failure.step.clone()),
+        failed_job_id: failure.map_or_default(|failure| failure.job.to_string()),
+        resumed_from_id: resumed_from.map_or_default(|id| id.to_string()),
     }
 }
 
@@ -136,7 +136,7 @@ pub(super) fn approval(approval: &Approval) -> v0::Approval {
         message: approval.message.clone(),
         times_out_at: approval.times_out_at.map(timestamp),
         decision: verdict.to_owned(),
-        by: decision.map(|it| it.by.clone()).unwrap_or_default(),
-        comment: decision.map(|it| it.comment.clone()).unwrap_or_default(),
+        by: decision.map_or_default(|it| it.by.clone()),
+        comment: decision.map_or_default(|it| it.comment.clone()),
     }
 }

@@ -110,7 +110,7 @@ async fn grpc(cluster: &TestCluster, operation: Operation, authorization: &str) 
     let Err(status) = call(cluster, &format!("/{service}/{method}"), authorization).await else {
         return Code::Ok;
     };
-    let reason = status.get_details_error_info().map(|info| info.reason).unwrap_or_default();
+    let reason = status.get_details_error_info().map_or_default(|info| info.reason);
     let code = status.code();
     assert_eq!(code == Code::Unauthenticated, reason == "NOT_AUTHENTICATED", "{status:?}");
     assert_eq!(code == Code::PermissionDenied, reason == "NOT_AUTHORIZED", "{status:?}");

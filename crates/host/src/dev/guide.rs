@@ -112,7 +112,7 @@ fn examples(plan: &Plan) -> Result<Examples, ConfigError> {
 pub(super) fn exit_notice(plan: &Plan, end: &ReplicaExit) -> String {
     let config =
         plan.layouts.iter().find(|layout| layout.id == end.id).map(|layout| &layout.config);
-    let config = config.map(|path| path.display().to_string()).unwrap_or_default();
+    let config = config.map_or_default(|path| path.display().to_string());
     format!(
         "Replica {} has exited ({}). Its log ends with:\n{}To restart it, run this in another \
          terminal:\n\n  {} serve --config {config} --stop-on-stdin-eof < {}\n\nIt will stop with \

@@ -103,7 +103,7 @@ impl Reader<'_> {
         };
         if kind.ends_with("List") {
             let mut before = from;
-            for item in object.take("items").map(Node::into_list).unwrap_or_default() {
+            for item in object.take("items").map_or_default(Node::into_list) {
                 let last = item.last;
                 self.object(item, before);
                 before = last + 1;
@@ -122,7 +122,7 @@ impl Reader<'_> {
             self.plan.parts.push(Item::Comment(above));
         }
         let name = object.take("metadata").and_then(|mut data| data.take_text("name"));
-        let name = name.map(|(name, _)| format!(" {name}")).unwrap_or_default();
+        let name = name.map_or_default(|(name, _)| format!(" {name}"));
         let what = format!("{kind}{name} ({place}): not imported, because it is not a CronJob.");
         self.plan.parts.push(Item::Remark(what));
     }

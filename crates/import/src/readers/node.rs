@@ -141,8 +141,7 @@ impl Node {
     pub(crate) fn describe(&self, name: &Name, source: &InputFile) -> String {
         const CHARS_MAX: usize = 60;
         let is_short = |text: &&str| text.chars().count() <= CHARS_MAX && !text.contains('\n');
-        let shown =
-            self.as_text().filter(is_short).map(|text| format!(": {text}")).unwrap_or_default();
+        let shown = self.as_text().filter(is_short).map_or_default(|text| format!(": {text}"));
         format!("{}{shown} ({})", name.text, source.lines(name.line, self.last))
     }
 

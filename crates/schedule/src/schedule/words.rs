@@ -128,7 +128,7 @@ fn dates(days: &Values, months: &[u8], weekdays: &Values) -> Option<String> {
     let mut by_week = ranges(&week, weekday);
     by_week
         .extend(weekdays.month_days.iter().map(|day| format!("{} of the month", month_day(*day))));
-    let in_months = months.as_ref().map(|months| format!(" in {months}")).unwrap_or_default();
+    let in_months = months.as_ref().map_or_default(|months| format!(" in {months}"));
     let is_either = !days.is_starred && !weekdays.is_starred;
     match (days.count() < 31, weekdays.count() < 7, is_either) {
         (true, true, true) => {

@@ -46,7 +46,7 @@ pub(super) async fn refresh(
     mut route: Route,
     cluster: &Cluster,
 ) -> Infallible {
-    let Some(file) = config.pinned_ca() else { return std::future::pending().await };
+    let Some(file) = config.pinned_ca() else { std::future::pending().await };
     let (mut announced, mut pause) = (route.authorities.subscribe(), Duration::ZERO);
     announced.mark_changed();
     loop {

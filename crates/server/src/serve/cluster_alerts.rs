@@ -34,7 +34,7 @@ pub(crate) async fn run(
     data_dir: PathBuf,
 ) -> Infallible {
     let commit_error = CommitError::default();
-    let Some(sender) = sender else { return report_conditions(&replica, &commit_error).await };
+    let Some(sender) = sender else { report_conditions(&replica, &commit_error).await };
     tokio::select! {
         never = report_conditions(&replica, &commit_error) => never,
         never = outage::run(&replica, &sender, &data_dir, &commit_error) => never,

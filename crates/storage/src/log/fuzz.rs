@@ -23,7 +23,7 @@ fn the_records_of_a_segment_are_followed_or_refused() {
     bolero::check!().for_each(|bytes| {
         // Well-formed records in any order, with indexes that are often adjacent or extreme.
         let mut records = Vec::new();
-        for pair in bytes.chunks_exact(2) {
+        for pair in bytes.as_chunks::<2>().0 {
             let index = [0, 1, 2, 3, 4, 5, u64::MAX - 1, u64::MAX][usize::from(pair[1] % 8)];
             let record = match pair[0] % 6 {
                 0 => Record::Begin { bytes: 512, span: Some((u64::from(pair[1] / 64), index)) },

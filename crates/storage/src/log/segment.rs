@@ -12,7 +12,6 @@ use rustix::{
     io::Errno,
 };
 
-use crate::database::StorageBackend as _;
 use crate::directory::reserve;
 use crate::directory::{io_error, names, remove_file, with_suffix};
 use crate::disk::{DiskFile, Health};

@@ -154,7 +154,10 @@ fn batches_up_to_the_size_limit_round_trip() {
     output.sync().unwrap();
     drop(output);
     let read = open(&temp).read(DAY, &JOB, 0, usize::MAX).unwrap();
-    assert!(read.into_iter().map(|batch| batch.bytes).collect::<Vec<_>>() == batches);
+    assert!(
+        read.into_iter().map(|batch| batch.bytes).collect::<Vec<_>>() == batches,
+        "the batches differ"
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::checked::{Fields, seal, unseal};
 use crate::database::{
-    Commit, Database, Fault, ReadTransaction, TableDefinition, WriteTransaction,
+    Commit, Database, Fault, ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction,
 };
 use crate::limits::CLEAR_STEP_CHUNKS;
 
@@ -66,7 +66,7 @@ impl Slot {
 
     pub(super) fn chunk(self, txn: &ReadTransaction, number: u32) -> Result<Vec<u8>, Fault> {
         let key = (self.generation, number);
-        let sealed = txn.open_table(CHUNKS)?.get(key)?;
+        let sealed = txn.open_table(CHUNKS)?.get_owned(key)?;
         let chunk = sealed.as_ref().and_then(|sealed| unseal(&context(key), sealed.value()));
         chunk.map(<[u8]>::to_vec).ok_or_else(|| {
             Fault::damaged(format!("chunk {number} of the checkpoint is damaged or missing"))
@@ -101,7 +101,7 @@ pub(super) fn header(database: &Database) -> Result<Option<CheckpointHeader>, Er
 }
 
 pub(crate) fn stored(txn: &ReadTransaction) -> Result<Option<Stored>, Fault> {
-    let Some(sealed) = txn.open_table(CURRENT)?.get(ROW)? else { return Ok(None) };
+    let Some(sealed) = txn.open_table(CURRENT)?.get_owned(ROW)? else { return Ok(None) };
     let decode = || {
         let mut fields = Fields(unseal(ROW.as_bytes(), sealed.value())?);
         let (generation, chunks, index) = (fields.u64()?, fields.u32()?, fields.u64()?);

@@ -259,7 +259,7 @@ pub(super) fn keys(
     };
     if is_oldest_first {
         let from = after.map_or(Included(lowest.as_slice()), Excluded);
-        let range = table.range::<&[u8]>((from, Excluded(beyond.as_slice())))?;
+        let range = table.range((from, Excluded(beyond.as_slice())))?;
         range.take(limit).try_for_each(|entry| keep(entry?.0.value()))?;
     } else {
         let range = table.range(lowest.as_slice()..after.unwrap_or(&beyond))?;
@@ -293,7 +293,7 @@ pub(super) fn oldest(
     let mut first = Vec::new();
     let after = after.map(Ended::encode);
     let start = after.as_ref().map_or(Bound::Unbounded, |key| Bound::Excluded(key.as_slice()));
-    for entry in table.range::<&[u8]>((start, Bound::Unbounded))?.take(limit) {
+    for entry in table.range((start, Bound::Unbounded))?.take(limit) {
         let end = Ended::decode(entry?.0.value());
         first.push(end.ok_or_else(|| Fault::damaged("an index key is too short"))?);
     }

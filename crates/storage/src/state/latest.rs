@@ -10,7 +10,7 @@ use std::ops::Bound;
 use super::history::{self, BY_ACTION, BY_END};
 use super::record::{Ended, Filter, Key};
 use super::records;
-use crate::database::{Fault, ReadTransaction};
+use crate::database::{Fault, ReadTransaction, ReadableTable as _};
 
 /// A query for the records that ended last.
 #[derive(Debug, Clone, Default)]
@@ -58,7 +58,7 @@ pub(super) fn find(txn: &ReadTransaction, query: &Latest) -> Result<Vec<Vec<u8>>
     let before = query.before.map(Ended::encode);
     let end = before.as_ref().map_or(Bound::Unbounded, |key| Bound::Excluded(key.as_slice()));
     let mut bodies = Bodies::default();
-    for entry in ends.range::<&[u8]>((Bound::Unbounded, end))?.rev() {
+    for entry in ends.range((Bound::Unbounded, end))?.rev() {
         let ended = Ended::decode(entry?.0.value()).ok_or_else(short_key)?;
         if ended.at < query.since || bodies.is_full(query) {
             break;

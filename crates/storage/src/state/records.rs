@@ -242,10 +242,10 @@ pub(crate) fn location(txn: &ReadTransaction, id: &[u8; 16]) -> Result<Location,
 
 pub(super) fn read(txn: &ReadTransaction, location: Location) -> Result<Option<Record>, Fault> {
     let (id, sealed) = match location {
-        Location::ById(id) => (id, txn.open_table(RECORDS)?.get(id)?),
+        Location::ById(id) => (id, txn.open_table(RECORDS)?.get_owned(id)?),
         Location::ByTime(key) => {
             let Some(table) = open_if_exists(txn, HASHED)? else { return Ok(None) };
-            (key.id, table.get(&key.encode())?)
+            (key.id, table.get_owned(&key.encode())?)
         }
     };
     sealed.map(|sealed| decode(id, sealed.value())).transpose()
@@ -270,7 +270,7 @@ fn ids(
             let (lowest, highest) = id_index::ids(&entry).into_inner();
             let key = |id| stored_key(id, id_index::time(&entry)).encode();
             let (from, to) = (key(first.max(lowest)), key(last.min(highest)));
-            for row in hashed.range::<&[u8; Key::BYTES]>(&from..=&to)?.take(limit) {
+            for row in hashed.range(&from..=&to)?.take(limit) {
                 found.insert(decode_key(row?.0.value()).id);
             }
         }
@@ -320,7 +320,7 @@ fn scan(
         }
     }
     let Some(hashed) = hashed else { return Ok(()) };
-    for row in hashed.range::<&[u8; Key::BYTES]>((after_key.as_ref(), Unbounded))? {
+    for row in hashed.range((after_key.as_ref(), Unbounded))? {
         let (key, sealed) = row?;
         let key = decode_key(key.value());
         if !each(Location::ByTime(key), decode(key.id, sealed.value())?) {

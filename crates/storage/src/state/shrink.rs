@@ -209,6 +209,6 @@ impl Copy<'_> {
     }
 
     fn take_touched(&self) -> BTreeSet<[u8; 16]> {
-        self.store.writer().touched.as_mut().map(std::mem::take).unwrap_or_default()
+        self.store.writer().touched.as_mut().map_or_default(std::mem::take)
     }
 }

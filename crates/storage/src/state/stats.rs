@@ -7,7 +7,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::{StateStore, fits};
 use crate::Error;
 use crate::checked::{seal, unseal};
-use crate::database::{Fault, ReadTransaction, TableDefinition, WriteTransaction, open_if_exists};
+use crate::database::{
+    Fault, ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction, open_if_exists,
+};
 use crate::directory::check_free_space;
 use crate::limits::RECORD_BYTES_MAX;
 
@@ -73,7 +75,7 @@ pub(super) fn get(txn: &ReadTransaction, keys: Vec<Vec<u8>>) -> Result<Vec<Stats
     let mut rows = Vec::with_capacity(keys.len());
     for key in keys {
         let sealed = table.as_ref().map(|table| table.get(key.as_slice())).transpose()?.flatten();
-        let body = sealed.map(|sealed| body_of(&key, sealed.value())).unwrap_or_default();
+        let body = sealed.map_or_default(|sealed| body_of(&key, sealed.value()));
         rows.push(StatsRow { key, body });
     }
     Ok(rows)
@@ -86,7 +88,7 @@ pub(crate) fn page(
 ) -> Result<Vec<StatsRow>, Fault> {
     let Some(table) = open_if_exists(txn, STATS)? else { return Ok(Vec::new()) };
     let (mut rows, mut bytes) = (Vec::new(), 0);
-    for entry in table.range::<&[u8]>((after.map_or(Unbounded, Excluded), Unbounded))? {
+    for entry in table.range((after.map_or(Unbounded, Excluded), Unbounded))? {
         let (key, sealed) = entry?;
         bytes += sealed.value().len();
         rows.push(StatsRow {

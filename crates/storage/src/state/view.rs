@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::checked::Fields;
-use crate::database::{Fault, Pinned};
+use crate::database::{Fault, Pinned, ReadableTable as _};
 use crate::limits::ZONE_BITS;
 use crate::{Error, StateStore};
 

@@ -46,7 +46,7 @@ fn acknowledge(what: &str) {
 
 /// Creates stores in a loop.
 fn create(dir: &Path) {
-    for number in 0.. {
+    for number in 0..u32::MAX {
         acknowledge(&format!("begin {number}"));
         drop(Store::open(&dir.join(number.to_string()), IDENTITY).unwrap());
         acknowledge(&format!("end {number}"));

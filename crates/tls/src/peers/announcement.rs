@@ -14,7 +14,6 @@ use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use webpki::EndEntityCert;
 
@@ -85,7 +84,7 @@ fn is_authentic(
 ) -> bool {
     let verify = || {
         let roots = Pem::in_memory(KEYRING_FILE.into(), own.client_authorities()).roots().ok()?;
-        let provider = Arc::new(default_provider());
+        let provider = crate::crypto_provider();
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
         let verifier = verifier.build().ok()?;
         let name = ServerName::try_from(format!("{oldest}{GENERATION_SUFFIX}")).ok()?;

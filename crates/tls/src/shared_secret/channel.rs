@@ -6,7 +6,6 @@
 use std::io;
 use std::sync::{Arc, LazyLock};
 
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::version::TLS13;
 use rustls::{ConnectionCommon, ProtocolVersion, ServerConfig};
@@ -79,7 +78,7 @@ fn acceptor() -> io::Result<TlsAcceptor> {
 fn self_signed() -> Result<ServerConfig, Box<dyn std::error::Error>> {
     let key = rcgen::KeyPair::generate()?;
     let chain = vec![rcgen::CertificateParams::default().self_signed(&key)?.der().clone()];
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ServerConfig::builder_with_provider(crate::crypto_provider())
         .with_protocol_versions(&[&TLS13])?
         .with_no_client_auth()
         .with_single_cert(chain, PrivatePkcs8KeyDer::from(key.serialize_der()).into())?;

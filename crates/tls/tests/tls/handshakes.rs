@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::version::TLS13;
@@ -183,7 +182,7 @@ async fn rejection_for(authority: &Authority, names: &[&str], listening: &Peers)
     roots.add(ca).unwrap();
     let chain = vec![CertificateDer::from_pem_file(&files.certificate).unwrap()];
     let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ClientConfig::builder_with_provider(stint_tls::crypto_provider())
         .with_protocol_versions(&[&TLS13])
         .unwrap()
         .with_root_certificates(roots)

@@ -78,7 +78,7 @@ fn history_counts(app: &App) -> String {
 
 /// Returns the first cluster warning, and the number of further ones.
 pub(crate) fn warning(app: &App) -> Option<String> {
-    let warned = app.data.cluster.as_ref().map(warnings).unwrap_or_default();
+    let warned = app.data.cluster.as_ref().map_or_default(warnings);
     let first = warned.first()?;
     let more = warned.len() - 1;
     Some(if more > 0 { format!("({more} more on tab 5) {first}") } else { first.clone() })

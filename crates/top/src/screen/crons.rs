@@ -56,7 +56,7 @@ fn result(cron: &Cron, now: SystemTime) -> Cell {
     } else if health.missing {
         ("missing".to_owned(), Tone::Bad)
     } else {
-        let status = health.last_run.map(|last| text::plain(&last.status)).unwrap_or_default();
+        let status = health.last_run.map_or_default(|last| text::plain(&last.status));
         (status, if cron.is_paused { Tone::Warn } else { Tone::Plain })
     };
     let paused = if cron.is_paused {

@@ -388,7 +388,7 @@ impl Agent {
 async fn fetch(cluster: &Cluster, known: u64) -> Option<ActionCatalog> {
     let mut all = ActionCatalog { number: u64::MAX, actions: Vec::new(), has_more: true };
     while all.has_more {
-        let after = all.actions.last().map(|last| last.name.clone()).unwrap_or_default();
+        let after = all.actions.last().map_or_default(|last| last.name.clone());
         let Ok(page) = cluster.declared(known, after).await else {
             tokio::time::sleep(APPEND_RETRY_PAUSE).await;
             return None;

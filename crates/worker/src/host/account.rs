@@ -84,7 +84,7 @@ fn account(
         _ => vec![gid.as_raw()],
     };
     let name = |what: &str, name: &Option<String>| {
-        name.as_ref().map(|name| format!("{what} \"{name}\"")).unwrap_or_default()
+        name.as_ref().map_or_default(|name| format!("{what} \"{name}\""))
     };
     let parts = [name("user", user), name("group", group)];
     let label = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");

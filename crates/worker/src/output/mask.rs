@@ -67,7 +67,7 @@ impl Mask {
 
     /// Returns the secrets, so that an upgrade can pass them to the upgraded executable.
     pub(crate) fn secrets(&self) -> Vec<String> {
-        self.0.as_ref().map(|patterns| patterns.secrets.clone()).unwrap_or_default()
+        self.0.as_ref().map_or_default(|patterns| patterns.secrets.clone())
     }
 
     /// Returns whether `text` contains a credential. A short one counts only as a whole word.

@@ -110,9 +110,10 @@ pub(crate) async fn report_background(sink: OutputSink, code: i32) -> Infallible
     loop {
         tokio::time::sleep(BACKGROUND_REPORT_PAUSE).await;
         if propose(sink.clone(), progress.clone()).await {
-            return std::future::pending().await;
+            break;
         }
     }
+    std::future::pending().await
 }
 
 /// Proposes a report once, and returns whether it was stored. A failure is harmless, including when the replicas are

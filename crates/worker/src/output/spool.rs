@@ -77,7 +77,7 @@ impl Spool {
     fn grow(&mut self) -> bool {
         let add = |all: usize| Some(all + SPOOL_STEP_BYTES).filter(|all| *all <= SPOOLS_BYTES_MAX);
         let has_grown = self.reserved < SPOOL_BYTES_MAX
-            && RESERVED.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+            && RESERVED.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         if has_grown {
             self.reserved += SPOOL_STEP_BYTES;
         }

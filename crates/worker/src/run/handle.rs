@@ -410,7 +410,7 @@ pub(crate) async fn clean_up(
         let are_killed = tokio::task::spawn_blocking(ending).await.unwrap_or(false);
         drop(process);
         if !are_killed {
-            let names = leftovers.map(|names| format!(": {names}")).unwrap_or_default();
+            let names = leftovers.map_or_default(|names| format!(": {names}"));
             return Some(format!("could not kill all processes that the job left running{names}"));
         }
     }

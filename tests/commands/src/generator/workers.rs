@@ -55,7 +55,7 @@ impl Generator<'_> {
     fn registration(&self, id: WorkerId) -> Registration {
         let known = self.state().worker(id);
         let repeated = known.filter(|_| self.is_faulty(8)).map(|worker| worker.incarnation);
-        let epoch = known.map(|worker| worker.epoch).unwrap_or_default();
+        let epoch = known.map_or_default(|worker| worker.epoch);
         let previous = self.uses(Feature::Disconnects, 2).then(|| {
             let recorded = Previous { epoch: Epoch(0), recorded_epoch: epoch, recorded_claims: 3 };
             self.one_of(&[Previous { epoch, ..Previous::default() }, recorded])
@@ -73,7 +73,7 @@ impl Generator<'_> {
     }
 
     pub(super) fn confirm(&mut self, worker: WorkerId) {
-        let epoch = self.state().worker(worker).map(|worker| worker.epoch).unwrap_or_default();
+        let epoch = self.state().worker(worker).map_or_default(|worker| worker.epoch);
         self.propose(Command::Confirm { worker, epoch });
     }
 

@@ -74,7 +74,7 @@ fn check_worker(job: &Job, state: &State) -> Checked {
     let is_meant = if let Some(declared) = declared {
         // A generated condition has one term that can hold, which comes first.
         let term = |it: &Selector| it.text().split(" || ").next().unwrap_or_default().to_owned();
-        let named = declared.offer.selector().map(term).unwrap_or_default();
+        let named = declared.offer.selector().map_or_default(term);
         conditions(worker).into_iter().any(|it| Some(it) == own || named.starts_with(&term(it)))
     } else {
         let mut offering = state.workers().filter(|it| it.actions.contains_key(action));

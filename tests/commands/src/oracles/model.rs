@@ -431,8 +431,7 @@ impl Model {
     fn retry(&mut self, i: usize) {
         let failed = self.jobs[i].job.clone();
         let now = Timestamp::from_ms(self.now);
-        let backoff =
-            failed.extra().attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
+        let backoff = failed.extra().attempts.last().map_or_default(|run| run.traits.backoff);
         let wait = backoff.wait(failed.retries_total - failed.retries_left, failed.id);
         let id = failed.id.derive(now, "retry");
         let (left, total) = (failed.retries_left - 1, failed.retries_total);

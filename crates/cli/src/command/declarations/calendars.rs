@@ -38,7 +38,7 @@ fn by_day(text: &str, calendar: &Calendar) -> String {
     // A day that is both added and removed has only moved to another row.
     for day in added.symmetric_difference(&removed) {
         let sign = if added.contains(day) { '+' } else { '-' };
-        let names = calendar.events.get(day).map(|names| names.join("; ")).unwrap_or_default();
+        let names = calendar.events.get(day).map_or_default(|names| names.join("; "));
         let line = format!("    {sign} {day}  {}", names.replace('\n', " "));
         lines.push(line.trim_end().to_owned());
     }

@@ -85,8 +85,7 @@ async fn only_set(caller: &Caller) -> anyhow::Result<String> {
 
 fn list(all: &[v0::Revision]) -> String {
     let rows = all.iter().map(|it| {
-        let rollback =
-            it.rollback_of.map(|number| format!("rollback to {number}: ")).unwrap_or_default();
+        let rollback = it.rollback_of.map_or_default(|number| format!("rollback to {number}: "));
         [
             plain(&it.set),
             it.number.to_string(),

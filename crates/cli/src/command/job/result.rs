@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Read as _, Seek as _, Take};
 
 use anyhow::{Context as _, ensure};
+use digest_io::IoWrapper;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use stint_client::{is_over, v0};
@@ -86,10 +87,10 @@ fn open_verified(reference: &v0::ResultReference) -> anyhow::Result<Take<File>> 
         found.is_file() && found.len() == reference.bytes,
         "the local file has a different size"
     );
-    let (mut file, mut hash) = (File::open(&reference.location)?, Sha256::new());
+    let (mut file, mut hash) = (File::open(&reference.location)?, IoWrapper(Sha256::new()));
     io::copy(&mut (&file).take(reference.bytes), &mut hash)?;
     ensure!(
-        format!("{:x}", hash.finalize()) == reference.sha256,
+        hex::encode(hash.0.finalize()) == reference.sha256,
         "the local file has a different checksum"
     );
     file.rewind()?;

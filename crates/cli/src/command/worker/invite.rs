@@ -46,7 +46,7 @@ fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Usage> {
 fn print_command(invited: &v0::InviteWorkerResponse, ca: Option<&Path>) -> Result<(), Error> {
     let parsed = Invitation::parse(&invited.invitation).ok();
     let is_local = parsed.iter().flat_map(|it| &it.peers).all(|(_, address)| is_loopback(address));
-    let until = invited.expires_at.as_ref().map(local::with_zone_name).unwrap_or_default();
+    let until = invited.expires_at.as_ref().map_or_default(local::with_zone_name);
     let workers = counted(invited.uses, "worker");
     note(&format!("{workers} can join with this command until {until}; it is shown only once:"));
     let invitation = shell_word(&invited.invitation);

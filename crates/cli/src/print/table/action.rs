@@ -34,7 +34,7 @@ pub(crate) fn action(action: &v0::Action) -> String {
         ("prefer", Field::text(&action.prefer)),
         ("on worker loss", Field::text(&action.on_worker_loss)),
         ("disconnect timeout", Field::text(&action.disconnect_timeout)),
-        ("backoff", Field::Text(action.backoff.as_ref().map(backoff).unwrap_or_default())),
+        ("backoff", Field::Text(action.backoff.as_ref().map_or_default(backoff))),
         ("deadline", Field::text(&action.deadline)),
         ("stop timeout", Field::text(&action.stop_timeout)),
         ("retries", Field::Text(action.retries.to_string())),

@@ -23,7 +23,7 @@ pub(crate) fn crons(crons: &[v0::Cron]) -> String {
             zone(cron),
             next_run(cron, local::brief),
             cron.last_tick.as_ref().map_or_else(|| "-".to_owned(), local::brief),
-            or_dash(&last_run(cron).map(|(status, _)| status).unwrap_or_default()),
+            or_dash(&last_run(cron).map_or_default(|(status, _)| status)),
             or_dash(&failing.unwrap_or_default()),
         ];
         let hold = are_held.then(|| held(cron.maintenance.as_ref()));

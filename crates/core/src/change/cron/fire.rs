@@ -61,7 +61,7 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
     for record in &records {
         let Some(what) = skip_notification(state, cron, record) else { continue };
         let worker = record.worker.filter(|_| !state.level.replays(OldRule::NoHostNames));
-        let host = worker.map(|id| notify::host_name(state, id)).unwrap_or_default();
+        let host = worker.map_or_default(|id| notify::host_name(state, id));
         notify::notify(state, events, &Notification { host: Detail::verbatim(&host), ..what });
     }
     if cron.policy.everywhere {
@@ -294,7 +294,7 @@ fn start(
     };
     // The id is derived from the cron, its generation and the tick, so each tick maps to one job.
     let base = JobId::from_bytes(cron.id.to_bytes());
-    let on = worker.map(|id| format!(" on {id}")).unwrap_or_default();
+    let on = worker.map_or_default(|id| format!(" on {id}"));
     let id = new_job::free_id(state, base, tick.at, format!("tick of {}{on}", cron.generation));
     let link = CronLink { id: cron.id, tick: Some(tick.at) };
     let new = NewJob {

@@ -101,7 +101,7 @@ impl StepParameters {
     pub(super) fn fill(&self, state: &State, job: &Job, item: &str) -> Result<Filled, Phrase> {
         let mut spec = job.spec.clone();
         if !self.all.is_empty() {
-            let mut all = spec.parameters.as_ref().map(BTreeMap::from).unwrap_or_default();
+            let mut all = spec.parameters.as_ref().map_or_default(BTreeMap::from);
             let (mut bytes, mut reader) = (0, JsonReader::default());
             let mut encodings = Vec::new();
             let of_item = self.list_encoding.as_deref().zip(job.step().and_then(|link| link.item));

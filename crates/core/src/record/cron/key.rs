@@ -19,7 +19,7 @@ pub struct CronKey {
 impl CronKey {
     /// Describes the cron in a reply, which must keep the wording of released versions.
     pub(crate) fn in_reply(&self) -> String {
-        let name = self.name.as_ref().map(|name| format!(" \"{name}\"")).unwrap_or_default();
+        let name = self.name.as_ref().map_or_default(|name| format!(" \"{name}\""));
         format!("the cron{name} of \"{}\"", self.action)
     }
 

@@ -225,7 +225,7 @@ impl Template {
 fn name_before<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "_-.:".contains(c);
     let (name, rest) = text.split_at(text.find(|c| !is_of_name(c))?);
-    Some((name, rest.strip_prefix(end)?)).filter(|_| !name.is_empty())
+    (!name.is_empty()).then_some((name, rest.strip_prefix(end)?))
 }
 
 /// Stops an expansion early, because a short template can repeat a large result thousands of times.

@@ -164,13 +164,13 @@ impl State {
     /// Returns the jobs that a claim for `max` jobs would get now.
     pub fn would_get(&self, worker: WorkerId, max: usize) -> Vec<JobId> {
         let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
-        worker.map(|worker| self.pick(worker, max)).unwrap_or_default()
+        worker.map_or_default(|worker| self.pick(worker, max))
     }
 
     /// Returns the jobs that a busy worker's claim would get now.
     pub fn would_get_exempt(&self, worker: WorkerId, exemption: Exemption) -> Vec<JobId> {
         let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
-        worker.map(|worker| self.pick_exempt(worker, exemption)).unwrap_or_default()
+        worker.map_or_default(|worker| self.pick_exempt(worker, exemption))
     }
 }
 

@@ -262,7 +262,7 @@ fn scheduled(cron: &Cron) -> String {
         Some(0) => "none".to_owned(),
         value => value.unwrap_or(0).to_string(),
     };
-    let set = cron.set.as_ref().map(|set| format!(", of set {set}")).unwrap_or_default();
+    let set = cron.set.as_ref().map_or_default(|set| format!(", of set {set}"));
     format!(
         "of {action}: {schedule} in {zone}, generation {generation}, retries {retries}, next {next}{set}"
     )

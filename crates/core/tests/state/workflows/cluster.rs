@@ -315,7 +315,7 @@ impl Cluster {
 
     /// Returns the description of a job's end reason.
     pub(crate) fn detail(&self, id: JobId) -> String {
-        self.job(id).end_reason().map(|reason| reason.detail.to_string()).unwrap_or_default()
+        self.job(id).end_reason().map_or_default(|reason| reason.detail.to_string())
     }
 
     /// Claims as many jobs as one claim can, and returns them.

@@ -181,7 +181,7 @@ impl Offsets {
             ),
             Self::Listed(changes) => {
                 let last = changes.range(..=utc).next_back().or_else(|| changes.first_key_value());
-                last.map(|(_, offset)| *offset).unwrap_or_default()
+                last.map_or_default(|(_, offset)| *offset)
             }
         }
     }

@@ -37,7 +37,7 @@ impl Reader {
     ) -> Option<String> {
         let read = value.and_then(|value| table::<DefaultsTable>("defaults", value, errors));
         let DefaultsTable { time_zone, notify, r#where, prefer, late, slow, deadline, retries } =
-            read.map(|read| read.value).unwrap_or_default();
+            read.map_or_default(|read| read.value);
         self.defaults = Defaults { r#where, prefer, deadline, retries };
         if late.is_some() || slow.is_some() {
             let alarms = Alerts { late: late.read(), slow: slow.read(), ..Alerts::default() };

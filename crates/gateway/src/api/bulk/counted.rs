@@ -23,7 +23,7 @@ impl Counted {
     }
 
     pub(super) fn text(&self) -> String {
-        let bounds = self.bounds.map(|at| at.map(|at| at.as_ms().to_string()).unwrap_or_default());
+        let bounds = self.bounds.map(|at| at.map_or_default(|at| at.as_ms().to_string()));
         let text = format!("{}-{}-{}", self.up_to, self.at.as_ms(), bounds.join("-"));
         text.trim_end_matches('-').to_owned()
     }

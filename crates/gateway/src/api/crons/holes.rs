@@ -21,8 +21,7 @@ impl Api {
         let days = self.replica.with_state(|state| state.allowed_days(&cron.policy));
         let cron = Arc::clone(cron);
         // A schedule written by a newer version may not parse here.
-        let list =
-            move || Timeline::of(&cron, days).map(|it| by_day(&cron, &it)).unwrap_or_default();
+        let list = move || Timeline::of(&cron, days).map_or_default(|it| by_day(&cron, &it));
         Ok(blocking(list).await.map_err(|_| Error::ShuttingDown)?)
     }
 }

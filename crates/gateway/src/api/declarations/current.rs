@@ -366,7 +366,7 @@ pub(super) fn read(declared: &DeclaredAction) -> Result<Action, ApiError> {
 
 /// Builds the error for a stored definition that does not parse, as one from a newer version may not.
 fn unreadable(kind: &str, name: &str, problems: &[Problem]) -> ApiError {
-    let reason = problems.first().map(ToString::to_string).unwrap_or_default();
+    let reason = problems.first().map_or_default(ToString::to_string);
     let what =
         format!("this replica cannot read the {kind} \"{name}\" ({reason}); try another replica");
     Error::Unavailable(what).into()

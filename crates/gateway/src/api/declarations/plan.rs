@@ -136,7 +136,7 @@ fn describe(difference: &stint_declare::Difference, jobs: Option<(u64, String)>)
         Some((count, line)) => (count, format!("{difference}\n    ! {line}")),
         None => (0, difference.to_string()),
     };
-    let (action, name) = (action.map(String::from).unwrap_or_default(), name.unwrap_or_default());
+    let (action, name) = (action.map_or_default(String::from), name.unwrap_or_default());
     v0::Difference {
         change: change.to_owned(),
         kind: kind.to_owned(),

@@ -53,13 +53,12 @@ pub fn job_of_json(text: &str) -> Result<v0::SubmitJobRequest, String> {
     let request = request_of(text, true).map_err(|error| error.to_string())?;
     let job = Submission::from_request(request.clone()).map_err(|error| error.to_string())?;
     // The command line derives idempotency keys from the request, so equal values must be spelled alike.
-    let duration =
-        |timeout: Option<Timeout>| timeout.map(|it| it.text().to_owned()).unwrap_or_default();
+    let duration = |timeout: Option<Timeout>| timeout.map_or_default(|it| it.text().to_owned());
     let selector = job.policy.placement.as_ref().and_then(|it| it.selector.as_ref());
     Ok(v0::SubmitJobRequest {
         deadline: duration(job.spec.deadline),
         stop_timeout: duration(job.spec.stop_timeout),
-        r#where: selector.map(ToString::to_string).unwrap_or_default(),
+        r#where: selector.map_or_default(ToString::to_string),
         ..request
     })
 }

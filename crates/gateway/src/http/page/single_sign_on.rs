@@ -70,7 +70,7 @@ struct Flow<'a> {
 pub(super) fn start_url(api: &Api, next: &str) -> String {
     let url =
         |sign_ins: &SignIns| format!("{}{START_PATH}?next={}", sign_ins.config.url, encode(next));
-    api.sign_ins.as_ref().map(url).unwrap_or_default()
+    api.sign_ins.as_ref().map_or_default(url)
 }
 
 pub(super) async fn receive(

@@ -35,7 +35,7 @@ impl Reader<'_> {
             self.comments.move_to(&mut action.keys, "stop_timeout", line);
         }
         let place = self.source.lines(pod.first, pod.last);
-        let containers = pod.take("containers").map(Node::into_list).unwrap_or_default();
+        let containers = pod.take("containers").map_or_default(Node::into_list);
         let mut containers = containers.into_iter();
         let mut container = containers.next().ok_or_else(|| missing_field(&place, "container"))?;
         let account = account(pod, &mut container);
@@ -61,8 +61,8 @@ impl Reader<'_> {
         container.take("name");
         let (image, _) =
             container.take_text("image").ok_or_else(|| missing_field(&place, "image"))?;
-        let command = container.take("command").map(Node::into_texts).unwrap_or_default();
-        let arguments = container.take("args").map(Node::into_texts).unwrap_or_default();
+        let command = container.take("command").map_or_default(Node::into_texts);
+        let arguments = container.take("args").map_or_default(Node::into_texts);
         // `command` replaces the image's entry point. With only `args` we need the entry point, which only
         // the image knows.
         let needs_docker_run = command.is_empty() && !arguments.is_empty();
@@ -229,14 +229,14 @@ struct Variable {
 /// Describes the source in a `valueFrom`.
 fn origin(from: Node) -> String {
     for (kind, mut from) in from.into_pairs() {
-        let name = from.take_text("name").map(|(name, _)| name).unwrap_or_default();
+        let name = from.take_text("name").map_or_default(|(name, _)| name);
         match (kind.text.as_str(), from.take_text("key")) {
             ("secretKeyRef", Some((key, _))) => return format!(", key {key} of the secret {name}"),
             ("configMapKeyRef", Some((key, _))) => {
                 return format!(", key {key} of the config map {name}");
             }
             ("fieldRef", _) => {
-                let path = from.take_text("fieldPath").map(|(path, _)| path).unwrap_or_default();
+                let path = from.take_text("fieldPath").map_or_default(|(path, _)| path);
                 return format!(", {path} of the pod");
             }
             _ => {}

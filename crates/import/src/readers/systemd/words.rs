@@ -55,7 +55,7 @@ fn take_word(rest: &mut &str) -> Option<(String, bool)> {
                 } else {
                     is_known = false;
                     bytes.push(b'\\');
-                    bytes.extend(chars.next().map(String::from).unwrap_or_default().bytes());
+                    bytes.extend(chars.next().map_or_default(String::from).bytes());
                 }
             }
             (_, _) => bytes.extend(c.encode_utf8(&mut [0; 4]).bytes()),

@@ -148,7 +148,7 @@ impl Segments {
             end = number;
         }
         let mut first = 0;
-        for range in covered.into_iter().chain([end..=end]) {
+        for range in covered.into_iter().chain(std::iter::once(end..=end)) {
             if let Some((&last, _)) = segments.range(first..*range.start()).next_back() {
                 tracing::warn!(first, last, "rebuilding the index of output segments");
                 self.build_index(&(first..=last))?;

@@ -42,10 +42,13 @@ fn a_resumed_migration_copies_each_batch_once() {
     drop(output);
     let output = open(&temp);
     for batch in &batches {
-        assert!(output.read(DAY, &JOB, batch.first_line, 1).unwrap().first() == Some(batch));
+        assert!(
+            output.read(DAY, &JOB, batch.first_line, 1).unwrap().first() == Some(batch),
+            "the batch differs"
+        );
     }
     migrate(&output);
-    assert!(output.read(DAY, &JOB, 0, usize::MAX).unwrap() == batches);
+    assert!(output.read(DAY, &JOB, 0, usize::MAX).unwrap() == batches, "the batches differ");
     output.measure().unwrap();
     assert!(output.bytes() < 3_100_000, "{}", output.bytes());
 }

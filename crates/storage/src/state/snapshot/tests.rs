@@ -196,7 +196,7 @@ fn an_install_does_not_affect_open_readers() {
     receiver.install(receive(&receiver, &other).unwrap()).unwrap();
     assert_eq!(receiver.checkpoint().unwrap().unwrap().header, b"header");
     let rest = std::iter::from_fn(|| reader.next_frame().unwrap());
-    assert!(first.into_iter().chain(rest).collect::<Vec<_>>() == expected);
+    assert!(first.into_iter().chain(rest).collect::<Vec<_>>() == expected, "the records differ");
 }
 
 #[test]

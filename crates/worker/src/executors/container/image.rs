@@ -67,7 +67,7 @@ pub(super) async fn ensure_present(
         )),
         Pull::Missing | Pull::Always => {
             progress.write_note(&format!("pulling {image}")).await;
-            let previous = before.map(|cached| cached.id).unwrap_or_default();
+            let previous = before.map_or_default(|cached| cached.id);
             let id = pull_and_record(run, plan, image, previous, progress).await;
             let id = id.map_err(|why| format!("cannot pull {image}: {why}{}", hint(&why)))?;
             progress.write_note(&format!("pulled {image}: {id}")).await;

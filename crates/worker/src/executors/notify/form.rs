@@ -168,7 +168,7 @@ fn dedup_key(message: &Message, affects_health: bool) -> String {
     };
     let occasion = if affects_health { Occasion::Failure } else { message.notification.occasion };
     // Two clusters may share a service, and have actions with the same name.
-    let cluster = message.cluster.as_ref().map(|id| format!("{id} ")).unwrap_or_default();
+    let cluster = message.cluster.as_ref().map_or_default(|id| format!("{id} "));
     format!("stint {cluster}{} {}", occasion.name(), subject.trim_end())
 }
 

@@ -38,7 +38,7 @@ impl Message {
         let mut lines: Vec<_> = last.map(cleaned).collect();
         lines.reverse();
         let job = notification.job.or((notification.occasion == Occasion::Test).then_some(id));
-        let path = job.map(|job| format!("jobs/{job}")).unwrap_or_default();
+        let path = job.map_or_default(|job| format!("jobs/{job}"));
         let link = page_url.map(|page| format!("{page}/{path}"));
         let (output, detail) =
             (lines.join("\n"), Detail::verbatim(&cleaned(&notification.detail.to_string())));
@@ -179,13 +179,11 @@ impl Message {
             Field::Title => self.title(),
             Field::Text => self.text(MESSAGE_BYTES_MAX),
             Field::Action => notification.subject.action().unwrap_or_default().to_owned(),
-            Field::Schedule => schedule.map(String::from).unwrap_or_default(),
+            Field::Schedule => schedule.map_or_default(String::from),
             Field::Check => check.cloned().unwrap_or_default(),
             Field::At => self.at().to_rfc3339_opts(SecondsFormat::Millis, true),
-            Field::Job => notification.job.map(|job| job.to_string()).unwrap_or_default(),
-            Field::ExitCode => {
-                notification.exit_code.map(|code| code.to_string()).unwrap_or_default()
-            }
+            Field::Job => notification.job.map_or_default(|job| job.to_string()),
+            Field::ExitCode => notification.exit_code.map_or_default(|code| code.to_string()),
             Field::Detail => notification.detail.to_string(),
             Field::Output => notification.output.clone(),
             Field::Link => self.link.clone().unwrap_or_default(),

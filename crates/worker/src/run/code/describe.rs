@@ -159,7 +159,7 @@ fn resolve(context: &Context, action: &Action) -> Result<(Invocation, Mask), Str
 }
 
 fn disconnect_timeout(action: &Action) -> Duration {
-    action.offer().disconnect_timeout(None).map(Duration::from).unwrap_or_default()
+    action.offer().disconnect_timeout(None).map_or_default(Duration::from)
 }
 
 /// Starts the process under a guardian. Blocks.
