@@ -15,7 +15,7 @@ const FAKETIME: &[&str] = &[
 ];
 
 /// Returns the arguments of `env` that make a program use the clock in this file.
-pub(crate) fn variables(clock: &Path) -> [String; 4] {
+pub(crate) fn variables(clock: &Path) -> [String; 5] {
     let library = FAKETIME.iter().find(|file| Path::new(file).exists());
     let library = library.expect("libfaketime is missing (Debian: apt install libfaketime)");
     [
@@ -23,6 +23,8 @@ pub(crate) fn variables(clock: &Path) -> [String; 4] {
         format!("FAKETIME_TIMESTAMP_FILE={}", clock.display()),
         "FAKETIME_NO_CACHE=1".to_owned(),
         "FAKETIME_DONT_FAKE_MONOTONIC=1".to_owned(),
+        // Otherwise a wait on the monotonic clock ends at once, and the threads of jemalloc spin.
+        "FAKETIME_FORCE_MONOTONIC_FIX=0".to_owned(),
     ]
 }
 

@@ -102,7 +102,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     h("fieldset", h("legend", "Next ten runs"), preview),
     h("details", h("summary", "More: parameters, missed runs, overlap"), h("div.grid",
       select("missed", "Missed runs", cron && !cron.isMissedAuto ? cron.missed : "auto", [["auto", "as the action needs"], ["one", "run once"], ["skip", "skip"], ["all", "run each"]]),
-      field("missedWindow", "Missed after", cron?.missedWindow, { placeholder: "10s" }),
+      field("missedWindow", "Missed after", cron?.missedWindow === "10s" ? "" : cron?.missedWindow, { placeholder: "10s" }),
       select("overlap", "On overlap", cron && !cron.isOverlapAuto ? cron.overlap : "auto", [["auto", "as the action needs"], ["allow", "run anyway"], ["skip", "skip the new run"], ["replace", "cancel the previous job"], ["wait", "wait for the previous job"]]),
       field("expires", "Skip if not started within", cron?.expires, { placeholder: "no limit" }),
       field("starts", "First day", cron?.starts, { type: "date" }), field("ends", "Last day", cron?.ends, { type: "date" }),

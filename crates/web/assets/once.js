@@ -32,7 +32,8 @@ addEventListener("keydown", (event) => {
   if (event.key === "Enter" && event.repeat && last.until) settle();
   if (event.key === "Enter" && isRepeat) ignore(event);
 }, true);
-addEventListener("click", (event) => event.isTrusted && isRepeat && ignore(event), true);
+// The press would move the focus.
+for (const name of ["mousedown", "click"]) addEventListener(name, (event) => event.isTrusted && isRepeat && ignore(event), true);
 
 /** Ignores a repeat of the last gesture for a moment, because that gesture has changed what the page offers. */
 export function settle() {

@@ -148,7 +148,9 @@ impl Coverage {
         after: &State,
     ) {
         self.kinds.extend(after.has_pending_work().then_some(PENDING));
-        let is_requeued = |event: &Event| matches!(event, Event::Requeued(_));
+        let is_requeued = |event: &Event| {
+            matches!(event, Event::Requeued(_)) && !matches!(command, Command::Correct { .. })
+        };
         self.kinds.extend(outcome.events.iter().any(is_requeued).then_some(REQUEUED));
         let is_applied = |kind: &&str| outcome.reply.is_ok() || kind.ends_with("RefuseOversized");
         self.kinds.extend(kinds_of(command).into_iter().filter(is_applied));

@@ -218,7 +218,7 @@ def a_set_shows_conflicts_and_rolls_back(cluster, browser):
         browser.click(".title button", "Edit")
         browser.click("dialog button.primary", "Save")
         until("the form to close", lambda: not browser.has("dialog"))
-        assert exported(cluster, "?set=undo") == original
+        assert (now := exported(cluster, "?set=undo")) == original, (now, original)
         browser.go(f"{cluster.url(0)}/actions/flow.only")
         browser.until_text("Step of", "[aria-label='Action details']")
         assert "Remove" not in browser.text(".title")
@@ -242,7 +242,7 @@ def a_set_shows_conflicts_and_rolls_back(cluster, browser):
         assert "theirs" in exported(cluster, "?set=undo"), "nothing is done yet"
         browser.click_twice("dialog button.danger", "Roll back")
         browser.until_text("rollback to r1", "#revisions")
-        assert exported(cluster, "?set=undo") == original
+        assert (now := exported(cluster, "?set=undo")) == original, (now, original)
         assert len(cluster.call("GET", "/revisions?set=undo")["revisions"]) == 3
     finally:
         cluster.call("POST", "/declarations", {"text": 'set = "undo"', "prune": True})

@@ -162,6 +162,7 @@ def every_other_control_counts_a_double_click_once(cluster, browser):
             page.equals_a_fresh_load()
         browser.click_twice("tr[data-key=once] button", "Edit")
         browser.fill("dialog [name=schedule]", "0 3 * * *")
+        browser.until_text("every day", "#preview")
         page.twice("/crons$", ("dialog button.primary", "Save"))
         page.equals_a_fresh_load()
         page.go("/crons/once")
@@ -236,7 +237,7 @@ def a_lost_answer_is_safe_to_repeat(cluster, browser):
     with Page(cluster, browser) as page:
         submit_form(browser)
         choose(browser, "ship")
-        refused(browser, "required")
+        refused(browser, "this parameter is missing")
         browser.js("document.querySelector(\"[name='p:to']\").value = 'staging'; window.losesAnswer = true")
         refused(browser, "it may have started")
         browser.js("window.losesAnswer = false")
@@ -269,8 +270,8 @@ def views_show_repairs_pauses_and_refusals(cluster, browser):
         until("no upcoming runs", lambda: not browser.has(".ticks"))
         page.go("/jobs")
         browser.find("tbody tr")
-        browser.fill("[name=worker]", "no-such-host\n")
-        browser.until_text("no-such-host", ".under .problem")
+        browser.fill("[name=text]", "long" * 300 + "\n")
+        browser.until_text("text", ".under .problem")
         assert not browser.has("tbody tr")
 
 

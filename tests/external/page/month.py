@@ -76,6 +76,7 @@ class Shop:
             "FAKETIME_TIMESTAMP_FILE": str(self.work / "clock"),
             "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            "FAKETIME_FORCE_MONOTONIC_FIX": "0",
         }
         self.cluster = Cluster(stint, settings=["worker.lease_ttl=60s"], environment=environment)
         for replica, host in zip(self.cluster.replicas, HOSTS, strict=True):

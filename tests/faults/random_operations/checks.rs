@@ -22,7 +22,8 @@ impl Operator {
         self.note("the final checks");
         let hosts: Vec<_> = self.members.keys().copied().collect();
         self.until("the work that a restore holds to be released", |operator| {
-            if operator.call(&["maintenance", "list"])?.contains("restore") {
+            if operator.status(operator.via)?["clusterWarnings"].to_string().contains("end restore")
+            {
                 operator.call(&["maintenance", "end", "restore"])?;
             }
             Ok(())

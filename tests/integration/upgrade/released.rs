@@ -127,7 +127,7 @@ fn assert_compatible(mut cluster: Cluster, release: &Path, recorded: &Value) {
         "the idempotency key created a new job: {keyed}"
     );
     call(&["queue", "resume", "sleep"]);
-    if call(&["maintenance", "list"]).contains("restore") {
+    if get(&cluster, "meta/cluster_status")["clusterWarnings"].to_string().contains("end restore") {
         call(&["maintenance", "end", "restore"]);
     }
     let waited = get(&cluster, "jobs?action=sleep");
