@@ -16,7 +16,7 @@ os.environ.update(DJANGO_SETTINGS_MODULE="shop.settings", PGUSER="shop", PGDATAB
 with open("shop/settings.py", "a") as settings:
     # With one process for each action, a test knows that its job gets the previous job's connection.
     settings.write(f"JOB_KEYS.update(where='name == {IDS[0]}', max_running=1)\n")
-    settings.write("TASKS['default']['OPTIONS'] |= JOB_KEYS | {'queues': {'reports': {'retries': 1}}}\n")
+    settings.write("TASKS['default']['OPTIONS'] = JOB_KEYS | {'queues': {'reports': {'retries': 1}}}\n")
 django.setup()
 
 

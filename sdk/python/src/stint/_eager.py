@@ -246,13 +246,13 @@ class EagerClient(AsyncClient):
         if not self._is_blocking:
             return await asyncio.create_task(coroutine, context=context)
         if uses_django() and not is_in_event_loop():
-            from asgiref.sync import async_to_sync
+            from asgiref.sync import async_to_sync, sync_to_async
 
-            async def await_result() -> object:
-                return await asyncio.to_thread(run_in_loop, coroutine, contextvars.copy_context())
+            def run_in_thread() -> object:
+                return run_in_loop(coroutine, contextvars.copy_context())
 
             # This runs the job's queries in the calling thread, and so in the test's transaction.
-            return context.run(async_to_sync(await_result))
+            return context.run(async_to_sync(sync_to_async(run_in_thread, thread_sensitive=False)))
         # This thread may already run an event loop.
         with ThreadPoolExecutor(1) as thread:
             return thread.submit(run_in_loop, coroutine, context).result()
