@@ -94,6 +94,19 @@ pub enum Error {
 }
 
 impl Error {
+    /// Turns the error of a replica that has stopped, which promises that nothing has changed, into an unknown outcome.
+    pub(crate) fn unknown_if_stopped(self, progress: &str) -> Self {
+        let has_stopped = matches!(
+            self,
+            Self::Failed(_)
+                | Self::Aborted(_)
+                | Self::Removed(_)
+                | Self::TooOld { .. }
+                | Self::ShuttingDown
+        );
+        if has_stopped { Self::Unknown(format!("{progress}, but {self}")) } else { self }
+    }
+
     pub(crate) fn failed(cause: impl Display) -> Self {
         Self::Aborted(cause.to_string())
     }

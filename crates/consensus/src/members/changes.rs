@@ -59,8 +59,11 @@ impl Group {
         if !self.node().members().0.contains(&replica.get()) {
             return Err(Error::NoSuchMember(replica));
         }
-        self.change(&WireChange::Lead(replica.get()), replica).await?;
-        self.commit_change(origin, MembersChange::Lead { replica }).await
+        let transfer = async {
+            self.change(&WireChange::Lead(replica.get()), replica).await?;
+            self.commit_change(origin, MembersChange::Lead { replica }).await
+        };
+        transfer.await.map_err(|error| error.unknown_if_stopped("the leader may have changed"))
     }
 
     /// Commits a client's membership request to the log.
@@ -78,14 +81,9 @@ impl Group {
             Err(Error::MembershipRefused(reason)) if matches!(change, WireChange::Remove(_)) => {
                 Err(Error::Unknown(format!("the request is committed, but {reason}")))
             }
-            Err(
-                error @ (Error::Failed(_)
-                | Error::Aborted(_)
-                | Error::Removed(_)
-                | Error::TooOld { .. }
-                | Error::ShuttingDown),
-            ) => Err(Error::Unknown(format!("the request is committed, but {error}"))),
-            outcome => outcome,
+            outcome => {
+                outcome.map_err(|error| error.unknown_if_stopped("the request is committed"))
+            }
         }
     }
 

@@ -109,7 +109,7 @@ async fn a_half_done_transfer_has_an_unknown_outcome() {
     begin(&mut transfer);
     cluster.relay(follower, leader).heal();
 
-    // The transfer's entry is committed meanwhile, but its second step does not start.
+    // The leader gets the request meanwhile, but the audit record is not proposed.
     let failure = break_output(&cluster, worker, leader, follower).await;
 
     let error = error_of(transfer).await;
