@@ -59,7 +59,8 @@ pub(crate) fn imported(plan: &Plan, set: &str, options: &Options) -> Imported {
         file.wrapped_comment(note);
     }
     file.blank_line();
-    file.line(&format!("set = {}", toml_string(set)));
+    // `stint apply` looks for earlier imports of the same jobs only in a file with this key.
+    file.line(&format!("set = {}\nexclusive = true", toml_string(set)));
     file.share(Shared::of(plan, options.host.as_deref()), mail_server);
     for part in &plan.parts {
         match part {
