@@ -43,7 +43,9 @@ def generate(chooser: random.Random) -> str:
 
 def main(program: str, address: str, files: str = "300", seed: str = "1") -> None:
     def stint(*words: str, text: str = "") -> str:
-        return subprocess.check_output([program, "--address", address, *words], input=text, text=True, stderr=subprocess.STDOUT)
+        return subprocess.check_output(
+            [program, "--address", address, *words], input=text, text=True, stderr=subprocess.STDOUT
+        )
 
     library = ctypes.CDLL(glob.glob("/usr/lib/*/systemd/libsystemd-shared-*.so")[0])
     chooser = random.Random(seed)

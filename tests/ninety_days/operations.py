@@ -20,7 +20,7 @@ from deployments import deploy
 from host import SYNC_DELAY_MS
 from judges import judge_history, unmigrated_days
 from maintenance import maintain
-from outages import repair_outage, retry_parent
+from outages import correct_jobs, repair_outage, retry_parent
 from periods import turn_host_off, update_time_zone
 from rollout import roll_out, upgrade_in_place
 from teams import add_team
@@ -112,7 +112,9 @@ def shorten_retention(company: Company) -> None:
 def delete_in_bulk(company: Company) -> None:
     company.deleted["survey"] = company.host.now()
     with bounded_deletion(company, "a bulk deletion"):
-        company.cluster.cli("job", "delete", "--action=survey", "--status=done")
+        delete = ["job", "delete", "--action=survey", "--status=done"]
+        counted = json.loads(company.cluster.cli("--output=json", *delete, "--dry-run"))
+        company.cluster.cli(*delete, f"--selection={counted['selection']}")
 
 
 OPERATIONS: list[Operation] = [
@@ -130,6 +132,7 @@ OPERATIONS: list[Operation] = [
     update_time_zone,
     repair_outage,
     retry_parent,
+    correct_jobs,
     back_up,
     restore,
     shorten_retention,

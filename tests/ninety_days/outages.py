@@ -35,6 +35,22 @@ def retry_parent(company: Company) -> None:
     company.wait("alarms", lambda: miscounts(company, 0))
 
 
+def correct_jobs(company: Company) -> None:
+    """Corrects a waiting and a failed job, whose first parameters name no work and must have no effect."""
+    outage = company.directory / "database-is-down"
+    outage.touch()
+    failed = company.client.submit(ACTION, {"piece": "mistake"})
+    company.wait("alarms", lambda: miscounts(company, 1))
+    outage.unlink()
+    company.pause("queue", ACTION)
+    waiting = company.client.submit(ACTION, {"piece": "mistake"})
+    for job in (failed, waiting):
+        piece = company.order(ACTION)
+        piece.job = company.cluster.cli("job", "retry", job.id, "-p", f"piece={piece.name}").strip()
+    company.resume("queue", ACTION)
+    company.wait("alarms", lambda: miscounts(company, 0))
+
+
 def overlook_outage(company: Company) -> Iterator[None]:
     """Leaves the failed work for two nights, while other jobs of its action succeed."""
     pieces = fail_invoices(company)

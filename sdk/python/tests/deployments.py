@@ -65,7 +65,8 @@ def deploying_warns_about_queued_jobs_that_break(cluster: Cluster, client: Clien
         ("", "and 2 more: price() no longer has the argument 'item'; it will fail"),
     ]:
         project(directory, arguments)
-        removed, changed = deploy(directory, "--dry-run").stderr.splitlines()
+        removed, *reread, changed = deploy(directory, "--dry-run").stderr.splitlines()
+        equal([ids[0] in line and "read as int" in line for line in reread], [True] * (arguments == "item: int"))
         assert f"{ids[3]}: its function no longer exists" in removed and expected in changed, (removed, changed)
     client.cancel(ids.pop())
     project(directory, "item: str, shop: str = ''")

@@ -42,13 +42,13 @@ def documented_examples_run(cluster: Cluster, client: Client) -> None:
 def documented_application_runs(cluster: Cluster, client: Client) -> None:
     module, caller = blocks("application.md", "python")
     work = cluster.work / "application"
-    (work / "shop").mkdir(parents=True)
-    (work / "shop/jobs.py").write_text(module)
+    (work / "orders").mkdir(parents=True)
+    (work / "orders/jobs.py").write_text(module)
     (work / "pyproject.toml").write_text(*blocks("application.md", "toml"))
     (work / "stint").symlink_to(os.path.dirname(stint.__file__))
     subprocess.run([sys.executable, "-m", "stint", "deploy"], cwd=work, check=True, capture_output=True)
     equal(subprocess.check_output([sys.executable, "-c", caller], cwd=work, text=True), "42\n")
-    client.apply('set = "shop"', prune=True)
+    client.apply('set = "orders"', prune=True)
 
 
 def celery_table_holds(cluster: Cluster, client: Client) -> None:

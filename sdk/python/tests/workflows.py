@@ -56,6 +56,7 @@ def a_workflow_is_called_like_a_function(cluster: Cluster, client: Client) -> No
     equal(typed.outer.submit_and_wait(all=values), values)
     raises(TypeError, "'order' must be int", typed.checkout.submit, order="1")
     raises(TypeError, "has no parameter 'oder'", typed.checkout.submit, oder=1)
+    client.apply('set = "typed"', prune=True)
 
 
 def exit_code_skips_a_step(cluster: Cluster, client: Client) -> None:

@@ -270,7 +270,7 @@ def views_show_repairs_pauses_and_refusals(cluster, browser):
         until("no upcoming runs", lambda: not browser.has(".ticks"))
         page.go("/jobs")
         browser.find("tbody tr")
-        browser.fill("[name=text]", "long" * 300 + "\n")
+        browser.fill("[name=text]", "ü" * 256 + "\n")
         browser.until_text("text", ".under .problem")
         assert not browser.has("tbody tr")
 

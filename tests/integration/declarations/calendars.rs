@@ -42,7 +42,7 @@ fn truncated_calendar_is_reported_before_its_last_day() {
 
     // The same calendar as it will be in ten years.
     let last = Utc::now().date_naive() + TimeDelta::days(100);
-    let days: Vec<_> = last.iter_days().rev().take(4_096).map(|day| day.to_string()).collect();
+    let days: Vec<_> = (0..4_096).map(|back| (last - TimeDelta::days(back)).to_string()).collect();
     assert_eq!(cluster.try_apply(&format!("calendars.off.dates = {days:?}"), &[]).code, Some(0));
     let output = status();
     assert!(output.contains(&format!("calendar off is full and ends on {last}")), "{output}");

@@ -20,7 +20,7 @@ fn an_option_that_would_be_ignored_is_refused() {
         ("/jobs/batch?delay=1h", r#"{"jobs":[{"action":"a"}]}"#, "no such field"),
         ("/jobs/bulk?dryRun=true", delete, "belongs in the body"),
         ("/jobs/bulk", r#"{"operation":"delete","all":true,"preview":true}"#, "no such field"),
-        (&retry, r#"{"again":true}"#, "takes no body"),
+        (&retry, r#"{"again":true}"#, "belongs in the query"),
     ] {
         let refused = shop.0.assert_post(0, &format!("/api/v0{route}"), body, 400);
         assert!(refused.body.contains(expected), "{route} {body}: {}", refused.body);

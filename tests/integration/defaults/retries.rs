@@ -28,6 +28,21 @@ fn a_filter_retries_undone_work_in_its_original_order() {
 }
 
 #[test]
+fn a_selection_retries_only_the_jobs_that_were_counted() {
+    let shop = Shop::open(JOBS);
+    shop.finish("price -p n=1");
+    let counted = shop.json("job retry --action price --dry-run");
+    let selection = counted["selection"].as_str().expect("no selection");
+    shop.finish("price -p n=2");
+    shop.end_outage();
+
+    let other = shop.run(&format!("job delete --action price --selection {selection}"));
+    assert!(other.code != Some(0) && other.err.contains("selection"), "{other:?}");
+    shop.run(&format!("job retry --action price --selection {selection}")).assert_code(0);
+    assert_eq!(shop.ledger(), "1");
+}
+
+#[test]
 fn a_run_is_resumed_by_id_and_by_filter() {
     let shop = Shop::open(JOBS);
     let run = shop.finish("books");

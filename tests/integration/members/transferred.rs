@@ -23,4 +23,6 @@ fn leadership_transfers_only_to_a_member() {
     assert!(audit.body.contains("TransferLeader"), "{audit:?}");
     let run = stint(&["cluster", "transfer-leader", "00000000ffff", "--address", &addresses]);
     assert!(run.code != Some(0) && run.err.contains("no such member"), "{run:?}");
+    let after = cluster.get(0, "/api/v0/audit").expect("request failed");
+    assert!(!after.body.contains("00000000ffff"), "the refusal looks like a transfer: {after:?}");
 }

@@ -57,6 +57,14 @@ impl Client {
 
     /// Retries a job with any options, such as corrected parameters. Returns the job that has the work.
     ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let id = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b".to_owned();
+    /// client.retry(stint_client::v0::RetryJobRequest { id, ..Default::default() }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// [`Conflict`](crate::Code::Conflict) if the work needs no retry.
     pub async fn retry(&self, mut request: v0::RetryJobRequest) -> Result<v0::Job, Error> {

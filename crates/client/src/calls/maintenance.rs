@@ -67,6 +67,13 @@ impl Client {
 
     /// Ends the maintenance `restore`, and cancels the jobs that it holds.
     ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// client.dismiss_maintenance("restore").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// `INVALID_PARAMETERS` for any other maintenance.
     pub async fn dismiss_maintenance(&self, id: &str) -> Result<(), Error> {

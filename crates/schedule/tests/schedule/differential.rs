@@ -28,8 +28,6 @@ enum Difference {
     GapTickIsKept,
     /// The gap ends on a different day, and croner then drops even a single skipped time.
     GapTickIsKeptAcrossMidnight,
-    /// The gap is longer than two hours. croner stops searching for its end and finds no tick at all.
-    GapTickIsKeptAcrossHours,
     /// croner fires a list or range again in a repeated hour. We fire once, because only a star makes an
     /// interval.
     RepeatedTimeFiresOnce,
@@ -84,12 +82,6 @@ fn each_known_difference_occurs() {
             "America/Nuuk",
             "2026-03-28T12:00:00Z",
             Difference::GapTickIsKeptAcrossMidnight,
-        ),
-        (
-            "0 0 * * *",
-            "America/Danmarkshavn",
-            "1995-12-31T12:00:00Z",
-            Difference::GapTickIsKeptAcrossHours,
         ),
         (
             "0,30 2 * * *",
@@ -193,8 +185,6 @@ fn explain(
         })?;
         return if !is_single {
             Some(Difference::GapTickIsKept)
-        } else if theirs.is_none() && gap.1 - gap.0 > TimeDelta::hours(2) {
-            Some(Difference::GapTickIsKeptAcrossHours)
         } else if gap.0.date() != gap.1.date() {
             Some(Difference::GapTickIsKeptAcrossMidnight)
         } else {

@@ -140,7 +140,8 @@ fn a_schedule_runs_only_between_its_dates() {
     wait_for("a tick", || cron()["lastJobID"].as_str().map(drop).ok_or("none"));
     stint(&cluster, "cron set noop @weekly --starts 2020-01-05 --ends 2020-02-29 --every 2w");
     let plan = stint(&cluster, "cron backfill noop --from 2019-12-01 --to 2020-03-31 --dry-run");
-    assert!(plan.contains("4 ticks"), "{plan}");
+    let days: Vec<_> = plan.lines().filter_map(|line| line.split(' ').nth(1)).collect();
+    assert_eq!(days, ["2020-01-05", "2020-01-19", "2020-02-02", "2020-02-16"]);
 }
 
 #[test]

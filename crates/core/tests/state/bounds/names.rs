@@ -136,7 +136,7 @@ fn a_cron_stays_paused_until_explicitly_resumed() {
 }
 
 #[test]
-fn a_manual_change_removes_a_cron_from_its_set() {
+fn a_manual_change_keeps_a_cron_in_its_set() {
     let mut cluster = cluster();
     let of_set = |set: Option<&str>| NewCron { set: set.map(Into::into), ..of_name(1, None) };
     let other = |new| NewCron { id: CronId::from_bytes([9; 16]), ..new };
@@ -148,7 +148,7 @@ fn a_manual_change_removes_a_cron_from_its_set() {
     cluster.ok(put_cron(NewCron { paused: Some(true), ..other(of_set(None)) }));
     assert_eq!(set(&cluster).as_deref(), Some("shop"), "the cron still matches its set");
     cluster.ok(put_cron(NewCron { retries: Some(1), ..other(of_set(None)) }));
-    assert_eq!(set(&cluster), None);
+    assert_eq!(set(&cluster).as_deref(), Some("shop"));
     cluster.check();
 }
 
