@@ -106,7 +106,7 @@ def everything_works_under_a_prefix_of_nginx(cluster: Cluster, browser: Browser)
         replica.kill()
         browser.until_text("Connection to the replica lost", "#banners")
         browser.click(".needs button", "Retry")
-        browser.until_text("The replica is not responding")
+        browser.until_text("it may have started")
     assert not re.findall(r'"(?:GET|POST) (?!/stint/)\S+', site.read("access.log"))
 
 
