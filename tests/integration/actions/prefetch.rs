@@ -11,7 +11,12 @@ const JOBS_FILE: &str = "[actions.sh]\nmax_running = 1\nprefetch = 8";
 
 fn cluster() -> Cluster {
     let actions = "[actions.sh]\nshell = 'eval \"$STINT_PARAM_SCRIPT\"'";
-    let cluster = Cluster::start(&Options { lease_ttl: "1m", actions, ..Options::one_replica() });
+    let cluster = Cluster::start(&Options {
+        lease_ttl: "1m",
+        worker: "finish_limit = '0s'",
+        actions,
+        ..Options::one_replica()
+    });
     cluster.wait_for_newest_level();
     cluster
 }

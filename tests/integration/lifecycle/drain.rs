@@ -80,7 +80,11 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
 
 #[test]
 fn sigterm_hands_over_jobs_and_leadership() {
-    let mut cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
+    let mut cluster = Cluster::start(&Options {
+        actions: SLEEPER,
+        worker: "finish_limit = '0s'",
+        ..Options::default()
+    });
     let jobs: Vec<_> = (0..6).map(|_| cluster.submit(0, &sleeper("600"))).collect();
     for job in &jobs {
         cluster.wait_for_status(0, job, "running");
