@@ -171,7 +171,13 @@ class Calls:
 
     async def _race(self, failover: Failover, path: str, request: bytes, seconds: float, held: float | None) -> bytes:
         """Makes an attempt. If it is overdue after `held` seconds, the first answer of it and of a copy counts."""
-        transport, hedging = self._transport, self._hedging
+        transport, hedging, started = self._transport, self._hedging, time.monotonic()
+        if held is not None and self._is_blocking and failover.replica.is_up and hedging.expects_quick_answer():
+            hedging.was_quick = False
+            timeout = min(seconds, held + hedging.delay(request))
+            response = await transport.call(failover.replica, path, request, timeout)
+            hedging.record(time.monotonic() - started, is_typical=held == 0, is_copy=False)
+            return response
         attempts = [winner := (first := transport.start(failover.replica, path, request, seconds))]
         try:
             if held is not None and not await transport.wait(first, held + hedging.delay(request)):
@@ -190,7 +196,7 @@ class Calls:
                         break
             await transport.wait(winner, None)
             if winner.is_answered():
-                hedging.record(time.monotonic() - winner.started if held == 0 else None, is_copy=winner is not first)
+                hedging.record(time.monotonic() - winner.started, is_typical=held == 0, is_copy=winner is not first)
             return await transport.result(winner)
         finally:
             for attempt in attempts:

@@ -46,6 +46,10 @@ class Encoded(str):
         return self
 
 
+def parse_encoding(encoding: str) -> Tree:
+    return PLAIN if encoding == "{}" else json.loads(encoding) if encoding else ANY
+
+
 class Converter:
     def __init__(self, label: str, hint: Any, *, is_exact: bool = True) -> None:
         """Without `is_exact`, a value that cannot arrive as it is arrives as its annotation reads it."""
@@ -185,7 +189,7 @@ class Converter:
     def from_parameter(self, text: str, *, drops_fields: bool = True) -> Any:
         """Returns the value as it was sent, or raises `TypeError`. Without an encoding, the annotation decides."""
         encoding = getattr(text, "encoding", "")
-        tree = json.loads(encoding) if encoding else ANY
+        tree = parse_encoding(encoding)
         if tree.get("type") != "any":
             return self._receive(json.dumps(text) if tree.get("text") else text, tree)
         if tree.get("text"):
@@ -199,7 +203,7 @@ class Converter:
         return self._read(text, tree, drops_fields=drops_fields)
 
     def from_result(self, data: bytes, encoding: str) -> Any:
-        return self._receive(data.decode() or "null", json.loads(encoding) if encoding else ANY)
+        return self._receive(data.decode() or "null", parse_encoding(encoding))
 
     def _receive(self, text: str, tree: Tree) -> Any:
         try:

@@ -15,6 +15,8 @@ class Hedging:
         self._usual = 0.0
         self._spent = 0
         self._answered_at = -math.inf
+        self.was_quick = False
+        """Whether the last call was answered long before a copy would have been due."""
 
     def delay(self, request: bytes) -> float:
         usual = limits.HEDGE_FACTOR * self._usual
@@ -26,13 +28,18 @@ class Hedging:
             self._spent += limits.HEDGE_COST * fits
         return fits
 
-    def record(self, seconds: float | None, *, is_copy: bool) -> None:
-        """Records an answer, with its duration if that is typical. A copy that has answered first costs nothing."""
+    def record(self, seconds: float, *, is_typical: bool, is_copy: bool) -> None:
+        """Records an answer, with its duration. A copy that has answered first costs nothing."""
         with self._lock:
-            if seconds is not None:
+            self.was_quick = seconds < limits.HEDGE_DELAY_MIN / limits.HEDGE_FACTOR
+            if is_typical:
                 self._usual += (seconds - self._usual) / 8
             self._spent = max(0, self._spent - (limits.HEDGE_COST if is_copy else 1))
             self._answered_at = time.monotonic()
+
+    def expects_quick_answer(self) -> bool:
+        """Returns whether a call should be repeated elsewhere when it is overdue, instead of racing with a copy."""
+        return self.was_quick and self.is_busy() and not self._spent
 
     def is_busy(self) -> bool:
         return time.monotonic() - self._answered_at < limits.HEDGE_DELAY_MIN

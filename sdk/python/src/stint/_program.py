@@ -103,9 +103,8 @@ class Application:
     def function(self, variables: Mapping[str, str]) -> AnyFunction:
         """Returns the job's function. The worker has checked it, but the files may have changed since."""
         if function := self._functions.get(variables["STINT_ACTION"]):
-            names = {variable_name(name): is_required for name, is_required in function._parameter_names.items()}
-            given = {name for name in variables if name.startswith("STINT_PARAM_")}
-            if {name for name in names if names[name]} <= given <= names.keys():
+            required, allowed = parameter_variables(function)
+            if required <= {name for name in variables if name.startswith("STINT_PARAM_")} <= allowed:
                 return function
         raise Snooze(limits.OTHER_CODE_SNOOZE, f"this worker's code of {self.name} cannot run the job")
 
@@ -146,6 +145,13 @@ def watched_files(modules: Sequence[ModuleType]) -> list[str]:
     own = [os.path.realpath(module.__file__) for module in modules if module.__file__]
     files = dict.fromkeys([_project.FILE, *own, *(str(file) for _, file in _revision.project_files(modules))])
     return [name for name in files if name.isprintable()][: limits.WATCHED_FILES_MAX]
+
+
+@functools.cache
+def parameter_variables(function: AnyFunction) -> tuple[set[str], set[str]]:
+    """Returns the variables of the required parameters, and those of all."""
+    names = function._parameter_names
+    return {variable_name(name) for name in names if names[name]}, set(map(variable_name, names))
 
 
 @functools.cache

@@ -197,7 +197,8 @@ class Process:
         worker.flush()
         if not (line := worker.readline()):
             return False
-        changes = json.loads(line.decode())
+        known = self._variables
+        changes = {name: value for name, value in json.loads(line.decode()).items() if known.get(name) != value}
         set_variables(changes)
         self._variables |= changes
         if None in changes.values():

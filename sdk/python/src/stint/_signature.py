@@ -30,6 +30,7 @@ class Signature:
             if not name.isascii() or variable_name(name) in map(variable_name, self.converters):
                 raise TypeError(f"{label} needs an ASCII name that is unique when case is ignored")
             self.converters[name] = Converter(label, hints.get(name, Any), is_exact=is_exact)
+        self._variables = [(name, variable_name(name), encoding_name(name)) for name in self.converters]
 
     def declared(self) -> dict[str, dict[str, object]]:
         """Returns the action's `parameters` table. Default values stay in the function, unless the key needs them."""
@@ -74,9 +75,10 @@ class Signature:
 
     def received(self, environment: Mapping[str, str]) -> dict[str, Encoded]:
         """Returns the text of each argument that a job's variables have."""
-        given = (name for name in self.converters if variable_name(name) in environment)
         return {
-            name: Encoded(environment[variable_name(name)], environment.get(encoding_name(name), "")) for name in given
+            name: Encoded(environment[variable], environment.get(encoding, ""))
+            for name, variable, encoding in self._variables
+            if variable in environment
         }
 
     def unknown(self, names: Iterable[str]) -> list[str]:

@@ -65,6 +65,21 @@ class Transport:
             self._calls_by_channel[channel] += 1
         return Attempt(replica, channel, call, call if self._is_blocking else asyncio.ensure_future(call))
 
+    async def call(self, replica: Replica, path: str, request: bytes, timeout: float) -> bytes:
+        """Makes a blocking unary call. `start` costs twice as much, because grpcio starts a thread for it."""
+        with self._lock:
+            channel = self._channel(replica, owner=replica)
+            self._calls_by_channel[channel] += 1
+        try:
+            method = channel.unary_unary(replica.prefix + path)
+            response, call = method.with_call(request, timeout=timeout, metadata=self._metadata)
+        except grpc.RpcError as error:
+            raise classify(error) from None
+        finally:
+            await self._end_call(replica, channel, is_stuck=False)
+        self._record_headers(replica, call.initial_metadata())
+        return bytes(response)
+
     async def wait(self, attempt: Attempt, seconds: float | None) -> bool:
         """Returns whether the attempt has ended within this time."""
         if not self._is_blocking:
@@ -79,8 +94,7 @@ class Transport:
         if error := attempt.error():
             raise error from None
         headers = attempt.call.initial_metadata()
-        metadata = dict(tuple(headers if self._is_blocking else await headers))
-        attempt.replica.id, self.leader = metadata.get("stint-replica", ""), metadata.get("stint-leader", "")
+        self._record_headers(attempt.replica, headers if self._is_blocking else await headers)
         return bytes(attempt.future.result())
 
     async def end(self, attempt: Attempt) -> None:
@@ -124,6 +138,10 @@ class Transport:
             self.is_closed = True
         for owner in list(self._channels):
             await self._release(owner)
+
+    def _record_headers(self, replica: Replica, headers: Any) -> None:
+        metadata = dict(tuple(headers))
+        replica.id, self.leader = metadata.get("stint-replica", ""), metadata.get("stint-leader", "")
 
     def _channel(self, replica: Replica, owner: object) -> Any:
         """Creates channels on first use, because an asyncio channel is bound to the loop that is running then."""
