@@ -12,5 +12,6 @@ mod results;
 mod runs;
 pub(crate) mod scripts;
 mod secrets;
+mod short;
 mod warm;
 mod webhook;

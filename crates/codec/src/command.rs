@@ -130,6 +130,7 @@ oneof! {
         Renew(workers) => Renew(Renew),
         ReportSaturation { worker, epoch, report } => ReportSaturation(ReportSaturation),
         Claim { worker, epoch, max } => Claim(Claim),
+        ClaimSeries { worker, epoch, max, lengths } => ClaimSeries(ClaimSeries),
         ClaimExempt { worker, epoch, exemption } => ClaimExempt(ClaimExempt),
         AppendLines { worker, epoch, job, lease, first, lines: (lines, chunk) } => AppendLines(AppendLines),
         ReportProgress { worker, epoch, job, lease, progress } => ReportProgress(ReportProgress),

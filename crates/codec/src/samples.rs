@@ -158,6 +158,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Confirm { .. } => "confirm",
         Command::Heartbeat { .. } => "heartbeat",
         Command::Claim { .. } => "claim",
+        Command::ClaimSeries { .. } => "claim_series",
         Command::ClaimExempt { .. } => "claim_exempt",
         Command::AppendLines { .. } => "append_lines",
         Command::Finish { .. } => "finish",

@@ -4,6 +4,7 @@
 //! methods that reach Raft or the peers return boxed futures, and are compiled once, here.
 
 pub(crate) mod audit;
+mod calls;
 pub(crate) mod compaction;
 pub(crate) mod count;
 mod job_status;

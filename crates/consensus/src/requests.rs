@@ -16,3 +16,4 @@ pub(crate) mod propose;
 mod quotas;
 pub(crate) mod read;
 mod reset_time;
+mod standing;

@@ -19,4 +19,4 @@ pub use limits::{DISCOVERY_TIMEOUT, SIGN_IN_TIMEOUT};
 pub use proof::{is_challenge, prove_authorities};
 pub use report::{MatchedRule, ReportedClaims, SignInReport};
 pub use terminal::{SIGN_IN_METHODS_PATH, TerminalKey};
-pub use token::{Secret, run_token_hash};
+pub use token::{Secret, parse_run_token};

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
-use stint_core::{RUN_TOKEN_PREFIX, TokenHash};
+use stint_core::{JobId, RUN_TOKEN_PREFIX, TokenHash};
 
 /// A token's secret: 256 random bits. The cluster stores only its SHA-256. With this much entropy, no salt or
 /// slow hash is needed.
@@ -56,13 +56,14 @@ impl Secret {
     }
 }
 
-/// Returns the SHA-256 of a run token, which a worker generates. Returns `None` unless the text is a run
-/// token in canonical form.
-pub fn run_token_hash(text: &str) -> Option<TokenHash> {
-    let digits = text.strip_prefix(RUN_TOKEN_PREFIX)?.as_bytes();
+/// Returns the SHA-256 of a run token, which a worker generates, and the unverified job that its first half names. Returns
+/// `None` unless the text is a run token in canonical form.
+pub fn parse_run_token(text: &str) -> Option<(TokenHash, JobId)> {
+    let digits = text.strip_prefix(RUN_TOKEN_PREFIX)?;
     let is_valid = digits.len() == RUN_TOKEN_DIGITS
-        && digits.iter().all(|digit| digit.is_ascii_digit() || (b'a'..=b'f').contains(digit));
-    is_valid.then(|| TokenHash(Sha256::digest(text).into()))
+        && digits.bytes().all(|digit| digit.is_ascii_digit() || (b'a'..=b'f').contains(&digit));
+    let job = u128::from_str_radix(digits.get(..RUN_TOKEN_DIGITS / 2)?, 16).ok()?;
+    is_valid.then(|| (TokenHash(Sha256::digest(text).into()), JobId::from_bytes(job.to_be_bytes())))
 }
 
 /// The shortest token that an operator can make: 128 random bits in hexadecimal.
@@ -88,12 +89,12 @@ mod tests {
     #[test]
     fn run_tokens_are_distinct_and_canonical() {
         let text = format!("{RUN_TOKEN_PREFIX}{}", "0f".repeat(32));
-        assert!(run_token_hash(&text).is_some());
+        assert!(parse_run_token(&text).is_some());
         assert!(Secret::parse(&text).is_none());
         let users = Secret([7; 32]).reveal();
         let short = format!("{RUN_TOKEN_PREFIX}{}", "0f".repeat(31));
         for text in [&text.to_uppercase(), &format!("{text}0"), &short, &users] {
-            assert!(run_token_hash(text).is_none(), "{text}");
+            assert!(parse_run_token(text).is_none(), "{text}");
         }
     }
 

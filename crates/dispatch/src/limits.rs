@@ -16,6 +16,12 @@ pub(crate) const OFFERS_MAX: usize = 4;
 /// frozen.
 pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// How long a claim waits for a submission. Its worker may freeze meanwhile, and a shutdown waits for it.
+pub(crate) const STANDING_CLAIM_TIME: Duration = Duration::from_millis(200);
+
+/// How many waiting workers a submission checks for the one whose turn it is.
+pub(crate) const STANDING_SEARCH_MAX: usize = 32;
+
 /// How long a follower leaves a job to the replicas that won the last race for its action: a few commits.
 pub(crate) const CEDE_TIME: Duration = Duration::from_millis(10);
 

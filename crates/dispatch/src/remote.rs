@@ -114,9 +114,18 @@ impl Remote {
         kind: from_worker::Kind,
         is_critical: bool,
     ) -> Result<to_worker::Kind, Error> {
+        self.send(kind, is_critical, false).await
+    }
+
+    async fn send(
+        &self,
+        kind: from_worker::Kind,
+        is_critical: bool,
+        is_standing: bool,
+    ) -> Result<to_worker::Kind, Error> {
         let (answer, answered) = oneshot::channel();
         let pending = async {
-            self.calls.send(PendingCall { kind, is_critical, answer }).await.ok()?;
+            self.calls.send(PendingCall { kind, is_critical, is_standing, answer }).await.ok()?;
             answered.await.ok()
         };
         match timeout(CALL_TIMEOUT, pending).await {
@@ -143,10 +152,13 @@ impl ClusterClient for Remote {
             } else {
                 None
             };
-            let answer = self.call(from_worker::Kind::Propose(proposal), is_critical).await?;
-            let to_worker::Kind::Answer(answer) = answer else { return Err(unexpected()) };
-            decode_answer(&answer).map_err(Error::Unavailable)
+            answer_of(self.call(from_worker::Kind::Propose(proposal), is_critical).await?)
         })
+    }
+
+    fn stand(&self, claim: Command) -> Call<'_, Result<Reply, Refusal>> {
+        let kind = from_worker::Kind::Propose(encode_command(&claim));
+        Box::pin(async move { answer_of(self.send(kind, false, true).await?) })
     }
 
     fn compress(&self, lines: &[Line]) -> LineBatch {
@@ -225,6 +237,11 @@ impl ClusterClient for Remote {
     fn host(&self) -> Option<&dyn Host> {
         None
     }
+}
+
+fn answer_of(kind: to_worker::Kind) -> Result<Result<Reply, Refusal>, Error> {
+    let to_worker::Kind::Answer(answer) = kind else { return Err(unexpected()) };
+    decode_answer(&answer).map_err(Error::Unavailable)
 }
 
 fn unexpected() -> Error {

@@ -17,14 +17,14 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stint_consensus::{EntryEvents, Events, Replica};
-use stint_core::WorkerId;
+use stint_core::{Command, Refusal, Reply, WorkerId};
 use stint_worker_api::{Error, Link, Update, Want};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 use tonic::service::Routes;
 
-use crate::limits::{MAINTENANCE_INTERVAL, OUTPUT_BYTES_MAX, UPDATES_MAX};
+use crate::limits::{MAINTENANCE_INTERVAL, OUTPUT_BYTES_MAX, STANDING_CLAIM_TIME, UPDATES_MAX};
 use crate::proofs::SecretFiles;
 
 use admission::Refusals;
@@ -149,6 +149,15 @@ impl Hub {
         })
     }
 
+    /// Returns whether this session would get the offer for a new job of `action`.
+    fn is_next(&self, session: SessionId, action: &str) -> bool {
+        let sessions = self.sessions.lock();
+        // If other jobs of the action wait, something holds them back.
+        self.replica.with_state(|state| {
+            state.due_count_of(action) == 0 && sessions.first_for(state, action) == Some(session)
+        })
+    }
+
     fn maintain(&self, now: Instant) {
         self.refusals.lock().publish(&self.replica, now);
         if self.addresses.receiver_count() > 0 {
@@ -186,6 +195,31 @@ impl SessionHandle {
     fn want(&self, want: Want) {
         self.hub().sessions.lock().want(self.id, want);
         self.hub().changed.notify_one();
+    }
+
+    /// Leaves a claim with this replica, until the worker gets an offer or the claim is too old.
+    fn stand(
+        &self,
+        claim: Command,
+    ) -> impl Future<Output = Result<Result<Reply, Refusal>, Error>> + use<> {
+        let (hub, worker) = (Arc::clone(self.hub()), self.id.worker);
+        let (weak, id) = (Arc::downgrade(&hub), self.id);
+        let is_next = move |action: &str| weak.upgrade().is_some_and(|hub| hub.is_next(id, action));
+        let offered = hub.sessions.lock().stand(self.id);
+        hub.changed.notify_one();
+        async move {
+            let is_useful = hub.replica.is_leader() && matches!(claim, Command::Claim { .. });
+            let ended = async { drop(timeout(STANDING_CLAIM_TIME, offered).await) };
+            let answer = if is_useful {
+                hub.replica
+                    .propose_standing(worker, &claim, is_next, ended)
+                    .await
+                    .map_err(failed)?
+            } else {
+                None
+            };
+            Ok(answer.unwrap_or(Ok(Reply::Ok)))
+        }
     }
 }
 

@@ -114,8 +114,13 @@ pub(crate) fn update(update: Update) -> Option<Kind> {
         }
         Update::Offered { max, is_exempt: false } => Kind::Offered(max),
         Update::Offered { max, is_exempt: true } => Kind::OfferedExempt(max),
-        Update::Claimed { job, is_notification, has_backlog } => {
-            Kind::Claimed(pb::Claimed { job: encode_job(&job), is_notification, has_backlog })
+        Update::Claimed { job, is_notification, has_backlog, has_quick_calls } => {
+            Kind::Claimed(pb::Claimed {
+                job: encode_job(&job),
+                is_notification,
+                has_backlog,
+                has_quick_calls,
+            })
         }
         Update::Canceled(lease) => Kind::Canceled(lease.0),
         Update::Lost(lease) => Kind::Lost(lease.0),
@@ -143,9 +148,14 @@ pub(crate) fn update_of(kind: Kind) -> Option<Update> {
         }),
         Kind::Offered(max) => Update::Offered { max, is_exempt: false },
         Kind::OfferedExempt(max) => Update::Offered { max, is_exempt: true },
-        Kind::Claimed(pb::Claimed { job, is_notification, has_backlog }) => {
+        Kind::Claimed(pb::Claimed { job, is_notification, has_backlog, has_quick_calls }) => {
             match decode_job(&job) {
-                Ok(job) => Update::Claimed { job: Arc::new(job), is_notification, has_backlog },
+                Ok(job) => Update::Claimed {
+                    job: Arc::new(job),
+                    is_notification,
+                    has_backlog,
+                    has_quick_calls,
+                },
                 // Stop the worker, which would otherwise hold the job forever without running it.
                 Err(reason) => Update::Stopped(Error::Refused(format!(
                     "version {VERSION} cannot read a job of this cluster ({reason}): upgrade this worker"

@@ -280,6 +280,9 @@ pub(crate) const BOOKMARK_INTERVAL: Duration = Duration::from_secs(10);
 /// The heartbeat interval of server-sent events. Most proxies close a connection after a minute of silence.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
+/// The first pause between the checks for a run token that its worker has yet to register: about one commit.
+pub(crate) const RUN_TOKEN_PAUSE_MIN: Duration = Duration::from_millis(1);
+
 /// How long a request with an unknown token waits for this replica to catch up. The token may have just been
 /// created through another replica.
 pub(crate) const UNKNOWN_TOKEN_WAIT: Duration = Duration::from_secs(1);

@@ -90,11 +90,33 @@ pub fn descendants(processes: &[Stat], ancestor: Pid) -> Vec<Stat> {
     found
 }
 
+/// The kernel's counter of PIDs, in the reader's namespace. While it stands still, no process or thread is created.
+#[derive(Debug)]
+pub struct LastPid(Option<fs::File>);
+
+impl Default for LastPid {
+    fn default() -> Self {
+        Self(fs::File::open("/proc/sys/kernel/ns_last_pid").ok())
+    }
+}
+
+impl LastPid {
+    /// Returns the most recently allocated PID, if the kernel shows it.
+    pub fn read(&self) -> Option<u32> {
+        let mut bytes = [0; 16];
+        let count = rustix::io::pread(self.0.as_ref()?, &mut bytes, 0).ok()?;
+        str::from_utf8(bytes.get(..count)?).ok()?.trim().parse().ok()
+    }
+}
+
+/// Returns a pidfd, which refers to this process even after another has got its PID.
+pub(crate) fn pin(process: &Stat) -> Option<std::os::fd::OwnedFd> {
+    pidfd_open(process.pid, PidfdFlags::empty()).ok().filter(|_| process.is_alive())
+}
+
 /// Signals a process and returns whether that succeeded. A process that has reused the PID is not signaled.
 pub fn signal(process: &Stat, signal: Signal) -> bool {
-    // The pidfd pins one process, so the one checked below is the one signaled.
-    let pidfd = pidfd_open(process.pid, PidfdFlags::empty());
-    if pidfd.is_ok_and(|pidfd| process.is_alive() && pidfd_send_signal(pidfd, signal).is_ok()) {
+    if pin(process).is_some_and(|pidfd| pidfd_send_signal(pidfd, signal).is_ok()) {
         return true;
     }
     // Linux before 5.3 and some sandboxes have no pidfds. The kernel allocates PIDs in a cycle, so this hits another

@@ -16,7 +16,7 @@ use crate::launch::Launch;
 use crate::limits::{KILL_PAUSE_MAX, KILL_PAUSE_MIN, RELEASED_LIFETIME};
 use crate::setup::Resources;
 use crate::usage::Meter;
-use crate::warm::{self, Paused};
+use crate::warm::WarmRun;
 use crate::wire::{self, Order, ProcessExit, Report, Termination};
 use crate::{descendants, exec, files, pids};
 
@@ -81,8 +81,8 @@ struct GuardedRun {
     output: Vec<OwnedFd>,
     /// Whether the lease expired before the run ended.
     is_expired: bool,
-    /// Set while a warm process waits for its next job.
-    paused: Option<Paused>,
+    /// Set once a warm process has finished a job.
+    warm: Option<WarmRun>,
     /// Set while the run is being killed.
     killing: Option<Killing>,
     /// Whether the guardian has no children left.
@@ -109,7 +109,7 @@ impl GuardedRun {
             leader: None,
             was_signaled: false,
             is_expired: false,
-            paused: None,
+            warm: None,
             killing: None,
             is_empty: false,
             meter: Meter::default(),
@@ -198,9 +198,7 @@ impl GuardedRun {
                 Some(Order::Release) => return self.release(),
                 Some(Order::Pause) => self.pause(),
                 Some(Order::Resume) if self.until > Boottime::now() => {
-                    if let Some(paused) = self.paused.take() {
-                        paused.resume();
-                    }
+                    self.warm.iter_mut().for_each(WarmRun::resume);
                 }
                 Some(
                     Order::Launch(_) | Order::Start | Order::Resume | Order::WatchContainer(..),
@@ -241,13 +239,12 @@ impl GuardedRun {
     fn pause(&mut self) {
         self.check_exec();
         let (inode, has_pid_namespace) = (self.input_inode, self.has_pid_namespace());
-        let paused =
-            self.leader.and_then(|_| warm::pause(inode, has_pid_namespace, &mut self.meter));
-        if let Some((_, usage)) = paused {
+        let warm = self.warm.get_or_insert_default();
+        let usage = self.leader.and_then(|_| warm.pause(inode, has_pid_namespace, &mut self.meter));
+        if let Some(usage) = usage {
             self.report(&Report::Used(usage));
         }
-        self.paused = paused.map(|(paused, _)| paused);
-        self.report(&Report::Paused(self.paused.is_some()));
+        self.report(&Report::Paused(usage.is_some()));
     }
 
     /// Checks whether the forked child has executed the job's program, and reports that.
@@ -395,7 +392,10 @@ impl GuardedRun {
         let exec_socket = self.exec_socket.as_ref().filter(|_| !self.has_pid_namespace());
         sources.extend(exec_socket.map(|exec_socket| PollFd::new(exec_socket, PollFlags::IN)));
         poll(&mut sources, pause.as_ref()).ok();
-        while let Ok(Some(_)) = self.resources.signals.read_signal() {}
+        if sources.first().is_some_and(|signals| !signals.revents().is_empty()) {
+            // A further signal ends the next wait at once.
+            self.resources.signals.read_signal().ok();
+        }
     }
 
     fn has_pid_namespace(&self) -> bool {

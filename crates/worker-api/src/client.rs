@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use stint_core::{Command, JobId, LeaseId, Line, LineBatch, Refusal, Reply, Retention, WorkerId};
+use tokio::sync::Notify;
 
 use crate::Error;
 
@@ -18,6 +19,10 @@ pub trait ClusterClient: Send + Sync {
 
     /// Proposes a command as this worker, and returns its answer.
     fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>>;
+
+    /// Asks for an offer, and leaves a claim with the leader, which commits it together with a submission. The answer is
+    /// [`Reply::Ok`] if an offer came first, or if no job came in time.
+    fn stand(&self, claim: Command) -> Call<'_, Result<Reply, Refusal>>;
 
     /// Compresses lines if they are large enough.
     fn compress(&self, lines: &[Line]) -> LineBatch;
@@ -64,6 +69,12 @@ pub trait ClusterClient: Send + Sync {
 pub trait Host: Send + Sync {
     /// Returns the age of the oldest pending write, if the disk appears to hang.
     fn disk_hangs_for(&self) -> Option<Duration>;
+
+    /// Returns whether the replica is the leader.
+    fn is_leader(&self) -> bool;
+
+    /// Returns the signal that a request waits for a run token to be registered.
+    fn token_requests(&self) -> &Notify;
 
     /// Sets or clears this worker's warning in the replica's status.
     fn warn(&self, warning: Option<String>);

@@ -36,6 +36,8 @@ pub enum Update {
         is_notification: bool,
         /// Whether more jobs of its action are due. This is only a hint.
         has_backlog: bool,
+        /// Whether the cluster supports [`stint_core::Feature::QuickCalls`].
+        has_quick_calls: bool,
     },
     /// The run under this lease must be canceled.
     Canceled(LeaseId),

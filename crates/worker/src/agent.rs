@@ -38,6 +38,7 @@ mod profile;
 mod proposals;
 mod scopes;
 mod series;
+mod short_actions;
 mod stopping;
 mod work;
 
@@ -53,6 +54,7 @@ use phase::{PendingRegistration, Phase, Renewal};
 use profile::{HostFacts, Inspection};
 use proposals::ProposalResult;
 use series::HeldSeries;
+use short_actions::ShortActions;
 use stopping::Stopping;
 
 /// The state of the worker's event loop.
@@ -82,6 +84,7 @@ pub(crate) struct Agent {
     disconnects: Disconnects,
     inventory: Inventory,
     series: HeldSeries,
+    short_actions: ShortActions,
     load: Load,
     runs: JoinSet<Option<Exit>>,
     /// The highest lease ID seen. IDs only grow, so a claim at or below it is a duplicate.
@@ -122,11 +125,16 @@ pub(crate) struct Agent {
 
 /// The unanswered proposals of this epoch.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "one for each kind of proposal")]
 struct InFlight {
     /// A `Register`, `Confirm` or `Leave` command.
     is_epoch_change: bool,
     renewals: usize,
     is_claim: bool,
+    /// Whether that claim waits with the leader.
+    is_standing: bool,
+    /// When the last standing claim was left.
+    stood_at: Option<Instant>,
     last_claim: LastClaim,
     /// Until this time, a claim may accompany results.
     streak_ends_at: Option<Instant>,
@@ -201,6 +209,7 @@ impl Agent {
             renewal: Renewal::new(),
             inventory: Inventory::default(),
             series: HeldSeries::default(),
+            short_actions: ShortActions::default(),
             runs: JoinSet::new(),
             last_lease: LeaseId::default(),
             work_request: None,
@@ -338,7 +347,7 @@ impl Agent {
             .chain([
                 self.drain_deadline,
                 self.finishing_due(),
-                self.series.due(),
+                self.series.due(Instant::now()),
                 self.declared.refresh_due(),
                 self.host_facts.inspection_due(),
             ])

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use stint_core::{Epoch, Exit, Signature};
 use stint_declare::{Action, Volume};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::requirements::secret_names;
-use crate::run::access::{self, TokenOutcome};
+use crate::run::access::{CA_VARIABLE, Token};
 use crate::run::hand_back::{after_failed_start, without_code};
 use crate::run::input::{self, Fetched, InputFiles};
+use crate::run::kept::Kept;
 use crate::run::orders::{self, Orders};
 use crate::run::pool::Generation;
 use crate::run::preload::Preloaded;
@@ -38,38 +39,68 @@ use process::ProcessRun;
 /// output is in the log. Returns `None` if the lease was lost.
 pub(crate) async fn command(
     mut context: Context,
-    ClaimedJob { job, attempt }: ClaimedJob,
-    mut action: Arc<Action>,
+    claimed: ClaimedJob,
+    action: Arc<Action>,
+    kept: Option<Kept>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let mut current = *orders.borrow_and_update();
-    let team = context.secrets.scope.team.as_deref();
-    context.job_dir = context.isolator.job_dir(team, &job.spec.action, &action);
-    let mut access = Vec::new();
-    let mut submits = action.submits.clone();
-    if action.submits_application() {
-        submits.insert(Signature::OWN_APPLICATION.to_owned());
-    }
-    if current == Orders::default() && (attempt.traits.has_children || !submits.is_empty()) {
-        let ca = context.ca.as_deref();
-        match access::issue_token(&context.cluster, job.id, &attempt, submits, ca, &mut orders)
-            .await
-        {
-            TokenOutcome::Access(variables) => access = variables,
-            TokenOutcome::Lost => return None,
-            TokenOutcome::Stopped(new) => current = new,
-            TokenOutcome::Failed(reason) => return Some(could_not_start(reason)),
-        }
-    }
+    let (current, ClaimedJob { job, attempt }) = (*orders.borrow_and_update(), &claimed);
     if current != Orders::default() {
         return current.exit_before_start();
     }
+    let mut submits = action.submits.clone();
+    let is_declared = attempt.traits.has_children || !submits.is_empty();
+    if action.submits_application() {
+        submits.insert(Signature::OWN_APPLICATION.to_owned());
+    } else if !is_declared {
+        return prepare(context, claimed, action, Vec::new(), kept, orders).await;
+    }
+    let token = match Token::new(&context.cluster, job.id, attempt, submits) {
+        Ok(token) => token,
+        Err(reason) => return Some(could_not_start(reason)),
+    };
+    let (access, gate) = (token.variables(context.ca.as_deref()), Arc::new(Semaphore::new(1)));
+    if is_declared || !context.has_quick_calls {
+        return match orders::unless_stopped(token.register(), &mut orders).await {
+            Ok(true) => prepare(context, claimed, action, access, kept, orders).await,
+            Ok(false) => None,
+            Err(new) => new.exit_before_start(),
+        };
+    }
+    // The upgraded executable would not know the token.
+    context.parking.gate = Some(Arc::clone(&gate));
+    tokio::select! {
+        biased;
+        never = token.register_later(gate.try_acquire().ok()?) => match never {},
+        exit = prepare(context, claimed, action, access, kept, orders) => exit,
+    }
+}
+
+/// Fetches what the run needs, and executes it. `access` has the variables of its token.
+async fn prepare(
+    mut context: Context,
+    ClaimedJob { job, attempt }: ClaimedJob,
+    mut action: Arc<Action>,
+    mut access: Vec<(String, String)>,
+    kept: Option<Kept>,
+    mut orders: watch::Receiver<Orders>,
+) -> Option<Exit> {
+    let team = context.secrets.scope.team.as_deref();
+    context.job_dir = context.isolator.job_dir(team, &job.spec.action, &action);
+    let is_ca = |(name, _): &&(String, String)| name == CA_VARIABLE;
+    let kept_ca =
+        kept.as_ref().and_then(|kept| kept.previous()?.access.iter().find(is_ca).cloned());
     let fetching = Box::pin(async {
         let (lease, names) = (attempt.lease, secret_names(&action));
         secrets::complete(&mut context.secrets, &context.cluster, job.id, lease, names).await?;
         let mut fetched = input::fetch(&context, &job, lease, &action).await?;
         access.extend(workspace::enter(&mut context, &mut action, &mut fetched).await?);
-        input::share_ca(&context, lease, &action, &mut access, &mut fetched.files).await?;
+        if let Some(kept_ca) = kept_ca {
+            access.retain(|(name, _)| name != CA_VARIABLE);
+            access.push(kept_ca);
+        } else {
+            input::share_ca(&context, lease, &action, &mut access, &mut fetched.files).await?;
+        }
         Ok::<_, String>(fetched)
     });
     let fetched = tokio::select! {
@@ -96,8 +127,8 @@ pub(crate) async fn command(
     let (mask, notes) = Default::default();
     let run = Arc::new(RunInputs { context, job, attempt, action, access, mask, notes });
     match watch {
-        Some(watch) => Box::pin(watch.during(execute(run, files, volumes, orders))).await,
-        None => execute(run, files, volumes, orders).await,
+        Some(watch) => Box::pin(watch.during(execute(run, files, volumes, kept, orders))).await,
+        None => execute(run, files, volumes, kept, orders).await,
     }
 }
 
@@ -106,11 +137,12 @@ async fn execute(
     run: Arc<RunInputs>,
     files: InputFiles,
     volumes: Vec<Volume>,
+    kept: Option<Kept>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let exit = match &run.action.container {
         Some(wanted) => Box::pin(container::run(&run, wanted, files, volumes, &mut orders)).await,
-        None => process::run(&run, files, &mut orders).await,
+        None => process::run(&run, files, kept, &mut orders).await,
     };
     match exit {
         Ok(exit) => exit,
@@ -167,6 +199,8 @@ pub(crate) async fn adopt(
                     ticket: None,
                     loading: None,
                     may_hand_back: false,
+                    inputs: None,
+                    earlier: Vec::new(),
                 }
                 .follow(Generation::PAST, Generation::PAST, &mut orders)
                 .await

@@ -38,6 +38,8 @@ pub(crate) struct Isolator {
     /// The mechanism that has passed the self-test, or the reasons why none has.
     mechanism: Result<Mechanism, String>,
     state: Mutex<State>,
+    /// Held while a new view is taken, so that jobs that start together share it.
+    taking_view: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -82,7 +84,12 @@ impl Isolator {
     pub(crate) fn new(config: &Config, program: &Program) -> Self {
         let data_dir = &config.data_dir.canonicalize().unwrap_or_else(|_| config.data_dir.clone());
         let mechanism = Err("runs are simulated".to_owned());
-        let mut isolator = Self { data_dir: data_dir.clone(), mechanism, state: Mutex::default() };
+        let mut isolator = Self {
+            data_dir: data_dir.clone(),
+            mechanism,
+            state: Mutex::default(),
+            taking_view: Mutex::default(),
+        };
         isolator.configure(config);
         if config.runner.is_none() {
             isolator.mechanism = self_test::select(program, data_dir, &isolator.view().from_jobs);
@@ -188,11 +195,15 @@ impl Isolator {
 
     /// Returns the hidden paths. Most jobs get a cached view, because a new one takes a hundred system calls.
     fn view(&self) -> Arc<View> {
-        let state = self.state.lock();
-        if let Some(view) = &state.view
-            && view.taken_at.elapsed() < HIDDEN_PATHS_LIFETIME
-        {
-            return Arc::clone(view);
+        let fresh = |state: &State| {
+            state.view.clone().filter(|it| it.taken_at.elapsed() < HIDDEN_PATHS_LIFETIME)
+        };
+        if let Some(view) = fresh(&self.state.lock()) {
+            return view;
+        }
+        let (_turn, state) = (self.taking_view.lock(), self.state.lock());
+        if let Some(view) = fresh(&state) {
+            return view;
         }
         // The lock is also taken on the runtime's threads, which must not wait for a disk.
         let sources = (state.private.clone(), state.backup_dirs.clone());

@@ -1,14 +1,11 @@
 //! Reads a process's stdout and stderr, and turns them into bounded batches of escaped lines.
 
 use std::collections::VecDeque;
-use std::io;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use stint_core::{Line, Progress, Stream};
 use stint_declare::OutputLimits;
-use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
@@ -23,7 +20,7 @@ mod allowance;
 pub(crate) mod error_line;
 mod escape;
 pub(crate) mod mask;
-mod pipes;
+pub(crate) mod pipes;
 pub(crate) mod progress;
 pub(crate) mod pump;
 pub(crate) mod sanitize;
@@ -106,22 +103,22 @@ struct StreamReader {
 
 #[derive(Debug)]
 enum Pipe {
-    Open(pipe::Receiver),
+    Open(Arc<pipe::Receiver>),
     // The run has ended, so only the bytes already in the pipe are read.
-    Closing { end: OwnedFd, bytes_left: usize },
+    Closing { end: Arc<pipe::Receiver>, bytes_left: usize },
 }
 
 impl Output {
     /// Creates a reader of `pipes` for a job that already has `line_count` lines.
-    pub(crate) fn new(pipes: Pipes, limits: OutputLimits, line_count: u64) -> io::Result<Self> {
-        Ok(Self {
+    pub(crate) fn new(pipes: Pipes, limits: OutputLimits, line_count: u64) -> Self {
+        Self {
             sources: [
-                Some(StreamReader::new(pipes.out, Stream::Out, limits)?),
-                pipes.err.map(|err| StreamReader::new(err, Stream::Err, limits)).transpose()?,
+                Some(StreamReader::new(pipes.out, Stream::Out, limits)),
+                pipes.err.map(|err| StreamReader::new(err, Stream::Err, limits)),
             ],
             allowance: Allowance::new(limits, line_count),
             ..Self::default()
-        })
+        }
     }
 
     /// Masks these secrets in everything that is read.
@@ -201,15 +198,10 @@ impl Output {
     /// Reads only what the pipes hold now, since an escaped process could keep them open forever. `last` is
     /// appended after that.
     pub(crate) fn close(&mut self, last: Option<Line>) {
-        for source in &mut self.sources {
-            *source = source.take().and_then(|source| {
-                let StreamReader { pipe: Pipe::Open(pipe), .. } = source else {
-                    return Some(source);
-                };
-                let end = pipe.into_nonblocking_fd().ok()?;
-                let pipe = Pipe::Closing { end, bytes_left: PIPE_BYTES_MAX };
-                Some(StreamReader { pipe, ..source })
-            });
+        for source in self.sources.iter_mut().flatten() {
+            if let Pipe::Open(end) = &source.pipe {
+                source.pipe = Pipe::Closing { end: Arc::clone(end), bytes_left: PIPE_BYTES_MAX };
+            }
         }
         self.last = last;
         self.append_final_note();
@@ -282,14 +274,14 @@ impl Output {
 }
 
 impl StreamReader {
-    fn new(end: OwnedFd, stream: Stream, limits: OutputLimits) -> io::Result<Self> {
-        Ok(Self {
-            pipe: Pipe::Open(pipe::Receiver::from_owned_fd(end)?),
+    fn new(end: Arc<pipe::Receiver>, stream: Stream, limits: OutputLimits) -> Self {
+        Self {
+            pipe: Pipe::Open(end),
             buffer: vec![0; READ_BYTES],
             held: HeldBytes::default(),
             splitter: Splitter::new(stream, limits.line_bytes_max),
             piece_at: None,
-        })
+        }
     }
 
     /// Masks the `count` bytes just read, and appends the lines that they complete.
@@ -324,11 +316,8 @@ impl StreamReader {
     }
 
     fn has_unread_bytes(&self) -> bool {
-        let count = match &self.pipe {
-            Pipe::Open(pipe) => rustix::io::ioctl_fionread(pipe),
-            Pipe::Closing { end, .. } => rustix::io::ioctl_fionread(end),
-        };
-        count.is_ok_and(|count| count > 0)
+        let (Pipe::Open(end) | Pipe::Closing { end, .. }) = &self.pipe;
+        rustix::io::ioctl_fionread(end).is_ok_and(|count| count > 0)
     }
 
     /// Reads into the buffer. Returns the byte count, which is 0 or `None` at the end. Waits forever without
@@ -336,7 +325,7 @@ impl StreamReader {
     async fn read(source: &mut Option<Self>) -> Option<usize> {
         let Some(Self { pipe, buffer, .. }) = source else { return std::future::pending().await };
         match pipe {
-            Pipe::Open(pipe) => pipe.read(buffer).await.ok(),
+            Pipe::Open(pipe) => pipes::read(pipe, buffer).await.ok(),
             Pipe::Closing { end, bytes_left } => {
                 let space = buffer.len().min(*bytes_left);
                 let count = rustix::io::read(end, buffer.get_mut(..space)?).ok()?;

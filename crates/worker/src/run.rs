@@ -27,6 +27,7 @@ pub(crate) mod handle;
 pub(crate) mod input;
 pub(crate) mod invocation;
 pub(crate) mod isolate;
+pub(crate) mod kept;
 pub(crate) mod launch;
 pub(crate) mod lease;
 pub(crate) mod orders;
@@ -93,8 +94,7 @@ impl RunInputs {
     pub(crate) fn invocation(&self) -> Result<Invocation, String> {
         let checked = self.context.rule.as_ref().map(|rule| rule.check(&self.action)).transpose();
         let checked = checked.map_err(|why| format!("this worker refuses the action: {why}"))?;
-        let token = self.access.iter().filter(|(name, _)| name == access::TOKEN_VARIABLE);
-        let secrets = RefCell::new(token.map(|(_, token)| token.clone()).collect::<Vec<_>>());
+        let secrets = RefCell::new(Vec::from_iter(self.token().cloned()));
         let secret = |name: &str| {
             self.context.secrets.get(name).inspect(|value| secrets.borrow_mut().push(value.clone()))
         };
@@ -105,6 +105,56 @@ impl RunInputs {
         if self.action.reuse > 0 || self.action.preloads {
             invocation.note_release(self.context.code_load);
         }
+        self.add_variables(&mut invocation);
+        if let Some(program) = checked.flatten() {
+            invocation.program = program;
+        }
+        Ok(invocation)
+    }
+
+    /// Derives the process from `resolved`, which is that of an earlier job of the same action, without reading the disk.
+    /// Returns `None` unless only the variables of the job differ.
+    pub(crate) fn invocation_after(
+        &self,
+        previous: &Self,
+        resolved: &Invocation,
+    ) -> Option<Invocation> {
+        let [old, new] =
+            [previous, self].map(|run| {
+                let mut invocation =
+                    Invocation::of_job(&run.action, &run.job, &run.attempt, &|name| {
+                        Ok(name.to_owned())
+                    })
+                    .ok()?;
+                run.add_variables(&mut invocation);
+                Some(invocation)
+            });
+        let (old, new, mut next) = (old?, new?, resolved.clone());
+        let names = old.environment.keys().chain(new.environment.keys());
+        for name in names.filter(|name| old.environment.get(*name) != new.environment.get(*name)) {
+            match new.environment.get(name) {
+                _ if !warm::is_job_variable(name) => return None,
+                Some(value) => next.environment.insert(name.clone(), value.clone()),
+                None => next.environment.remove(name),
+            };
+        }
+        let is_same = old.arguments == new.arguments
+            && resolved.account.is_none()
+            && previous.context.code_load == self.context.code_load;
+        is_same.then(|| {
+            let secrets =
+                previous.mask().secrets().into_iter().filter(|it| Some(it) != previous.token());
+            self.mask.get_or_init(|| Mask::new(secrets.chain(self.token().cloned()).collect()));
+            next
+        })
+    }
+
+    fn token(&self) -> Option<&String> {
+        self.access.iter().find(|(name, _)| name == access::TOKEN_VARIABLE).map(|(_, token)| token)
+    }
+
+    /// Adds the variables of the job's step, deadline and access.
+    fn add_variables(&self, invocation: &mut Invocation) {
         if let Some(step) = self.job.step() {
             let variables = [
                 ("STINT_RUN_ID", Some(step.run.to_string())),
@@ -130,14 +180,10 @@ impl RunInputs {
             let at = now.saturating_add(deadline).as_millis();
             invocation.environment.insert("STINT_DEADLINE_MS".to_owned(), at.to_string());
         }
-        if let Some(program) = checked.flatten() {
-            invocation.program = program;
-        }
         for (name, value) in self.access.iter().cloned() {
             // The action's own variables take precedence.
             invocation.environment.entry(name).or_insert(value);
         }
-        Ok(invocation)
     }
 
     /// Returns the mask for the secrets that [`invocation`](Self::invocation) has read.

@@ -121,7 +121,10 @@ impl Limits {
             self.running.iter().filter(|other| slot_of(other) == slot_of(job)).collect();
         let rules: Vec<_> =
             self.rules_for(job).iter().filter_map(|key| self.rules.get(key)).collect();
-        let max = rules.iter().find_map(|limits| limits.prefetch).map_or(1, u32::from);
+        let max = rules
+            .iter()
+            .find_map(|limits| limits.prefetch)
+            .map_or(stint_core::SeriesPlace::JOBS_MAX, u32::from);
         u32::try_from(series.len()).is_ok_and(|count| (1..max).contains(&count))
             && series.iter().all(|it| {
                 it.spec.action == job.spec.action && it.extra().worker == job.extra().worker

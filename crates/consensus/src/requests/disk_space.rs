@@ -91,6 +91,7 @@ impl SpaceClass {
             | Command::ReportSaturation { .. }
             | Command::Claim { .. }
             | Command::ClaimExempt { .. }
+            | Command::ClaimSeries { .. }
             | Command::GiveToken { .. }
             | Command::NumberChildren { .. }
             | Command::Finish { .. }

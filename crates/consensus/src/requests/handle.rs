@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use stint_core::{JobId, Refusal, Reply, TeamName};
+use stint_core::{JobId, Refusal, Reply, TeamName, WorkerId};
 use stint_storage::{Counter, Ended, LatencyHistogram};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::error::Error;
@@ -22,6 +22,10 @@ pub(crate) struct Requests {
     pub(crate) forwards: mpsc::Sender<Forward>,
     /// The same for output, which must stay in order and must not delay other proposals.
     pub(crate) output_forwards: mpsc::Sender<Forward>,
+    /// The claims that wait for a submission.
+    pub(super) standing: Mutex<BTreeMap<WorkerId, (Forward, IsNext)>>,
+    /// Notified when a request waits for a run token to be registered.
+    pub(crate) wants_token: Notify,
     /// Reads that share one request for a read index.
     pub(crate) barriers: mpsc::Sender<Waiting>,
     /// Lookups that share one read of history.
@@ -66,6 +70,9 @@ pub(crate) struct Forward {
     pub(super) answer: oneshot::Sender<Proposed>,
 }
 
+/// Says whether it is a worker's turn to get a job of this action.
+pub(crate) type IsNext = Box<dyn Fn(&str) -> bool + Send>;
+
 /// The receivers of queued proposals.
 pub(crate) struct ForwardQueues {
     pub(super) output: mpsc::Receiver<Forward>,
@@ -98,6 +105,8 @@ impl Requests {
             node,
             forwards,
             output_forwards,
+            standing: Mutex::default(),
+            wants_token: Notify::new(),
             barriers,
             job_lookups,
             memory: Gauge::new(memory),

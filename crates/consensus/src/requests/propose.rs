@@ -42,6 +42,7 @@ fn is_idempotent(command: &Command) -> bool {
         Command::Secrets(change) => matches!(**change, SecretsChange::Put { .. }),
         Command::Claim { .. }
         | Command::ClaimExempt { .. }
+        | Command::ClaimSeries { .. }
         | Command::DeleteCron { .. }
         | Command::DeleteActionConfig { .. }
         | Command::CreateToken(_)
@@ -163,11 +164,11 @@ impl Requests {
         let repeatable = is_idempotent(command);
         let _reservation = self.reserve_memory(command)?;
         let queue = if command.line_count() > 0 { &self.output_forwards } else { &self.forwards };
-        let command = match self.prepare(command, origin).await? {
+        let encoded = match self.prepare(command, origin).await? {
             Ok(encoded) => encoded,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let end = Instant::now() + self.timeout_for(command.len());
+        let end = Instant::now() + self.timeout_for(encoded.len());
         let mut unknown = None;
         loop {
             let ready =
@@ -175,7 +176,8 @@ impl Requests {
             if let Err(error) = ready {
                 return Err(with_uncertainty(unknown, error));
             }
-            let attempt = self.node.failure.interrupt(Self::propose_once(queue, command.clone()));
+            let attempt =
+                self.node.failure.interrupt(self.propose_once(queue, command, encoded.clone()));
             let left = end.saturating_duration_since(Instant::now());
             let outcome = match tokio::time::timeout(left, attempt).await {
                 Ok(outcome) => outcome.map_err(|failure| Error::Unknown(failure.to_string()))?,
@@ -225,11 +227,19 @@ impl Requests {
         is_member.then(|| RemoteWorkerRefusal::IdInUse(worker).into())
     }
 
-    async fn propose_once(queue: &mpsc::Sender<Forward>, command: Bytes) -> Proposed {
+    async fn propose_once(
+        &self,
+        queue: &mpsc::Sender<Forward>,
+        command: &Command,
+        encoded: Bytes,
+    ) -> Proposed {
         let (answer, answered) = oneshot::channel();
-        if queue.send(Forward { command, answer }).await.is_err() {
+        let Ok(permits) = queue.reserve_many(2).await else {
             return Proposed::Refused(Error::ShuttingDown);
-        }
+        };
+        let forwards =
+            [Forward { command: encoded, answer }].into_iter().chain(self.take_standing(command));
+        permits.zip(forwards).for_each(|(permit, forward)| permit.send(forward));
         // The forwarding task has stopped, possibly after sending the proposal.
         answered.await.unwrap_or_else(|_| Proposed::Unknown("this replica has stopped".to_owned()))
     }
@@ -265,9 +275,19 @@ impl Requests {
     }
 
     /// Proposes the commands for which there is enough memory and disk space, and rejects the others.
-    async fn propose_if_space(&self, commands: Vec<Bytes>, decoded: &[Command]) -> Vec<Proposed> {
+    async fn propose_if_space(
+        &self,
+        mut commands: Vec<Bytes>,
+        decoded: &[Command],
+    ) -> Vec<Proposed> {
         if self.check_space(SpaceClass::Memory(WorkSource::Clients)).is_ok() {
-            return self.propose_as_leader(commands).await;
+            let claim = decoded.iter().find_map(|command| self.take_standing(command));
+            commands.extend(claim.as_ref().map(|claim| claim.command.clone()));
+            let mut outcomes = self.propose_as_leader(commands).await;
+            if let Some((claim, outcome)) = claim.and_then(|claim| Some((claim, outcomes.pop()?))) {
+                drop(claim.answer.send(outcome));
+            }
+            return outcomes;
         }
         let classes: Vec<_> = {
             let view = self.node.applied.read();

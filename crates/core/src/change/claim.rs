@@ -1,6 +1,6 @@
 //! Handles claims: a worker asks for jobs, and the state machine chooses them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::change::{consequence, disconnect, ending, tick_expiry, workflow};
@@ -18,9 +18,10 @@ pub(crate) fn claim(
     id: WorkerId,
     epoch: Epoch,
     max: u32,
+    lengths: &BTreeMap<String, u32>,
 ) -> Answer {
     let max = usize::try_from(max.min(limits::CLAIM_MAX)).unwrap_or(usize::MAX);
-    lease(state, events, id, epoch, &|state, worker| state.pick(worker, max))
+    lease(state, events, id, epoch, lengths, &|state, worker| state.pick(worker, max))
 }
 
 /// Like [`claim`], but leases only the jobs that a busy worker does not hold back.
@@ -31,7 +32,9 @@ pub(crate) fn exempt(
     epoch: Epoch,
     exemption: Exemption,
 ) -> Answer {
-    lease(state, events, id, epoch, &|state, worker| state.pick_exempt(worker, exemption))
+    lease(state, events, id, epoch, &[].into(), &|state, worker| {
+        state.pick_exempt(worker, exemption)
+    })
 }
 
 fn lease(
@@ -39,6 +42,7 @@ fn lease(
     events: &mut Events,
     id: WorkerId,
     epoch: Epoch,
+    lengths: &BTreeMap<String, u32>,
     pick: &dyn Fn(&State, &Worker) -> Vec<JobId>,
 ) -> Answer {
     state.check_not_removed(id)?;
@@ -82,7 +86,7 @@ fn lease(
         };
         firsts.extend(grant(state, events, *job, attempt, None));
     }
-    prefetch(state, events, id, &firsts);
+    prefetch(state, events, id, &firsts, lengths);
     Ok(Reply::Claimed {
         count: u32::try_from(held(state).saturating_sub(before)).unwrap_or(u32::MAX),
     })
@@ -120,9 +124,17 @@ fn grant(
 }
 
 /// Adds a series to each claimed job that may have one. The series take turns, so jobs start about in queue order.
-fn prefetch(state: &mut State, events: &mut Events, worker: WorkerId, firsts: &[Arc<Job>]) {
-    let counts =
-        firsts.iter().filter_map(|job| Some((job, state.prefetch_count(job, firsts.len())?)));
+fn prefetch(
+    state: &mut State,
+    events: &mut Events,
+    worker: WorkerId,
+    firsts: &[Arc<Job>],
+    lengths: &BTreeMap<String, u32>,
+) {
+    let counts = firsts.iter().filter_map(|job| {
+        let asked = lengths.get(job.spec.action.as_str()).copied();
+        Some((job, state.prefetch_count(job, firsts.len(), asked)?))
+    });
     let mut open: VecDeque<_> = counts.filter(|(_, count)| *count > 0).collect();
     let leases = state.workers.get(&worker).map_or(0, |worker| worker.runs.len());
     let in_claim =

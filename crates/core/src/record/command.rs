@@ -86,6 +86,8 @@ pub enum Command {
     },
     /// Requests the jobs that a busy worker does not hold back.
     ClaimExempt { worker: WorkerId, epoch: Epoch, exemption: Exemption },
+    /// Like `Claim`, with a series of up to this many jobs in each slot of the actions whose jobs are short.
+    ClaimSeries { worker: WorkerId, epoch: Epoch, max: u32, lengths: BTreeMap<String, u32> },
     /// Appends output to a running job.
     AppendLines {
         worker: WorkerId,

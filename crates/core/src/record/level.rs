@@ -45,6 +45,8 @@ pub enum Feature {
     Encodings,
     /// The `starts`, `ends` and `every` of a schedule.
     CronDates,
+    /// Series that a worker asks for, and run tokens that are registered after their job has started.
+    QuickCalls,
 }
 
 impl Feature {
@@ -64,7 +66,8 @@ impl Feature {
             | Self::CountedCopies
             | Self::ScopedCursors
             | Self::Encodings
-            | Self::CronDates => Level(9),
+            | Self::CronDates
+            | Self::QuickCalls => Level(9),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A series: the jobs that a worker holds in one slot because of `prefetch`, and runs one after another.
+//! A series: the jobs that a worker holds in one slot, and runs one after another.
 
 use crate::record::{CapacityMap, Job, LeaseId, Span};
 
@@ -14,8 +14,11 @@ pub struct SeriesPlace {
 }
 
 impl SeriesPlace {
-    /// The largest `prefetch`. Four such series fill a claim.
+    /// The length of the longest series. Four such series fill a claim.
     pub const JOBS_MAX: u32 = 64;
+
+    /// The shortest queue from which series form without `prefetch`. For fewer jobs, they would save little.
+    pub const QUEUE_MIN: usize = 32;
 
     /// A worker with this many leases gets no prefetched jobs, which bounds its record and its queue of updates.
     pub const WORKER_LEASES_MAX: usize = 1_024;

@@ -61,16 +61,24 @@ impl State {
     }
 
     /// Returns the most jobs to prefetch behind one that has just been claimed, as one of `claimed`. Each slot gets
-    /// only its share of the queue, so that a few jobs still run in parallel.
-    pub(crate) fn prefetch_count(&self, job: &Job, claimed: usize) -> Option<usize> {
+    /// only its share of the queue, so that a few jobs still run in parallel. `asked` is the length that the worker wants.
+    pub(crate) fn prefetch_count(
+        &self,
+        job: &Job,
+        claimed: usize,
+        asked: Option<u32>,
+    ) -> Option<usize> {
         let action = &job.spec.action;
-        if !self.limiters.is_limited(action) {
-            return None;
-        }
-        let Rule::Limits(_, limits) = self.rule_in_force(&RuleKey::Limits(action.clone()))? else {
-            return None;
-        };
-        let (prefetch, run) = (limits.prefetch?, job.running_attempt()?);
+        let rule = self
+            .limiters
+            .is_limited(action)
+            .then(|| self.rule_in_force(&RuleKey::Limits(action.clone())));
+        let prefetch =
+            if let Some(Some(Rule::Limits(_, limits))) = rule { limits.prefetch } else { None };
+        let asked = asked.filter(|_| self.queue.len_of(action) >= SeriesPlace::QUEUE_MIN);
+        let length =
+            prefetch.map(u32::from).into_iter().chain(asked).min()?.clamp(1, SeriesPlace::JOBS_MAX);
+        let run = job.running_attempt()?;
         // `stint apply` refuses the last three, but a worker's own file or another set can still bring them about.
         let is_possible = !self.workers.get(&run.worker)?.replays(OldRule::WorkerLacksSeries)
             && run.number == 1
@@ -79,13 +87,14 @@ impl State {
             && run.traits.on_worker_loss == OnWorkerLoss::Reclaim
             && self.queue.per_key(action).is_none()
             && self.limiters.limits_of(action).all(|limit| limit.rate.is_none());
-        let slots =
-            match self.limiters.limits_of(action).filter_map(|limit| limit.max_running).min() {
-                Some(max) => usize::try_from(max.get()).ok()?,
-                None => claimed * self.workers_of_action(action).filter(|it| it.is_ready()).count(),
-            };
+        let limit = self.limiters.limits_of(action).filter_map(|limit| limit.max_running).min();
+        let limit = limit.and_then(|max| usize::try_from(max.get()).ok());
+        // A worker that asks for series takes only as many slots as its cores need.
+        let slots = (limit.is_none() || asked.is_some())
+            .then(|| claimed * self.workers_of_action(action).filter(|it| it.is_ready()).count());
+        let slots = limit.into_iter().chain(slots).min()?;
         let share = self.queue.len_of(action) / slots.max(1);
-        is_possible.then_some(share.min(usize::try_from(prefetch.get() - 1).ok()?))
+        is_possible.then_some(share.min(usize::try_from(length - 1).ok()?))
     }
 
     /// Returns the worker's next job in the subqueue that `first` came from, if it can be prefetched. Giving it back must

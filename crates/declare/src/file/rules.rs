@@ -169,7 +169,6 @@ pub(super) fn of_action(
     let per_key = raw.concurrency_key.take().map(|key| PerKey { key: key.0, max_running });
     let mut limits = raw.read(ActionLimits { per_key, ..ActionLimits::default() });
     limits.own = with_burst(limits.own, burst);
-    limits.prefetch.take_if(|count| count.get() == 1);
     if let Some((place, what)) = prefetch.zip(prefetch_problem(&limits, action)) {
         errors.push(KeyError::new(&place, &format!("{path}.prefetch: {what}")));
     }
@@ -178,7 +177,8 @@ pub(super) fn of_action(
 
 /// Returns why an action cannot have its `prefetch`.
 fn prefetch_problem(limits: &ActionLimits, action: Option<&Action>) -> Option<String> {
-    let (found, most) = (limits.prefetch?.get(), SeriesPlace::JOBS_MAX);
+    let (found, most) =
+        (limits.prefetch.map(u32::from).filter(|it| *it > 1)?, SeriesPlace::JOBS_MAX);
     let conflict = if limits.own.rate.is_some() {
         "`rate`, because the worker decides when a prefetched job starts"
     } else if limits.per_key.is_some() {

@@ -27,6 +27,7 @@ pub(super) struct PendingCall {
     pub(super) kind: from_worker::Kind,
     /// Whether the worker's lease depends on this call.
     pub(super) is_critical: bool,
+    pub(super) is_standing: bool,
     pub(super) answer: oneshot::Sender<Result<to_worker::Kind, Error>>,
 }
 
@@ -219,11 +220,8 @@ impl Stream {
         if request.is_critical {
             self.critical.insert(self.last_call, Instant::now());
         }
-        self.send(self.last_call, request.kind)
-    }
-
-    fn send(&self, call: u64, kind: from_worker::Kind) -> Result<(), String> {
-        self.send_message(pb::FromWorker { call, kind: Some(kind), has_first_runs: None })
+        let (call, kind, is_standing) = (self.last_call, Some(request.kind), request.is_standing);
+        self.send_message(pb::FromWorker { call, kind, has_first_runs: None, is_standing })
     }
 
     fn request_offer(&self, want: Want) -> Result<(), String> {
@@ -232,7 +230,7 @@ impl Stream {
             Want::Jobs | Want::Notifications => None,
         };
         let kind = Some(from_worker::Kind::HasRoom(want == Want::Jobs));
-        self.send_message(pb::FromWorker { call: 0, kind, has_first_runs })
+        self.send_message(pb::FromWorker { call: 0, kind, has_first_runs, is_standing: false })
     }
 
     fn send_message(&self, message: pb::FromWorker) -> Result<(), String> {

@@ -9,7 +9,7 @@ use stint_core::{Command, JobId, LeaseId, Line, LineBatch, Refusal, Reply, Worke
 use stint_worker_api::{
     ActionCatalog, Call, ClusterClient, Compacted, Host, InputPage, NotificationContext, Want,
 };
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 use super::{SessionHandle, compaction, failed, queries};
 use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX};
@@ -43,6 +43,10 @@ impl ClusterClient for Local {
             };
             self.replica().propose(command).await.map_err(failed)
         })
+    }
+
+    fn stand(&self, claim: Command) -> Call<'_, Result<Reply, Refusal>> {
+        Box::pin(self.session.stand(claim))
     }
 
     fn compress(&self, lines: &[Line]) -> LineBatch {
@@ -96,6 +100,14 @@ impl ClusterClient for Local {
 impl Host for Local {
     fn disk_hangs_for(&self) -> Option<Duration> {
         self.replica().disk_hangs_for()
+    }
+
+    fn is_leader(&self) -> bool {
+        self.replica().is_leader()
+    }
+
+    fn token_requests(&self) -> &Notify {
+        self.replica().token_requests()
     }
 
     fn warn(&self, warning: Option<String>) {

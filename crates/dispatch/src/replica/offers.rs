@@ -2,7 +2,7 @@
 //!
 //! Notifying all workers of a due job would put a thousand claims into the log. Instead a claim is offered to
 //! one worker that would get a job not already offered to another. An offer is only a hint: the log decides,
-//! and the replica never claims on behalf of a worker, which may be frozen.
+//! and the worker itself must claim, because it may be frozen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,6 +72,15 @@ impl OfferQueue {
             self.waiting.remove(&ticket);
             self.changed.remove(&ticket);
         }
+    }
+
+    pub(super) fn want_of(&self, session: SessionId) -> Option<Want> {
+        self.waiting.get(self.tickets.get(&session)?).map(|(_, want)| *want)
+    }
+
+    /// Lists the workers that wait for any job, longest waiting first.
+    pub(super) fn wanting_jobs(&self) -> impl Iterator<Item = SessionId> {
+        self.waiting.values().filter(|(_, want)| *want == Want::Jobs).map(|(session, _)| *session)
     }
 
     pub(super) fn mark_changed(&mut self, session: SessionId) {

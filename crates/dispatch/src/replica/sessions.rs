@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{Event, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
+use stint_core::{Event, Feature, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
 use stint_worker_api::{Error, Update, Want, WorkerState};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::offers::{OfferQueue, SessionId};
 use super::races::Races;
-use crate::limits::SESSIONS_PER_WORKER_MAX;
+use crate::limits::{SESSIONS_PER_WORKER_MAX, STANDING_SEARCH_MAX};
 
 #[derive(Default)]
 pub(super) struct Sessions {
@@ -33,6 +33,8 @@ struct Listener {
     updates: mpsc::Sender<Update>,
     /// The highest lease sent to this session.
     last_notified: LeaseId,
+    /// Dropping this ends the standing claim.
+    standing: Option<oneshot::Sender<()>>,
 }
 
 impl Sessions {
@@ -48,7 +50,10 @@ impl Sessions {
         self.last_number += 1;
         let session = SessionId { worker, number: self.last_number };
         if !self.is_closed {
-            self.listeners.insert(session, Listener { updates, last_notified: LeaseId::default() });
+            self.listeners.insert(
+                session,
+                Listener { updates, last_notified: LeaseId::default(), standing: None },
+            );
             let time = replica.now();
             replica.with_state(|state| self.resync(state, time, session));
         }
@@ -70,6 +75,25 @@ impl Sessions {
         if self.listeners.contains_key(&session) {
             self.queue.join(session, want);
         }
+    }
+
+    /// Asks for an offer without losing the session's place in the queue. The receiver ends when one is made.
+    pub(super) fn stand(&mut self, session: SessionId) -> oneshot::Receiver<()> {
+        let (standing, offered) = oneshot::channel();
+        if let Some(listener) = self.listeners.get_mut(&session) {
+            listener.standing = Some(standing);
+            if self.queue.want_of(session) != Some(Want::Jobs) {
+                self.queue.join(session, Want::Jobs);
+            }
+        }
+        offered
+    }
+
+    /// Returns the session that has waited longest among those that can run `action`.
+    pub(super) fn first_for(&self, state: &State, action: &str) -> Option<SessionId> {
+        let may_run =
+            |id: &SessionId| state.worker(id.worker).is_some_and(|it| state.may_run(it, action));
+        self.queue.wanting_jobs().take(STANDING_SEARCH_MAX).find(may_run)
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect workers")]
@@ -213,7 +237,14 @@ impl Sessions {
     /// Queues an update. Any update may change which jobs the worker would get, so it is checked again.
     fn send(&mut self, session: SessionId, update: Update) {
         let Some(listener) = self.listeners.get_mut(&session) else { return };
+        if matches!(update, Update::Offered { .. } | Update::Resync { .. } | Update::Stopped(_)) {
+            listener.standing = None;
+        }
         if let Update::Claimed { job, .. } = &update {
+            // A standing claim has had its turn.
+            if listener.standing.take().is_some() && self.queue.want_of(session).is_some() {
+                self.queue.join(session, Want::Jobs);
+            }
             listener.last_notified = listener.last_notified.max(job.lease().unwrap_or_default());
         }
         if !self.behind.contains(&session)
@@ -235,6 +266,7 @@ fn claimed(state: &State, job: &Arc<Job>) -> Update {
         job: job.worded(),
         is_notification: state.notification_of(job).is_some(),
         has_backlog: state.due_count_of(&job.spec.action) > 0,
+        has_quick_calls: state.level().supports(Feature::QuickCalls),
     }
 }
 

@@ -159,7 +159,7 @@ impl WorkerStream {
     }
 
     fn handle_message(&mut self, message: pb::FromWorker) -> Result<(), Error> {
-        let pb::FromWorker { call, kind, has_first_runs } = message;
+        let pb::FromWorker { call, kind, has_first_runs, is_standing } = message;
         let (hub, me) = (Arc::clone(self.session.hub()), self.caller.worker);
         match kind {
             Some(from_worker::Kind::HasRoom(has_room)) => {
@@ -170,7 +170,9 @@ impl WorkerStream {
                 });
                 Ok(())
             }
-            Some(from_worker::Kind::Propose(proposal)) => self.propose(call, &proposal),
+            Some(from_worker::Kind::Propose(proposal)) => {
+                self.propose(call, &proposal, is_standing)
+            }
             Some(from_worker::Kind::Catalog(request)) => self.begin(call, CALLS_MAX, async move {
                 let page = queries::catalog(&hub.replica, me, request.known, &request.after);
                 Ok(Kind::Catalog(wire::catalog(page)))
@@ -211,10 +213,16 @@ impl WorkerStream {
         }
     }
 
-    fn propose(&mut self, call: u64, proposal: &[u8]) -> Result<(), Error> {
+    fn propose(&mut self, call: u64, proposal: &[u8], is_standing: bool) -> Result<(), Error> {
         let (hub, caller) = (Arc::clone(self.session.hub()), self.caller);
         let command = decode_command(proposal).map_err(Error::Refused)?;
         authorization::check(caller.worker, &command).map_err(Error::Refused)?;
+        if is_standing {
+            let standing = self.session.stand(command);
+            return self.begin(call, CALLS_MAX, async {
+                Ok(Kind::Answer(encode_answer(&standing.await?)))
+            });
+        }
         if let Command::Heartbeat { worker, epoch } = command {
             return self.begin(call, 2 * CALLS_MAX, async move {
                 let answer = hub.renewals.renew((worker, epoch), caller.lease(&hub)).await?;

@@ -230,7 +230,7 @@ impl Api {
             Caller { context: context.clone(), auth, view }
         };
         // Run tokens count in an open cluster too, so that submitted jobs become children.
-        if let Some(Credentials { token: PresentedToken::Run(hash), .. }) = credentials {
+        if let Some(Credentials { token: PresentedToken::Run(hash, _), .. }) = credentials {
             return self.run_of(*hash).map(Auth::Run).map(caller_with);
         }
         if self.is_open() {
@@ -286,11 +286,14 @@ impl Api {
             PresentedToken::User(hash, of_file) => {
                 self.token_of(hash).or_else(|| self.token_of(of_file)).is_none()
             }
-            PresentedToken::Run(hash) => self.run_of(hash).is_none(),
+            PresentedToken::Run(hash, _) => self.run_of(hash).is_none(),
         });
         if is_unknown {
             // The token may have just been created through another replica.
             self.catch_up().await?;
+            if let Some(Credentials { token: PresentedToken::Run(_, job), .. }) = credentials {
+                self.wait_for_run_token(job).await?;
+            }
         }
         let reason = match &credentials {
             None => {
@@ -301,10 +304,28 @@ impl Api {
                 "the token is not valid: it is unknown, revoked or expired, or belongs to another \
                  user"
             }
-            Some(Credentials { token: PresentedToken::Run(_), .. }) => INVALID_RUN_TOKEN,
+            Some(Credentials { token: PresentedToken::Run(..), .. }) => INVALID_RUN_TOKEN,
         };
         self.authenticate_locally(&context, credentials.as_ref())
             .ok_or(ApiError::NotAuthenticated(reason))
+    }
+
+    /// Waits until a running job has a token. Its worker may register that only once the job uses it or is not short.
+    async fn wait_for_run_token(&self, job: JobId) -> Result<(), ApiError> {
+        let is_pending = |state: &State| {
+            state.job(job).is_some_and(|job| job.lease().is_some() && job.extra().token.is_none())
+        };
+        let registered = async {
+            let mut pause = limits::RUN_TOKEN_PAUSE_MIN;
+            while self.replica.with_state(is_pending) {
+                self.replica.token_requests().notify_waiters();
+                tokio::time::sleep(pause).await;
+                pause += pause / 2;
+            }
+        };
+        tokio::time::timeout(limits::UNKNOWN_TOKEN_WAIT, registered).await.map_err(|_| {
+            ApiError::NoLeader("the job's worker has not registered its token yet".to_owned())
+        })
     }
 
     /// Looks up a token in the local state.

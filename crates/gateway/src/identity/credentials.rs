@@ -3,9 +3,9 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::{HeaderMap, HeaderValue, header};
-use stint_credentials::{Secret, run_token_hash};
+use stint_credentials::{Secret, parse_run_token};
 
-use stint_core::TokenHash;
+use stint_core::{JobId, TokenHash};
 
 /// The unverified credentials of a request.
 #[derive(Debug)]
@@ -20,8 +20,8 @@ pub(crate) struct Credentials {
 pub(crate) enum PresentedToken {
     /// A user token: its hash, and the hash of a file that contains it (see [`Secret::hash_of_file`]).
     User(TokenHash, TokenHash),
-    /// A run token.
-    Run(TokenHash),
+    /// A run token, and the job that it names.
+    Run(TokenHash, JobId),
 }
 
 impl PresentedToken {
@@ -33,7 +33,7 @@ impl PresentedToken {
     /// Parses a run token or a user token.
     fn parse(text: &str) -> Option<Self> {
         let user_token = || Secret::from_text(text).map(|secret| Self::of(&secret));
-        run_token_hash(text).map(Self::Run).or_else(user_token)
+        parse_run_token(text).map(|(hash, job)| Self::Run(hash, job)).or_else(user_token)
     }
 }
 

@@ -51,7 +51,10 @@ impl Worker {
 
     async fn assert_echoes(&mut self) {
         let kind = Some(from_worker::Kind::Propose(std::iter::repeat_n(0, 100_000).collect()));
-        self.up.send(FromWorker { call: 7, kind, has_first_runs: None }).await.expect("a stream");
+        self.up
+            .send(FromWorker { call: 7, kind, ..FromWorker::default() })
+            .await
+            .expect("a stream");
         let echo = with_timeout("the echo", self.down.message()).await;
         assert_eq!(echo.expect("no error").expect("no end").call, 7);
     }

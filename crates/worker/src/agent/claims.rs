@@ -8,6 +8,10 @@
 //! Under a limit of four, the first of four short jobs would still take a commit for itself, and the others would wait
 //! for it. So its result waits a moment, and all four share one commit.
 //! A result from the middle of a series frees no slot, so it waits longer and takes no claim with it.
+//!
+//! An idle worker leaves a *standing* claim with the leader, which shares the commit of the next submission.
+
+use std::collections::BTreeMap;
 
 use stint_core::{Command, Exemption};
 use stint_failpoint::failpoint;
@@ -17,7 +21,7 @@ use tokio::time::Instant;
 use super::Agent;
 use super::phase::Phase;
 use super::proposals::{Proposal, ProposalResult};
-use crate::limits::{CLAIM_STREAK_MAX, RESULT_DELAY_MAX, SERIES_RESULT_DELAY_MAX};
+use crate::limits::{CLAIM_STREAK_MAX, RESULT_DELAY_MAX, SERIES_RESULT_DELAY_MAX, STANDING_PAUSE};
 
 /// The worker's share of the waiting jobs, according to an offer.
 #[derive(Debug, Clone, Copy)]
@@ -39,12 +43,16 @@ pub(super) struct LastClaim {
     received: u32,
     /// The number of received jobs that need no slot of their own.
     prefetched: u32,
+    /// The number of received jobs of the actions in `lengths`.
+    pub(super) short: u32,
     /// Whether jobs of the same action were still waiting after the claim.
     has_backlog: bool,
     /// Whether that was so after the claim before it.
     had_backlog: bool,
     /// Whether the claim asked for exempt jobs.
     pub(super) is_exempt: bool,
+    /// The series that the claim asked for.
+    pub(super) lengths: BTreeMap<String, u32>,
 }
 
 impl LastClaim {
@@ -72,6 +80,9 @@ impl Agent {
             return;
         }
         let Some(free_slots) = self.claimable(now) else { return };
+        if free_slots > 0 && self.stand(now) {
+            return;
+        }
         let want = if free_slots > 0 {
             Want::Jobs
         } else if let Some(exemption) = self.exemption(now, u32::MAX) {
@@ -82,6 +93,26 @@ impl Agent {
         if self.work_request.replace(want) != Some(want) {
             self.cluster().want(want);
         }
+    }
+
+    /// Leaves a standing claim if the worker is idle, and returns whether it did. A remote worker does that once after each
+    /// job, so that a thousand idle ones cause no traffic.
+    fn stand(&mut self, now: Instant) -> bool {
+        let has_worked = self.in_flight.last_claim.received > 0;
+        // A claim that has ended early was ended by an offer, which is on its way.
+        let has_expired = self.in_flight.stood_at.is_none_or(|at| now >= at + STANDING_PAUSE);
+        let is_useful = self.cluster().host().map_or(has_worked, |host| {
+            (has_worked || has_expired) && host.is_leader() && host.disk_hangs_for().is_none()
+        });
+        let last = &self.in_flight.last_claim;
+        let is_idle = self.inventory.is_idle() && !last.has_backlog && !self.expects_jobs();
+        let Some(epoch) = self.phase.epoch().filter(|_| is_useful && is_idle) else { return false };
+        let in_flight = &mut self.in_flight;
+        (in_flight.is_claim, in_flight.is_standing, in_flight.stood_at) = (true, true, Some(now));
+        in_flight.last_claim = LastClaim { share: 1, max: 1, ..LastClaim::default() };
+        self.work_request = Some(Want::Jobs);
+        self.propose_standing(epoch, Command::Claim { worker: self.me, epoch, max: 1 });
+        true
     }
 
     /// Returns whether results should wait for the current claim, so that the next claim can accompany them.
@@ -125,6 +156,10 @@ impl Agent {
         now: Instant,
         follows_results: bool,
     ) -> Option<impl Future<Output = ProposalResult> + use<>> {
+        // An offer can overtake the end of the standing claim.
+        if self.in_flight.is_standing {
+            return None;
+        }
         let offered = self.offered.take();
         let last = &self.in_flight.last_claim;
         // The free slots are only known once the jobs of the last claim have arrived.
@@ -141,14 +176,22 @@ impl Agent {
         let (epoch, had_backlog) = (self.phase.epoch()?, last.has_backlog);
         let exemption = offered.filter(|it| it.is_exempt).and_then(|_| self.exemption(now, share));
         let is_exempt = exemption.is_some();
+        let lengths = if is_exempt { BTreeMap::new() } else { self.short_actions.lengths(now) };
         self.in_flight.is_claim = true;
-        self.in_flight.last_claim =
-            LastClaim { share, max, had_backlog, is_exempt, ..LastClaim::default() };
+        self.in_flight.last_claim = LastClaim {
+            share,
+            max,
+            had_backlog,
+            is_exempt,
+            lengths: lengths.clone(),
+            ..LastClaim::default()
+        };
         // An offer that is on its way would be for the same jobs.
         self.work_request = None;
         let command = match exemption {
             Some(exemption) => Command::ClaimExempt { worker: self.me, epoch, exemption },
-            None => Command::Claim { worker: self.me, epoch, max },
+            None if lengths.is_empty() => Command::Claim { worker: self.me, epoch, max },
+            None => Command::ClaimSeries { worker: self.me, epoch, max, lengths },
         };
         Some(self.proposing(failpoint!("worker::work::claim"), Proposal::Claim, command))
     }
@@ -171,6 +214,17 @@ impl Agent {
         }
         let slots = self.load.admission.slots(now).unwrap_or(0);
         let free_slots = self.inventory.free_slots(self.config.runs_max).min(slots);
-        Some(u32::try_from(free_slots).unwrap_or(u32::MAX))
+        let free_series = self.free_series(now).unwrap_or(u32::MAX);
+        (free_series > 0).then(|| u32::try_from(free_slots).unwrap_or(u32::MAX).min(free_series))
+    }
+
+    /// Returns how many more series the cores can take, if claims are getting short jobs.
+    fn free_series(&self, now: Instant) -> Option<u32> {
+        let last = &self.in_flight.last_claim;
+        let open = self.series.count_open(now);
+        let is_in_series = open > 0 || last.short > 0;
+        let per_core = self.short_actions.series_per_core(now).filter(|_| is_in_series)?;
+        let cores = u32::try_from(self.load.admission.cores).unwrap_or(u32::MAX);
+        Some(per_core.saturating_mul(cores).saturating_sub(u32::try_from(open).unwrap_or(u32::MAX)))
     }
 }

@@ -73,7 +73,10 @@ impl Inventory {
 
     /// Queues the outcome of a run for reporting.
     pub(crate) fn report_run(&mut self, run_id: RunId, exit: Exit, report: Report) {
-        let Report { result, result_encoding, usage, output, error_line } = report;
+        let Report { result, result_encoding, usage, output, error_line, measured_with, .. } =
+            report;
+        let earlier = self.ended.iter_mut().filter(|run| measured_with.contains(&run.lease));
+        earlier.take(measured_with.len()).for_each(|run| run.usage = usage);
         self.unreported.insert(run_id.lease);
         self.ended.push_back(Finished {
             job: run_id.job,

@@ -71,6 +71,18 @@ impl Agent {
         }
     }
 
+    /// Leaves a claim with the leader. It is counted only afterwards, because most never enter the log.
+    pub(super) fn propose_standing(&mut self, epoch: Epoch, claim: Command) {
+        let (cluster, claims) = (Arc::clone(self.cluster()), self.disconnects.claims.clone());
+        self.proposals.spawn(async move {
+            let result = cluster.stand(claim).await;
+            if let Some(claims) = claims.filter(|_| result != Ok(Ok(Reply::Ok))) {
+                claims.add(epoch).await;
+            }
+            vec![ProposalResult { epoch: Some(epoch), proposal: Proposal::Claim, result }]
+        });
+    }
+
     /// Returns whether to withhold a proposal because the replica's disk hangs. The replica can still follow
     /// the log from memory, but runs need the disk to start and finish. So the worker stops claiming, and
     /// after one lease TTL it stops renewing, which releases its jobs.
@@ -92,7 +104,9 @@ impl Agent {
                 self.in_flight.is_epoch_change = false;
             }
             Proposal::Renew { .. } | Proposal::Reconnect { .. } => self.in_flight.renewals -= 1,
-            Proposal::Claim => self.in_flight.is_claim = false,
+            Proposal::Claim => {
+                (self.in_flight.is_claim, self.in_flight.is_standing) = (false, false);
+            }
             Proposal::Finish(_) => self.in_flight.is_finish = false,
             Proposal::Offer => {}
         }

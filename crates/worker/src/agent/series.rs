@@ -14,6 +14,8 @@ use tokio::time::Instant;
 use super::Agent;
 use super::phase::Phase;
 use crate::host::proc::RunId;
+use crate::limits::SERIES_HOLD_MAX;
+use crate::run::kept::Kept;
 
 /// The series of the current epoch.
 #[derive(Debug, Default)]
@@ -22,6 +24,8 @@ pub(super) struct HeldSeries {
     all: BTreeMap<LeaseId, Series>,
     /// The runs that have passed their slot on since the last report.
     pub(super) continued: BTreeSet<LeaseId>,
+    /// The processes that finished runs have left for their successors.
+    pub(super) kept: BTreeMap<LeaseId, Kept>,
     /// The last lease before an upgrade in place. The current run of an earlier series is unknown.
     pub(super) adopted_up_to: LeaseId,
 }
@@ -35,6 +39,8 @@ struct Series {
     action: Option<Arc<Action>>,
     /// When the jobs that are still waiting go back.
     ends_at: Instant,
+    /// Whether the worker has asked for it, because its jobs are short.
+    is_short: bool,
 }
 
 #[derive(Debug)]
@@ -45,13 +51,15 @@ struct HeldJob {
 }
 
 impl HeldSeries {
-    /// Returns when the next jobs have to go back.
-    pub(super) fn due(&self) -> Option<Instant> {
-        self.all
-            .values()
-            .filter(|series| !series.waiting.is_empty())
-            .map(|series| series.ends_at)
-            .min()
+    /// Returns when the next series ends.
+    pub(super) fn due(&self, now: Instant) -> Option<Instant> {
+        let is_pending = |series: &&Series| !series.waiting.is_empty() || now < series.ends_at;
+        self.all.values().filter(is_pending).map(|series| series.ends_at).min()
+    }
+
+    /// Returns the number of series of short jobs that are still on time.
+    pub(super) fn count_open(&self, now: Instant) -> usize {
+        self.all.values().filter(|series| series.is_short && now < series.ends_at).count()
     }
 
     /// Starts no further job of any series.
@@ -83,13 +91,19 @@ impl Agent {
             return true;
         }
         let action = self.find_action(&job.spec.action).map(|(action, _)| action);
+        let is_short = self.in_flight.last_claim.lengths.contains_key(job.spec.action.as_str());
+        let hold = if is_short { SERIES_HOLD_MAX } else { Duration::from(SeriesPlace::HOLD_MAX) };
         let series = self.series.all.entry(first).or_insert_with(|| Series {
             current: first,
             waiting: VecDeque::new(),
             action,
-            ends_at: Instant::now() + Duration::from(SeriesPlace::HOLD_MAX),
+            ends_at: Instant::now() + hold,
+            is_short,
         });
         series.waiting.push_back(HeldJob { run_id, job: Arc::clone(job), is_notification });
+        if series.waiting.len() == 1 && self.inventory.job(series.current).is_some() {
+            self.context.report(series.current, |report| report.has_successor = true);
+        }
         true
     }
 
@@ -98,6 +112,7 @@ impl Agent {
         let mut all = std::mem::take(&mut self.series.all);
         all.retain(|_, series| self.advance(series, now));
         self.series.all = all;
+        self.series.kept.clear();
     }
 
     /// Advances one series, and returns whether it still has a run.
@@ -112,10 +127,13 @@ impl Agent {
             let action = self.find_action(&next.job.spec.action).map(|(action, _)| action);
             if is_open && action == series.action && self.context.lease.may_start(next.run_id.lease)
             {
-                self.series
-                    .continued
-                    .insert(std::mem::replace(&mut series.current, next.run_id.lease));
-                self.start_job(&next.job, next.is_notification);
+                let previous = std::mem::replace(&mut series.current, next.run_id.lease);
+                self.series.continued.insert(previous);
+                let kept = self.series.kept.remove(&previous);
+                self.start_job(&next.job, next.is_notification, kept);
+                if !series.waiting.is_empty() && self.inventory.job(series.current).is_some() {
+                    self.context.report(series.current, |report| report.has_successor = true);
+                }
             } else {
                 self.give_back(next.run_id);
             }

@@ -21,6 +21,7 @@ use crate::executors::{self, builtin, compaction, simulated, webhook};
 use crate::host::proc::RunId;
 use crate::output::pump::OutputSink;
 use crate::requirements::secret_names;
+use crate::run::kept::Kept;
 use crate::run::orders::Orders;
 use crate::run::{self, ClaimedJob};
 
@@ -75,12 +76,15 @@ impl Agent {
                 self.offered =
                     self.work_request.take().map(|_| Share { max, is_exempt }).or(self.offered);
             }
-            Update::Claimed { job, is_notification, has_backlog } => {
+            Update::Claimed { job, is_notification, has_backlog, has_quick_calls } => {
+                self.context.has_quick_calls = has_quick_calls;
                 if self.accept_claimed(&job) {
                     let is_held = self.hold(&job, is_notification);
-                    self.in_flight.last_claim.on_job(has_backlog, is_held);
+                    let last = &mut self.in_flight.last_claim;
+                    last.on_job(has_backlog, is_held);
+                    last.short += u32::from(last.lengths.contains_key(job.spec.action.as_str()));
                     if !is_held {
-                        self.start_job(&job, is_notification);
+                        self.start_job(&job, is_notification, None);
                     }
                 }
             }
@@ -128,6 +132,10 @@ impl Agent {
             let sampled = self.load.admission.peak_bytes(ended.run_id.lease);
             usage.peak_memory_bytes = usage.peak_memory_bytes.max(sampled);
         }
+        if let Some((action, took)) = report.warm_time.take() {
+            self.short_actions.record(&action, took, Instant::now());
+        }
+        self.series.kept.extend(report.kept.take().map(|kept| (ended.run_id.lease, kept)));
         self.load.admission.ended(ended.run_id.lease, Instant::now());
         self.context.roots.remove(ended.run_id.lease);
         if self.context.records.take_disk_failure() {
@@ -168,7 +176,7 @@ impl Agent {
         true
     }
 
-    pub(super) fn start_job(&mut self, job: &Arc<Job>, is_notification: bool) {
+    pub(super) fn start_job(&mut self, job: &Arc<Job>, is_notification: bool, kept: Option<Kept>) {
         let Some(attempt) = job.running_attempt() else { return };
         let run_id = RunId { lease: attempt.lease, job: job.id };
         if self.decline_if_expired(run_id) {
@@ -190,7 +198,7 @@ impl Agent {
         let has_process = action.is_some();
         let claimed = || ClaimedJob { job: Arc::clone(job), attempt: attempt.clone() };
         let task = if let Some((action, rule)) = action {
-            self.start_command(claimed(), action, rule, is_notification, orders)
+            self.start_command(claimed(), action, rule, is_notification, kept, orders)
         } else if let Some((parameter, _)) = job.inputs().next() {
             let reason =
                 format!("\"{name}\" has no command here to read the input \"{parameter}\"");
@@ -250,6 +258,7 @@ impl Agent {
         action: Arc<Action>,
         rule: Option<Rule>,
         is_notification: bool,
+        kept: Option<Kept>,
         orders: watch::Receiver<Orders>,
     ) -> AbortHandle {
         let mut context = self.context.configured(&self.config, rule);
@@ -273,7 +282,7 @@ impl Agent {
                 orders,
             ))
         } else {
-            self.runs.spawn(executors::command(context, claimed, action, orders))
+            self.runs.spawn(executors::command(context, claimed, action, kept, orders))
         }
     }
 

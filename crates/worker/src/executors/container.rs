@@ -76,7 +76,7 @@ pub(crate) async fn run(
     };
     let unreadable = |error| format!("cannot read the job's output: {error}");
     let (pipes, write_ends) = Pipes::new(action.merges_stderr).map_err(unreadable)?;
-    let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
+    let output = Output::new(pipes, action.output, progress.line_count);
     let output = output.masked(run.mask());
     let lines = Lines::new(
         Pump::new(progress.sink, output, progress.line_count).paced_by(&context.progress_pacer),

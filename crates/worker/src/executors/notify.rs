@@ -129,7 +129,7 @@ pub(crate) async fn command(
     // The added parameters need not be declared.
     action.declarations.is_closed = false;
     let claimed = ClaimedJob { job: Arc::new(job), attempt };
-    Box::pin(super::command(context, claimed, Arc::new(action), orders)).await
+    Box::pin(super::command(context, claimed, Arc::new(action), None, orders)).await
 }
 
 fn check_incident_key(

@@ -17,7 +17,9 @@ use crate::output::{Output, Pipes};
 use crate::run::input::InputFiles;
 use crate::run::invocation::Invocation;
 use crate::run::isolate::isolate;
+use crate::run::kept::{Kept, KeptProcess};
 use crate::run::orders::{self, Orders};
+use crate::run::pool::Generation;
 use crate::run::result::{self, ResultFile};
 use crate::run::start::Guardian;
 use crate::run::stop::Stop;
@@ -46,11 +48,21 @@ struct Started {
 
 pub(super) async fn run(
     run: &Arc<RunInputs>,
-    input_files: InputFiles,
+    mut input_files: InputFiles,
+    kept: Option<Kept>,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
     let RunInputs { context, job, action, .. } = &**run;
+    let (mut kept, mut earlier) = (kept.and_then(Kept::take), Vec::new());
+    input_files.0.extend(kept.iter_mut().flat_map(|kept| kept.files.0.drain(..)));
     let (started, ticket, spare_generation, warm_generation) = loop {
+        let team = run.team().unwrap_or_default();
+        if let Some(KeptProcess { idle, previous, .. }) = kept.take().map(|kept| *kept)
+            && let Some(started) = proceed(run, &previous, idle.process).await?
+        {
+            earlier = idle.earlier;
+            break (started, idle.ticket, Generation::PAST, idle.generation);
+        }
         let (source, ticket) = if action.reuse > 0 || action.preloads {
             let acquiring = Box::pin(
                 context
@@ -64,15 +76,13 @@ pub(super) async fn run(
         } else {
             (Source::New, None)
         };
-        let team = run.team().unwrap_or_default();
         let (spare, warm) = (context.spare.generation(team), context.warm.generation(team));
         if let Some(started) = start_from(run, source, ticket.as_ref()).await? {
             break (started, ticket, spare, warm);
         }
     };
     let Started { guardian, pipes, warm, result_file, loading } = started;
-    let output = Output::new(pipes, action.output, job.extra().line_count)
-        .map_err(|error| format!("cannot read the job's output: {error}"))?;
+    let output = Output::new(pipes, action.output, job.extra().line_count);
     let mut pump = Pump::new(run.sink(), output.masked(run.mask()), job.extra().line_count);
     if let Some(notes) = run.notes.get().filter(|notes| !notes.is_empty()) {
         pump.add(
@@ -90,9 +100,49 @@ pub(super) async fn run(
         Background::Kill
     };
     let may_hand_back = hand_back::is_allowed(job, &run.attempt);
-    Ok(ProcessRun { context, running, warm, stop, background, ticket, loading, may_hand_back }
-        .follow(spare_generation, warm_generation, orders)
-        .await)
+    let inputs = Some(run);
+    Ok(ProcessRun {
+        context,
+        running,
+        warm,
+        stop,
+        background,
+        ticket,
+        loading,
+        may_hand_back,
+        inputs,
+        earlier,
+    }
+    .follow(spare_generation, warm_generation, orders)
+    .await)
+}
+
+/// Gives the job to the process of the previous job in its series. Returns `None` if that does not fit, and has been retired.
+async fn proceed(
+    run: &Arc<RunInputs>,
+    previous: &RunInputs,
+    (guardian, mut warm): (Guardian, Warm),
+) -> Result<Option<Started>, NotStarted> {
+    let Context { lease, job_dir, roots, .. } = &run.context;
+    if lease.may_start(run.attempt.lease)
+        && let Some(mut invocation) =
+            warm.invocation().and_then(|last| run.invocation_after(previous, last))
+    {
+        let result_file = ResultFile::for_process(&job_dir.join(FILES), run.attempt.lease, None)?
+            .with_rules_of(run);
+        invocation.environment.insert(result::VARIABLE.to_owned(), result_file.path());
+        if let Some(pipes) = warm.proceed(invocation) {
+            roots.insert(run.attempt.lease, guardian.process.guardian());
+            return Ok(Some(Started {
+                guardian,
+                pipes,
+                warm: Some(warm),
+                result_file,
+                loading: None,
+            }));
+        }
+    }
+    start_from(run, Source::Warm(Box::new((guardian, warm))), None).await
 }
 
 /// Gives the job to a process. Returns `None` if `source` was unusable, and has been discarded.

@@ -64,12 +64,7 @@ pub(crate) async fn command(
         Ok(pipes) => pipes,
         Err(error) => return Some(could_not_start(format!("cannot create a pipe: {error}"))),
     };
-    let lines = match Output::new(pipes, limits, job.extra().line_count) {
-        Ok(lines) => lines,
-        Err(error) => {
-            return Some(could_not_start(format!("cannot read the job's output: {error}")));
-        }
-    };
+    let lines = Output::new(pipes, limits, job.extra().line_count);
     let mut lines = Lines::new(Pump::new(sink, lines, job.extra().line_count));
     let left = until.since(context.lease.now());
     let guarded = SimulatedGuardian { context: &context, inbox, killed_at: Instant::now() + left };
@@ -83,7 +78,7 @@ pub(crate) async fn command(
 
 fn pipes() -> io::Result<(Pipes, RunOutput)> {
     let (out, writer) = io::pipe()?;
-    Ok((Pipes { out: out.into(), err: None }, RunOutput(writer)))
+    Ok((Pipes::of(out.into(), None)?, RunOutput(writer)))
 }
 
 /// A simulated guardian.

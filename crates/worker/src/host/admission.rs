@@ -44,7 +44,7 @@ pub(crate) struct Admission {
     runs: BTreeMap<LeaseId, RunLoad>,
     /// The limit on busy runs, from [`BUSY_MIN_IO`] to [`BUSY_PER_CORE`] for each core.
     busy_max: usize,
-    cores: usize,
+    pub(crate) cores: usize,
     /// Extra slots earned by light runs, and when the last one was earned.
     bonus: usize,
     bonus_at: Instant,

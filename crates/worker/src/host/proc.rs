@@ -1,12 +1,12 @@
 //! Reads the process information from `/proc` that only the worker needs.
 
-use std::os::unix::fs::FileExt as _;
 use std::sync::LazyLock;
 use std::{fs, io};
 
 use rustix::process::Pid;
 use stint_core::{JobId, LeaseId};
 
+use stint_guardian::proc::LastPid;
 pub(crate) use stint_guardian::proc::{Stat, all, descendants, signal, stat};
 
 /// The identity of a run. Its processes inherit it through their environment.
@@ -21,16 +21,10 @@ pub(crate) fn boot_id() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
-/// Returns the most recently allocated PID.
-pub(crate) fn last_pid() -> u32 {
-    static FILE: LazyLock<io::Result<fs::File>> =
-        LazyLock::new(|| fs::File::open("/proc/sys/kernel/ns_last_pid"));
-    let read = || {
-        let mut bytes = [0; 16];
-        let count = FILE.as_ref().ok()?.read_at(&mut bytes, 0).ok()?;
-        str::from_utf8(bytes.get(..count)?).ok()?.trim().parse().ok()
-    };
-    read().unwrap_or(1)
+/// Returns the most recently allocated PID, if the kernel shows it.
+pub(crate) fn last_pid() -> Option<u32> {
+    static COUNTER: LazyLock<LastPid> = LazyLock::new(LastPid::default);
+    COUNTER.read()
 }
 
 /// Counts the threads of a user, as the kernel does for `RLIMIT_NPROC`.

@@ -14,14 +14,16 @@ mod pairs;
 use std::cmp::Reverse;
 use std::io::{self, Read};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use stint_core::limits::VARIABLE_BYTES_MAX;
 use stint_core::{Exit, ExitCause};
 
 use crate::handover::format::HeldBytes;
-use crate::limits::{DERIVED_SECRET_BYTES_MIN, DISTINCT_SECRET_BYTES_MIN, READ_BYTES};
+use crate::limits::{
+    DERIVED_SECRET_BYTES_MIN, DIRECT_SEARCH_BYTES_MAX, DISTINCT_SECRET_BYTES_MIN, READ_BYTES,
+};
 use credentials::Kind;
 use decode::Decoded;
 
@@ -40,7 +42,8 @@ struct Patterns {
     /// The kind of each form in `sorted`.
     kinds: Vec<Kind>,
     longest: usize,
-    searcher: AhoCorasick,
+    /// Built for the first long text, because that costs more than a short job.
+    searcher: OnceLock<AhoCorasick>,
 }
 
 impl Mask {
@@ -56,12 +59,7 @@ impl Mask {
         let (sorted, kinds): (Vec<_>, _) =
             all.into_iter().map(|(form, Reverse(kind))| (form, kind)).unzip();
         Self(sorted.iter().map(Vec::len).max().map(|longest| {
-            // A DFA would take megabytes for one private key.
-            let searcher = AhoCorasick::builder()
-                .kind(Some(AhoCorasickKind::ContiguousNFA))
-                .build(&sorted)
-                .expect("the size of an action bounds the patterns");
-            Arc::new(Patterns { secrets, sorted, kinds, longest, searcher })
+            Arc::new(Patterns { secrets, sorted, kinds, longest, searcher: OnceLock::new() })
         }))
     }
 
@@ -138,8 +136,10 @@ impl Mask {
         let texts = decode::interpretations(&held.bytes, is_complete);
         let end = if is_complete { held.bytes.len() } else { patterns.decided_end(&texts) };
         let found = texts.iter().flat_map(|text| {
-            let matches = patterns.searcher.find_overlapping_iter(&*text.bytes);
-            matches.map(|at| text.origin(at.start())..text.origin(at.end()))
+            patterns
+                .find(&text.bytes)
+                .into_iter()
+                .map(|(_, at)| text.origin(at.start)..text.origin(at.end))
         });
         let mut found: Vec<_> = found.filter(|at| at.start < end).collect();
         found.sort_unstable_by_key(|range| range.start);
@@ -161,10 +161,33 @@ impl Mask {
 impl Patterns {
     /// Returns the positions of the matches that are not ambiguous.
     fn credentials_in(&self, bytes: &[u8]) -> impl Iterator<Item = Range<usize>> {
-        let matches = self.searcher.find_overlapping_iter(bytes);
+        let matches = self.find(bytes).into_iter();
         matches
-            .filter(|found| self.kinds.get(found.pattern().as_usize()) != Some(&Kind::Ambiguous))
-            .map(|found| found.range())
+            .filter(|(form, _)| self.kinds.get(*form) != Some(&Kind::Ambiguous))
+            .map(|(_, at)| at)
+    }
+
+    /// Returns all matches, each with the index of its form.
+    fn find(&self, bytes: &[u8]) -> Vec<(usize, Range<usize>)> {
+        if bytes.len() <= DIRECT_SEARCH_BYTES_MAX && self.searcher.get().is_none() {
+            let all = self.sorted.iter().enumerate().flat_map(|(index, form)| {
+                let starts =
+                    bytes.windows(form.len()).enumerate().filter(move |(_, it)| it == form);
+                starts.map(move |(at, _)| (index, at..at + form.len()))
+            });
+            return all.collect();
+        }
+        let searcher = self.searcher.get_or_init(|| {
+            // A DFA would take megabytes for one private key.
+            let built = AhoCorasick::builder()
+                .kind(Some(AhoCorasickKind::ContiguousNFA))
+                .build(&self.sorted);
+            built.expect("the size of an action bounds the patterns")
+        });
+        searcher
+            .find_overlapping_iter(bytes)
+            .map(|it| (it.pattern().as_usize(), it.range()))
+            .collect()
     }
 
     /// Returns the position in the output before which no incomplete secret or escape sequence starts.

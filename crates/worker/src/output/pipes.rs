@@ -2,15 +2,17 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 
 use rustix::fs::{Mode, fchmod};
+use tokio::net::unix::pipe::Receiver;
 
-/// The read ends of a run's output pipes.
-#[derive(Debug)]
+/// The read ends of a run's output pipes. The jobs of a warm process share them.
+#[derive(Debug, Clone)]
 pub(crate) struct Pipes {
-    pub(crate) out: OwnedFd,
+    pub(crate) out: Arc<Receiver>,
     /// `None` if stderr is merged into stdout.
-    pub(crate) err: Option<OwnedFd>,
+    pub(crate) err: Option<Arc<Receiver>>,
 }
 
 impl Pipes {
@@ -23,12 +25,26 @@ impl Pipes {
             let (err, to_err) = pipe()?;
             (Some(err.into()), to_err)
         };
-        Ok((Self { out: out.into(), err }, [to_out.into(), to_err.into()]))
+        Ok((Self::of(out.into(), err)?, [to_out.into(), to_err.into()]))
     }
 
-    pub(crate) fn try_clone(&self) -> io::Result<Self> {
-        let err = self.err.as_ref().map(OwnedFd::try_clone).transpose()?;
-        Ok(Self { out: self.out.try_clone()?, err })
+    /// Must be called within a runtime.
+    pub(crate) fn of(out: OwnedFd, err: Option<OwnedFd>) -> io::Result<Self> {
+        let receiver = |end| Receiver::from_owned_fd(end).map(Arc::new);
+        Ok(Self { out: receiver(out)?, err: err.map(receiver).transpose()? })
+    }
+}
+
+/// Reads from a pipe that others may hold too. Cancel safe.
+pub(crate) async fn read(pipe: &Receiver, buffer: &mut [u8]) -> io::Result<usize> {
+    // A job that never stops printing must not occupy the thread.
+    tokio::task::coop::consume_budget().await;
+    loop {
+        pipe.readable().await?;
+        match pipe.try_read(buffer) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            outcome => return outcome,
+        }
     }
 }
 

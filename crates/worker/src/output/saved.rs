@@ -52,10 +52,8 @@ impl Output {
 
 impl StreamReader {
     fn save(&self, files: &mut Files) -> io::Result<format::SavedStream> {
-        let pipe = match &self.pipe {
-            Pipe::Open(pipe) => files.add(pipe)?,
-            Pipe::Closing { end, .. } => files.add(end)?,
-        };
+        let (Pipe::Open(end) | Pipe::Closing { end, .. }) = &self.pipe;
+        let pipe = files.add(end)?;
         let piece_at = self.piece_at.map(Into::into);
         Ok(format::SavedStream {
             pipe,
@@ -67,7 +65,7 @@ impl StreamReader {
 
     fn restore(saved: format::SavedStream, files: &mut Files) -> io::Result<Self> {
         Ok(Self {
-            pipe: Pipe::Open(pipe::Receiver::from_owned_fd(files.take(saved.pipe)?)?),
+            pipe: Pipe::Open(pipe::Receiver::from_owned_fd(files.take(saved.pipe)?)?.into()),
             buffer: vec![0; READ_BYTES],
             held: saved.held,
             splitter: Splitter::restore(saved.splitter),

@@ -17,7 +17,7 @@ fn start(script: &str, limits: OutputLimits) -> (Child, Output) {
         .unwrap();
     let out = child.stdout.take().unwrap().into_owned_fd().unwrap();
     let err = child.stderr.take().unwrap().into_owned_fd().unwrap();
-    let output = Output::new(Pipes { out, err: Some(err) }, limits, 0).unwrap();
+    let output = Output::new(Pipes::of(out, Some(err)).unwrap(), limits, 0);
     (child, output)
 }
 

@@ -1,82 +1,98 @@
 //! Credentials that let a job submit other jobs: the cluster's addresses, and a token that expires with the
 //! run.
+//!
+//! Registering a token costs a log entry, and most jobs of an application never use theirs. Those get it unregistered. Its
+//! first half is the job's id, so a gateway knows to wait for it.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
 use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
 use stint_core::{Attempt, Command, JobId, RUN_TOKEN_PREFIX, TokenHash};
+use stint_pause::RetryPause;
 use stint_worker_api::{Cluster, Error};
-use tokio::sync::watch;
+use tokio::sync::SemaphorePermit;
+use tokio::time::{sleep, timeout};
 
-use crate::limits::BACKOFF_MIN;
-use crate::run::orders::{self, Orders};
+use crate::limits::{BACKOFF_MAX, BACKOFF_MIN, TOKEN_DELAY};
 
 /// The number of random bytes in a token, enough to make it unguessable.
-const SECRET_BYTES: usize = 32;
+const SECRET_BYTES: usize = 16;
 
 /// The variable that holds the token of a run.
 pub(crate) const TOKEN_VARIABLE: &str = "STINT_TOKEN";
 
-/// The outcome of issuing a run token.
-pub(crate) enum TokenOutcome {
-    /// The cluster has stored the token's hash.
-    /// Holds the environment variables that pass the credentials to a process.
-    Access(Vec<(String, String)>),
-    /// The lease is lost.
-    Lost,
-    /// The run was told to stop before it started.
-    Stopped(Orders),
-    /// Token generation failed.
-    Failed(String),
+/// The variable with the path of the cluster's CA certificate.
+pub(crate) const CA_VARIABLE: &str = "STINT_CA";
+
+/// The token of one run.
+pub(crate) struct Token {
+    cluster: Cluster,
+    text: String,
+    registration: Command,
 }
 
-/// Generates a run token and registers it with the cluster. This costs a log entry, so actions must opt in.
-/// `ca` is the path of the cluster's CA certificate, if connections use TLS.
-pub(crate) async fn issue_token(
-    cluster: &Cluster,
-    job: JobId,
-    attempt: &Attempt,
-    submits: BTreeSet<String>,
-    ca: Option<&Path>,
-    orders: &mut watch::Receiver<Orders>,
-) -> TokenOutcome {
-    let mut secret = [0; SECRET_BYTES];
-    if let Err(error) = getrandom::fill(&mut secret) {
-        return TokenOutcome::Failed(format!("cannot generate the run token: {error}"));
+impl Token {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        job: JobId,
+        attempt: &Attempt,
+        submits: BTreeSet<String>,
+    ) -> Result<Self, String> {
+        let mut secret = [0; SECRET_BYTES];
+        getrandom::fill(&mut secret)
+            .map_err(|error| format!("cannot generate the run token: {error}"))?;
+        let text =
+            format!("{RUN_TOKEN_PREFIX}{}{}", hex::encode(job.to_bytes()), hex::encode(secret));
+        let Attempt { worker, epoch, lease, .. } = *attempt;
+        let hash = TokenHash(Sha256::digest(&text).into());
+        let registration = Command::GiveToken { worker, epoch, job, lease, hash, submits };
+        Ok(Self { cluster: Cluster::clone(cluster), text, registration })
     }
-    let token = format!("{RUN_TOKEN_PREFIX}{}", hex::encode(secret));
-    let command = Command::GiveToken {
-        worker: attempt.worker,
-        epoch: attempt.epoch,
-        job,
-        lease: attempt.lease,
-        hash: TokenHash(Sha256::digest(&token).into()),
-        submits,
-    };
-    loop {
-        let answer = tokio::select! {
-            answer = cluster.propose(command.clone()) => answer,
-            new = orders::next(orders) => return TokenOutcome::Stopped(new),
-        };
-        match answer {
-            Ok(Ok(_)) => break,
-            Ok(Err(refusal)) => {
-                tracing::debug!(%job, %refusal, "the run token was refused");
-                return TokenOutcome::Lost;
+
+    /// Returns the variables that pass the credentials to a process. `ca` is set if connections use TLS.
+    pub(crate) fn variables(&self, ca: Option<&Path>) -> Vec<(String, String)> {
+        let mut variables = vec![
+            ("STINT_ADDRESS".to_owned(), self.cluster.addresses().join(",")),
+            (TOKEN_VARIABLE.to_owned(), self.text.clone()),
+        ];
+        variables.extend(ca.map(|file| (CA_VARIABLE.to_owned(), file.display().to_string())));
+        variables
+    }
+
+    /// Gives the token's hash to the cluster. Returns false if the lease is lost.
+    pub(crate) async fn register(&self) -> bool {
+        loop {
+            match self.cluster.propose(self.registration.clone()).await {
+                Ok(Ok(_)) => return true,
+                Ok(Err(refusal)) => {
+                    tracing::debug!(%refusal, "a run token was refused");
+                    return false;
+                }
+                Err(Error::ReplicaStopped) => return false,
+                Err(error) => tracing::debug!(%error, "cannot register a run token; retrying"),
             }
-            Err(Error::ReplicaStopped) => return TokenOutcome::Lost,
-            Err(error) => tracing::debug!(%job, %error, "cannot register the run token; retrying"),
-        }
-        tokio::select! {
-            () = tokio::time::sleep(BACKOFF_MIN) => {}
-            new = orders::next(orders) => return TokenOutcome::Stopped(new),
+            sleep(BACKOFF_MIN).await;
         }
     }
-    let mut variables = vec![
-        ("STINT_ADDRESS".to_owned(), cluster.addresses().join(",")),
-        (TOKEN_VARIABLE.to_owned(), token),
-    ];
-    variables.extend(ca.map(|file| ("STINT_CA".to_owned(), file.display().to_string())));
-    TokenOutcome::Access(variables)
+
+    /// Registers the token once the job uses it or turns out not to be short, and then drops `unregistered`.
+    pub(crate) async fn register_later(&self, unregistered: SemaphorePermit<'_>) -> Infallible {
+        let requested = async {
+            match self.cluster.host() {
+                Some(host) => host.token_requests().notified().await,
+                None => pending().await,
+            }
+        };
+        timeout(TOKEN_DELAY, requested).await.ok();
+        // A run with a `disconnect_timeout` can get its lease back.
+        let mut pause = RetryPause::new(BACKOFF_MIN, BACKOFF_MAX);
+        while !self.register().await {
+            sleep(pause.take()).await;
+        }
+        drop(unregistered);
+        pending().await
+    }
 }

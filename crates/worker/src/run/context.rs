@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stint_core::{JobResult, LeaseId, NewLines, Usage};
+use stint_core::{ActionName, JobResult, LeaseId, NewLines, Usage};
 use stint_declare::Action;
 use stint_worker_api::Cluster;
 
 use super::code::Code;
 use super::disk_share::DiskShares;
 use super::disk_watch::WatchedRuns;
+use super::kept::Kept;
 use super::pool::Pool;
 use super::preload::Preloaded;
 use super::rate_limits::RateLimits;
@@ -61,6 +62,14 @@ pub(crate) struct Report {
     pub(crate) output: Option<Box<NewLines>>,
     /// The line that explains the run, should it have failed.
     pub(crate) error_line: Option<String>,
+    /// The earlier runs of the same process for which `usage` is the mean too.
+    pub(crate) measured_with: Vec<LeaseId>,
+    /// The time that a warm process took for a job of this action, if such jobs may form series.
+    pub(crate) warm_time: Option<(ActionName, Duration)>,
+    /// Set by the agent while the run is active, if the next job of its series waits.
+    pub(crate) has_successor: bool,
+    /// The process for that job.
+    pub(crate) kept: Option<Kept>,
 }
 
 /// Shared state, plus a snapshot of the configuration from when the run started.
@@ -78,6 +87,8 @@ pub(crate) struct Context {
     pub(crate) workspace: Option<PathBuf>,
     /// The CA certificate for jobs that may submit children.
     pub(crate) ca: Option<Arc<Path>>,
+    /// Whether the cluster supports [`stint_core::Feature::QuickCalls`].
+    pub(crate) has_quick_calls: bool,
     /// Replaces processes in simulations.
     pub(crate) runner: Option<Arc<dyn Runner>>,
     pub(crate) secrets: Secrets,
@@ -135,6 +146,7 @@ impl Context {
             passed: config.passed.clone(),
             code: None,
             code_load: 0,
+            has_quick_calls: false,
             rule: None,
             containers: Arc::new(config.containers.clone()),
             images: Arc::new(Images::new(&config.data_dir)),
@@ -168,8 +180,8 @@ impl Context {
     }
 
     /// Adds to the report of a run.
-    pub(crate) fn report(&self, lease: LeaseId, change: impl FnOnce(&mut Report)) {
-        change(self.reports.lock().entry(lease).or_default());
+    pub(crate) fn report<T>(&self, lease: LeaseId, change: impl FnOnce(&mut Report) -> T) -> T {
+        change(self.reports.lock().entry(lease).or_default())
     }
 
     /// Removes and returns the report of a finished run. Call it after every run.

@@ -24,10 +24,11 @@ pub(crate) fn is_allowed(job: &Job, attempt: &Attempt) -> bool {
         && job.extra().attempt_count < HAND_BACK_ATTEMPTS_MAX
 }
 
-/// Returns the exit and the note for a run whose guardian died before it executed the job's program. The kill timer
-/// does that to a guardian that is blocked on a mount or cgroup, even while the worker keeps its lease.
-pub(crate) fn after_lost_guardian(is_allowed: bool) -> (Exit, Option<String>) {
-    let reason = "its guardian was killed before the job started";
+/// The kill timer does this to a guardian that is blocked on a mount or cgroup, even while the worker keeps its lease.
+pub(crate) const LOST_GUARDIAN: &str = "its guardian was killed before the job started";
+
+/// Returns the exit and the note for a run whose process was gone before the job could start.
+pub(crate) fn after_lost_process(reason: &str, is_allowed: bool) -> (Exit, Option<String>) {
     if is_allowed {
         (HANDED_BACK, Some(format!("the job waits again: {reason}")))
     } else {

@@ -194,6 +194,26 @@ impl Process {
         self.link.send_order(&Order::Kill);
     }
 
+    /// Pauses a warm process until its next job, and returns whether that succeeded. `started` gets the PID of the first
+    /// process, if that report was still unread.
+    pub(crate) async fn pause(&self, started: impl Fn(Pid)) -> bool {
+        self.link.send_order(&Order::Pause);
+        let reply = async {
+            loop {
+                match self.next_report().await {
+                    Some(Report::Paused(is_paused)) => return is_paused,
+                    Some(Report::Started(Some(pid))) => started(pid),
+                    Some(
+                        Report::Failed(_) | Report::Ended(_) | Report::Gone | Report::Reusable,
+                    )
+                    | None => return false,
+                    Some(_) => {}
+                }
+            }
+        };
+        tokio::time::timeout(EXIT_TIMEOUT, reply).await.unwrap_or(false)
+    }
+
     /// Waits for the next report. Returns `None` if the guardian is gone, in which case processes may be
     /// left. Cancel safe.
     pub(crate) async fn next_report(&self) -> Option<Report> {

@@ -88,7 +88,9 @@ pub(crate) async fn share_ca(
     access: &mut [(String, String)],
     files: &mut InputFiles,
 ) -> Result<(), String> {
-    let Some((_, variable)) = access.iter_mut().find(|(name, _)| name == "STINT_CA") else {
+    let Some((_, variable)) =
+        access.iter_mut().find(|(name, _)| name == super::access::CA_VARIABLE)
+    else {
         return Ok(());
     };
     // An unknown user is reported when the process starts.

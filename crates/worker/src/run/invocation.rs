@@ -67,6 +67,16 @@ impl Invocation {
         passed: &PassedEnvironment,
         secret: Secret<'_>,
     ) -> Result<Self, String> {
+        Self::of_job(action, job, run, secret)?.on_host(action, passed)
+    }
+
+    /// Like [`new`](Self::new), without anything that depends on the host.
+    pub(super) fn of_job(
+        action: &Action,
+        job: &Job,
+        run: &Attempt,
+        secret: Secret<'_>,
+    ) -> Result<Self, String> {
         let none = Parameters::new();
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
         let time = job.scheduled_time();
@@ -99,7 +109,7 @@ impl Invocation {
                 }
             }
         }
-        Self::resolve(action, parameters, run_variables, passed, secret)
+        Self::declared(action, parameters, run_variables, secret)
     }
 
     /// Resolves the process from a job's parameters and the variables that identify its run.
@@ -110,6 +120,15 @@ impl Invocation {
         passed: &PassedEnvironment,
         secret: Secret<'_>,
     ) -> Result<Self, String> {
+        Self::declared(action, parameters, run_variables, secret)?.on_host(action, passed)
+    }
+
+    fn declared(
+        action: &Action,
+        parameters: &Parameters,
+        run_variables: Vec<(&str, String)>,
+        secret: Secret<'_>,
+    ) -> Result<Self, String> {
         let mut declared = action.all_declarations();
         if action.application.describes {
             // This worker's code decides about the names, and it may be older than the declaration.
@@ -117,41 +136,39 @@ impl Invocation {
             declared.parameters.values_mut().for_each(|it| it.is_required = false);
         }
         stint_declare::validate_parameters(declared, parameters)?;
-        let arguments = action.command.arguments(parameters, secret)?;
-        let name = action.command.program().to_owned();
-        let mut environment = environment(action, run_variables, parameters, secret)?;
-        // The users and programs of a container are those of its image.
-        let (program, account) = if action.container.is_some() {
-            (PathBuf::from(&name), None)
-        } else {
-            let Identity { account, variables } = account::resolve(&action.confinement)
-                .map_err(|reason| format!("cannot start \"{name}\": {reason}"))?;
-            for (name, value) in variables {
-                environment.entry(name.to_owned()).or_insert(value);
-            }
-            for (name, value) in passed.0.iter() {
-                environment.entry(name.clone()).or_insert_with(|| value.clone());
-            }
-            let path: &String =
-                environment.entry("PATH".to_owned()).or_insert_with(|| PATH_DEFAULT.to_owned());
-            // The error shows the names of secrets in `PATH`, not their values.
-            let shown = action.environment.get("PATH").unwrap_or(path);
-            (find(&name, path).map_err(|_| not_found(&name, shown))?, account)
-        };
-        let working_dir = action.working_dir.clone().unwrap_or_else(|| PathBuf::from("/"));
-        let confinement = action.confinement.clone();
-        let release = Release::default();
         Ok(Self {
-            name,
-            program,
-            arguments,
-            environment,
-            working_dir,
-            account,
-            confinement,
+            name: action.command.program().to_owned(),
+            program: action.command.program().into(),
+            arguments: action.command.arguments(parameters, secret)?,
+            environment: environment(action, run_variables, parameters, secret)?,
+            working_dir: action.working_dir.clone().unwrap_or_else(|| PathBuf::from("/")),
+            account: None,
+            confinement: action.confinement.clone(),
             isolation: None,
-            release,
+            release: Release::default(),
         })
+    }
+
+    /// Looks up the user and the program. Those of a container belong to its image.
+    fn on_host(mut self, action: &Action, passed: &PassedEnvironment) -> Result<Self, String> {
+        if action.container.is_some() {
+            return Ok(self);
+        }
+        let Self { name, environment, .. } = &mut self;
+        let Identity { account, variables } = account::resolve(&action.confinement)
+            .map_err(|reason| format!("cannot start \"{name}\": {reason}"))?;
+        for (name, value) in variables {
+            environment.entry(name.to_owned()).or_insert(value);
+        }
+        for (name, value) in passed.0.iter() {
+            environment.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        let path: &String =
+            environment.entry("PATH".to_owned()).or_insert_with(|| PATH_DEFAULT.to_owned());
+        // The error shows the names of secrets in `PATH`, not their values.
+        let shown = action.environment.get("PATH").unwrap_or(path);
+        let program = find(name, path).map_err(|_| not_found(name, shown))?;
+        Ok(Self { program, account, ..self })
     }
 }
 

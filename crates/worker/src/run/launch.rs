@@ -69,7 +69,7 @@ pub(crate) fn for_process(
         has_pid_namespace,
         isolation,
         leaves_background: false,
-        last_pid: if has_pid_namespace { proc::last_pid() } else { 0 },
+        last_pid: if has_pid_namespace { proc::last_pid().unwrap_or(1) } else { 0 },
         container: None,
     })
 }

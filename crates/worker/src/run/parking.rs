@@ -4,9 +4,10 @@
 //! that it owns, and its guardian still receives renewals. If the handover is abandoned, the run just continues.
 
 use std::io;
+use std::sync::Arc;
 
 use stint_core::LeaseId;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
@@ -14,7 +15,11 @@ use crate::run::stop::Stop;
 
 /// The agent's request to park, shared by all runs of a worker.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Parking(watch::Sender<Option<mpsc::UnboundedSender<Parked>>>);
+pub(crate) struct Parking {
+    requests: watch::Sender<Option<mpsc::UnboundedSender<Parked>>>,
+    /// Keeps one run from parking while its permit is taken.
+    pub(crate) gate: Option<Arc<Semaphore>>,
+}
 
 /// A run's permission to park once.
 pub(crate) struct ParkPermit(mpsc::UnboundedSender<Parked>);
@@ -34,16 +39,19 @@ impl Parking {
     /// item per run.
     pub(crate) fn request(&self) -> mpsc::UnboundedReceiver<Parked> {
         let (sender, parked) = mpsc::unbounded_channel();
-        self.0.send_replace(Some(sender));
+        self.requests.send_replace(Some(sender));
         parked
     }
 
     /// Waits until runs are asked to park. Cancel safe.
     pub(crate) async fn requested(&self) -> ParkPermit {
-        let mut requests = self.0.subscribe();
+        let mut requests = self.requests.subscribe();
         loop {
             let sender = requests.borrow_and_update().clone();
             if let Some(sender) = sender.filter(|sender| !sender.is_closed()) {
+                if let Some(gate) = &self.gate {
+                    drop(gate.acquire().await);
+                }
                 return ParkPermit(sender);
             }
             requests.changed().await.expect("`self` holds the sender");

@@ -6,7 +6,6 @@
 //! Processes take turns. An interpreter's exit costs CPU time, and in a fork it copies the shared memory. After a burst,
 //! hundreds of simultaneous exits would all miss their timeout.
 
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -23,9 +22,10 @@ use crate::host::admission::is_active;
 use crate::host::orphans::RunRecords;
 use crate::host::wait::blocking;
 use crate::limits::{
-    WARM_EXIT_CHECK_PAUSE, WARM_EXIT_TIMEOUT, WARM_EXIT_WAIT_MAX, WARM_EXITS_AT_ONCE_MAX,
+    READ_BYTES, WARM_EXIT_CHECK_PAUSE, WARM_EXIT_TIMEOUT, WARM_EXIT_WAIT_MAX,
+    WARM_EXITS_AT_ONCE_MAX,
 };
-use crate::output::Pipes;
+use crate::output::{Pipes, pipes};
 
 /// The warm and preloaded processes of a worker that are exiting.
 pub(crate) struct Retiring {
@@ -112,9 +112,10 @@ impl Retiring {
 }
 
 /// Keeps a pipe from filling up. Never returns.
-async fn discard(pipe: Option<OwnedFd>) {
-    if let Some(Ok(mut pipe)) = pipe.map(Receiver::from_owned_fd) {
-        tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await.ok();
+async fn discard(pipe: Option<Arc<Receiver>>) {
+    if let Some(pipe) = pipe {
+        let mut buffer = vec![0; READ_BYTES];
+        while pipes::read(&pipe, &mut buffer).await.is_ok_and(|count| count > 0) {}
     }
     std::future::pending::<()>().await;
 }

@@ -4,6 +4,7 @@
 //! a socket, where the process writes each job's exit code and reads the next job's variables. It keeps the
 //! guardian, run record and cgroup of its first job, and is fenced like any other run.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::PathBuf;
@@ -11,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::net::sockopt::socket_error;
-use serde_json::{Map, Value};
 use stint_core::ActionName;
 use stint_declare::Action;
 use stint_guardian::wire::Order;
@@ -23,6 +23,7 @@ use super::start::Guardian;
 use super::{Context, RunInputs};
 use crate::handover::Files;
 use crate::handover::format::{self, WarmState};
+use crate::host::proc;
 use crate::limits::{INLINE_RESULT_BYTES_MAX, WARM_REPLY_BYTES_MAX};
 use crate::output::Pipes;
 use crate::run::handle::OrderSink as _;
@@ -52,10 +53,12 @@ pub(crate) struct Warm {
 struct Reuse {
     action_name: ActionName,
     origin: Origin,
-    /// The output pipes. Each job reads from duplicates of them.
+    /// The output pipes.
     pipes: Pipes,
     /// The number of jobs that the process has been given.
     jobs: u32,
+    /// The newest PID on the host before the current job, if that is known and the job is not the first.
+    last_pid: Option<u32>,
 }
 
 /// The settings that a process has started with.
@@ -115,9 +118,9 @@ pub(crate) fn resume(
     if let Some(reuse) = &mut warm.reuse
         && reuse.origin.fits(run, invocation)
         && guardian.process.is_unchanged()
-        && let Ok(pipes) = reuse.pipes.try_clone()
     {
-        let line = reuse.next_job(invocation);
+        reuse.last_pid = proc::last_pid();
+        let (line, pipes) = (reuse.next_job(invocation.clone()), reuse.pipes.clone());
         warm.send(line);
         guardian.process.link().send_order(&Order::Resume);
         run.context.roots.insert(run.attempt.lease, guardian.process.guardian());
@@ -150,24 +153,23 @@ fn without_job_variables(invocation: &Invocation) -> impl PartialEq {
     (name, program, arguments, common, working_dir, account, confinement, revealed, release)
 }
 
-fn is_job_variable(variable: &str) -> bool {
+pub(super) fn is_job_variable(variable: &str) -> bool {
     variable.starts_with("STINT_")
 }
 
 impl Reuse {
     /// Counts another job, and returns the line that gives it to the process.
-    fn next_job(&mut self, invocation: &Invocation) -> Vec<u8> {
-        let previous =
-            std::mem::replace(&mut self.origin.invocation, invocation.clone()).environment;
-        let unset = previous.into_keys().map(|name| (name, Value::Null));
-        let set = invocation
-            .environment
-            .iter()
-            .map(|(name, value)| (name.clone(), value.as_str().into()));
-        let variables: Map<_, _> =
+    fn next_job(&mut self, invocation: Invocation) -> Vec<u8> {
+        let previous = std::mem::replace(&mut self.origin.invocation, invocation).environment;
+        let unset = previous.keys().map(|name| (name, None));
+        let set =
+            self.origin.invocation.environment.iter().map(|(name, value)| (name, Some(value)));
+        let variables: BTreeMap<_, _> =
             unset.chain(set).filter(|(name, _)| is_job_variable(name)).collect();
+        let mut line = serde_json::to_vec(&variables).expect("the keys are text");
+        line.push(b'\n');
         self.jobs += 1;
-        format!("{}\n", Value::Object(variables)).into_bytes()
+        line
     }
 }
 
@@ -183,8 +185,9 @@ impl Warm {
         let reuse = Reuse {
             action_name: run.job.spec.action.clone(),
             origin: Origin::of(run, invocation.clone()),
-            pipes: pipes.try_clone()?,
+            pipes: pipes.clone(),
             jobs: 1,
+            last_pid: None,
         };
         let warm = Self {
             reuse: Some(reuse),
@@ -207,9 +210,30 @@ impl Warm {
         let (mut warm, input) = Self::new(run, inherited, pipes)?;
         if let Some(reuse) = &mut warm.reuse {
             reuse.jobs = 0;
-            warm.unsent = reuse.next_job(invocation);
+            warm.unsent = reuse.next_job(invocation.clone());
         }
         Ok((warm, input))
+    }
+
+    /// Returns the invocation of the process's last job.
+    pub(crate) fn invocation(&self) -> Option<&Invocation> {
+        self.reuse.as_ref().map(|reuse| &reuse.origin.invocation)
+    }
+
+    /// Gives the next job to a process that has not been stopped, and returns its pipes.
+    pub(crate) fn proceed(&mut self, invocation: Invocation) -> Option<Pipes> {
+        let reuse = self.reuse.as_mut()?;
+        let (line, pipes) = (reuse.next_job(invocation), reuse.pipes.clone());
+        self.send(line);
+        Some(pipes)
+    }
+
+    /// Returns whether the job certainly has left no process behind, because none was created.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.reuse
+            .as_ref()
+            .and_then(|reuse| reuse.last_pid)
+            .is_some_and(|pid| Some(pid) == proc::last_pid())
     }
 
     pub(crate) fn clone_socket(&self) -> io::Result<OwnedFd> {

@@ -121,6 +121,34 @@ async fn ask_until_offered(link: &mut Link) {
 }
 
 #[tokio::test]
+async fn a_standing_claim_enters_the_log_only_behind_a_job_for_its_worker() {
+    let remote = RemoteCluster::new().await;
+    let (replica, _link) = (&remote.cluster.replica, remote.passive_worker(11).await);
+    let claim = Command::Claim { worker: id(11), epoch: Epoch(1), max: 1 };
+    for (action, expected) in [("dump", None), ("noop", Some(Ok(Reply::Claimed { count: 1 })))] {
+        let (submitted, ended) = tokio::sync::oneshot::channel::<()>();
+        let standing = replica.propose_standing(id(11), &claim, |action| action == "noop", async {
+            ended.await.unwrap_or(());
+        });
+        let submission = async {
+            submit(replica, spec(action), 0).await;
+            drop(submitted);
+        };
+        assert_eq!(tokio::join!(biased; standing, submission).0.unwrap(), expected);
+    }
+}
+
+#[tokio::test]
+async fn an_unused_standing_claim_ends() {
+    let remote = RemoteCluster::new().await;
+    let (replica, link) = (&remote.cluster.replica, remote.passive_worker(11).await);
+    let claim = Command::Claim { worker: id(11), epoch: Epoch(1), max: 1 };
+    assert_eq!(link.cluster.stand(claim).await, Ok(Ok(Reply::Ok)));
+    let job = submit(replica, spec("noop"), 0).await;
+    assert_eq!(replica.with_state(|state| state.job(job).unwrap().status), Status::Waiting);
+}
+
+#[tokio::test]
 async fn a_remote_worker_cannot_modify_other_workers_jobs() {
     let remote = RemoteCluster::new().await;
     let replica = &remote.cluster.replica;

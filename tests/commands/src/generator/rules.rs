@@ -70,12 +70,20 @@ impl Generator<'_> {
         let spec = waiting.map_or_else(|| self.spec(), |job| job.spec.clone());
         let (own, prefetch) =
             (Limit { rate: None, ..self.limit() }, Some(self.positive(6, SeriesPlace::JOBS_MAX)));
+        let is_asked = self.one_in(4);
+        let prefetch = prefetch.filter(|_| !is_asked || self.one_in(2));
         let limits = ActionLimits { own, prefetch, ..ActionLimits::default() };
         self.declare(vec![put(Rule::Limits(spec.action.clone(), limits))]);
-        for _ in 0..self.below(8) {
+        for _ in 0..self.index(8) + if is_asked { SeriesPlace::QUEUE_MIN } else { 0 } {
             self.propose(Command::Submit(NewJob { spec: spec.clone(), ..self.new_job() }));
         }
-        self.claim();
+        if is_asked {
+            let ((worker, epoch), max) = (self.caller(), self.one_of(&[1, 2, u32::MAX]));
+            let lengths = [(spec.action.to_string(), self.one_of(&[0, 2, 9, u32::MAX]))].into();
+            self.propose(Command::ClaimSeries { worker, epoch, max, lengths });
+        } else {
+            self.claim();
+        }
         if self.one_in(4) {
             self.declare(self.put_limits(spec.action));
         }

@@ -121,6 +121,7 @@ impl Model {
             | Command::ResetTime(_)
             | Command::RedateJobs(_)
             | Command::ClaimExempt { .. }
+            | Command::ClaimSeries { .. }
             | Command::Backfill(_)
             | Command::Secrets(_)
             | Command::TestNotifier { .. } => {

@@ -16,6 +16,8 @@ impl Command {
             Some(Feature::SharedSets)
         } else if matches!(self, Self::NumberChildren { .. }) {
             Some(Feature::NumberedChildren)
+        } else if matches!(self, Self::ClaimSeries { .. }) {
+            Some(Feature::QuickCalls)
         } else if self.has_encodings() {
             Some(Feature::Encodings)
         } else if self.puts_cron(CronPolicy::has_dates) {

@@ -48,6 +48,37 @@ fn each_slot_prefetches_its_share_of_the_queue() {
 }
 
 #[test]
+fn a_worker_gets_the_series_that_it_asks_for_from_a_long_queue() {
+    for (prefetch, asked, jobs, leases) in [
+        (None, 5, 40, 5),
+        (None, 5, 20, 1),
+        (None, u32::MAX, 99, 64),
+        (None, 0, 40, 1),
+        (Some(3), 5, 40, 3),
+        (Some(1), 5, 40, 1),
+    ] {
+        let mut cluster = backlog(Level::NEWEST, 8, jobs);
+        cluster.rule([put(Rule::Limits(
+            ACTION.into(),
+            ActionLimits { prefetch: prefetch.map(nonzero), ..limits(8) },
+        ))]);
+        let lengths = [(ACTION.to_owned(), asked)].into();
+        let (reply, _) = cluster.ok(Command::ClaimSeries {
+            worker: worker(1),
+            epoch: Epoch(1),
+            max: 1,
+            lengths,
+        });
+        assert_eq!(
+            reply,
+            stint_core::Reply::Claimed { count: leases },
+            "{prefetch:?}, {asked}, {jobs}"
+        );
+        cluster.check();
+    }
+}
+
+#[test]
 fn an_older_worker_gets_no_series() {
     assert_eq!(backlog(Level::FIRST, 1, 9).claim(8).len(), 1);
 }

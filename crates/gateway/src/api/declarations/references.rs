@@ -133,7 +133,7 @@ impl<'a> ReferenceCheck<'a> {
                         shown,
                     );
                 }
-                if limits.prefetch.is_some() {
+                if limits.prefetch.is_some_and(|count| count.get() > 1) {
                     self.needs_no_shared_rate(action, &limits.uses);
                 }
                 if let Some(per_key) = &limits.per_key {

@@ -1,10 +1,12 @@
 //! Supervises a started process until it ends, including across an upgrade.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use stint_core::{Exit, ExitCause, JobResult};
+use stint_core::{Exit, ExitCause, JobResult, LeaseId, Usage};
 use stint_guardian::wire::{ProcessExit, Termination};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::fork::{self, Loading};
 use super::supervisor::{Interruption, Supervisor};
@@ -14,13 +16,14 @@ use crate::host::service;
 use crate::output::progress;
 use crate::run::hand_back;
 use crate::run::handle::{Descendants, Process, Stage, clean_up, release_background};
+use crate::run::kept::Idle;
 use crate::run::orders::Orders;
 use crate::run::parking::ParkPermit;
 use crate::run::pool::Generation;
 use crate::run::stop::Stop;
 use crate::run::supply::Ticket;
 use crate::run::warm::{self, Warm};
-use crate::run::{Context, RunOutcome, Running, SIGKILL, conclude, exit};
+use crate::run::{Context, RunInputs, RunOutcome, Running, SIGKILL, conclude, exit};
 
 /// The failure reason for a job that the kernel's OOM killer has killed.
 const OUT_OF_MEMORY: &str = "out of memory: the kernel killed the job at the action's `memory` limit, or because the host ran low on memory";
@@ -28,6 +31,8 @@ const OUT_OF_MEMORY: &str = "out of memory: the kernel killed the job at the act
 /// The failure reason for a job that the worker has killed to free memory.
 const EVICTED: &str =
     "out of memory: the host was running out of memory, so the worker killed its largest job";
+
+const MISSED_JOB: &str = "the warm process exited without reading this job";
 
 /// A process that is running a job.
 pub(crate) struct ProcessRun<'a> {
@@ -41,6 +46,10 @@ pub(crate) struct ProcessRun<'a> {
     pub(crate) loading: Option<Box<Loading>>,
     /// Whether the job may return to the queue if it does not start.
     pub(crate) may_hand_back: bool,
+    /// `None` after an upgrade.
+    pub(crate) inputs: Option<&'a Arc<RunInputs>>,
+    /// The earlier jobs of the process that its guardian has not measured.
+    pub(crate) earlier: Vec<LeaseId>,
 }
 
 /// The state of a run after its first process has exited, or a warm process has replied.
@@ -54,14 +63,30 @@ struct Finished {
     descendants: Option<Descendants>,
     /// Whether the first process ended without any order from the worker.
     ended_by_itself: bool,
+    link: Link,
+}
+
+/// What became of a process at the boundary between two jobs of a series.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Link {
+    None,
+    /// It goes on to the next job without being stopped.
+    Kept,
+    /// It exited after the previous job, and never read this one.
+    Broken,
 }
 
 impl Finished {
-    /// Returns whether the guardian died before the job's program was executed, and not on the worker's order.
-    fn is_lost_before_start(&self, process: &Process) -> bool {
-        self.outcome == RunOutcome::Lost
+    /// Returns why the job never started, if its process was gone before that, and not on the worker's order.
+    fn lost_before_start(&self, process: &Process) -> Option<&'static str> {
+        let is_lost = self.outcome == RunOutcome::Lost
             && self.ended_by_itself
-            && process.stage() == Stage::Launched
+            && process.stage() == Stage::Launched;
+        if self.link == Link::Broken {
+            Some(MISSED_JOB)
+        } else {
+            is_lost.then_some(hand_back::LOST_GUARDIAN)
+        }
     }
 }
 
@@ -79,8 +104,10 @@ impl ProcessRun<'_> {
             return None;
         };
         let out_of_memory = self.take_out_of_memory(&mut finished.outcome).then_some(OUT_OF_MEMORY);
-        let is_unstarted = finished.is_lost_before_start(&self.running.guardian.process);
-        let Self { context, running, warm, stop, ticket, may_hand_back, .. } = self;
+        let unstarted = finished.lost_before_start(&self.running.guardian.process);
+        let Self {
+            context, running, warm, stop, ticket, may_hand_back, inputs, mut earlier, ..
+        } = self;
         let Running { run_id: job_run_id, guardian, mut lines, result_file, input_files } = running;
         let (records, run_id) = (&context.records, guardian.run_id);
         let (mut leftovers, mut reusable, mut staying) = (None, None, None);
@@ -107,21 +134,17 @@ impl ProcessRun<'_> {
                 usage = measured.take().or(usage);
             }
         }
-        drop(input_files);
+        let kept = inputs.filter(|_| finished.link == Link::Kept).zip(Some(input_files));
         // A kill at lease expiry is not the job's result.
         if !finished.has_lease || finished.is_expired {
             return None;
         }
-        if is_unstarted {
-            let (exit, note) = hand_back::after_lost_guardian(may_hand_back);
+        if let Some(reason) = unstarted {
+            let (exit, note) = hand_back::after_lost_process(reason, may_hand_back);
             return conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         }
         let mut exit = exit(finished.outcome, &stop);
-        context.report(job_run_id.lease, |report| {
-            report.usage = usage;
-            // A failed job's result is shown as its reason. A result that the job wrote itself takes precedence.
-            report.result = out_of_memory.map(|reason| Arc::new(JobResult::Inline(reason.into())));
-        });
+        report_usage(context, job_run_id.lease, usage, &mut earlier, out_of_memory);
         let cause = out_of_memory.map(str::to_owned).or_else(|| sandbox_note(&mut exit));
         let note = leftovers.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}"));
         let exit = conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
@@ -129,22 +152,17 @@ impl ProcessRun<'_> {
         if let Some(guardian) = staying.filter(|_| exit.is_some()) {
             release_background(guardian.process, records, run_id).await;
         }
-        let is_reusable = reusable.is_some();
-        // Pool the warm process only now that its pipes are empty.
-        match reusable {
-            Some(reusable) if exit.is_some() => {
-                records.keep(run_id.lease);
-                context.warm.put(warm_generation, reusable);
-            }
-            Some(reusable) => {
-                // The job may run again elsewhere, so its process gets no time to exit.
-                reusable.0.process.kill();
-                warm::retire(reusable);
-            }
-            None => {}
+        if let Some(lost) = reusable.take_if(|_| exit.is_none()) {
+            // The job may run again elsewhere, so its process gets no time to exit.
+            lost.0.process.kill();
+            warm::retire(lost);
         }
-        if let Some(ticket) = ticket.filter(|_| finished.ended_by_itself) {
-            ticket.finish(usage, is_reusable);
+        // Pass the warm process on only now that its pipes are empty.
+        if let Some(process) = reusable {
+            let idle = Idle { process, generation: warm_generation, ticket, earlier };
+            idle.pass_on(context, kept, usage);
+        } else if let Some(ticket) = ticket.filter(|_| finished.ended_by_itself) {
+            ticket.finish(usage, false);
         }
         exit
     }
@@ -176,20 +194,31 @@ impl ProcessRun<'_> {
         &mut self,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Finished> {
+        let started_at = Instant::now();
         let (has_lease, outcome) = self.wait_for_first_process(orders).await?;
+        self.report_time(started_at.elapsed());
         self.loading = None;
         let lease = &self.context.lease;
         let is_expired = outcome.is_expired(lease);
         let ended_by_itself = has_lease && self.stop.cause() == ExitCause::Own;
-        let mut finished =
-            Finished { outcome, has_lease, is_expired, descendants: None, ended_by_itself };
+        let mut finished = Finished {
+            outcome,
+            has_lease,
+            is_expired,
+            descendants: None,
+            ended_by_itself,
+            link: Link::None,
+        };
         if let Some(text) = self.warm.as_ref().and_then(Warm::inline_result) {
             self.running.result_file.inline = Some(text);
         }
         let warm = self.warm.as_ref().filter(|_| ended_by_itself);
+        let is_reusable = warm.is_some_and(Warm::can_run_another);
+        if is_reusable && self.may_keep_process() {
+            return Some(Finished { link: Link::Kept, ..finished });
+        }
         let has_missed_job = warm.is_some_and(Warm::has_missed_its_job);
         let supervisor = Supervisor::of(self.context, &self.running.guardian);
-        let is_reusable = warm.is_some_and(Warm::can_run_another);
         self.ticket.iter().for_each(|ticket| ticket.set_returning(is_reusable));
         if !(is_reusable && supervisor.pause().await) {
             self.ticket.iter().for_each(|ticket| ticket.set_returning(false));
@@ -228,10 +257,35 @@ impl ProcessRun<'_> {
             (finished.has_lease, finished.descendants) = (has_lease, Some(descendants));
         }
         if has_missed_job {
-            let reason = "the warm process exited without reading this job";
-            finished.outcome = RunOutcome::Failed(reason.to_owned());
+            if self.may_hand_back && !self.earlier.is_empty() {
+                finished.link = Link::Broken;
+            }
+            finished.outcome = RunOutcome::Failed(MISSED_JOB.to_owned());
         }
         Some(finished)
+    }
+
+    /// Tells the agent how long a warm process took, if the action's jobs may form series by themselves.
+    fn report_time(&self, took: Duration) {
+        let Some(RunInputs { context, job, attempt, action, .. }) = self.inputs.map(Arc::as_ref)
+        else {
+            return;
+        };
+        if context.has_quick_calls
+            && action.reuse > 1
+            && attempt.traits.disconnect_timeout.is_none()
+        {
+            context.report(attempt.lease, |report| {
+                report.warm_time = Some((job.spec.action.clone(), took));
+            });
+        }
+    }
+
+    /// Returns whether the next job of a series can have the process as it is.
+    fn may_keep_process(&self) -> bool {
+        self.inputs.is_some_and(|run| run.job.inputs().next().is_none())
+            && self.context.report(self.running.run_id.lease, |report| report.has_successor)
+            && self.warm.as_ref().is_some_and(Warm::is_alone)
     }
 
     async fn wait_for_first_process(
@@ -312,6 +366,27 @@ impl ProcessRun<'_> {
         };
         (!permit.park(run_id, &self.stop, save).await).then_some(())
     }
+}
+
+/// Reports what a run has used. The `earlier` runs that were measured with it each get the same share.
+fn report_usage(
+    context: &Context,
+    lease: LeaseId,
+    usage: Option<Usage>,
+    earlier: &mut Vec<LeaseId>,
+    out_of_memory: Option<&str>,
+) {
+    let runs = u64::try_from(earlier.len() + 1).unwrap_or(1);
+    context.report(lease, |report| {
+        if let Some(all) = usage {
+            let [cpu_us, read_bytes, written_bytes] =
+                [all.cpu_us, all.read_bytes, all.written_bytes].map(|it| it / runs);
+            report.usage = Some(Usage { cpu_us, read_bytes, written_bytes, ..all });
+            report.measured_with = std::mem::take(earlier);
+        }
+        // A failed job's result is shown as its reason. A result that the job wrote itself takes precedence.
+        report.result = out_of_memory.map(|reason| Arc::new(JobResult::Inline(reason.into())));
+    });
 }
 
 /// Names the worker's sandbox in the reason of a job that could not start, or returns a note for one that failed.

@@ -29,7 +29,7 @@ impl Loading {
         Ok(Box::new(Self {
             run: Arc::clone(run),
             invocation: invocation.clone(),
-            pipes: pipes.try_clone()?,
+            pipes: pipes.clone(),
             write_ends: write_ends.iter().map(OwnedFd::try_clone).collect::<io::Result<_>>()?,
         }))
     }

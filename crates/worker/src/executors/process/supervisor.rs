@@ -1,6 +1,7 @@
 //! Supervises an active run: sends its signals and handles its guardian's reports.
 
-use stint_guardian::wire::{Order, Report};
+use rustix::process::Pid;
+use stint_guardian::wire::Report;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -8,11 +9,11 @@ use crate::host::orphans::RunRecords;
 use crate::host::proc::RunId;
 use crate::host::wait::sleep_until;
 use crate::limits::{
-    DESCENDANTS_IDLE_TIMEOUT, DESCENDANTS_TIMEOUT, EXIT_TIMEOUT, KILL_TIMEOUT, WARM_EXIT_TIMEOUT,
+    DESCENDANTS_IDLE_TIMEOUT, DESCENDANTS_TIMEOUT, KILL_TIMEOUT, WARM_EXIT_TIMEOUT,
 };
 use crate::output::Activity;
 use crate::output::pump::LeaseLost;
-use crate::run::handle::{Descendants, OrderSink as _, Process, Stage};
+use crate::run::handle::{Descendants, Process, Stage};
 use crate::run::orders::{self, Orders};
 use crate::run::parking::{ParkPermit, Parking};
 use crate::run::start::Guardian;
@@ -209,19 +210,14 @@ impl<'a> Supervisor<'a> {
 
     /// Pauses a warm process until its next job, and returns whether that succeeded.
     pub(super) async fn pause(&self) -> bool {
-        self.process.link().send_order(&Order::Pause);
-        let reply = async {
-            loop {
-                let report = self.process.next_report().await;
-                if let Some(Report::Paused(is_paused)) = report {
-                    return is_paused;
-                }
-                if self.handle_report(report).is_some() {
-                    return false;
-                }
-            }
-        };
-        tokio::time::timeout(EXIT_TIMEOUT, reply).await.unwrap_or(false)
+        self.process.pause(|pid| self.record_leader(pid)).await
+    }
+
+    fn record_leader(&self, pid: Pid) {
+        if let Err(error) = self.records.record_leader(self.run_id, pid) {
+            // The process can still be found by its guardian and its run ID.
+            tracing::warn!(job = %self.run_id.job, %error, "cannot record a run's PID");
+        }
     }
 
     /// Converts a warm process's reply to an outcome.
@@ -244,11 +240,8 @@ impl<'a> Supervisor<'a> {
     fn handle_report(&self, report: Option<Report>) -> Option<RunOutcome> {
         match report {
             Some(Report::Started(pid)) => {
-                let recorded =
-                    pid.map_or(Ok(()), |pid| self.records.record_leader(self.run_id, pid));
-                if let Err(error) = recorded {
-                    // The process can still be found by its guardian and its run ID.
-                    tracing::warn!(job = %self.run_id.job, %error, "cannot record a run's PID");
+                if let Some(pid) = pid {
+                    self.record_leader(pid);
                 }
                 None
             }

@@ -6,7 +6,6 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,8 +26,8 @@ use crate::limits::{
     CODE_ERROR_CHARS_MAX, CODE_LOAD_TIMEOUT, CODE_LOADS_AT_ONCE_MAX, CODE_OUTPUT_BYTES_MAX,
     CODE_OUTPUT_WAIT, DESCRIPTION_BYTES_MAX, WARM_EXIT_TIMEOUT,
 };
-use crate::output::Pipes;
 use crate::output::mask::Mask;
+use crate::output::{Pipes, pipes};
 use crate::requirements::obstacles_in;
 use crate::run::handle::Process;
 use crate::run::invocation::{Invocation, test_cluster};
@@ -225,17 +224,16 @@ async fn read_reply(socket: UnixStream, may_fork: bool) -> io::Result<(Descripti
 }
 
 /// Keeps the masked end of a pipe's data in `tail`, until the pipe closes.
-async fn read_tail(pipe: Option<OwnedFd>, mask: &Mask, tail: &mut Vec<u8>) {
-    let Some(Ok(mut pipe)) = pipe.map(Receiver::from_owned_fd) else { return };
+async fn read_tail(pipe: Option<Arc<Receiver>>, mask: &Mask, tail: &mut Vec<u8>) {
+    let Some(pipe) = pipe else { return };
     let mut held = HeldBytes::default();
-    let mut chunk = Vec::with_capacity(CODE_OUTPUT_BYTES_MAX);
+    let mut chunk = vec![0; CODE_OUTPUT_BYTES_MAX];
     let mut keep = |bytes: Vec<u8>| {
         tail.extend(bytes);
         tail.drain(..tail.len().saturating_sub(CODE_OUTPUT_BYTES_MAX));
     };
-    while pipe.read_buf(&mut chunk).await.is_ok_and(|count| count > 0) {
-        keep(mask.push(&mut held, &chunk));
-        chunk.clear();
+    while let Ok(count @ 1..) = pipes::read(&pipe, &mut chunk).await {
+        keep(mask.push(&mut held, chunk.get(..count).unwrap_or_default()));
     }
     keep(mask.finish(held, &[]));
 }
