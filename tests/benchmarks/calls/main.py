@@ -1,10 +1,11 @@
-"""Measures calls of a function that adds two numbers: one at a time, and many with four at a time.
+"""Measures calls of a function that adds two numbers: one at a time, and many at once.
 
-Both programs must be 0.2.0 or later. Celery and BullMQ use one Redis server that syncs every write. BullMQ runs its
-jobs inside the worker's process.
+stint runs it as an application with default settings. Celery and BullMQ run four at a time, and use one Redis server
+that syncs every write. BullMQ runs its jobs inside the worker's process.
 """
 
 import gc
+import os
 import statistics
 import subprocess
 import sys
@@ -19,8 +20,8 @@ import stint
 from celery import group
 
 import celery_tasks
+from counts import count
 from harness import HOST, Cluster, Daemon, Figures, argument_parser, compare, format_figure, free_port, run, wait_until
-from hosts import HERE as RIVALS
 from stint_functions import add
 from timing import call_rate, latency_ms
 
@@ -31,41 +32,41 @@ ROUND_TRIP_MS = 20
 SLOW_DIVISOR = 5
 
 
-def deploy(cluster: Cluster, prefetch: int) -> None:
-    text = subprocess.check_output([sys.executable, "-m", "stint", "declare", "stint_functions"], cwd=RIVALS, text=True)
-    cluster.apply(text.replace("max_running", f"prefetch = {prefetch}\nmax_running") if prefetch > 1 else text)
+def deploy(cluster: Cluster) -> None:
+    environment = os.environ | {"STINT_ADDRESS": cluster.address}
+    command = [sys.executable, "-m", "stint", "deploy"]
+    subprocess.run(command, cwd=Path(__file__).parent, env=environment, stdout=subprocess.DEVNULL, check=True)
 
 
-def stint_rate(client: stint.Client, count: int) -> float:
-    def call_many(calls: int) -> list[int]:
-        return stint.gather(add.options(client).submit_all({"a": number, "b": 1} for number in range(calls)))
-
-    return warm_rate(call_many, count)
+def stint_many(client: stint.Client, calls: int) -> list[int]:
+    return stint.gather(add.options(client).submit_all({"a": number, "b": 1} for number in range(calls)))
 
 
-def warm_rate(call_many: Callable[[int], list[int]], count: int) -> float:
+def warm_rate(call_many: Callable[[int], list[int]], calls: int) -> float:
     """Measures the second of two batches. A smaller first one would not start the processes of every worker."""
-    call_many(count)
-    return call_rate(call_many, count)
+    call_many(calls)
+    return call_rate(call_many, calls)
 
 
 def measure_stint(options: Namespace, program: str) -> Figures:
     figures = {}
     with Cluster(program) as cluster, stint.Client(cluster.address, token="", ca="") as client:
         function = add.options(client)
-        deploy(cluster, 1)
-        figures["many calls without prefetch, 1/s"] = stint_rate(client, options.many)
+        deploy(cluster)
+        many, one = partial(stint_many, client), partial(latency_ms, lambda it: function.submit_and_wait(it, 1))
+        figures[MANY] = warm_rate(many, options.many)
         figures[TWO_REQUESTS] = latency_ms(lambda number: function.submit(number, 1).result(), options.single)
-        figures[ONE] = latency_ms(lambda number: function.submit_and_wait(number, 1), options.single)
-        deploy(cluster, options.prefetch)
-        figures[MANY] = stint_rate(client, options.many)
+        figures[ONE] = one(options.single)
+        figures |= count(cluster, "one call", options.single, partial(one, options.single))
+        many(options.many)
+        figures |= count(cluster, "each of many calls", options.many, partial(many, options.many))
     with (
         Cluster(program, local_workers=False, round_trip_ms=ROUND_TRIP_MS) as cluster,
         stint.Client(cluster.address, token="", ca="") as client,
     ):
         cluster.add_remote_worker()
-        deploy(cluster, options.prefetch)
-        figures[REMOTE] = stint_rate(client, options.many)
+        deploy(cluster)
+        figures[REMOTE] = warm_rate(partial(stint_many, client), options.many)
     return figures | {"one call from a distant client, ms": distant_call_ms(options, program)}
 
 
@@ -74,13 +75,13 @@ def distant_call_ms(options: Namespace, program: str) -> float:
         Cluster(program, round_trip_ms=ROUND_TRIP_MS) as cluster,
         stint.Client(",".join(cluster.advertised), token="", ca="") as client,
     ):
-        deploy(cluster, 1)
-        function, count = add.options(client), max(1, options.single // SLOW_DIVISOR)
-        return latency_ms(lambda number: function.submit_and_wait(number, 1), count)
+        deploy(cluster)
+        function, calls = add.options(client), max(1, options.single // SLOW_DIVISOR)
+        return latency_ms(lambda number: function.submit_and_wait(number, 1), calls)
 
 
-def celery_many(count: int) -> list[int]:
-    return list(group([celery_tasks.add.s(number, 1) for number in range(count)]).apply_async().get())
+def celery_many(calls: int) -> list[int]:
+    return list(group([celery_tasks.add.s(number, 1) for number in range(calls)]).apply_async().get())
 
 
 def measure_rivals(options: Namespace) -> list[tuple[str, str, float]]:
@@ -121,8 +122,7 @@ def measure_rivals(options: Namespace) -> list[tuple[str, str, float]]:
 def main() -> None:
     parser = argument_parser(__doc__)
     parser.add_argument("--single", type=int, default=200, help="calls one at a time; default: %(default)s")
-    parser.add_argument("--many", type=int, default=3000, help="calls in one batch; default: %(default)s")
-    parser.add_argument("--prefetch", type=int, default=64, help="default: %(default)s")
+    parser.add_argument("--many", type=int, default=2000, help="calls in one batch; default: %(default)s")
     parser.add_argument("--bullmq", required=True, help="the compiled bullmq.ts, which compare-calls provides")
     options = parser.parse_args()
     _, ours = compare(options.old, options.new, options.rounds, partial(measure_stint, options))
