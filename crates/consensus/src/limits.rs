@@ -3,6 +3,7 @@
 mod elections;
 pub(crate) mod formation;
 pub(crate) mod history;
+mod notices;
 pub(crate) mod output;
 mod stored;
 mod teams;
@@ -12,6 +13,7 @@ pub(crate) use teams::{IDLE_TEAM_SAMPLE_ROUNDS, TEAM_EVENTS_BYTES};
 use std::time::Duration;
 
 pub(crate) use self::elections::*;
+pub(crate) use notices::*;
 
 /// The size of the cache of decoded entries. Replication and apply read recent entries from it instead of
 /// from disk.

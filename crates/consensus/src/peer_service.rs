@@ -398,6 +398,7 @@ impl PeerService {
     ) -> RpcResult<pb::ProposeResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
         let group = self.authorize_member(sender, &request.cluster)?;
+        group.node().peers.notices.hurry();
         let results = group.requests.propose_for_peer(request.proposals).await;
         Ok(Response::new(crate::requests::answers::encode(results)))
     }
@@ -408,6 +409,7 @@ impl PeerService {
     ) -> RpcResult<pb::ReadIndexResponse> {
         use pb::read_index_response::Result as Wire;
         let group = self.authorize_member(Sender::of(&request), &request.get_ref().cluster)?;
+        group.node().peers.notices.hurry();
         let result = match group.requests.read_index_as_leader().await {
             Ok(index) => Wire::ReadIndex(index),
             Err(reason) => Wire::Unavailable(reason),

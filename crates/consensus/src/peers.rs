@@ -5,6 +5,7 @@ pub(crate) mod condition;
 pub(crate) mod door;
 pub(crate) mod failures;
 pub(crate) mod inbound;
+pub(crate) mod notices;
 pub(crate) mod routes;
 pub(crate) mod table;
 pub(crate) mod warning;
@@ -24,6 +25,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::limits::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_INTERVAL, TCP_TIMEOUT};
 use crate::peers::failures::FailureLog;
+use crate::peers::notices::Notices;
 use crate::peers::routes::Routes;
 use crate::snapshot::incoming::Incoming;
 use crate::snapshot::outgoing::Outgoing;
@@ -57,6 +59,7 @@ pub(crate) struct Peers {
     /// The peer addresses of the members that are never promoted.
     pub(crate) standbys: Mutex<std::collections::BTreeSet<String>>,
     pub(crate) failures: FailureLog,
+    pub(crate) notices: Arc<Notices>,
     /// Outgoing snapshot transfers, including interrupted ones.
     pub(crate) outgoing: Arc<Outgoing>,
     /// The incoming snapshot transfer.
@@ -81,6 +84,7 @@ impl Peers {
             routes: Arc::default(),
             standbys: Mutex::default(),
             failures: FailureLog::default(),
+            notices: Arc::default(),
             outgoing: Arc::new(Outgoing::new(snapshot_bytes_per_second)),
             incoming: Incoming::new(),
             retention: RetainedLogs::default(),

@@ -302,6 +302,7 @@ impl RaftNetworkV2<Types> for PeerConnection {
             };
             let (cluster, target) = (self.cluster.clone(), self.target);
             let (guard, input) = StreamGuard::new(input);
+            let input = self.peers.notices.delay(input, |rpc| rpc.entries.is_empty());
             let requests = futures_util::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.map(move |rpc| append_request(&cluster, target, &rpc));
             let (acks, timeout) =
