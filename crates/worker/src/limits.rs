@@ -5,10 +5,7 @@ use std::time::Duration;
 mod calls;
 mod code;
 
-pub(crate) use calls::{
-    DIRECT_SEARCH_BYTES_MAX, SERIES_HOLD_MAX, SERIES_TIME, SHORT_ACTION_LIFETIME,
-    SHORT_ACTIONS_MAX, STANDING_PAUSE, TIME_PER_SERIES, TOKEN_DELAY,
-};
+pub(crate) use calls::*;
 pub(crate) use code::*;
 
 /// The default limit on concurrent runs: enough for jobs that wait for the network, and within a small host's

@@ -130,7 +130,7 @@ impl Agent {
     pub(super) fn delays_results(&mut self, now: Instant) -> bool {
         let last = &self.in_flight.last_claim;
         let is_limited = last.has_backlog && last.received - last.prefetched < last.max;
-        let is_within_series = self.is_within_series();
+        let is_within_series = self.is_within_series(now);
         let latest =
             now + if is_within_series { SERIES_RESULT_DELAY_MAX } else { RESULT_DELAY_MAX };
         let due = self.in_flight.results_due.map_or(latest, |due| due.min(latest));
@@ -214,17 +214,18 @@ impl Agent {
         }
         let slots = self.load.admission.slots(now).unwrap_or(0);
         let free_slots = self.inventory.free_slots(self.config.runs_max).min(slots);
-        let free_series = self.free_series(now).unwrap_or(u32::MAX);
-        (free_series > 0).then(|| u32::try_from(free_slots).unwrap_or(u32::MAX).min(free_series))
+        // The series of short jobs are claimed and reported together, which saves most of their log entries.
+        let free_slots = u32::try_from(free_slots).unwrap_or(u32::MAX);
+        (!self.series.has_open(now))
+            .then(|| free_slots.min(self.series_max(now).unwrap_or(u32::MAX)))
     }
 
-    /// Returns how many more series the cores can take, if claims are getting short jobs.
-    fn free_series(&self, now: Instant) -> Option<u32> {
-        let last = &self.in_flight.last_claim;
-        let open = self.series.count_open(now);
-        let is_in_series = open > 0 || last.short > 0;
-        let per_core = self.short_actions.series_per_core(now).filter(|_| is_in_series)?;
-        let cores = u32::try_from(self.load.admission.cores).unwrap_or(u32::MAX);
-        Some(per_core.saturating_mul(cores).saturating_sub(u32::try_from(open).unwrap_or(u32::MAX)))
+    /// Returns how many series the cores can take, if claims are getting short jobs.
+    fn series_max(&self, now: Instant) -> Option<u32> {
+        let per_core = self
+            .short_actions
+            .series_per_core(now)
+            .filter(|_| self.in_flight.last_claim.short > 0)?;
+        Some(per_core.saturating_mul(u32::try_from(self.load.admission.cores).ok()?))
     }
 }

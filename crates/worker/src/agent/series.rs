@@ -24,6 +24,8 @@ pub(super) struct HeldSeries {
     all: BTreeMap<LeaseId, Series>,
     /// The runs that have passed their slot on since the last report.
     pub(super) continued: BTreeSet<LeaseId>,
+    /// The runs that have ended a series of short jobs since then.
+    pub(super) completed: BTreeSet<LeaseId>,
     /// The processes that finished runs have left for their successors.
     pub(super) kept: BTreeMap<LeaseId, Kept>,
     /// The last lease before an upgrade in place. The current run of an earlier series is unknown.
@@ -57,9 +59,9 @@ impl HeldSeries {
         self.all.values().filter(is_pending).map(|series| series.ends_at).min()
     }
 
-    /// Returns the number of series of short jobs that are still on time.
-    pub(super) fn count_open(&self, now: Instant) -> usize {
-        self.all.values().filter(|series| series.is_short && now < series.ends_at).count()
+    /// Returns whether a series of short jobs is running and on time.
+    pub(super) fn has_open(&self, now: Instant) -> bool {
+        self.all.values().any(|series| series.is_short && now < series.ends_at)
     }
 
     /// Starts no further job of any series.
@@ -138,16 +140,24 @@ impl Agent {
                 self.give_back(next.run_id);
             }
         }
-        self.inventory.job(series.current).is_some()
+        let has_run = self.inventory.job(series.current).is_some();
+        self.series.completed.extend((series.is_short && !has_run).then_some(series.current));
+        has_run
     }
 
     pub(super) fn give_back(&mut self, run_id: RunId) {
         self.inventory.report(run_id, Exit { cause: ExitCause::Unstarted, code: 0, signal: None });
     }
 
-    /// Returns whether results are queued, and none of them frees a slot.
-    pub(super) fn is_within_series(&self) -> bool {
-        !self.series.continued.is_empty()
-            && self.inventory.ended().rev().all(|lease| self.series.continued.contains(&lease))
+    /// Returns whether results are queued, and none of them frees a slot that the worker would fill now.
+    pub(super) fn is_within_series(&self, now: Instant) -> bool {
+        let HeldSeries { continued, completed, .. } = &self.series;
+        let is_open = self.series.has_open(now);
+        !continued.is_empty()
+            && self
+                .inventory
+                .ended()
+                .rev()
+                .all(|lease| continued.contains(&lease) || is_open && completed.contains(&lease))
     }
 }

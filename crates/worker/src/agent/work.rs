@@ -32,8 +32,9 @@ impl Agent {
         if self.delays_results(now) {
             return;
         }
-        let frees_slot = !self.is_within_series();
+        let frees_slot = !self.is_within_series(now);
         self.series.continued.clear();
+        self.series.completed.clear();
         let Some(runs) = self.inventory.take_ended() else { return };
         self.in_flight.is_finish = true;
         let command = Command::Finish { worker: self.me, epoch, runs: runs.clone() };

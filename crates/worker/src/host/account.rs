@@ -2,10 +2,16 @@
 
 use std::ffi::CString;
 use std::path::Path;
+use std::time::Instant;
 
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
+use parking_lot::Mutex;
 use stint_declare::Confinement;
 use stint_guardian::Account;
+
+use crate::limits::OWN_ACCOUNT_LIFETIME;
+
+type Variables = [(&'static str, String); 4];
 
 /// The user that a process runs as.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,19 +19,29 @@ pub(crate) struct Identity {
     /// The account to switch to. `None` keeps the worker's user.
     pub(crate) account: Option<Account>,
     /// The variables `HOME`, `USER`, `LOGNAME` and `SHELL`.
-    pub(crate) variables: [(&'static str, String); 4],
+    pub(crate) variables: Variables,
 }
 
 /// Resolves the user and group of `confinement`. May block on the user database.
 pub(crate) fn resolve(confinement: &Confinement) -> Result<Identity, String> {
-    let own = Uid::effective();
     let found = confinement.user.as_deref().map(find_user).transpose()?;
-    let variables = match &found {
-        Some((uid, user)) => variables(*uid, user.as_ref()),
-        // Jobs still run if the worker's user is not in the database.
-        None => variables(own, User::from_uid(own).ok().flatten().as_ref()),
-    };
+    let variables =
+        found.as_ref().map_or_else(own_variables, |(uid, user)| variables(*uid, user.as_ref()));
     Ok(Identity { account: account(confinement, found.as_ref())?, variables })
+}
+
+/// Returns the variables of the worker's own user, which most jobs have. Jobs still run if it is not in the database.
+fn own_variables() -> Variables {
+    static KNOWN: Mutex<Option<(Instant, Variables)>> = Mutex::new(None);
+    let known = KNOWN.lock().clone().filter(|(at, _)| at.elapsed() < OWN_ACCOUNT_LIFETIME);
+    known.map_or_else(
+        || {
+            let own = Uid::effective();
+            let found = variables(own, User::from_uid(own).ok().flatten().as_ref());
+            KNOWN.lock().insert((Instant::now(), found)).1.clone()
+        },
+        |(_, known)| known,
+    )
 }
 
 /// Returns the ID of `user`, or the worker's own for `None`.
@@ -41,7 +57,7 @@ pub(crate) fn user_and_group_ids(user: &str) -> Option<(u32, u32)> {
 
 /// Returns the variables that `login` sets. Like cron, it gives a system user `/bin/sh` instead of `nologin`,
 /// because programs start subprocesses with `$SHELL`.
-fn variables(uid: Uid, user: Option<&User>) -> [(&'static str, String); 4] {
+fn variables(uid: Uid, user: Option<&User>) -> Variables {
     let text = |path: &Path| path.to_str().filter(|text| !text.is_empty()).map(str::to_owned);
     let name = user.map_or_else(|| uid.to_string(), |user| user.name.clone());
     let home = user.and_then(|user| text(&user.dir));
@@ -62,11 +78,11 @@ fn account(
     confinement: &Confinement,
     found: Option<&(Uid, Option<User>)>,
 ) -> Result<Option<Account>, String> {
-    let own = (Uid::effective(), Gid::effective());
     let Confinement { user, group, .. } = confinement;
     if user.is_none() && group.is_none() {
         return Ok(None);
     }
+    let own = (Uid::effective(), Gid::effective());
     let gid = match (group.as_deref(), found) {
         (Some(group), _) => find_group(group)?,
         (None, Some((_, Some(user)))) => user.gid,

@@ -25,3 +25,6 @@ pub(crate) const DIRECT_SEARCH_BYTES_MAX: usize = 256;
 
 /// The shortest time between two standing claims without a job in between. It is less than a replica keeps one.
 pub(crate) const STANDING_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long the worker's own entry in the user database is reused.
+pub(crate) const OWN_ACCOUNT_LIFETIME: Duration = Duration::from_secs(1);
