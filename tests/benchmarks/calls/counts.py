@@ -1,11 +1,15 @@
-"""Counts the log entries, syncs and system calls that work costs a cluster. Unlike times, these barely vary."""
+"""Counts the log entries, syncs and system calls that work costs a cluster. Unlike times, these barely vary.
 
-import signal
+It uses the kernel's counters. `strace` would slow the work down so much that timers and batches change the counts.
+"""
+
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
-from harness import Cluster, Figures, wait_until
+from harness import Cluster, Figures
+
+EVENTS = {"syncs": "syscalls:sys_enter_fdatasync", "system calls": "raw_syscalls:sys_enter"}
 
 
 def with_descendants(pid: int) -> list[int]:
@@ -19,21 +23,18 @@ def count(cluster: Cluster, name: str, calls: int, work: Callable[[], object]) -
     def entries() -> int:
         return int(cluster.call("/meta/cluster_status")["appliedIndex"])
 
-    # Tracing slows everything down, which changes the size of batches. So entries are counted without it.
-    before = entries()
-    work()
-    figures: Figures = {"log entries": entries() - before}
-    pids = [pid for replica in cluster.replicas for pid in with_descendants(replica.pid)]
-    summary = cluster.directory / "strace"
-    command = ["strace", "-qfc", "--summary-columns=name,calls", f"--output={summary}", *(f"-p{pid}" for pid in pids)]
-    with subprocess.Popen(command) as strace:
-        try:
-            wait_until("strace", lambda: "TracerPid:\t0" not in Path(f"/proc/{pids[-1]}/status").read_text())
-            work()
-        finally:
-            strace.send_signal(signal.SIGINT)
-    rows = [line.split() for line in summary.read_text().splitlines()]
-    counts = {row[0]: int(row[1]) for row in rows if row[1].isdecimal()}
-    print(f"{name}:", *(f"{call} {number / calls:.1f}," for call, number in counts.items() if number >= calls / 4))
-    figures |= {"syncs": counts.get("fdatasync", 0) + counts.get("fsync", 0), "system calls": counts["total"]}
+    pids = ",".join(str(pid) for replica in cluster.replicas for pid in with_descendants(replica.pid))
+    # The counters run for as long as `cat`, which shows that it has started by answering.
+    command = ["perf", "stat", "-x,", f"--event={','.join(EVENTS.values())}", f"--pid={pids}", "--", "cat"]
+    before, pipe = entries(), subprocess.PIPE
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, bufsize=1) as perf:
+        assert perf.stdin and perf.stdout
+        perf.stdin.write("\n")
+        perf.stdout.readline()
+        work()
+        summary = perf.communicate()[1]
+    if perf.returncode != 0:
+        raise RuntimeError(f"perf needs root and the kernel's tracepoints: {summary}")
+    counts = {row[2]: int(row[0]) for row in (line.split(",") for line in summary.splitlines())}
+    figures = {"log entries": entries() - before} | {what: counts[event] for what, event in EVENTS.items()}
     return {f"{name}: {what}": number / calls for what, number in figures.items()}
