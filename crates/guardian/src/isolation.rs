@@ -35,14 +35,21 @@ pub(crate) fn by_mounts(launch: &Launch) -> Option<&Isolation> {
     launch.isolation.as_ref().filter(|isolation| isolation.mechanism != Mechanism::Landlock)
 }
 
+/// Returns whether the job is root in a mount namespace, and so loses every way to change its mounts.
+pub(crate) fn is_confined_root(launch: &Launch) -> bool {
+    let own_uid = rustix::process::geteuid().as_raw();
+    launch.isolation.as_ref().is_some_and(|it| it.mechanism == Mechanism::Mounts)
+        && launch.account.as_ref().map_or(own_uid, |account| account.uid) == 0
+}
+
 /// Drops the capabilities that would defeat the isolation. Call it before the process becomes the job's user.
 pub(crate) fn drop_escapes(launch: &Launch) -> io::Result<()> {
-    let Some(Isolation { mechanism, .. }) = launch.isolation else { return Ok(()) };
-    let own_uid = rustix::process::geteuid().as_raw();
-    let is_root = launch.account.as_ref().map_or(own_uid, |account| account.uid) == 0;
+    if launch.isolation.is_none() {
+        return Ok(());
+    }
     // Root regains its whole bounding set when it executes a program, unless Landlock has set `no_new_privs`. Other users
     // keep the set, because `sudo` needs it.
-    if is_root && mechanism == Mechanism::Mounts {
+    if is_confined_root(launch) {
         for capability in ESCAPES {
             match remove_capability_from_bounding_set(capability) {
                 // An older kernel does not have this capability.

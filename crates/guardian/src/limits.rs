@@ -48,3 +48,6 @@ pub(crate) const ENGINE_PAUSE: Duration = Duration::from_millis(200);
 
 /// The deadline of background processes that may stay. No host runs for that long.
 pub(crate) const RELEASED_LIFETIME: Duration = Duration::from_hours(60 * 365 * 24);
+
+/// How long a change in the propagation of the host's mounts can go unnoticed. Reading their table costs a tenth of a shell.
+pub(crate) const MOUNT_TABLE_LIFETIME: Duration = Duration::from_millis(100);

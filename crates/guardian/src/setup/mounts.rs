@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
+use std::time::Instant;
 
 use nix::sched::{CloneFlags, setns, unshare};
 use rustix::event::{PollFd, PollFlags, poll};
@@ -20,6 +21,7 @@ use rustix::time::Timespec;
 use crate::files::Snapshot;
 use crate::isolation::{self, covers};
 use crate::launch::{Isolation, Launch, Mechanism};
+use crate::limits::MOUNT_TABLE_LIFETIME;
 
 const MOUNT_TABLE: &str = "/proc/self/mountinfo";
 const LAST_PID: &str = "/proc/sys/kernel/ns_last_pid";
@@ -31,6 +33,10 @@ pub(crate) struct Mounts {
     host: Option<Host>,
     is_in_copy: bool,
     kept: Option<KeptMounts>,
+    /// Whether the current run could change its mounts.
+    may_mount: bool,
+    /// When the text of the host's table was last compared.
+    host_read_at: Option<Instant>,
 }
 
 /// The namespace that is copied for each run.
@@ -56,9 +62,14 @@ impl Mounts {
     /// Provides the namespace for a run.
     pub(crate) fn begin_run(&mut self, launch: &Launch) -> Result<(), String> {
         let isolation = isolation::by_mounts(launch);
+        self.may_mount = !isolation::is_confined_root(launch);
+        let is_read = self.host_read_at.is_none_or(|at| at.elapsed() >= MOUNT_TABLE_LIFETIME);
+        if is_read {
+            self.host_read_at = Some(Instant::now());
+        }
         if let Some(kept) = &self.kept
             && kept.isolation.as_ref() == isolation
-            && self.is_unchanged(&kept.host)
+            && self.is_unchanged(&kept.host, is_read)
             // The kernel removes a cover when the host replaces its file.
             && !has_event(&kept.own)
         {
@@ -92,7 +103,8 @@ impl Mounts {
 
     /// Discards the copy unless it can be kept. Returns false if that is not permitted.
     pub(crate) fn end_run(&mut self) -> bool {
-        let is_kept = self.kept.as_ref().is_some_and(|kept| self.is_unchanged(&kept.own));
+        let is_kept =
+            self.kept.as_ref().is_some_and(|kept| self.is_unchanged(&kept.own, self.may_mount));
         !self.outside().is_some_and(has_event) && (is_kept || self.leave().is_ok())
     }
 
@@ -114,9 +126,9 @@ impl Mounts {
 
     /// Checks a mount table in two ways. A replaced mount can have the same text, and a change of propagation causes no
     /// event. In a user namespace only the guardian may make such a change, which saves the slow read.
-    fn is_unchanged(&self, table: &Snapshot) -> bool {
+    fn is_unchanged(&self, table: &Snapshot, is_read: bool) -> bool {
         let is_private = self.host.as_ref().is_some_and(|host| host.is_user_namespace);
-        !has_event(table) && (is_private || table.is_current())
+        !has_event(table) && (is_private || !is_read || table.is_current())
     }
 
     fn outside(&self) -> Option<&Snapshot> {
