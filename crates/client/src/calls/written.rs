@@ -25,8 +25,8 @@ impl Written {
     /// assert_eq!(Written::of(&line).bytes, br"bin\x86");
     /// ```
     pub fn of(line: &LogLine) -> Self {
-        // Lines from stint itself are not escaped.
-        if line.source == "stint" {
+        // Lines from stint itself are not escaped, and most others have nothing to escape.
+        if line.source == "stint" || !line.data.contains('\\') {
             return Self { bytes: line.data.clone().into_bytes(), is_ended: true };
         }
         let text = line.data.strip_suffix(r"\x..");

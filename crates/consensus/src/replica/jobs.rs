@@ -171,8 +171,17 @@ impl Replica {
                 break;
             }
             let output = requests.node.applied.store().output.clone();
+            let wanted = first.saturating_add(u64::try_from(lines_max).unwrap_or(u64::MAX));
+            let end = wanted.min(job.extra().line_count);
             let read = move || {
-                let local = output.read(period, &id, first, LINES_BYTES_MAX)?;
+                // Output compresses so well that the limit in bytes can be a hundred pages.
+                let mut local = Vec::new();
+                for bytes_max in [LINES_BYTES_MAX / 32, LINES_BYTES_MAX / 4, LINES_BYTES_MAX] {
+                    local = output.read(period, &id, first, bytes_max)?;
+                    if local.last().is_none_or(|last| last.end() >= end) {
+                        break;
+                    }
+                }
                 let local =
                     local.into_iter().map(|batch| (batch.first_line, batch.bytes)).collect();
                 let lines = decode_batches(local, created_at, first, lines_max);

@@ -15,7 +15,7 @@ pub struct Batch {
 
 impl Batch {
     /// Returns the number of the line after its last.
-    pub(super) fn end(&self) -> u64 {
+    pub fn end(&self) -> u64 {
         self.first_line.saturating_add(u64::from(self.line_count))
     }
 }
