@@ -13,9 +13,9 @@ use crate::limits::{BACKGROUND_LINE_CHARS_MAX, BACKGROUND_LINES_MAX, CATALOG_BYT
 /// Returns the replicas' client addresses. This replica comes first, since a local process is most likely to
 /// reach it.
 pub(super) fn addresses(replica: &Replica) -> Vec<String> {
-    let mut members = replica.status().members;
-    members.sort_by_key(|member| member.id != replica.id());
-    members.into_iter().map(|member| member.member.client_address).collect()
+    let mut members = Vec::from_iter(replica.members());
+    members.sort_by_key(|(id, _)| *id != replica.id());
+    members.into_iter().map(|(_, member)| member.client_address).collect()
 }
 
 pub(super) fn catalog(

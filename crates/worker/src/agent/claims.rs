@@ -43,7 +43,7 @@ pub(super) struct LastClaim {
     received: u32,
     /// The number of received jobs that need no slot of their own.
     prefetched: u32,
-    /// The number of received jobs of the actions in `lengths`.
+    /// The number of received jobs of the actions in `lengths`, except those for which the cluster has refused a series.
     pub(super) short: u32,
     /// Whether jobs of the same action were still waiting after the claim.
     has_backlog: bool,

@@ -20,19 +20,30 @@ struct Durations {
     mean: Duration,
     /// A minimum that slowly rises. Unlike the mean, it does not include the wait for a core.
     least: Duration,
+    /// The CPU time of the last job that was measured.
+    cpu: Duration,
     at: Instant,
 }
 
 impl ShortActions {
-    pub(super) fn record(&mut self, action: &ActionName, took: Duration, now: Instant) {
+    pub(super) fn record(
+        &mut self,
+        action: &ActionName,
+        took: Duration,
+        cpu: Option<Duration>,
+        now: Instant,
+    ) {
         // One start of a process must not hide the next hundred jobs.
         let took = took.min(SERIES_HOLD_MAX);
         self.0.retain(|_, known| now < known.at + SHORT_ACTION_LIFETIME);
         if let Some(known) = self.0.get_mut(action) {
             let (mean, least) = ((known.mean * 15 + took) / 16, took.min(known.least * 33 / 32));
-            *known = Durations { mean, least, at: now };
+            *known = Durations { mean, least, cpu: cpu.unwrap_or(known.cpu), at: now };
         } else if took < SHORT_RUN_MAX && self.0.len() < SHORT_ACTIONS_MAX {
-            self.0.insert(action.clone(), Durations { mean: took, least: took, at: now });
+            self.0.insert(
+                action.clone(),
+                Durations { mean: took, least: took, cpu: cpu.unwrap_or_default(), at: now },
+            );
         }
     }
 
@@ -44,7 +55,9 @@ impl ShortActions {
 
     /// Returns the number of series that keep one core busy. More would only slow each other down.
     pub(super) fn series_per_core(&self, now: Instant) -> Option<u32> {
-        self.short(now).map(|(_, known)| 1 + times(TIME_PER_SERIES, known.least)).max()
+        self.short(now)
+            .map(|(_, known)| 1 + times(TIME_PER_SERIES, known.least.saturating_sub(known.cpu)))
+            .max()
     }
 
     fn short(&self, now: Instant) -> impl Iterator<Item = (&ActionName, &Durations)> {
@@ -66,7 +79,7 @@ mod tests {
     fn after(micros: &[u64], now: Instant) -> ShortActions {
         let mut actions = ShortActions::default();
         for took in micros {
-            actions.record(&"add".into(), Duration::from_micros(*took), now);
+            actions.record(&"add".into(), Duration::from_micros(*took), None, now);
         }
         actions
     }
@@ -81,6 +94,14 @@ mod tests {
             assert_eq!(actions.lengths(now).get("add").copied(), length);
             assert_eq!(actions.series_per_core(now), series);
         }
+    }
+
+    #[test]
+    fn jobs_that_compute_get_one_series_for_each_core() {
+        let (mut actions, now, took) =
+            (ShortActions::default(), Instant::now(), Duration::from_millis(5));
+        actions.record(&"add".into(), took, Some(took), now);
+        assert_eq!(actions.series_per_core(now), Some(1));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stint_core::{COMPACTION_ACTION, Command, Epoch, Exit, ExitCause, Job, LeaseId, WorkerStatus};
 use stint_declare::{Action, OutputLimits};
@@ -83,7 +84,8 @@ impl Agent {
                     let is_held = self.hold(&job, is_notification);
                     let last = &mut self.in_flight.last_claim;
                     last.on_job(has_backlog, is_held);
-                    last.short += u32::from(last.lengths.contains_key(job.spec.action.as_str()));
+                    let length = last.lengths.get(job.spec.action.as_str());
+                    last.short += u32::from(length.is_some_and(|length| is_held || *length < 2));
                     if !is_held {
                         self.start_job(&job, is_notification, None);
                     }
@@ -133,8 +135,9 @@ impl Agent {
             let sampled = self.load.admission.peak_bytes(ended.run_id.lease);
             usage.peak_memory_bytes = usage.peak_memory_bytes.max(sampled);
         }
-        if let Some((action, took)) = report.warm_time.take() {
-            self.short_actions.record(&action, took, Instant::now());
+        if let Some((action, took)) = report.process_time.take() {
+            let cpu = report.usage.map(|usage| Duration::from_micros(usage.cpu_us));
+            self.short_actions.record(&action, took, cpu, Instant::now());
         }
         self.series.kept.extend(report.kept.take().map(|kept| (ended.run_id.lease, kept)));
         self.load.admission.ended(ended.run_id.lease, Instant::now());

@@ -14,7 +14,7 @@ pub(crate) const SHORT_ACTION_LIFETIME: Duration = Duration::from_secs(1);
 /// The most actions whose durations are tracked. A claim names them all.
 pub(crate) const SHORT_ACTIONS_MAX: usize = 64;
 
-/// A core gets one more series for each such span that a job takes, because the job may be waiting for the network.
+/// A core gets one more series for each such span in which a job waits, as for the network.
 pub(crate) const TIME_PER_SERIES: Duration = Duration::from_millis(1);
 
 /// How long the token of a run stays unregistered, unless the job presents it to the worker's own replica.

@@ -64,8 +64,8 @@ pub(crate) struct Report {
     pub(crate) error_line: Option<String>,
     /// The earlier runs of the same process for which `usage` is the mean too.
     pub(crate) measured_with: Vec<LeaseId>,
-    /// The time that a warm process took for a job of this action, if such jobs may form series.
-    pub(crate) warm_time: Option<(ActionName, Duration)>,
+    /// The time that the process took for a job of this action, if such jobs may form series.
+    pub(crate) process_time: Option<(ActionName, Duration)>,
     /// Set by the agent while the run is active, if the next job of its series waits.
     pub(crate) has_successor: bool,
     /// The process for that job.

@@ -265,7 +265,7 @@ impl ProcessRun<'_> {
         Some(finished)
     }
 
-    /// Tells the agent how long a warm process took, if the action's jobs may form series by themselves.
+    /// Tells the agent how long a warm process took. Series do not speed up jobs that each start a process.
     fn report_time(&self, took: Duration) {
         let Some(RunInputs { context, job, attempt, action, .. }) = self.inputs.map(Arc::as_ref)
         else {
@@ -276,7 +276,7 @@ impl ProcessRun<'_> {
             && attempt.traits.disconnect_timeout.is_none()
         {
             context.report(attempt.lease, |report| {
-                report.warm_time = Some((job.spec.action.clone(), took));
+                report.process_time = Some((job.spec.action.clone(), took));
             });
         }
     }
