@@ -198,9 +198,12 @@ impl Output {
     /// Reads only what the pipes hold now, since an escaped process could keep them open forever. `last` is
     /// appended after that.
     pub(crate) fn close(&mut self, last: Option<Line>) {
+        let is_empty =
+            pipes::are_empty(self.sources.iter().flatten().map(|source| &**source.end()));
         for source in self.sources.iter_mut().flatten() {
             if let Pipe::Open(end) = &source.pipe {
-                source.pipe = Pipe::Closing { end: Arc::clone(end), bytes_left: PIPE_BYTES_MAX };
+                let bytes_left = if is_empty { 0 } else { PIPE_BYTES_MAX };
+                source.pipe = Pipe::Closing { end: Arc::clone(end), bytes_left };
             }
         }
         self.last = last;
@@ -316,8 +319,12 @@ impl StreamReader {
     }
 
     fn has_unread_bytes(&self) -> bool {
+        rustix::io::ioctl_fionread(self.end()).is_ok_and(|count| count > 0)
+    }
+
+    fn end(&self) -> &Arc<pipe::Receiver> {
         let (Pipe::Open(end) | Pipe::Closing { end, .. }) = &self.pipe;
-        rustix::io::ioctl_fionread(end).is_ok_and(|count| count > 0)
+        end
     }
 
     /// Reads into the buffer. Returns the byte count, which is 0 or `None` at the end. Waits forever without
@@ -326,6 +333,7 @@ impl StreamReader {
         let Some(Self { pipe, buffer, .. }) = source else { return std::future::pending().await };
         match pipe {
             Pipe::Open(pipe) => pipes::read(pipe, buffer).await.ok(),
+            Pipe::Closing { bytes_left: 0, .. } => None,
             Pipe::Closing { end, bytes_left } => {
                 let space = buffer.len().min(*bytes_left);
                 let count = rustix::io::read(end, buffer.get_mut(..space)?).ok()?;

@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Mode, fchmod};
 use tokio::net::unix::pipe::Receiver;
 
@@ -46,6 +47,13 @@ pub(crate) async fn read(pipe: &Receiver, buffer: &mut [u8]) -> io::Result<usize
             outcome => return outcome,
         }
     }
+}
+
+/// Checks all pipes with one system call. Most short jobs print nothing.
+pub(crate) fn are_empty<'a>(pipes: impl Iterator<Item = &'a Receiver>) -> bool {
+    let mut all: Vec<_> = pipes.map(|pipe| PollFd::new(pipe, PollFlags::IN)).collect();
+    poll(&mut all, Some(&Timespec::default())).is_ok()
+        && all.iter().all(|pipe| !pipe.revents().contains(PollFlags::IN))
 }
 
 /// Creates a pipe that a job can open as `/dev/stdout`, whichever user it becomes. Other users cannot reach it, because

@@ -52,8 +52,7 @@ impl Output {
 
 impl StreamReader {
     fn save(&self, files: &mut Files) -> io::Result<format::SavedStream> {
-        let (Pipe::Open(end) | Pipe::Closing { end, .. }) = &self.pipe;
-        let pipe = files.add(end)?;
+        let pipe = files.add(self.end())?;
         let piece_at = self.piece_at.map(Into::into);
         Ok(format::SavedStream {
             pipe,

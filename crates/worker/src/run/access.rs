@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::path::Path;
 
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use stint_core::{Attempt, Command, JobId, RUN_TOKEN_PREFIX, TokenHash};
 use stint_pause::RetryPause;
@@ -20,6 +21,9 @@ use crate::limits::{BACKOFF_MAX, BACKOFF_MIN, TOKEN_DELAY};
 
 /// The number of random bytes in a token, enough to make it unguessable.
 const SECRET_BYTES: usize = 16;
+
+/// The number of secrets that one system call generates.
+const SECRETS_AT_ONCE: usize = 16;
 
 /// The variable that holds the token of a run.
 pub(crate) const TOKEN_VARIABLE: &str = "STINT_TOKEN";
@@ -41,9 +45,8 @@ impl Token {
         attempt: &Attempt,
         submits: BTreeSet<String>,
     ) -> Result<Self, String> {
-        let mut secret = [0; SECRET_BYTES];
-        getrandom::fill(&mut secret)
-            .map_err(|error| format!("cannot generate the run token: {error}"))?;
+        let secret =
+            next_secret().map_err(|error| format!("cannot generate the run token: {error}"))?;
         let text =
             format!("{RUN_TOKEN_PREFIX}{}{}", hex::encode(job.to_bytes()), hex::encode(secret));
         let Attempt { worker, epoch, lease, .. } = *attempt;
@@ -95,4 +98,16 @@ impl Token {
         drop(unregistered);
         pending().await
     }
+}
+
+fn next_secret() -> Result<[u8; SECRET_BYTES], getrandom::Error> {
+    static UNUSED: Mutex<Vec<[u8; SECRET_BYTES]>> = Mutex::new(Vec::new());
+    if let Some(secret) = UNUSED.lock().pop() {
+        return Ok(secret);
+    }
+    let mut secrets = [[0; SECRET_BYTES]; SECRETS_AT_ONCE];
+    getrandom::fill(secrets.as_flattened_mut())?;
+    let [secret, others @ ..] = secrets;
+    UNUSED.lock().extend(others);
+    Ok(secret)
 }
