@@ -220,12 +220,13 @@ impl Agent {
             .then(|| free_slots.min(self.series_max(now).unwrap_or(u32::MAX)))
     }
 
-    /// Returns how many series the cores can take, if claims are getting short jobs.
+    /// Returns how many series the cores can take, unless claims are working off other jobs.
     fn series_max(&self, now: Instant) -> Option<u32> {
+        let last = &self.in_flight.last_claim;
         let per_core = self
             .short_actions
             .series_per_core(now)
-            .filter(|_| self.in_flight.last_claim.short > 0)?;
+            .filter(|_| last.short > 0 || !last.has_backlog)?;
         Some(per_core.saturating_mul(u32::try_from(self.load.admission.cores).ok()?))
     }
 }
