@@ -14,7 +14,7 @@ use crate::command::{Caller, ids};
 use crate::print::{self, counted};
 
 /// The jobs whose output a search reads at once. Each read is mostly a round trip.
-const SEARCHED_AT_ONCE: usize = 16;
+const SEARCHED_AT_ONCE: usize = 48;
 
 /// The longest output that is read ahead, and so is held in memory.
 const READ_AHEAD_LINES_MAX: u64 = 1_000;
