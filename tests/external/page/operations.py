@@ -118,6 +118,9 @@ def follower_shows_the_health_of_all_replicas(cluster, browser):
 
 
 def admin_manages_replicas_and_leadership(cluster, browser):
+    # A removal waits for the replica's jobs, and an earlier test leaves one that sleeps for ten minutes.
+    for job in cluster.call("GET", "/jobs?action=sleep&status=running")["jobs"]:
+        cluster.call("POST", f"/jobs/{job['id']}/cancel")
     leader = cluster.leader()
     here, gone = (leader + 1) % 3, (leader + 2) % 3
     browser.sign_in(cluster.url(here), cluster.secrets["admin"], "/cluster")
