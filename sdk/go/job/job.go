@@ -2,35 +2,25 @@
 package job
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
-	"regexp"
 	"runtime/debug"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+	"unicode"
 )
 
 // signalTimeout limits the wait for the worker's SIGTERM after the deadline. Its timer starts a moment after ours.
 const signalTimeout = 5 * time.Second
 
-// After a pause of wakePauseMin, a job starts with wakeTurns sleeps of a millisecond. Connection pools have goroutines
-// that watch idle sockets, and those must first see the ones that closed while the process was stopped.
-const (
-	wakePauseMin = 100 * time.Millisecond
-	wakeTurns    = 3
-)
-
-// unfinished is in the result file while a handler runs.
-const unfinished = "::stint-unfinished"
-
-var notInVariables = regexp.MustCompile(`[^a-zA-Z0-9]`)
+// parameterPrefix starts the variable of each parameter.
+const parameterPrefix = "STINT_PARAM_"
 
 // Run is the job that a handler is called for. Its values stay the same when the process moves on to another job.
 type Run struct {
@@ -73,7 +63,7 @@ func (r Run) HasParameters(required, optional []string) bool {
 	}
 	given := map[string]bool{}
 	for name := range *r.variables {
-		if strings.HasPrefix(name, variableOf("")) {
+		if strings.HasPrefix(name, parameterPrefix) {
 			given[name] = true
 		}
 	}
@@ -90,7 +80,12 @@ func (r Run) HasParameters(required, optional []string) bool {
 }
 
 func variableOf(parameter string) string {
-	return "STINT_PARAM_" + strings.ToUpper(notInVariables.ReplaceAllString(parameter, "_"))
+	return parameterPrefix + strings.Map(func(r rune) rune {
+		if r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) {
+			return '_'
+		}
+		return unicode.ToUpper(r)
+	}, parameter)
 }
 
 // Progress reports a percentage and a message. Pass -1 if the percentage is unknown. The worker limits the rate.
@@ -134,34 +129,29 @@ func ServeWith[T any](hooks Hooks, handler func(context.Context, Run) (T, error)
 	os.Unsetenv("STINT_REUSE")
 	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	go printStacksWhenStopped(ctx)
-	// Standard input is the worker's socket, which the handler must not read.
-	worker, messages := os.Stdin, json.NewDecoder(os.Stdin)
-	os.Stdin, _ = os.Open(os.DevNull)
+	worker, run, known := takeSocket(), currentRun(), goroutines()
 	for {
-		run, earlier, code := currentRun(), goroutines(), 0
-		err := runJob(ctx, run, hooks, handler)
+		// An After hook may exit the process or use the file, so the result must be there by then.
+		inline, err := runJob(ctx, run, hooks, handler, isWarm && hooks.After == nil)
+		code := 0
 		if err != nil {
 			code = 1
 		}
 		if !isWarm || ctx.Err() != nil || (err != nil && directiveOf(err) == "") {
+			writeInstead(run, inline)
 			os.Exit(code)
-		} else if stack := leftover(earlier); stack != "" {
+		}
+		current := goroutines()
+		if leftover(known, current) != "" {
+			// The goroutine may exit the process.
+			writeInstead(run, inline)
+			inline, current = nil, waitForLeftovers(known)
+		}
+		if stack := leftover(known, current); stack != "" {
 			fmt.Fprintf(os.Stderr, "stint: the job left a goroutine behind, so its process exits; wait for it in the handler\n%s\n", stack)
 			os.Exit(code)
 		}
-		pausedAt := time.Now()
-		var variables map[string]*string
-		if _, err := fmt.Fprintln(worker, code); err != nil || messages.Decode(&variables) != nil {
-			os.Exit(code)
-		}
-		for name, value := range variables {
-			if os.Unsetenv(name); value != nil {
-				os.Setenv(name, *value)
-			}
-		}
-		for turn := 0; turn < wakeTurns && time.Since(pausedAt) > wakePauseMin; turn++ {
-			time.Sleep(time.Millisecond)
-		}
+		run, known = worker.nextJob(run, code, inline), current
 	}
 }
 
@@ -177,12 +167,23 @@ func printStacksWhenStopped(process context.Context) {
 
 // currentRun returns the run that the environment describes now.
 func currentRun() Run {
-	own, version := map[string]string{}, 0
+	own := map[string]string{}
 	for _, pair := range os.Environ() {
 		name, value, _ := strings.Cut(pair, "=")
 		own[name] = value
+	}
+	return runOf(own)
+}
+
+// runOf returns the run that has these variables.
+func runOf(own map[string]string) Run {
+	version := 0
+	for name, value := range own {
+		if !strings.HasPrefix(name, "STINT_ENCODING_") {
+			continue
+		}
 		var encoding struct{ Version int }
-		if strings.HasPrefix(name, "STINT_ENCODING_") && json.Unmarshal([]byte(value), &encoding) == nil && encoding.Version > version {
+		if json.Unmarshal([]byte(value), &encoding) == nil && encoding.Version > version {
 			version = encoding.Version
 		}
 	}
@@ -194,16 +195,14 @@ func currentRun() Run {
 	return run
 }
 
-// runJob calls the hooks and the handler, and writes the result or the failure. The context process ends on SIGTERM.
-func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(context.Context, Run) (T, error)) error {
+// runJob calls the hooks and the handler, and writes the result or the failure. With mayReply, it returns a result that
+// fits in the reply instead of writing it. The context process ends on SIGTERM.
+func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(context.Context, Run) (T, error), mayReply bool) (inline []byte, err error) {
 	ctx, end := jobContext(process, run)
 	defer end()
-	err := recovering(func() error {
-		// Go cannot intercept os.Exit, so the worker must see that the handler has not returned.
-		if run.variable("STINT_PROTOCOL") != "" {
-			if err := os.WriteFile(run.variable("STINT_RESULT"), []byte(unfinished), 0o600); err != nil {
-				return err
-			}
+	err = recovering(func() error {
+		if err := markUnfinished(run); err != nil {
+			return err
 		}
 		if hooks.Before != nil {
 			derived, err := hooks.Before(ctx, run)
@@ -216,9 +215,12 @@ func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(c
 		if err != nil {
 			return err
 		}
-		// The work is done, so a retry would repeat it.
-		if err := recovering(func() error { return writeResult(run, value) }); err != nil {
-			return NoRetry(fmt.Errorf("the job ran, but its result cannot be kept: %w", err))
+		err = recovering(func() (err error) {
+			inline, err = keepResult(run, value, mayReply && ctx.Err() == nil)
+			return err
+		})
+		if err != nil {
+			return resultLost(err)
 		}
 		return nil
 	})
@@ -237,7 +239,7 @@ func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(c
 	if hooks.After != nil {
 		callHook("After", func() { hooks.After(ctx, run) })
 	}
-	return err
+	return inline, err
 }
 
 // jobContext returns a context with the job's deadline, and the function that ends it.
@@ -274,34 +276,4 @@ func callHook(name string, call func()) {
 	if err := recovering(func() error { call(); return nil }); err != nil {
 		fmt.Fprintf(os.Stderr, "stint: the %s hook failed: %v\n", name, err)
 	}
-}
-
-func writeResult(run Run, value any) (err error) {
-	data, isRaw := value.([]byte)
-	if value == nil {
-		// The handler may have written the file itself.
-		if data, _ = os.ReadFile(run.variable("STINT_RESULT")); !bytes.HasPrefix(data, []byte(unfinished)) {
-			return nil
-		}
-		data = data[len(unfinished):]
-	} else if !isRaw {
-		if data, err = json.Marshal(value); err != nil {
-			return err
-		}
-		if run.variable("STINT_PROTOCOL") != "" {
-			data = append([]byte("::stint-encoding {\"type\":\"any\"}\t"), data...)
-		}
-	}
-	return os.WriteFile(run.variable("STINT_RESULT"), data, 0o600)
-}
-
-func writeFailure(run Run, err error) {
-	// A result holds 64 KiB of UTF-8, and a character has up to four bytes.
-	reason := strings.ToValidUTF8(fmt.Sprintf("%.16000s", err), "?")
-	if directive := directiveOf(err); directive != "" {
-		reason = "::stint-" + directive + "\n" + reason
-	} else if strings.HasPrefix(strings.TrimLeft(reason, "\ufeff"), "::stint-") {
-		reason = " " + reason // The text of an error must not pass for a directive.
-	}
-	_ = os.WriteFile(run.variable("STINT_RESULT"), []byte(reason), 0o600) // The output has the reason too.
 }

@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -21,18 +22,22 @@ var ownPrefixes = func() []string {
 
 // leftover returns the stack of a goroutine that would continue a job's work under the next job's lease, or "". It
 // ignores the earlier goroutines, and those that involve only libraries, because every connection pool has some.
-func leftover(earlier map[string]string) string {
+func leftover(earlier, current map[string]string) string {
+	for id, stack := range current {
+		if earlier[id] == "" && hasOwnCode(stack) {
+			return stack
+		}
+	}
+	return ""
+}
+
+// waitForLeftovers gives a job's goroutines a moment to end, and returns all goroutines that exist then.
+func waitForLeftovers(earlier map[string]string) map[string]string {
 	for pause := time.Millisecond; ; pause *= 2 {
-		found := ""
-		for id, stack := range goroutines() {
-			if earlier[id] == "" && hasOwnCode(stack) {
-				found = stack
-			}
-		}
-		if found == "" || pause > leftoverPauseMax {
-			return found
-		}
 		time.Sleep(pause)
+		if current := goroutines(); pause >= leftoverPauseMax || leftover(earlier, current) == "" {
+			return current
+		}
 	}
 }
 
@@ -45,15 +50,22 @@ func hasOwnCode(stack string) bool {
 	return false
 }
 
+// stackBuffer keeps its size between jobs, because each attempt to fill it stops all goroutines.
+var stackBuffer = struct {
+	sync.Mutex
+	bytes []byte
+}{bytes: make([]byte, 16<<10)}
+
 // goroutines returns the stack of each goroutine by its id.
 func goroutines() map[string]string {
-	buffer := make([]byte, 16<<10)
-	length := runtime.Stack(buffer, true)
-	for ; length == len(buffer); length = runtime.Stack(buffer, true) {
-		buffer = make([]byte, 4*length)
+	stackBuffer.Lock()
+	defer stackBuffer.Unlock()
+	length := runtime.Stack(stackBuffer.bytes, true)
+	for ; length == len(stackBuffer.bytes); length = runtime.Stack(stackBuffer.bytes, true) {
+		stackBuffer.bytes = make([]byte, 4*length)
 	}
 	all := map[string]string{}
-	for _, stack := range strings.Split(string(buffer[:length]), "\n\n") {
+	for _, stack := range strings.Split(string(stackBuffer.bytes[:length]), "\n\n") {
 		id, _, _ := strings.Cut(strings.TrimPrefix(stack, "goroutine "), " ")
 		all[id] = stack
 	}
