@@ -1,6 +1,6 @@
 /** Runs a function as a job's process: for one job, or with `reuse` for many in sequence. */
 
-import { readSync, writeFileSync, writeSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
 import { type Application, describe, namesOf } from "./application.js";
@@ -8,11 +8,12 @@ import { directiveOf, isSnooze, NoRetry, Snooze } from "./control.js";
 import type { ActionHandler } from "./definition.js";
 import { encode, isEncoded } from "./encoding.js";
 import { Leftovers } from "./leftovers.js";
-import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_TURNS } from "./limits.js";
+import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_PAUSE_MIN_MS, WAKE_TURNS } from "./limits.js";
 import { refuseUnknown } from "./options.js";
-import { currentRun, type Run, type ServedRun } from "./run.js";
+import { type Run, runOf, type ServedRun, type Variables } from "./run.js";
 import { flushTransports } from "./transports.js";
 import { ownActions } from "./undeclared.js";
+import { nextJob, ResultWriter } from "./worker.js";
 
 export { NoRetry, RetryAfter, Snooze } from "./control.js";
 export * from "./definition.js";
@@ -32,6 +33,13 @@ export interface Hooks {
   onFinalFailure?(run: ServedRun, error: unknown): unknown;
   /** Runs last, whatever the outcome. Its own error is only printed. */
   after?(run: ServedRun): unknown;
+}
+
+/** The job that the process is running. */
+interface CurrentJob {
+  variables: Variables;
+  signal: AbortSignal;
+  results: ResultWriter;
 }
 
 interface Outcome {
@@ -61,12 +69,10 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
   delete process.env.STINT_REUSE;
   let stop = new AbortController();
   process.once("SIGTERM", () => stop.abort(new Error("the job was stopped with SIGTERM")));
-  for (;;) {
-    const own =
-      typeof handler === "function"
-        ? undefined
-        : handler.find((each) => namesOf(each).includes(process.env.STINT_ACTION ?? ""));
-    const work = () => runJob(typeof handler === "function" ? handler : (own ?? withoutHandler), hooks, stop.signal);
+  const results = new ResultWriter(leftovers !== undefined);
+  for (let variables: Variables = { ...process.env }; ;) {
+    const job = { variables, signal: stop.signal, results };
+    const work = () => runJob(handlerOf(handler, job.variables.STINT_ACTION ?? ""), hooks, job);
     let { code, isBroken } = await (leftovers ? leftovers.track(work) : work());
     // The outcome is decided. An error in what the job left behind must not make it run again.
     const onLateError = (error: unknown) => {
@@ -79,11 +85,13 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
     await flushTransports();
     await flushOutput();
     if (!leftovers || isBroken || left || stop.signal.aborted) process.exit(code);
-    if (!nextJob(code)) process.exit(0);
+    const pausedAt = performance.now();
+    variables = nextJob(code, results.takeInline(hooks.after !== undefined)) ?? process.exit(0);
     process.off("uncaughtException", onLateError);
     stop = new AbortController();
     // Connection pools must see the timers that expired and the sockets that closed while the process was stopped.
-    for (let turn = 0; turn < WAKE_TURNS; turn++) await setImmediate();
+    const turns = performance.now() - pausedAt < WAKE_PAUSE_MIN_MS ? 0 : WAKE_TURNS;
+    for (let turn = 0; turn < turns; turn++) await setImmediate();
   }
 }
 
@@ -107,7 +115,13 @@ export async function serveApplication(application: Application, hooks: Hooks = 
 
 /** Waits for output that is queued behind a full pipe. It would be lost at exit, or count as the next job's. */
 function flushOutput(): Promise<unknown> {
-  return Promise.all([process.stdout, process.stderr].map((out) => new Promise((done) => out.write("", done))));
+  const queued = [process.stdout, process.stderr].filter((out) => out.writableLength > 0);
+  return Promise.all(queued.map((out) => new Promise((done) => out.write("", done))));
+}
+
+function handlerOf(served: Handler | readonly ActionHandler[], action: string): Handler {
+  if (typeof served === "function") return served;
+  return served.find((each) => namesOf(each).includes(action)) ?? withoutHandler;
 }
 
 function withoutHandler(run: ServedRun): never {
@@ -118,7 +132,7 @@ function withoutHandler(run: ServedRun): never {
 
 /** Runs `work`, and fails if the process would end before it has. Node.js exits with 0 once nothing is left to wait for. */
 async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise<T> {
-  const { promise: idle, reject } = Promise.withResolvers<never>();
+  const { promise: outcome, resolve, reject } = Promise.withResolvers<T>();
   const onIdle = () =>
     reject(new Error("the handler never returns: it awaits a promise that nothing can settle any more"));
   const onExit = (code: number) => {
@@ -129,21 +143,23 @@ async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise
   };
   process.on("beforeExit", onIdle).on("exit", onExit);
   try {
-    return await Promise.race([work(), idle]);
+    // The loser of a `Promise.race` would stay pending, and cost each job a garbage collection in `Leftovers`.
+    work().then(resolve, reject);
+    return await outcome;
   } finally {
     process.off("beforeExit", onIdle).off("exit", onExit);
   }
 }
 
-async function runJob(handler: Handler & { version?: number }, hooks: Hooks, signal: AbortSignal): Promise<Outcome> {
-  const [run, file] = [currentRun(signal), process.env.STINT_RESULT ?? ""];
+async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job: CurrentJob): Promise<Outcome> {
+  const [run, file] = [runOf(job.variables, job.signal), job.variables.STINT_RESULT ?? ""];
   process.exitCode = 0;
   try {
     const value = await expectingReturn(file, async () => {
       await hooks.before?.(run);
       return callHandler(handler, hooks, run);
     });
-    writeResult(file, value, handler.version);
+    keepResult(job, value, handler.version);
     return { code: 0, isBroken: false };
   } catch (error) {
     const [directive, reason] = [directiveOf(error), inspect(error)];
@@ -187,32 +203,14 @@ async function callHook(name: keyof Hooks, call: () => unknown): Promise<void> {
   }
 }
 
-function writeResult(file: string, value: unknown, version: number | undefined): void {
+function keepResult({ variables, results }: CurrentJob, value: unknown, version: number | undefined): void {
   try {
-    if (value instanceof Uint8Array) writeFileSync(file, value);
+    if (value instanceof Uint8Array) results.keep(variables, value);
     else if (value !== undefined) {
       const { text, encoding } = isEncoded(value) ? value : encode("the result", value, version);
-      writeFileSync(file, process.env.STINT_PROTOCOL ? `::stint-encoding ${encoding}\t${text}` : text);
+      results.keep(variables, Buffer.from(variables.STINT_PROTOCOL ? `::stint-encoding ${encoding}\t${text}` : text));
     }
   } catch (cause) {
     throw new NoRetry("the job ran, but its result cannot be kept", { cause });
   }
-}
-
-/** Reports an exit code and loads the next job's variables. It blocks, so that no timer runs between two leases. */
-function nextJob(code: number): boolean {
-  writeSync(0, `${code}\n`);
-  const chunks: Buffer[] = [];
-  while (chunks.at(-1)?.at(-1) !== 0x0a) {
-    const buffer = Buffer.allocUnsafe(4096);
-    const length = readSync(0, buffer);
-    if (length === 0) return false;
-    chunks.push(buffer.subarray(0, length));
-  }
-  const variables: Record<string, string | null> = JSON.parse(Buffer.concat(chunks).toString());
-  for (const [name, value] of Object.entries(variables)) {
-    if (value === null) delete process.env[name];
-    else process.env[name] = value;
-  }
-  return true;
 }

@@ -47,6 +47,10 @@ export const LEFTOVER_WAIT_MS = 25;
 export const LEFTOVER_COLLECT_MS = 3;
 /** The turns of the event loop before a warm job: for timers, a connection's last data, its end, and its closing. */
 export const WAKE_TURNS = 4;
+/** The pause from which a job gets those turns. A shorter one, as within a series, is no worse than any synchronous code. */
+export const WAKE_PAUSE_MIN_MS = 1;
+/** The bytes of the next job's variables that one read takes. They usually fit. */
+export const READ_BYTES = 64 << 10;
 /** How long a finished job waits for a logger's thread to take its lines. The thread may still be starting. */
 export const TRANSPORT_FLUSH_MS = 10_000;
 /** How long it then waits for the writes. Each job pays this if another thread of its process is always busy. */

@@ -140,6 +140,8 @@ export class Replica {
     const timer = setTimeout(giveUp, Math.min(timeoutMs ?? limitMs, limitMs));
     signal?.addEventListener("abort", giveUp);
     const state = await Promise.race([session.connect(), gaveUp]);
+    // A pending promise would cost a job that makes this call a garbage collection in `Leftovers`.
+    giveUp();
     signal?.removeEventListener("abort", giveUp);
     clearTimeout(timer);
     const tookMs = Math.floor(performance.now() - started);

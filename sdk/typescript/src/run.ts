@@ -32,9 +32,11 @@ export interface ServedRun extends Run {
   encoding?(name: string): string;
 }
 
-/** Returns the run that the environment describes now. */
-export function currentRun(signal: AbortSignal): ServedRun {
-  const own = { ...process.env };
+/** The environment variables of one job. */
+export type Variables = Readonly<Record<string, string | undefined>>;
+
+/** Returns the run that has these variables. */
+export function runOf(own: Variables, signal: AbortSignal): ServedRun {
   const suffix = (name: string) => name.replace(/[^a-zA-Z0-9]/gu, "_").toUpperCase();
   return {
     version: versionOf(own.STINT_ENCODING_PAYLOAD ?? ""),
