@@ -8,6 +8,7 @@ import { MISFIT_ATTEMPTS_MAX, OTHER_CODE_SNOOZE_MS, VERSION_MAX } from "./limits
 import { refuseUnknown } from "./options.js";
 import type { Result } from "./result.js";
 import type { ServedRun } from "./run.js";
+import { SharedWaits } from "./shared-waits.js";
 import { onceDeployed } from "./undeclared.js";
 
 /** The keys of a table in a jobs file. */
@@ -95,12 +96,12 @@ export function defineJob<Payload = void, Output = void>(
     return result.json<Output>();
   };
   const handleOf = (
-    client: Client,
+    waits: Client | SharedWaits,
     { id, existing = false }: { id: string; existing?: boolean },
   ): JobHandle<Output> => ({
     id,
     existing,
-    result: async (given) => outputOf(await client.result(id, given)),
+    result: async (given) => outputOf(await waits.result(id, given)),
   });
   return {
     action,
@@ -114,9 +115,9 @@ export function defineJob<Payload = void, Output = void>(
     },
     submitAll: async (client, payloads, given) => {
       const all = Array.from(payloads, parametersOf);
-      return (await onceDeployed(action, () => client.submitAll(action, all, given))).map((id) =>
-        handleOf(client, { id }),
-      );
+      const ids = await onceDeployed(action, () => client.submitAll(action, all, given));
+      const waits = new SharedWaits(client);
+      return ids.map((id) => handleOf(waits, { id }));
     },
     job: (client, id) => handleOf(client, { id }),
     handle: (handler, keys) => {
