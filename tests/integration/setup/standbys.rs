@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use serde_json::{Value, json};
+
 use super::site::{Site, finish};
 use crate::support::{text, wait_for};
 
@@ -88,6 +90,40 @@ fn new_hosts_join_instead_of_restoring_the_backup() {
 
     site.wait_for_exit(0);
     site.admin(&["job", "get", &job]).succeeds();
+}
+
+#[test]
+fn the_hold_of_a_restore_is_listed_as_maintenance() {
+    let mut site = Site::on_loopback();
+    site.prepare_peer(0, &[0]);
+    site.serve(0);
+    site.wait_for_peers(1);
+    site.admin(&["job", "submit", "noop", "--at=1h"]).succeeds();
+    site.admin(&["backup", &site.path(0, "backups/nightly.backup")]).succeeds();
+    site.wipe(0);
+    site.serve(0);
+    site.wait_for_peers(1);
+    site.admin(&["maintenance", "start", "--all", "--for=1h"]).succeeds();
+
+    let table = site.admin(&["maintenance", "list"]).succeeds().out;
+    let row: Vec<_> = table.lines().nth(1).unwrap_or_default().split_whitespace().collect();
+    assert_eq!(row, ["restore", "-", "-", "1", "0", "-", "restore"], "{table}");
+
+    let list = || site.admin_json(&["maintenance", "list"]).expect("no list")["maintenance"].take();
+    let before = list();
+    assert_eq!(before[0]["mayEnd"], true, "{before}");
+    let token = site.admin(&["token", "create", "--user=ann", "--role=operator"]).succeeds().out;
+    site.write(0, "ann.token", &token);
+    let mut as_operator = site.command(0);
+    as_operator.args(["--address", &format!("{}:7400", site.ip(0))]);
+    as_operator.args(["--ca", &site.path(0, "first-ca.pem")]);
+    as_operator.args(["--token-file", &site.path(0, "ann.token")]);
+    as_operator.args(["maintenance", "list", "--output=json"]);
+    let seen: Value = serde_json::from_str(&finish(as_operator).succeeds().out).expect("not JSON");
+    assert_eq!(seen["maintenance"][0]["mayEnd"], false, "{seen}");
+
+    site.admin(&["maintenance", "end", text(&before[0]["id"])]).succeeds();
+    assert_eq!(list(), json!([before[1]]));
 }
 
 #[test]

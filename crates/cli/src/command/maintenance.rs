@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use stint_client::v0;
 use stint_console::args::maintenance::{Command, Start};
 use stint_console::exit::Exit;
-use stint_core::Span;
+use stint_core::{NewMaintenance, Span};
 use stint_top::or_dash;
 use tokio::time::{Instant, sleep};
 
@@ -77,10 +77,12 @@ async fn wait(caller: &Caller, mut current: v0::Maintenance) -> anyhow::Result<E
 
 fn table(all: &[v0::Maintenance]) -> String {
     let rows = all.iter().map(|one| {
+        // The hold of a restore has a name that `maintenance end` accepts, and no planned end.
+        let is_restore = one.id == NewMaintenance::RESTORE.to_string();
         [
-            plain(&one.id),
+            plain(if is_restore { "restore" } else { &one.id }),
             or_dash(&one.by),
-            at(one.until.as_ref()),
+            at(one.until.as_ref().filter(|_| !is_restore)),
             one.held.to_string(),
             one.running.to_string(),
             actions(one),

@@ -22,7 +22,14 @@ impl Api {
         &self,
         caller: &Caller,
     ) -> Result<Vec<v0::Maintenance>, ApiError> {
-        self.list(caller, |state| in_view(state, caller)).await
+        let list = |state: &State| {
+            // A restore's hold sorts last by its id, but is usually the oldest.
+            let mut all = in_view(state, caller);
+            all.extend(restore_in_view(state, caller));
+            all.sort_by_key(|it| it.started_at.map(|at| (at.seconds, at.nanos)));
+            all
+        };
+        self.list(caller, list).await
     }
 
     pub(crate) async fn start_maintenance(
@@ -149,11 +156,27 @@ pub(crate) fn hold(maintenance: &Maintenance) -> v0::Hold {
     v0::Hold { id: id.to_string(), by: by.clone(), reason: reason.clone(), until }
 }
 
-/// Returns the maintenance in progress that the caller may see. That of a restore is one of the cluster's problems.
+/// Returns the maintenance in progress that the caller may see, except that of a restore, which the status shows as
+/// one of the cluster's problems.
 pub(super) fn in_view(state: &State, caller: &Caller) -> Vec<v0::Maintenance> {
     let visible =
         state.maintenances().filter(|it| !it.is_restore() && is_visible(state, caller.view(), it));
     visible.map(|it| message(state, caller, it)).collect()
+}
+
+/// Returns the hold of a restore or repair, if there is one and the caller may see the whole cluster.
+fn restore_in_view(state: &State, caller: &Caller) -> Option<v0::Maintenance> {
+    let restore = state.restore().filter(|it| is_visible(state, caller.view(), it))?;
+    Some(v0::Maintenance {
+        held: u64::try_from(count_held_by_restore(state)).unwrap_or(u64::MAX),
+        may_end: View::of(&caller.auth, Operation::Backup).is_all(),
+        ..message(state, caller, restore)
+    })
+}
+
+/// Returns the number of jobs that a restore holds, due or not. A workflow run counts as one.
+pub(super) fn count_held_by_restore(state: &State) -> usize {
+    state.jobs().filter(|job| job.step().is_none() && state.restore_of(job).is_some()).count()
 }
 
 fn read(caller: &Caller, request: v0::StartMaintenanceRequest) -> Result<NewMaintenance, ApiError> {

@@ -14,7 +14,7 @@ use stint_consensus::{ClusterStatus, Replica, WarningKind};
 use stint_core::{ActionName, State, Stuck, TeamName, WorkerId};
 
 use super::backup::scheduled;
-use super::{notifiers, secrets};
+use super::{maintenance, notifiers, secrets};
 use crate::limits::SHAPES_SCANNED_MAX;
 use crate::metrics::offers::Offers;
 
@@ -145,13 +145,12 @@ fn restored(state: &State) -> Option<String> {
         stint_core::ScheduledTime::utc(stint_core::Timestamp::from_ms(at.as_ms() / 1_000 * 1_000))
             .time()
     };
-    let held = state.jobs().filter(|job| job.step().is_none() && state.restore_of(job).is_some());
     Some(format!(
         "a {} has lost what the cluster accepted from {} to {}, and holds {} that may have run then. To run that work: \
          stint maintenance end restore. To cancel it, add --dismiss",
         restore.request.reason,
         time(restore.started_at),
         time(restore.lost_until()),
-        stint_text::counted(held.count(), "job"),
+        stint_text::counted(maintenance::count_held_by_restore(state), "job"),
     ))
 }
