@@ -84,6 +84,31 @@ test("a definition carries payloads and results", async () => {
   assert.equal((await client.result(scheduled.id)).json(), 3);
 });
 
+test("the handles of a batch wait on one stream", async ({ mock }) => {
+  const jobs = await echo.submitAll(client, [1, 2, 3]);
+  const [streams, requests] = [mock.method(client, "waitAll"), mock.method(client, "wait")];
+  assert.deepEqual(await Promise.all([...jobs, jobs[0]].map((job) => job.result())), [1, 2, 3, 1]);
+  assert.deepEqual([streams.mock.callCount(), requests.mock.callCount()], [1, 0]);
+});
+
+test("each handle of a batch has its own outcome", async () => {
+  const jobs = await mail.submitAll(client, [{ id: 1, mode: "gone" }, { id: 2, mode: "busy" }, { id: 3 }], {
+    retries: 1,
+  });
+  await client.delete((await client.wait(jobs[2].id)).id);
+  const stop = new AbortController();
+  const stopped = jobs.map((job) => assert.rejects(job.result({ signal: stop.signal }), /enough/));
+  const [failed, retried, deleted] = jobs.map((job) => job.result());
+  stop.abort(new Error("enough"));
+  await Promise.all([
+    ...stopped,
+    assert.rejects(failed, /no such address/),
+    retried.then((value) => assert.equal(value, 2)),
+    assert.rejects(deleted, /status deleted/),
+  ]);
+  await client.delete(jobs[0].id);
+});
+
 test("random values arrive and return as they were passed", async () => {
   let seed = Number(process.env.SEED ?? Date.now() % 1e6) + 1;
   const label = `SEED=${seed - 1}`;

@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"log"
@@ -21,6 +22,8 @@ import (
 func main() {
 	if os.Args[1] == "job" {
 		job.ServeWith(hooks, work)
+	} else if os.Args[1] == "job-without-hooks" {
+		job.Serve(work)
 	}
 	timeout, _ := time.ParseDuration(os.Args[1] + "s")
 	client, err := stint.New(stint.Options{Timeout: timeout})
@@ -146,7 +149,15 @@ var (
 			return ctx, nil
 		},
 		OnFailure: func(_ context.Context, run job.Run, _ error) { announce(run, "failure") },
-		After:     func(_ context.Context, run job.Run) { previous = run; announce(run, "after") },
+		After: func(_ context.Context, run job.Run) {
+			previous = run
+			announce(run, "after")
+			if run.Parameter("after") == "exit" {
+				os.Exit(0)
+			} else if run.Parameter("after") == "write" {
+				_ = os.WriteFile(os.Getenv("STINT_RESULT"), []byte("from the hook"), 0o600)
+			}
+		},
 	}
 )
 
@@ -163,8 +174,22 @@ func work(ctx context.Context, run job.Run) (any, error) {
 	for lines, _ := strconv.Atoi(run.Parameter("lines")); lines > 0; lines-- {
 		fmt.Println(run.ID)
 	}
+	if text := run.Parameter("file"); text != "" {
+		if err := os.WriteFile(os.Getenv("STINT_RESULT"), []byte(text), 0o600); err != nil {
+			return nil, err
+		}
+	}
 	mode := run.Parameter("the-mode")
 	switch mode {
+	case "nothing":
+		return nil, nil
+	case "bytes":
+		return hex.DecodeString(run.Parameter("value"))
+	case "text":
+		return run.Parameter("value"), nil
+	case "variable":
+		defer os.Setenv("STINT_PARAM_VALUE", "changed")
+		return []byte(os.Getenv("STINT_PARAM_VALUE")), nil
 	case "fail":
 		return nil, errors.New("out of paper")
 	case "no-retry":

@@ -1,8 +1,10 @@
 /** Drives the TypeScript client for the conformance suite. `suite.py` describes the protocol. */
 
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { runInNewContext } from "node:vm";
 import { Client, JobFailedError, OutcomeUnknownError, RefusedError, UnreachableError } from "@stint/client";
 import { NoRetry, RetryAfter, type Run, type ServedRun, Snooze, serve } from "@stint/client/job";
 import { Crons, Events } from "@stint/client/v0";
@@ -86,6 +88,17 @@ function announce(run: Run, hook: string): void {
 async function work(run: ServedRun): Promise<unknown> {
   const mode = run.parameter("the-mode", "");
   for (let line = Number(run.parameter("lines", "0")); line > 0; line--) console.log(run.id);
+  if (run.parameter("file", "")) writeFileSync(process.env.STINT_RESULT ?? "", run.parameter("file"));
+  if (mode === "nothing") return undefined;
+  if (mode === "bytes") return Buffer.from(run.parameter("value"), "hex");
+  if (mode === "text") return run.parameter("value");
+  // The package exposes `gc` for its first collection.
+  if (mode === "has-collected") return runInNewContext("typeof gc") === "function";
+  if (mode === "variable") {
+    const value = process.env.STINT_PARAM_VALUE ?? "";
+    process.env.STINT_PARAM_VALUE = "changed";
+    return Buffer.from(value);
+  }
   if (mode === "fail") throw new Error("out of paper");
   if (mode === "no-retry") throw new NoRetry("out of paper");
   if (mode === "retry-after") throw new RetryAfter(3_600_000, "out of paper");
@@ -121,11 +134,16 @@ async function work(run: ServedRun): Promise<unknown> {
   return { id: run.id, mode, pid: process.pid };
 }
 
+if (process.argv[2] === "job-without-hooks") await serve(work);
 if (process.argv[2] === "job") {
   await serve(work, {
     before: (run) => announce(run, "before"),
     onFailure: (run) => announce(run, "failure"),
-    after: (run) => announce(run, "after"),
+    after(run) {
+      announce(run, "after");
+      if (run.parameter("after", "") === "exit") process.exit(0);
+      if (run.parameter("after", "") === "write") writeFileSync(process.env.STINT_RESULT ?? "", "from the hook");
+    },
   });
 }
 

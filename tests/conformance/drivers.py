@@ -19,7 +19,7 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     run-cron ACTION                    the id
 
 The TypeScript and Go drivers also have `result ID`. With the argument `job`, they and the Rust driver are a job's
-process.
+process. The first two also take `job-without-hooks`.
 """
 
 import os

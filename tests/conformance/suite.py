@@ -24,6 +24,7 @@ from threading import Barrier
 from cluster import IDS, ROOT, TIMEOUT, Cluster, equal, raises, running_cluster
 from drivers import Driver, Failed, running_driver
 from proxy import Proxy
+from replies import ENCODED, RESULTS
 
 from stint import Client, rpc, v0
 
@@ -200,6 +201,19 @@ def job_wrapper(subject: Subject) -> None:
         assert "stopping" in run("logs", id)
 
 
+def inline_results(subject: Subject) -> None:
+    """Compares the results of a warm process with those of a process for one job, which has only the file."""
+
+    def outcome(kind: str, parameters: dict[str, str]) -> tuple[bytes, bool, str]:
+        job = subject.client.submit_and_wait(f"{kind}-{subject.name}", parameters, timeout=TIMEOUT)
+        return subject.client.result(job.id), job.HasField("result"), job.result_encoding
+
+    for case in RESULTS:
+        warm = outcome("warm", case.parameters)
+        equal(warm, outcome("cold", case.parameters))
+        equal(warm[0], case.data.removeprefix(ENCODED))
+
+
 def retry_control(subject: Subject) -> None:
     client, failed = subject.client, subject.work("no-retry")
     equal((failed.status, failed.retried_by_id, "out of paper" in failed.result), ("error", "", True))
@@ -302,6 +316,9 @@ def prepare(cluster: Cluster, commands: dict[str, list[str]]) -> None:
         text += f"[actions.work-{name}]\ncommand = {json.dumps([*command, 'job'])}\n"
         text += f"reuse = 100\nstop_timeout = '1m'\nwhere = 'name == {SURVIVOR}'\n"
         text += f"backoff = '1d'\nsubmits = ['later-{name}']\n" + PARKED.format(f"later-{name}")
+        for kind, keys in {"warm": "reuse = 100\n", "cold": ""}.items():
+            text += f"[actions.{kind}-{name}]\ncommand = {json.dumps([*command, 'job-without-hooks'])}\n"
+            text += f"{keys}where = 'name == {SURVIVOR}'\n"
     (cluster.work / "jobs.toml").write_text(text)
     os.environ.update(XDG_CONFIG_HOME=str(cluster.work), STINT_CONTEXT="", GRPC_VERBOSITY="ERROR")
     login = ["login", cluster.addresses[IDS[0]], "--ca", "ca.pem", "--token-file", "admin.token"]
@@ -377,7 +394,7 @@ def main() -> None:
     commands = {name: shlex.split(command) for name, _, command in (each.partition("=") for each in sys.argv[3:])}
     checks = [results_and_refusals, credentials, lost_responses, broken_streams, existing_job]
     # The Python package tests its jobs itself, and the Rust client has no wrapper.
-    of_jobs = {check: ["typescript", "go"] for check in (job_wrapper, hooks)}
+    of_jobs = {check: ["typescript", "go"] for check in (job_wrapper, inline_results, hooks)}
     of_jobs |= {check: ["typescript", "go", "rust"] for check in (retry_control, follow_ups)}
     of_jobs[isolation] = of_jobs[job_wrapper]
     of_jobs[stack_of_stopped_job] = ["go"]
