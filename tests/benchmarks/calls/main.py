@@ -1,7 +1,8 @@
 """Measures calls of a function that adds two numbers: one at a time, and many at once.
 
-stint runs it as an application with default settings. Celery and BullMQ run four at a time, and use one Redis server
-that syncs every write. BullMQ runs its jobs inside the worker's process.
+stint runs it as an application with default settings: in Python, and on the new program also in TypeScript and Go.
+Celery and BullMQ run four at a time, and use one Redis server that syncs every write. BullMQ runs its jobs inside the
+worker's process.
 """
 
 import gc
@@ -21,7 +22,19 @@ from celery import group
 
 import celery_tasks
 from counts import count
-from harness import HOST, Cluster, Daemon, Figures, argument_parser, compare, format_figure, free_port, run, wait_until
+from harness import (
+    ENVIRONMENT,
+    HOST,
+    Cluster,
+    Daemon,
+    Figures,
+    argument_parser,
+    compare,
+    format_figure,
+    free_port,
+    run,
+    wait_until,
+)
 from stint_functions import add
 from timing import call_rate, latency_ms
 
@@ -80,6 +93,23 @@ def distant_call_ms(options: Namespace, program: str) -> float:
         return latency_ms(lambda number: function.submit_and_wait(number, 1), calls)
 
 
+def measure_package(options: Namespace, command: list[str]) -> Figures:
+    """Deploys the TypeScript or Go application, which then calls itself through its own client."""
+    with Cluster(options.new) as cluster:
+        environment = ENVIRONMENT | {"STINT_ADDRESS": cluster.address}
+        run([*command, "deploy"], environment)
+        rate, latency = run([*command, "measure", str(options.many), str(options.single)], environment).split()
+    return {MANY: float(rate), ONE: float(latency)}
+
+
+def print_packages(options: Namespace) -> None:
+    print(f"\n| median of {options.rounds} | new |\n|---|---|")
+    for language, command in {"TypeScript": ["node", options.typescript], "Go": [options.go]}.items():
+        rounds = [measure_package(options, command) for _ in range(options.rounds)]
+        for name in (MANY, ONE):
+            print(f"| {language}: {name} | {format_figure(statistics.median(it[name] for it in rounds))} |", flush=True)
+
+
 def celery_many(calls: int) -> list[int]:
     return list(group([celery_tasks.add.s(number, 1) for number in range(calls)]).apply_async().get())
 
@@ -124,8 +154,11 @@ def main() -> None:
     parser.add_argument("--single", type=int, default=200, help="calls one at a time; default: %(default)s")
     parser.add_argument("--many", type=int, default=2000, help="calls in one batch; default: %(default)s")
     parser.add_argument("--bullmq", required=True, help="the compiled bullmq.ts, which compare-calls provides")
+    parser.add_argument("--typescript", required=True, help="the compiled add.ts, likewise")
+    parser.add_argument("--go", required=True, help="the compiled add.go, likewise")
     options = parser.parse_args()
     _, ours = compare(options.old, options.new, options.rounds, partial(measure_stint, options))
+    print_packages(options)
     print(f"\n| median of {options.rounds} | rival | new | new / rival |\n|---|---|---|---|")
     for system, name, theirs in measure_rivals(options):
         print(f"| {system}: {name} |", *(f"{format_figure(it)} |" for it in (theirs, ours[name], ours[name] / theirs)))
