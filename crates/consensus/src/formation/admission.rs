@@ -12,7 +12,9 @@ use stint_core::{Command, MembersChange, TokenHash, WorkerId};
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::join_response::Result as Joined;
 
-use super::messages::{Admission, Grant, Phase, Place, Request, Status, Survey, answers};
+use super::messages::{
+    Admission, Grant, GrantedKey, Phase, Place, Request, Status, Survey, answers,
+};
 use super::transport::{Transport, reply};
 use crate::config::{InitialMembers, Member};
 use crate::members::group::Group;
@@ -104,7 +106,7 @@ impl ListedMember<'_> {
         // An initial member needs no quorum, because there may be none without it.
         let is_voter = node.nodes().get(&id.get()).is_some_and(|(_, is_voter)| *is_voter);
         if is_voter || (self.is_bootstrapping() && self.initial_members.contains_key(&id)) {
-            return Ok(self.grant());
+            return Ok(self.grant().await);
         }
         self.group.requests.barrier().await.map_err(|_| {
             "it has no leader. Start a majority of the members. If their disks are lost, run `stint repair` \
@@ -116,7 +118,11 @@ impl ListedMember<'_> {
         }
         // The applicant never asks again after a grant, so an entry that a new leader could discard is not enough.
         let is_added = node.applied.read().membership.membership().get_node(&id.get()).is_some();
-        if is_added { Ok(self.grant()) } else { Err("the change is not committed yet".to_owned()) }
+        if is_added {
+            Ok(self.grant().await)
+        } else {
+            Err("the change is not committed yet".to_owned())
+        }
     }
 
     /// Adds the applicant as a learner, after removing its predecessor.
@@ -154,7 +160,8 @@ impl ListedMember<'_> {
             && self.group.node().metrics().last_log_index.unwrap_or(0) == 0
     }
 
-    fn grant(&self) -> Admission {
+    async fn grant(&self) -> Admission {
+        let secret_key = self.find_secret_key().await;
         let node = self.group.node();
         let nodes = node.nodes();
         let bootstraps = self.is_bootstrapping();
@@ -172,7 +179,15 @@ impl ListedMember<'_> {
             members,
             bootstraps,
             keyring: node.peers.managed().map(|managed| managed.keyring()),
+            secret_key,
         }))
+    }
+
+    /// Returns the current key. Failures are ignored, because a lost key must not block the replacement of a replica.
+    async fn find_secret_key(&self) -> Option<GrantedKey> {
+        let record = self.group.node().applied.read().state.secret_key().cloned()?;
+        let key = secret_keys::find(&self.group.requests, &record).await.ok()?.key().ok()?;
+        Some(GrantedKey { revision: record.revision, hex: key.to_hex().to_string() })
     }
 
     /// Commits an invitation, and returns its secret.

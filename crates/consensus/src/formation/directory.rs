@@ -17,7 +17,8 @@ use crate::error::Error;
 use crate::members::disks;
 use crate::recovery::new_cluster::NewCluster;
 use crate::recovery::restore::{BackupFile, invalid};
-use crate::secret_keys::cipher::{RecoveryKey, random};
+use crate::secret_keys::SecretKeys;
+use crate::secret_keys::cipher::{Key, RecoveryKey, random};
 
 /// The facts that a replica with a list of peers has found out about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,6 +137,11 @@ impl FormationRecord {
         if let Some(keyring) = &grant.keyring {
             Managed::save(&record.dir, keyring).map_err(|error| invalid(error.to_string()))?;
         }
+        if let Some(granted) = &grant.secret_key
+            && let Some(key) = Key::from_hex(&granted.hex)
+        {
+            SecretKeys::open(&record.dir)?.add(granted.revision, key)?;
+        }
         record.save(Stage::Member)
     }
 
@@ -197,6 +203,7 @@ mod tests {
             members: Vec::new(),
             bootstraps: false,
             keyring: None,
+            secret_key: None,
         };
         FormationRecord::open(dir).unwrap().install(grant).unwrap()
     }

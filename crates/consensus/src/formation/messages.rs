@@ -105,6 +105,17 @@ pub(super) struct Grant {
     pub(super) bootstraps: bool,
     /// `None` on a simulated network.
     pub(super) keyring: Option<Keyring>,
+    /// `None` if there are no stored secrets, or if the member has not found their key.
+    #[serde(default)]
+    pub(super) secret_key: Option<GrantedKey>,
+}
+
+/// The key of the stored secrets. A standby that fetched it later could get the log first, and take over without the key.
+#[derive(derive_more::Debug, Serialize, Deserialize)]
+pub(super) struct GrantedKey {
+    pub(super) revision: u64,
+    #[debug(skip)]
+    pub(super) hex: String,
 }
 
 impl Place {

@@ -1,8 +1,9 @@
 //! Distributes the key that encrypts stored secrets.
 //!
 //! A new key is on the disks of a majority before the log refers to it, so it survives what the log survives.
-//! Any other member, including one that has just joined, fetches it as soon as it has applied that entry. A
-//! member first catches up with the log before it hands out a key, so that a removed replica gets none.
+//! Any other member fetches it soon after it has applied that entry. A member first catches up with the log before
+//! it hands out a key, so that a removed replica gets none. A replica that joins through `cluster.peers` gets the key
+//! with its grant.
 
 use std::sync::Arc;
 
