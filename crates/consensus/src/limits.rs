@@ -262,6 +262,10 @@ pub(crate) const FULL_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
 /// The initial interval between attempts to fetch missing output from peers.
 pub(crate) const REFILL_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The number of incomplete scans after which missing output no longer delays a removal. Lines that no replica has
+/// must not keep a member forever, and a peer that was unreachable for a moment gets half a minute.
+pub(crate) const REFILL_ATTEMPTS_AWAITED: u32 = 4;
+
 /// The maximum refill interval. The interval doubles after each attempt, because each one scans history.
 pub(crate) const REFILL_INTERVAL_MAX: Duration = Duration::from_mins(10);
 

@@ -205,6 +205,19 @@ impl Site {
         self.services.get_mut(&host)
     }
 
+    /// Makes the host's stopped replica the only member of its cluster.
+    pub(crate) fn repair(&self, host: usize) {
+        let repair = |option: &str| {
+            let mut command = self.command(host);
+            command.args(["repair", "--config", &self.path(host, "stint.toml"), option]);
+            finish(command).succeeds().out
+        };
+        let summary = repair("--look");
+        let (_, rest) = summary.split_once("its last entry is ").expect("no last entry");
+        let (index, _) = rest.split_once(' ').expect("no index");
+        repair(&format!("--confirm={index}"));
+    }
+
     pub(super) fn restart(&mut self, host: usize) {
         self.kill(host);
         self.serve(host);

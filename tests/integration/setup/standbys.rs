@@ -38,19 +38,7 @@ fn a_standby_continues_after_the_loss_of_the_site() {
     site.wait_for_voters(3);
 
     (0..=STANDBY).for_each(|host| site.kill(host));
-    let config = site.path(STANDBY, "stint.toml");
-    let repair = |option: &str| {
-        let mut command = site.command(STANDBY);
-        command.args(["repair", "--config", &config, option]);
-        finish(command).succeeds()
-    };
-    let look = repair("--look");
-    let look = look.out + &look.err;
-    let last = look
-        .split("its last entry is ")
-        .nth(1)
-        .and_then(|it| it.split(|c: char| !c.is_ascii_digit()).next());
-    repair(&format!("--confirm={}", last.expect("no last entry")));
+    site.repair(STANDBY);
     site.serve(STANDBY);
     site.wait_for_status("stint maintenance end restore");
     site.admin(&["job", "wait", &submit(&site)]).succeeds();
@@ -75,6 +63,31 @@ fn a_standby_continues_after_the_loss_of_the_site() {
 }
 
 #[test]
+fn a_standby_that_has_just_joined_keeps_the_secrets() {
+    let mut site = Site::on_loopback();
+    let listed = format!("standbys = ['{}']\nsecret_file", site.ip(STANDBY));
+    for host in [0, STANDBY] {
+        site.prepare_peer(host, &[0]);
+        site.edit_config(host, "secret_file", &listed);
+    }
+    site.serve(0);
+    site.wait_for_peers(1);
+    site.write(0, "value", "made-up");
+    site.admin(&["secret", "set", "db", "--file", &site.path(0, "value")]).succeeds();
+    site.apply("[actions.use]\nshell = 'test $DB = made-up'\nenvironment.DB = '{secret:db}'\n");
+
+    site.serve(STANDBY);
+    site.wait_until_ready(STANDBY);
+    site.kill(0);
+    site.kill(STANDBY);
+    site.repair(STANDBY);
+    site.serve(STANDBY);
+
+    site.wait_until_ready(STANDBY);
+    site.admin(&["job", "submit", "use", "--wait"]).succeeds();
+}
+
+#[test]
 fn new_hosts_join_instead_of_restoring_the_backup() {
     let mut site = Site::on_loopback();
     site.prepare_peer(0, &[0]);
@@ -90,6 +103,34 @@ fn new_hosts_join_instead_of_restoring_the_backup() {
 
     site.wait_for_exit(0);
     site.admin(&["job", "get", &job]).succeeds();
+}
+
+#[test]
+fn a_replica_leaves_after_its_successor_has_the_output() {
+    const JOBS: usize = 1_000;
+    let mut site = Site::on_loopback();
+    site.prepare_peer(0, &[0]);
+    site.serve(0);
+    site.wait_for_peers(1);
+    let script = "while echo hello; echo 0 >&0; read -r next; do :; done";
+    site.apply(&format!("[actions.hello]\nshell = '{script}'\nreuse = {JOBS}\nmax_running = 1\n"));
+    site.write(0, "batch", &"{\"action\": \"hello\"}\n".repeat(JOBS));
+    let ids = site.admin(&["job", "submit", "--from", &site.path(0, "batch")]).succeeds().out;
+    site.admin(&["job", "wait", ids.lines().last().expect("no job")]).succeeds();
+    // A restored cluster has no log to replay, so a new replica gets a snapshot, which has no output.
+    let backup = site.path(0, "backups/nightly.backup");
+    site.admin(&["backup", &backup]).succeeds();
+    site.wipe(0);
+    site.serve(0);
+    site.wait_for_peers(1);
+
+    site.prepare_peer(1, &[1]);
+    site.list_peers(0, &[1]);
+    site.serve(1);
+    site.wait_for_exit(0);
+
+    let summary = site.admin_json(&["backup", &site.path(1, "after.backup")]).expect("no backup");
+    assert_eq!(summary["linesMissing"], 0, "{summary}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -46,6 +46,8 @@ pub(crate) struct Applied {
     pub(super) memory: Gauge,
     /// Notified when a received snapshot replaces the state, after which output may be missing.
     pub(crate) snapshot_installed: Notify,
+    /// The number of scans since the start or the last snapshot that have not found all missing output.
+    pub(crate) failed_refills: AtomicU32,
     /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
     pub(crate) compacted: Notify,
     pub(super) output_queued: Notify,
@@ -111,6 +113,7 @@ impl Applied {
             disk_growth_bytes_per_day: AtomicU64::new(0),
             memory: Gauge::new(memory),
             snapshot_installed: Notify::new(),
+            failed_refills: AtomicU32::new(0),
             compacted: Notify::new(),
             output_queued: Notify::new(),
             revision_bytes_left: AtomicU64::new(0),

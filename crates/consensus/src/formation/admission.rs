@@ -22,6 +22,7 @@ use crate::members::secret_keys;
 use crate::peers::door::RawStream;
 use crate::recovery::join;
 use crate::secret_keys::cipher::Key;
+use crate::tasks::refill;
 
 /// The members by ID, each with whether it votes.
 pub(super) type Nodes = BTreeMap<u64, (Member, bool)>;
@@ -65,6 +66,7 @@ impl ListedMember<'_> {
                 lineage: self.lineage(),
                 has_leader: node.leader().is_some(),
                 has_removed_caller: WorkerId::new(caller).is_some_and(|id| node.is_removed(id)),
+                is_fetching_output: refill::is_fetching(&node.applied),
             },
         }
     }

@@ -60,6 +60,9 @@ pub(super) enum Phase {
         /// The configured ID, which a repair keeps and a restore replaces.
         #[serde(default)]
         cluster: [u8; 16],
+        /// Whether it still needs other members for the job output from before its snapshot.
+        #[serde(default)]
+        is_fetching_output: bool,
     },
 }
 

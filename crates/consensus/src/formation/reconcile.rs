@@ -1,7 +1,8 @@
 //! Removes the members that the list no longer has, and warns while the list and the membership differ.
 //!
 //! A member is removed only if every listed replica votes, answers and has the same list, and a majority of the voters has
-//! that list too. So a mistake on one host removes nothing, and a new replica votes before the one that it succeeds leaves.
+//! that list too. So a mistake on one host removes nothing, and a new replica votes and has all job output before the one
+//! that it succeeds leaves.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -164,6 +165,9 @@ fn check_agreement(list: &BTreeSet<String>, nodes: &Nodes, survey: &Survey) -> R
             .is_some_and(|(member, is_voter)| *is_voter && member.peer_address == *address);
         if !votes || !matches!(status.phase, Phase::Member { has_leader: true, .. }) {
             return Err(format!("{address} does not vote yet"));
+        }
+        if matches!(status.phase, Phase::Member { is_fetching_output: true, .. }) {
+            return Err(format!("{address} is still fetching job output"));
         }
         if status.peers != *list {
             return Err(format!("{address} has another list"));
