@@ -3,7 +3,8 @@
 //! A seed determines a sequence (`plan`), which an operator performs with the command line (`operator`, `steps`).
 //! Afterwards the cluster must be healthy and have every accepted job (`checks`). Apart from the sequence, the
 //! operator does only what the cluster's messages suggest (`advice`). `soak` and `loaded_upgrade` use the same
-//! operator on a busy cluster. Every fifth seed has a cluster with `cluster.peers` instead (`peers`).
+//! operator on a busy cluster. Every fifth seed has a cluster with `cluster.peers` instead (`peers`,
+//! `takeover`).
 //!
 //! To add an operation, give it a variant and a move in `plan`, and perform it in `steps`. That changes the
 //! sequence of every seed, so choose new [`FIXED_SEEDS`] if `the_fixed_seeds_use_every_operation` fails.
@@ -17,6 +18,7 @@ mod peers;
 mod plan;
 mod soak;
 mod steps;
+mod takeover;
 mod usage;
 mod workflows;
 

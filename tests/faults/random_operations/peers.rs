@@ -1,8 +1,9 @@
-//! Sequences for a cluster with `cluster.peers`, whose operator only edits files and starts processes.
+//! Sequences for a cluster with `cluster.peers`, whose operator mostly edits files and starts processes.
 //!
 //! Each seed performs every operation once, in its own order and on its own hosts.
 
 use std::fs;
+use std::time::Instant;
 
 use rustix::process::Signal;
 use stint_test_rng::Rng;
@@ -10,7 +11,7 @@ use stint_test_rng::Rng;
 use super::operator::{DESK, Member, Operator};
 use crate::integration::setup::peers::secret;
 use crate::support::program::signal;
-use crate::support::text;
+use crate::support::{print, text};
 
 #[derive(Debug, Clone, Copy)]
 enum PeersOperation {
@@ -21,11 +22,13 @@ enum PeersOperation {
     RotateSecret,
     /// A backup, and then the loss of all disks.
     WipeAll,
+    /// The loss of all voters, and the repair of a standby.
+    TakeOver,
 }
 
 pub(super) fn run(seed: u64) {
-    use PeersOperation::{Resize, RotateSecret, Wipe, WipeAll};
-    let mut rng = Rng::new(seed);
+    use PeersOperation::{Resize, RotateSecret, TakeOver, Wipe, WipeAll};
+    let (mut rng, began) = (Rng::new(seed), Instant::now());
     let mut operator = Operator::new(seed, &[]);
     for host in DESK..=5 {
         operator.site.prepare_peer(host, &[1, 2, 3]);
@@ -37,7 +40,7 @@ pub(super) fn run(seed: u64) {
     });
     operator.wait_for_peers();
     operator.declare_work(true);
-    for operation in shuffled(&mut rng, vec![Wipe, Resize, RotateSecret, WipeAll]) {
+    for operation in shuffled(&mut rng, vec![Wipe, Resize, RotateSecret, WipeAll, TakeOver]) {
         operator.submit_job();
         let hosts = shuffled(&mut rng, operator.running());
         operator.note(&format!("{operation:?} in the order {hosts:?}"));
@@ -52,15 +55,17 @@ pub(super) fn run(seed: u64) {
             }
             RotateSecret => operator.rotate_cluster_secret(),
             WipeAll => operator.wipe_all_peers(&hosts),
+            TakeOver => operator.take_over(&hosts, *rng.one_of(&[1, 2])),
         }
         operator.wait_for_peers();
     }
     operator.submit_job();
     operator.check_everything();
+    print(&format!("seed {seed}: the operations on peers passed in {:.0?}", began.elapsed()));
 }
 
 impl Operator {
-    fn start_peers(&mut self, hosts: &[usize]) {
+    pub(super) fn start_peers(&mut self, hosts: &[usize]) {
         for host in hosts {
             self.members.insert(*host, Member::default());
             self.site.serve(*host);
