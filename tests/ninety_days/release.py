@@ -4,10 +4,10 @@ from company import Company
 from judges import judge_history, unmigrated_days
 from outages import overlook_outage
 from rollout import upgrade_in_place
-from routines import ROUTINES, ninety_days, snooze_for_days, snooze_until_expiry
+from routines import ROUTINES, ninety_days, render_thumbnails, snooze_for_days, snooze_until_expiry
 
-# The last release neither lists unresolved work nor reports snoozed jobs.
-NEW_ROUTINES = (overlook_outage, snooze_for_days, snooze_until_expiry)
+# The last release does not list unresolved work, report snoozed jobs, or form series without `prefetch`.
+NEW_ROUTINES = (overlook_outage, snooze_for_days, snooze_until_expiry, render_thumbnails)
 
 
 def age_on_release(company: Company) -> None:

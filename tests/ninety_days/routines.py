@@ -80,6 +80,20 @@ def delay_surveys(company: Company) -> None:
         company.client.submit_all("survey", ({"piece": it.name} for it in batch), delay=company.host.duration(days))
 
 
+def render_thumbnails(company: Company) -> None:
+    """Submits a burst of short jobs, which a worker must claim in series although their action has no `prefetch`."""
+    pieces = [company.order("thumbnail") for _ in range(150 + company.plan.jobs // 200)]
+    company.submit_keyed(pieces)
+    company.settle()
+    ids = {piece.job for piece in pieces}
+    jobs = [job for job in company.client.jobs(action="thumbnail") if job.id in ids]
+    if repeated := [job.id for job in jobs if len(job.attempts) != 1]:
+        company.report("ledger", f"{len(repeated)} thumbnails did not take one attempt, such as job {repeated[0]}")
+    # With one slot, only the jobs of a series can have the same start.
+    if len({attempt.started_at.ToMilliseconds() for job in jobs for attempt in job.attempts}) >= len(jobs):
+        company.report("cost", f"none of {len(jobs)} thumbnails was claimed in a series")
+
+
 def pay_out(company: Company) -> None:
     piece = company.order("payout")
     answer = company.cluster.cli("--output=json", "job", "submit", "payout", "-p", f"piece={piece.name}")
@@ -142,6 +156,7 @@ ROUTINES: dict[Routine, int | None] = {
     pay_out: None,
     charge_with_retries: None,
     close_books: None,
+    render_thumbnails: 2,
     fail_refund: 3,
     overlook_outage: 2,
     snooze_for_days: 3,
