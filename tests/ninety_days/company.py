@@ -3,12 +3,13 @@
 import math
 import random
 import re
+import shutil
 import subprocess
 import sys
 import time
 import tomllib
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -17,7 +18,7 @@ from typing import Any, Literal
 
 import stint
 import tomli_w
-from harness import HTTP, Cluster
+from harness import HTTP, Cluster, Replica
 from stint import rpc, v0
 
 from host import DAY_SECONDS, Host
@@ -87,6 +88,17 @@ class Company:
         self.apply()
         self.retain(RETENTION_DAYS)
 
+    @contextmanager
+    def spare_replica(self, number: int) -> Iterator[Replica]:
+        replica = Replica(self.cluster.program, number, self.cluster.directory, REPLICA_SETTINGS)
+        try:
+            yield replica
+        finally:
+            replica.stop()
+            # A repair leaves a copy of the data directory beside it.
+            for directory in replica.data_dir.parent.glob("data*"):
+                shutil.rmtree(directory, ignore_errors=True)
+
     def report(self, judgement: Judgement, text: str) -> None:
         self.findings.append(judgement)
         if len(self.findings) <= FINDINGS_SHOWN_MAX:
@@ -131,8 +143,9 @@ class Company:
         ready = math.inf if piece.must_fail else piece.ready
         piece.job = self.client.submit(piece.action, {"piece": piece.name, "ready": str(ready)}, **options).id
 
-    def submit_keyed(self, pieces: list[Piece]) -> None:
+    def submit_keyed(self, pieces: list[Piece], client: stint.Client | None = None) -> None:
         """Submits jobs with the application's own idempotency keys, so the call can be repeated."""
+        client = client or self.client
         for batch in batches(pieces):
             request = v0.SubmitJobsRequest()
             for piece in batch:
@@ -140,7 +153,7 @@ class Company:
                 job = request.jobs.add(action=piece.action, idempotency_key=key)
                 job.parameters.entries["piece"] = piece.name
                 job.scheduled_at.FromMilliseconds(int(piece.due * 1000))
-            for piece, submitted in zip(batch, self.client.call(rpc.Jobs.SubmitJobs, request).jobs, strict=True):
+            for piece, submitted in zip(batch, client.call(rpc.Jobs.SubmitJobs, request).jobs, strict=True):
                 piece.job = submitted.id
 
     def pause(self, kind: Literal["queue", "cron"], action: str) -> None:

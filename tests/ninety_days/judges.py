@@ -106,7 +106,7 @@ def judge_history(company: Company, client: stint.Client, count: int) -> None:
     """Reads the output of about `count` random jobs, of every action. Only deleted and expired jobs may be gone."""
     by_action = defaultdict(list)
     for piece in company.ledger.pieces.values():
-        if piece.done_at < math.inf:
+        if piece.done_at < math.inf and not piece.is_rehearsal:
             by_action[piece.action].append(piece)
     chooser = random.Random(company.random.random())
     share = min(count / len(company.ledger.done), 1)

@@ -17,6 +17,8 @@ class Piece:
     # The time from which the work can end, unless its action is held.
     ready: float
     must_fail: bool = False
+    # Whether the job is on a copy of the cluster, and so not in the company's history.
+    is_rehearsal: bool = False
     # The submitted job, and later the job that did the work.
     job: str = ""
     starts: int = 0

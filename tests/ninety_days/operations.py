@@ -6,16 +6,15 @@ times. It enters new work with `company.order`. The caller then waits for that w
 
 import json
 import math
-import shutil
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 import stint
-from harness import REPLICA_CONFIG, Replica, run, wait_until
+from harness import REPLICA_CONFIG, run, wait_until
 
 from changes import rename_and_roll_back
-from company import REPLICA_SETTINGS, Company
+from company import Company
 from deployments import deploy
 from host import SYNC_DELAY_MS
 from judges import judge_history, unmigrated_days
@@ -23,6 +22,7 @@ from maintenance import maintain
 from outages import correct_jobs, repair_outage, retry_parent
 from periods import turn_host_off, update_time_zone
 from rollout import roll_out, upgrade_in_place
+from takeover import lose_site
 from teams import add_team
 
 Operation = Callable[[Company], None]
@@ -53,7 +53,7 @@ def restart_replicas(company: Company) -> None:
 def add_replica(company: Company) -> None:
     """Adds a voter, reads old output from it, and removes it again."""
     cluster = company.cluster
-    with spare_replica(company, 4) as replica:
+    with company.spare_replica(4) as replica:
         config = REPLICA_CONFIG.format(**vars(replica), members="", has_worker="false")
         advertised = f'advertise_client = "{replica.address}"\nadvertise_peer = "{replica.peer_address}"\n'
         replica.config.write_text(config.replace("members = []", "").replace("[cluster]", advertised + "[cluster]"))
@@ -88,7 +88,7 @@ def back_up(company: Company) -> None:
 def restore(company: Company) -> None:
     """Rehearses a restore on a replica without a worker, which must have the old output and the unfinished work."""
     back_up(company)
-    with spare_replica(company, 5) as replica:
+    with company.spare_replica(5) as replica:
         member = '{{ id = "{id}", client_address = "{address}", peer_address = "{peer_address}" }}'
         config = REPLICA_CONFIG.format(**vars(replica), members=member.format_map(vars(replica)), has_worker="false")
         replica.config.write_text(config.replace(f"{1:032}", f"{2:032}"))
@@ -135,6 +135,7 @@ OPERATIONS: list[Operation] = [
     correct_jobs,
     back_up,
     restore,
+    lose_site,
     shorten_retention,
     delete_in_bulk,
 ]
@@ -149,16 +150,6 @@ def close(company: Company) -> None:
     judge_history(company, company.client, 40)
     if left := [name for pieces in company.ledger.open.values() for name in pieces]:
         company.report("ledger", f"{len(left)} pieces are left, such as {left[0]}")
-
-
-@contextmanager
-def spare_replica(company: Company, number: int) -> Iterator[Replica]:
-    replica = Replica(company.cluster.program, number, company.cluster.directory, REPLICA_SETTINGS)
-    try:
-        yield replica
-    finally:
-        replica.stop()
-        shutil.rmtree(replica.data_dir, ignore_errors=True)
 
 
 @contextmanager
