@@ -144,6 +144,8 @@ def on_both(aged: Company, control: Company, operation: Operation) -> None:
 def stop(company: Company) -> None:
     """Stops the cluster, and moves its logs and data to the company's directory, in the layout of `stint dev`."""
     cluster = company.cluster
+    # A stopping worker waits for its jobs, and after sabotage or a failure the long ones are still running.
+    (company.directory / "closed").touch()
     for worker in cluster.remote_workers:
         worker.stop()
     cluster.stop_replicas()
