@@ -263,6 +263,9 @@ class Company:
             report_gap=self.host.duration(self.plan.stride + 0.5),
         )
         declarations = tomllib.loads(text)
+        if self.plan.release:
+            # The last release does not infer this from the schedule's use of its scheduled time.
+            declarations["actions"]["report"]["schedules"][0]["missed"] = "all"
         for action in declarations["actions"].values():
             for table in (action, *action.get("steps", {}).values()):
                 if behavior := table.pop("behavior", ""):

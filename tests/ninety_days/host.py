@@ -29,9 +29,6 @@ class Cost(NamedTuple):
         return Cost(*(now - then for now, then in zip(self, earlier, strict=True)))
 
 
-NO_COST = Cost(0, 0, 0)
-
-
 class Host:
     """A clock whose days last `day_seconds`. `program` is a script that runs stint with this clock and a slow disk."""
 

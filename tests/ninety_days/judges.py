@@ -6,7 +6,6 @@ from collections import defaultdict
 from functools import partial
 
 import stint
-from harness import Replica
 from stint.errors import NotFound
 
 from company import Company
@@ -27,14 +26,10 @@ ALARMS = {
 OVERDUE_CASES = {("late", "payout"), ("late", "import"), ("slow", "reindex"), ("expect_every", "report")}
 
 
-def judge_cost(company: Company, operation: str, aged: Cost, control: Cost, allowance: Cost) -> None:
-    for unit, cost, usual, least, extra in zip(Cost._fields, aged, control, COST_MIN, allowance, strict=True):
-        if cost > COST_RATIO_MAX * max(usual, least) + extra:
+def judge_cost(company: Company, operation: str, aged: Cost, control: Cost) -> None:
+    for unit, cost, usual, least in zip(Cost._fields, aged, control, COST_MIN, strict=True):
+        if cost > COST_RATIO_MAX * max(usual, least):
             company.report("cost", f"{operation} took {cost:,} {unit}, and {usual:,} with the jobs from one day")
-
-
-def unmigrated_days(replica: Replica) -> list[str]:
-    return [f"{day.parent} is not migrated" for day in replica.data_dir.glob("output/*/db")]
 
 
 def judge_alarms(company: Company) -> None:

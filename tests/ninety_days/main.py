@@ -18,9 +18,9 @@ from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
 from company import Company, Plan
-from host import DAY_SECONDS, DAYS_MAX, NO_COST, Cost
+from host import DAY_SECONDS, DAYS_MAX
 from judges import OVERDUE_CASES, judge_alarms, judge_cost
-from operations import OPERATIONS, Operation, add_replica, close
+from operations import OPERATIONS, Operation, close
 from readme import run_first_command
 from release import age_on_release, upgrade_release
 from routines import ninety_days
@@ -73,12 +73,9 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def run_scenario(aged: Company, control: Company) -> None:
-    migration = NO_COST
     if aged.plan.release:
-        # The release has a database for each day, so age adds to its cost and to that of the migration.
-        measure(aged, control, "age_on_release", age_on_release, allowance=None)
-        upgrade = measure(aged, control, "upgrade_release", upgrade_release, allowance=None)
-        migration = Cost(*(total // len(aged.cluster.replicas) for total in upgrade))
+        measure(aged, control, "age_on_release", age_on_release)
+        measure(aged, control, "upgrade_release", upgrade_release)
     else:
         measure(aged, control, "ninety_days", ninety_days)
         assert aged.judged_alarms >= OVERDUE_CASES, f"never overdue: {OVERDUE_CASES - aged.judged_alarms}"
@@ -87,9 +84,7 @@ def run_scenario(aged: Company, control: Company) -> None:
         # Otherwise the control's short day could end during an operation, whose cost would then include a backup.
         if control.host.now() > control.host.time_of(control.host.today() + 0.4):
             measure(aged, control, "night", Company.pass_night)
-        # A new replica can replay the release's entries. It then stores their output by day, and migrates it too.
-        allowance = migration if operation is add_replica else NO_COST
-        measure(aged, control, operation.__name__, operation, allowance=allowance)
+        measure(aged, control, operation.__name__, operation)
 
 
 def run_sabotage(aged: Company, control: Company) -> None:
@@ -104,13 +99,8 @@ def run_sabotage(aged: Company, control: Company) -> None:
     print(f"passed: all {len(SABOTAGE)} deliberate faults were detected")
 
 
-def measure(
-    aged: Company, control: Company, name: str, operation: Operation, *, allowance: Cost | None = NO_COST
-) -> Cost:
-    """Runs an operation on both companies, waits for its work, judges it, and returns the aged company's cost.
-
-    `allowance` is added to the limit of that cost. With `None`, there is no limit.
-    """
+def measure(aged: Company, control: Company, name: str, operation: Operation) -> None:
+    """Runs an operation on both companies, waits for its work, and judges it."""
 
     def operate(company: Company) -> None:
         day = company.host.today()
@@ -130,9 +120,7 @@ def measure(
     opens = f"{cost.opens:,} / {usual.opens:,}"
     kib = f"{cost.bytes >> 10:,} / {usual.bytes >> 10:,}"
     print(f"{name:20}{syncs:>22}{opens:>22}{kib:>28}{time.monotonic() - started:9.0f}", flush=True)
-    if allowance is not None:
-        judge_cost(aged, name, cost, usual, allowance)
-    return cost
+    judge_cost(aged, name, cost, usual)
 
 
 def on_both(aged: Company, control: Company, operation: Operation) -> None:

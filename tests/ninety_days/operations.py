@@ -17,7 +17,7 @@ from changes import rename_and_roll_back
 from company import Company
 from deployments import deploy
 from host import SYNC_DELAY_MS
-from judges import judge_history, unmigrated_days
+from judges import judge_history
 from maintenance import maintain
 from outages import correct_jobs, repair_outage, retry_parent
 from periods import turn_host_off, update_time_zone
@@ -69,9 +69,6 @@ def add_replica(company: Company) -> None:
         wait_until("the new replica to vote", is_voter, seconds=10 * company.plan.timeout, pause=0.2)
         with stint.Client(replica.address, timeout=120) as client:
             judge_history(company, client, 40)
-            if company.plan.release:
-                company.wait("ledger", lambda: unmigrated_days(replica))
-                judge_history(company, client, 40)
         cluster.cli("cluster", "remove", replica.id)
 
 
