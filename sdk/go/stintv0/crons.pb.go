@@ -77,7 +77,7 @@ type Cron struct {
 	NoRetries bool `protobuf:"varint,31,opt,name=no_retries,json=noRetries,proto3" json:"no_retries,omitempty"`
 	// The cron's name, unique within its action. Empty for the unnamed cron of v0.
 	Name string `protobuf:"bytes,32,opt,name=name,proto3" json:"name,omitempty"`
-	// The declaration set that owns the cron. Empty if it was created or changed directly.
+	// The declaration set that owns the cron. Empty if it was created directly.
 	Set string `protobuf:"bytes,33,opt,name=set,proto3" json:"set,omitempty"`
 	// The tags of its action. Absent in watch events.
 	Tags []string `protobuf:"bytes,110,rep,name=tags,proto3" json:"tags,omitempty"`
@@ -623,7 +623,7 @@ type PutCronRequest struct {
 	Missed string `protobuf:"bytes,21,opt,name=missed,proto3" json:"missed,omitempty"`
 	// How late a tick may be before it counts as missed: 10s by default, at most 24h.
 	MissedWindow string `protobuf:"bytes,22,opt,name=missed_window,json=missedWindow,proto3" json:"missed_window,omitempty"`
-	// What to do with a tick while an earlier job is unfinished: allow (the default), skip, replace or wait.
+	// What to do with a tick while an earlier job is unfinished: auto (the default), allow, skip, replace or wait.
 	Overlap string `protobuf:"bytes,23,opt,name=overlap,proto3" json:"overlap,omitempty"`
 	// The maximum delay added to ticks, at most 24h. Each cron uses its own fraction of it. Empty means no
 	// delay.

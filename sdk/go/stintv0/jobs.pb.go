@@ -1774,9 +1774,9 @@ type SubmitJobRequest struct {
 	// The time from the submission until a worker may claim the job, by the cluster's clock. It excludes `scheduledAt`.
 	Delay string `protobuf:"bytes,135,opt,name=delay,proto3" json:"delay,omitempty"`
 	// The W3C trace context for the job's process. The default is the request's `traceparent` header, and then the
-	// context of the submitting job. An invalid value is ignored.
+	// context of the submitting job. An invalid value in this field is refused.
 	Traceparent string `protobuf:"bytes,137,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
-	// The vendor data that belongs to `traceparent`. It is ignored unless it is printable ASCII of at most 512 bytes.
+	// The vendor data that belongs to `traceparent`. It must be printable ASCII, and is dropped if it exceeds 512 bytes.
 	Tracestate string `protobuf:"bytes,138,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// If the job is still waiting at this time, it ends with status cancel. It must be after the job is due.
 	// Absent means that the job does not expire.

@@ -189,7 +189,7 @@ export type Cron = Message<"stint.v0.Cron"> & {
   name: string;
 
   /**
-   * The declaration set that owns the cron. Empty if it was created or changed directly.
+   * The declaration set that owns the cron. Empty if it was created directly.
    *
    * @generated from field: string set = 33;
    */
@@ -480,7 +480,7 @@ export type PutCronRequest = Message<"stint.v0.PutCronRequest"> & {
   missedWindow: string;
 
   /**
-   * What to do with a tick while an earlier job is unfinished: allow (the default), skip, replace or wait.
+   * What to do with a tick while an earlier job is unfinished: auto (the default), allow, skip, replace or wait.
    *
    * @generated from field: string overlap = 23;
    */

@@ -1252,14 +1252,14 @@ export type SubmitJobRequest = Message<"stint.v0.SubmitJobRequest"> & {
 
   /**
    * The W3C trace context for the job's process. The default is the request's `traceparent` header, and then the
-   * context of the submitting job. An invalid value is ignored.
+   * context of the submitting job. An invalid value in this field is refused.
    *
    * @generated from field: string traceparent = 137;
    */
   traceparent: string;
 
   /**
-   * The vendor data that belongs to `traceparent`. It is ignored unless it is printable ASCII of at most 512 bytes.
+   * The vendor data that belongs to `traceparent`. It must be printable ASCII, and is dropped if it exceeds 512 bytes.
    *
    * @generated from field: string tracestate = 138;
    */
