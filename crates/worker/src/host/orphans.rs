@@ -11,6 +11,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal};
@@ -21,6 +22,7 @@ use crate::error::Error;
 use crate::host::cgroup::{self, Cgroups};
 use crate::host::proc::{self, RunId, Stat};
 use crate::host::wait::in_place;
+use crate::limits::DISK_CHECK_LIFETIME;
 
 /// The run records of one worker: one file per run, named after its lease.
 #[derive(Debug)]
@@ -28,10 +30,12 @@ pub(crate) struct RunRecords {
     pub(crate) dir: PathBuf,
     /// Distinguishes this worker from others on the host.
     pub(crate) key: String,
-    /// The records that should end with their runs. Those of warm processes outlive them on purpose.
+    /// The records that should end with their runs. Those of warm processes and idle guardians outlive them.
     active: Mutex<BTreeSet<LeaseId>>,
     /// Whether a probe of the disk has failed since the agent last asked.
     has_disk_failed: AtomicBool,
+    /// When the last record was created.
+    written_at: Mutex<Option<Instant>>,
     boot_id: String,
     pub(crate) cgroups: Cgroups,
 }
@@ -69,7 +73,8 @@ impl RunRecords {
             .map_err(io_error("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
         let key = cgroup::key(&dir).map_err(io_error("access", &dir))?;
         let (cgroups, active) = (Cgroups::prepare(&key), Mutex::default());
-        Ok(Self { dir, boot_id, cgroups, key, active, has_disk_failed: AtomicBool::new(false) })
+        let (has_disk_failed, written_at) = Default::default();
+        Ok(Self { dir, key, active, has_disk_failed, written_at, boot_id, cgroups })
     }
 
     /// Checks that the directory accepts a new file.
@@ -106,7 +111,14 @@ impl RunRecords {
 
     fn create(&self, lease: LeaseId, text: &str) -> io::Result<()> {
         self.active.lock().insert(lease);
-        fs::write(self.path(lease), text)
+        fs::write(self.path(lease), text)?;
+        *self.written_at.lock() = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Returns whether a new record has just shown that the disk works.
+    pub(crate) fn has_just_written(&self) -> bool {
+        self.written_at.lock().is_some_and(|at| at.elapsed() < DISK_CHECK_LIFETIME)
     }
 
     /// Records the container that is about to start.
@@ -289,6 +301,7 @@ pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
         key: String::new(),
         active: Mutex::default(),
         has_disk_failed: AtomicBool::new(false),
+        written_at: Mutex::default(),
         boot_id: proc::boot_id()?,
         cgroups: Cgroups::default(),
     };
@@ -386,104 +399,4 @@ fn parse(lease: LeaseId, text: &str) -> Option<RunRecord> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::os::unix::process::CommandExt;
-    use std::process::{Child, Command};
-
-    use super::*;
-
-    const JOB: JobId = JobId::from_bytes([9; 16]);
-
-    fn run_id(lease: u64) -> RunId {
-        RunId { lease: LeaseId(lease), job: JOB }
-    }
-
-    fn pid_of(child: &Child) -> Pid {
-        Pid::from_child(child)
-    }
-
-    fn kill_all(records: &RunRecords) {
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
-        while records.kill_leftovers().unwrap() > 0 {
-            assert!(std::time::Instant::now() < deadline, "leftover processes are still running");
-            std::thread::yield_now();
-        }
-    }
-
-    fn count_of(records: &RunRecords) -> usize {
-        fs::read_dir(&records.dir).unwrap().count()
-    }
-
-    #[test]
-    fn a_recorded_process_group_is_killed() {
-        let dir = tempfile::tempdir().unwrap();
-        let records = RunRecords::open(dir.path()).unwrap();
-        records.begin(run_id(1)).unwrap();
-        // Neither process has the run ID, so only the group identifies them.
-        let mut leader =
-            Command::new("sh").args(["-c", "sleep 600 & wait"]).process_group(0).spawn().unwrap();
-        records.record_leader(run_id(1), pid_of(&leader)).unwrap();
-        kill_all(&records);
-        assert_eq!(leader.wait().unwrap().code(), None);
-        let group = pid_of(&leader).as_raw_nonzero().get();
-        let alive = proc::all().unwrap().into_iter().filter(|p| p.group == group && !p.is_zombie);
-        assert_eq!(alive.count(), 0);
-        assert_eq!(count_of(&records), 0);
-    }
-
-    #[test]
-    fn an_escaped_process_is_found_by_its_run_id() {
-        let dir = tempfile::tempdir().unwrap();
-        let records = RunRecords::open(dir.path()).unwrap();
-        records.begin(run_id(71)).unwrap();
-        let file = dir.path().join("pid");
-        let script = format!(
-            "setsid sh -c 'echo $$ > {0}.new; mv {0}.new {0}; exec sleep 600' &",
-            file.display()
-        );
-        let mut leader = Command::new("sh")
-            .args(["-c", &script])
-            .env("STINT_LEASE", "71")
-            .env("STINT_JOB_ID", JOB.to_string())
-            .process_group(0)
-            .spawn()
-            .unwrap();
-        leader.wait().unwrap();
-        while !file.exists() {
-            std::thread::yield_now();
-        }
-        let escaped: i32 = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
-        kill_all(&records);
-        let left = proc::stat(Pid::from_raw(escaped).unwrap()).filter(|stat| !stat.is_zombie);
-        assert_eq!(left, None);
-    }
-
-    #[test]
-    fn a_reused_pid_is_not_killed() {
-        let dir = tempfile::tempdir().unwrap();
-        let records = RunRecords::open(dir.path()).unwrap();
-        let mut other = Command::new("sleep").arg("600").process_group(0).spawn().unwrap();
-        let pid = pid_of(&other).as_raw_nonzero();
-        let started = proc::stat(pid_of(&other)).unwrap().started;
-        for (lease, boot_id, started) in
-            [(1, records.boot_id.as_str(), started - 1), (2, "an earlier boot", started)]
-        {
-            let text = format!("job {JOB}\nboot {boot_id}\nleader {pid} {started}\n");
-            fs::write(records.path(LeaseId(lease)), text).unwrap();
-        }
-        assert_eq!(records.kill_leftovers().unwrap(), 0);
-        assert_eq!(other.try_wait().unwrap(), None);
-        assert_eq!(count_of(&records), 0);
-        other.kill().unwrap();
-        other.wait().unwrap();
-    }
-
-    #[test]
-    fn a_truncated_record_is_removed() {
-        let dir = tempfile::tempdir().unwrap();
-        let records = RunRecords::open(dir.path()).unwrap();
-        fs::write(records.path(LeaseId(5)), "job 0909").unwrap();
-        assert_eq!(records.kill_leftovers().unwrap(), 0);
-        assert_eq!(count_of(&records), 0);
-    }
-}
+mod tests;

@@ -28,3 +28,6 @@ pub(crate) const STANDING_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long the worker's own entry in the user database is reused.
 pub(crate) const OWN_ACCOUNT_LIFETIME: Duration = Duration::from_secs(1);
+
+/// How long runs may reuse the records of their guardians after a new record has shown that the disk works.
+pub(crate) const DISK_CHECK_LIFETIME: Duration = Duration::from_millis(50);

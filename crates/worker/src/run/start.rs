@@ -8,6 +8,7 @@ use std::time::Duration;
 use stint_core::{ActionName, LeaseId};
 use stint_failpoint::failpoint;
 use stint_guardian::Launch;
+use tokio::runtime::Handle;
 
 use super::preload::Preloaded;
 use super::{Context, RunInputs, disconnect_timeout};
@@ -19,7 +20,7 @@ use crate::run::lease::Subscription;
 /// A guardian that receives the worker's lease renewals.
 pub(crate) struct Guardian {
     pub(crate) process: Process,
-    /// The run ID of its record. For a warm process, that of its first job.
+    /// The run ID of its record, which can be that of an earlier job.
     pub(crate) run_id: RunId,
     pub(crate) has_pid_namespace: bool,
     /// The timeout that is added to the guardian's kill deadline. That deadline never moves earlier, so the
@@ -38,14 +39,37 @@ pub(crate) struct ReusableCgroup {
     action: ActionName,
     team: Option<String>,
     guardian: Identity,
+    /// Whether a second run has had it. Most never get one.
+    is_reused: bool,
     records: Arc<RunRecords>,
 }
 
 impl Guardian {
+    /// Returns whether the record stays for the next run in the same cgroup, which saves creating a file. In a PID
+    /// namespace every process descends from the guardian, so the record needs nothing about a single run.
+    fn keeps_record(&self) -> bool {
+        self.has_pid_namespace && self.cgroup.as_ref().is_some_and(|it| it.is_reused)
+    }
+
+    /// Ends the record of a run whose processes are gone, before the guardian waits for another.
+    pub(crate) fn end_run(&self, records: &RunRecords) {
+        if self.keeps_record() {
+            records.keep(self.run_id.lease);
+        } else {
+            records.remove_record(self.run_id.lease);
+        }
+    }
+
     /// Ends an idle guardian. It removes its own cgroup, unless it has been killed.
     pub(super) fn dismiss_idle(self) {
-        if let Some(cgroup) = self.cgroup.as_ref().filter(|_| !self.process.is_unchanged()) {
+        let (keeps_record, lease) = (self.keeps_record(), self.run_id.lease);
+        let Some(cgroup) = self.cgroup else { return };
+        if !self.process.is_unchanged() {
             cgroup.records.cgroups.remove(cgroup.name);
+        }
+        // Without a runtime the worker has stopped, and its next start removes the record.
+        if keeps_record && let Ok(runtime) = Handle::try_current() {
+            runtime.spawn_blocking(move || cgroup.records.remove_record(lease));
         }
     }
 }
@@ -57,6 +81,7 @@ impl ReusableCgroup {
             action: run.job.spec.action.clone(),
             team: run.team().map(str::to_owned),
             guardian: proc::stat(process.guardian())?.identity(),
+            is_reused: false,
             records: Arc::clone(&run.context.records),
         }))
     }
@@ -90,16 +115,22 @@ pub(crate) fn guard(
 ) -> Result<Guardian, NotStarted> {
     let (Context { lease, records, .. }, run_id) = (&run.context, run.run_id());
     let disconnect_timeout = disconnect_timeout(&run.attempt);
-    let failed = |what: &str, error: io::Error| {
-        records.end(run_id.lease);
-        NotStarted::Failed(format!("{what}: {error}"))
-    };
     let mut spare = take_spare(run, &launch, disconnect_timeout);
+    let mut kept = spare.as_ref().filter(|it| it.keeps_record()).map(|it| it.run_id);
     let mut cgroup =
         spare.as_mut().and_then(|it| it.cgroup.take()).filter(|cgroup| cgroup.fits(run));
+    if let Some(outdated) = kept.take_if(|_| cgroup.is_none() || !records.has_just_written()) {
+        records.remove_record(outdated.lease);
+    }
+    let record = kept.unwrap_or(run_id);
+    let failed = |what: &str, error: io::Error| {
+        records.end(record.lease);
+        NotStarted::Failed(format!("{what}: {error}"))
+    };
     failpoint!("worker::run::note")
         .map_err(io::Error::from)
         .and_then(|()| match &cgroup {
+            Some(_) if kept.is_some() => Ok(()),
             Some(cgroup) => records.begin_in(run_id, cgroup.guardian, cgroup.name),
             None => records.begin(run_id),
         })
@@ -116,7 +147,8 @@ pub(crate) fn guard(
             spare.map_or_else(|| Process::new(&run.context.program), |it| Ok(it.process))
         })
         .map_err(|error| failed("cannot start the guardian process", error))?;
-    if let Some(cgroup) = &cgroup {
+    if let Some(cgroup) = &mut cgroup {
+        cgroup.is_reused = true;
         launch.cgroup.set_name(&cgroup.name.to_string());
         launch.may_keep_cgroup = true;
     } else {
@@ -136,7 +168,7 @@ pub(crate) fn guard(
         .map_err(|error| failed("the guardian is not responding", error))?;
     Ok(Guardian {
         process,
-        run_id,
+        run_id: record,
         has_pid_namespace: launch.has_pid_namespace,
         disconnect_timeout,
         subscription: guarded,

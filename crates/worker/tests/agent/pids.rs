@@ -177,6 +177,36 @@ async fn a_reused_guardian_leaks_no_mounts_or_output() {
     stop(worker).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_burst_has_records_only_while_it_runs() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let cluster = TestCluster::new().await;
+    let list = format!("ls {}", worker_dir(&cluster.node).join("runs").display());
+    let mut config = cluster.config(&[("list", &list), ("other", &list)]);
+    for action in config.actions.values_mut() {
+        // Only such a job can see the worker's files.
+        action.confinement.user = Some("root".to_owned());
+    }
+    config.runs_max = 1;
+    let mut jobs = Vec::new();
+    for action in [["list"; 10], ["other"; 10]].as_flattened() {
+        jobs.push(submit(&cluster.replica, spec(action), 0).await);
+    }
+    let worker = cluster.start_worker(config);
+    for id in jobs {
+        let job = finished(&cluster.replica, id).await;
+        let lines = output_lines(&cluster.replica, &job).await;
+        assert!(lines.iter().any(|name| name.parse::<u64>().is_ok()), "{lines:?}");
+    }
+    eventually("the records to be removed", || async {
+        run_records(&cluster.node).is_empty().then_some(())
+    })
+    .await;
+    stop(worker).await;
+}
+
 fn has_no_children() -> bool {
     use rustix::process::{WaitId, WaitIdOptions as Options, waitid};
     waitid(WaitId::All, Options::EXITED | Options::NOHANG | Options::NOWAIT).is_err()

@@ -123,7 +123,7 @@ impl ProcessRun<'_> {
             Some(Descendants::Reusable)
                 if finished.ended_by_itself && stop.cause() == ExitCause::Own =>
             {
-                records.remove_record(run_id.lease);
+                guardian.end_run(records);
                 context.spare.put(spare_generation, guardian);
             }
             Some(Descendants::Staying) => staying = Some(guardian),
