@@ -1595,7 +1595,7 @@ type RemoveReplicaRequest struct {
 
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Does not wait for the replica's jobs, which then run again elsewhere. Without it, a live replica is drained, and
-	// the call is a conflict until its jobs have finished.
+	// the call is a conflict until its jobs have finished. It also does not wait until another voter has all job output.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 }
 

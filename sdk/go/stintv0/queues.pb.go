@@ -432,7 +432,7 @@ type Maintenance struct {
 	Actions []string `protobuf:"bytes,6,rep,name=actions,proto3" json:"actions,omitempty"`
 	// The number of actions that it holds.
 	ActionCount uint64 `protobuf:"varint,7,opt,name=action_count,json=actionCount,proto3" json:"action_count,omitempty"`
-	// The number of due jobs that it holds.
+	// The number of due jobs that it holds. The hold of a restore also counts those that are not due yet.
 	Held uint64 `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`
 	// The number of selected jobs that workers had already claimed, and that have not finished.
 	Running uint64 `protobuf:"varint,9,opt,name=running,proto3" json:"running,omitempty"`

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use super::restore::restore_in_place;
 use super::site::{Site, finish};
 use crate::support::wait_for;
 
@@ -21,6 +22,25 @@ fn the_first_replica_can_be_replaced() {
 
     site.wait_until_ready(3);
     site.wait_for_voters(3);
+}
+
+#[test]
+fn a_removal_waits_for_a_copy_of_the_output() {
+    let mut site = Site::on_loopback();
+    site.start_cluster(1, &[]);
+    site.print_in_many_jobs();
+    // A restored cluster has no log to replay, so a new replica gets a snapshot, which has no output.
+    site.admin(&["backup", &site.path(0, "backup")]).succeeds();
+    restore_in_place(&mut site, &[]);
+    site.wait_for_voters(1);
+    site.add(1);
+    site.wait_for_voters(2);
+
+    site.remove(0);
+
+    site.wait_for_exit(0);
+    let summary = site.admin_json(&["backup", &site.path(1, "after.backup")]).expect("no backup");
+    assert_eq!(summary["linesMissing"], 0, "{summary}");
 }
 
 #[test]

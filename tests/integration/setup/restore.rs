@@ -131,7 +131,7 @@ fn root_restores_its_own_file_for_the_service_user() {
 }
 
 /// Replaces the cluster on host 0 by one that is restored from its backup, with the same authority.
-fn restore_in_place(site: &mut Site, flags: &[&str]) {
+pub(super) fn restore_in_place(site: &mut Site, flags: &[&str]) {
     site.kill(0);
     for name in ["data", "stint.toml", "admin.token"] {
         fs::rename(site.path(0, name), site.path(0, &format!("old-{name}"))).expect("I/O error");

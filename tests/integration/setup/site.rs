@@ -282,6 +282,18 @@ impl Site {
         });
     }
 
+    /// Leaves so much output that a new replica takes a moment to fetch it.
+    pub(super) fn print_in_many_jobs(&self) {
+        const JOBS: usize = 1_000;
+        let script = "while echo hello; echo 0 >&0; read -r next; do :; done";
+        self.apply(&format!(
+            "[actions.hello]\nshell = '{script}'\nreuse = {JOBS}\nmax_running = 1\n"
+        ));
+        self.write(0, "batch", &"{\"action\": \"hello\"}\n".repeat(JOBS));
+        let ids = self.admin(&["job", "submit", "--from", &self.path(0, "batch")]).succeeds().out;
+        self.admin(&["job", "wait", ids.lines().last().expect("no job")]).succeeds();
+    }
+
     /// Declares actions, and waits until a worker offers them.
     pub(super) fn apply(&self, actions: &str) {
         let file = self.path(0, "jobs.toml");

@@ -107,16 +107,11 @@ fn new_hosts_join_instead_of_restoring_the_backup() {
 
 #[test]
 fn a_replica_leaves_after_its_successor_has_the_output() {
-    const JOBS: usize = 1_000;
     let mut site = Site::on_loopback();
     site.prepare_peer(0, &[0]);
     site.serve(0);
     site.wait_for_peers(1);
-    let script = "while echo hello; echo 0 >&0; read -r next; do :; done";
-    site.apply(&format!("[actions.hello]\nshell = '{script}'\nreuse = {JOBS}\nmax_running = 1\n"));
-    site.write(0, "batch", &"{\"action\": \"hello\"}\n".repeat(JOBS));
-    let ids = site.admin(&["job", "submit", "--from", &site.path(0, "batch")]).succeeds().out;
-    site.admin(&["job", "wait", ids.lines().last().expect("no job")]).succeeds();
+    site.print_in_many_jobs();
     // A restored cluster has no log to replay, so a new replica gets a snapshot, which has no output.
     let backup = site.path(0, "backups/nightly.backup");
     site.admin(&["backup", &backup]).succeeds();

@@ -1,8 +1,13 @@
 //! A persistent flag that output may be missing. It stays set until `tasks/refill.rs` has fetched all output.
 
+use std::sync::atomic::Ordering;
+
 use stint_codec::batch_time;
 use stint_core::{Span, Timestamp};
 use stint_storage::{Durable, Log};
+
+use crate::apply::applied::Applied;
+use crate::limits::REFILL_ATTEMPTS_AWAITED;
 
 /// The key of the missing output flag in the log's metadata.
 const MISSING_OUTPUT_KEY: &str = "output to fetch";
@@ -27,4 +32,10 @@ pub(crate) fn clear(log: &Log) -> Result<(), stint_storage::Error> {
 pub(crate) fn is_from_earlier_job(batch: &[u8], created_at: Timestamp) -> bool {
     // The stamp of an entry can be slightly behind log time.
     batch_time(batch).is_some_and(|at| at.plus(Span::from_ms(1_000)) < created_at)
+}
+
+/// Returns whether this replica lacks output from before a snapshot, and still expects to get it from a peer.
+pub(crate) fn is_fetching(applied: &Applied) -> bool {
+    is_set(&applied.store().log).unwrap_or(true)
+        && applied.failed_refills.load(Ordering::Relaxed) < REFILL_ATTEMPTS_AWAITED
 }

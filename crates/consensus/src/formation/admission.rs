@@ -16,13 +16,13 @@ use super::messages::{
     Admission, Grant, GrantedKey, Phase, Place, Request, Status, Survey, answers,
 };
 use super::transport::{Transport, reply};
+use crate::apply::missing_output;
 use crate::config::{InitialMembers, Member};
 use crate::members::group::Group;
 use crate::members::secret_keys;
 use crate::peers::door::RawStream;
 use crate::recovery::join;
 use crate::secret_keys::cipher::Key;
-use crate::tasks::refill;
 
 /// The members by ID, each with whether it votes.
 pub(super) type Nodes = BTreeMap<u64, (Member, bool)>;
@@ -66,7 +66,7 @@ impl ListedMember<'_> {
                 lineage: self.lineage(),
                 has_leader: node.leader().is_some(),
                 has_removed_caller: WorkerId::new(caller).is_some_and(|id| node.is_removed(id)),
-                is_fetching_output: refill::is_fetching(&node.applied),
+                is_fetching_output: missing_output::is_fetching(&node.applied),
             },
         }
     }

@@ -45,6 +45,8 @@ pub(crate) struct PeerStatus {
     /// The addresses in the peer's configuration, if it reports them.
     pub(crate) advertised: Option<Member>,
     pub(crate) links: Option<pb::Links>,
+    /// Whether the peer still lacks job output from before its snapshot.
+    pub(crate) is_fetching_output: bool,
     pub(crate) round_trip: std::time::Duration,
 }
 
@@ -143,6 +145,7 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
         membership_index: answer.membership_index,
         routes: answer.routes,
         links: answer.links,
+        is_fetching_output: answer.is_fetching_output,
         round_trip: received_at.saturating_sub(sent_at),
     })
 }

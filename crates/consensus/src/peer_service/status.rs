@@ -9,6 +9,7 @@ use stint_core::{Level, WorkerId};
 use stint_proto::peer::v1 as pb;
 use tonic::Status;
 
+use crate::apply::missing_output;
 use crate::members::disks::DiskId;
 use crate::members::group::Group;
 use crate::peer_service::checks::{check_cluster, check_target};
@@ -80,5 +81,6 @@ pub(crate) async fn answer(
         committed: committed.as_ref().map(log_id_to_wire),
         confirmed,
         links: node.peer_table.links.lock().clone(),
+        is_fetching_output: missing_output::is_fetching(&node.applied),
     })
 }

@@ -2,7 +2,7 @@
 //!
 //! Output can be missing for a whole period that storage reports as lost. It can also be missing for any job
 //! after a snapshot install, since snapshots carry history but no output; a persistent flag records that
-//! until all output is back. Reads fetch missing lines from peers on demand, so only the automatic removal of a
+//! until all output is back. Reads fetch missing lines from peers on demand, so only the removal of a
 //! member waits for this task: that member may have the only copy.
 
 use std::collections::BTreeSet;
@@ -13,12 +13,10 @@ use stint_core::Job;
 use stint_pause::RetryPause;
 use stint_storage::{ANY_PERIOD, Ended, StateStore};
 
-use crate::apply::applied::Applied;
 use crate::apply::missing_output;
 use crate::error::Error;
 use crate::limits::{
-    LINES_BYTES_MAX, REFILL_ATTEMPTS_AWAITED, REFILL_INTERVAL, REFILL_INTERVAL_MAX, REFILL_STEP,
-    REFILL_STEP_BYTES,
+    LINES_BYTES_MAX, REFILL_INTERVAL, REFILL_INTERVAL_MAX, REFILL_STEP, REFILL_STEP_BYTES,
 };
 use crate::requests::handle::Requests;
 use crate::requests::read::decoded;
@@ -88,12 +86,6 @@ pub(crate) async fn run(requests: Arc<Requests>) {
         failures.fetch_add(u32::from(needs_full_scan), Ordering::Relaxed);
         pause.take();
     }
-}
-
-/// Returns whether this replica lacks output from before a snapshot, and still expects to get it from a peer.
-pub(crate) fn is_fetching(applied: &Applied) -> bool {
-    missing_output::is_set(&applied.store().log).unwrap_or(true)
-        && applied.failed_refills.load(Ordering::Relaxed) < REFILL_ATTEMPTS_AWAITED
 }
 
 /// Reads the next history records and returns them with the last key, which is `None` at the end. Records can

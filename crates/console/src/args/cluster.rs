@@ -96,7 +96,7 @@ pub enum Command {
     Remove {
         /// Replica ID (12 hexadecimal digits).
         id: String,
-        /// Do not wait for its jobs. They run again elsewhere.
+        /// Do not wait for its jobs, which run again elsewhere, or until another replica has its job output.
         #[arg(long)]
         force: bool,
     },

@@ -842,7 +842,7 @@ export type RemoveReplicaRequest = Message<"stint.v0.RemoveReplicaRequest"> & {
 
   /**
    * Does not wait for the replica's jobs, which then run again elsewhere. Without it, a live replica is drained, and
-   * the call is a conflict until its jobs have finished.
+   * the call is a conflict until its jobs have finished. It also does not wait until another voter has all job output.
    *
    * @generated from field: bool force = 2;
    */

@@ -280,7 +280,7 @@ export type Maintenance = Message<"stint.v0.Maintenance"> & {
   actionCount: bigint;
 
   /**
-   * The number of due jobs that it holds.
+   * The number of due jobs that it holds. The hold of a restore also counts those that are not due yet.
    *
    * @generated from field: uint64 held = 8;
    */
