@@ -16,9 +16,9 @@ fn pid_of(child: &Child) -> Pid {
 }
 
 fn kill_all(records: &RunRecords) {
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
+    let deadline = Instant::now() + std::time::Duration::from_secs(10);
     while records.kill_leftovers().unwrap() > 0 {
-        assert!(std::time::Instant::now() < deadline, "leftover processes are still running");
+        assert!(Instant::now() < deadline, "leftover processes are still running");
         std::thread::yield_now();
     }
 }
