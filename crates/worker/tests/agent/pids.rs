@@ -190,11 +190,11 @@ async fn a_burst_has_records_only_while_it_runs() {
         action.confinement.user = Some("root".to_owned());
     }
     config.runs_max = 1;
+    let worker = cluster.start_worker(config);
     let mut jobs = Vec::new();
     for action in [["list"; 10], ["other"; 10]].as_flattened() {
         jobs.push(submit(&cluster.replica, spec(action), 0).await);
     }
-    let worker = cluster.start_worker(config);
     for id in jobs {
         let job = finished(&cluster.replica, id).await;
         let lines = output_lines(&cluster.replica, &job).await;
