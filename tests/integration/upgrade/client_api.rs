@@ -9,3 +9,5 @@
 
 #[rustfmt::skip]
 mod release_fcc774ef;
+#[rustfmt::skip]
+mod release_c6ed6ae7;

@@ -45,6 +45,11 @@ fn the_killed_cluster_of_06f7f5a4_continues() {
     assert_cluster_continues("06f7f5a4");
 }
 
+#[test]
+fn the_killed_cluster_of_c6ed6ae7_continues() {
+    assert_cluster_continues("c6ed6ae7");
+}
+
 fn assert_cluster_continues(commit: &str) {
     let release = fixtures("clusters").into_iter().find(|dir| dir.ends_with(commit));
     let recording = Recording::unpack(release.expect("no recording"));
