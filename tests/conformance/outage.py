@@ -2,7 +2,7 @@
 
     outage.py STINT NAME=COMMAND...
 
-`tests/external/sdks STINT DRIVER --benchmark` runs it. Needs etcd and etcdctl 3.4 or later. Both clusters have three
+`tests/external/clients/sdks STINT DRIVER --benchmark` runs it. Needs etcd and etcdctl 3.4 or later. Both clusters have three
 members and default settings. The fault is SIGSTOP, and each figure is the median of the rounds' longest waits.
 """
 

@@ -2,7 +2,7 @@
 
     suite.py STINT PROGRAMS NAME=COMMAND...
 
-tests/external/sdks builds the drivers, and the guides' programs in the directory PROGRAMS.
+tests/external/clients/sdks builds the drivers, and the guides' programs in the directory PROGRAMS.
 """
 
 import faulthandler

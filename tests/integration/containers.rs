@@ -1,4 +1,4 @@
-//! Runs jobs in containers on the real engine that `DOCKER_HOST` names (see `tests/external/docker-engine`). Needs root and
+//! Runs jobs in containers on the real engine that `DOCKER_HOST` names (see `tests/external/tools/docker-engine`). Needs root and
 //! Debian's `docker.io`, `docker-registry` and `busybox-static`.
 
 use std::fs;
@@ -34,7 +34,10 @@ pub(crate) struct Engine {
 impl Engine {
     pub(crate) fn shared(image: &'static str) -> Self {
         let host = std::env::var("DOCKER_HOST");
-        Self::at(&host.expect("DOCKER_HOST=$(tests/external/docker-engine start DIRECTORY)"), image)
+        Self::at(
+            &host.expect("DOCKER_HOST=$(tests/external/tools/docker-engine start DIRECTORY)"),
+            image,
+        )
     }
 
     fn at(host: &str, image: &'static str) -> Self {

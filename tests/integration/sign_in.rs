@@ -1,4 +1,4 @@
-//! Single sign-on with unusual tokens, and from a terminal. `tests/external/browser` uses a real provider and browser.
+//! Single sign-on with unusual tokens, and from a terminal. `tests/external/web/browser` uses a real provider and browser.
 
 mod profiles;
 pub(crate) mod provider;

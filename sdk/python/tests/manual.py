@@ -20,7 +20,7 @@ def blocks(page: str, language: str) -> list[str]:
 
 
 def documented_examples_run(cluster: Cluster, client: Client) -> None:
-    # tests/external/django runs the excerpts from the shop.
+    # tests/external/applications/django runs the excerpts from the shop.
     programs = [block for block in blocks("python.md", "python") if not block.startswith("# shop/")]
     work = cluster.work / "manual"
     (work / "app").mkdir(parents=True)

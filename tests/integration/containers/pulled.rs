@@ -14,7 +14,7 @@ use crate::integration::actions::scripts::run;
 use crate::support::guardians::signal;
 use crate::support::{Options, wait_for};
 
-const ENGINE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/external/docker-engine");
+const ENGINE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/external/tools/docker-engine");
 
 /// The user `me` with the password `open:sesame`.
 const USERS: &str = "me:$2b$04$Vfzg3qlucIW..GSj8znAheztagQsLSOS0fqYsosZXJHwUTYWcNr6O";

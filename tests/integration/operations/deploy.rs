@@ -103,7 +103,7 @@ fn kubernetes_workers_can_start() {
 }
 
 /// If a pod's limits exceed its requests, Kubernetes gives its processes nearly the same `oom_score_adj` as
-/// jobs. `tests/external/kubernetes-cluster` tests the effect.
+/// jobs. `tests/external/kubernetes/cluster` tests the effect.
 #[test]
 fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
     let replicas = env_vars(&read_repository_file("deploy/kubernetes/replicas/replicas.yaml"));
