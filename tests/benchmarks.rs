@@ -1,8 +1,10 @@
 //! Measures and prints the performance figures that the docs state, on real replicas. The default sizes are
-//! small; environment variables select the documented sizes (see `README.md`).
+//! small; environment variables select the documented sizes (see `docs/reference/benchmarks.md`).
 //!
 //! Correctness is always asserted. Speed depends on the machine, so its targets are enforced only in release
 //! builds.
+//!
+//! Run them with `--ignored --test-threads=1 --skip=compare_with_etcd`.
 
 mod crons;
 mod etcd;

@@ -1,9 +1,12 @@
+#!/usr/bin/env python3
 """Compares the rates of `stint bench life` and `stint bench submit` between two release builds.
 
-    builds.py OLD_STINT NEW_STINT [ROUNDS]
+    tests/benchmarks/builds.py OLD_STINT NEW_STINT [ROUNDS]
 
-Needs an idle machine. The ratio between two clusters varies by several percent, and a VM's speed drifts.
-So each round starts new clusters, and loads them in the order A, B, B, A. The builds take turns as A.
+The ratio between two clusters varies by several percent, and a VM's speed drifts. So each round starts new clusters,
+and loads them in the order A, B, B, A. The builds take turns as A. Takes half an hour.
+
+Needs an idle machine.
 """
 
 import json

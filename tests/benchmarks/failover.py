@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
 """Measures how long writes stop when the leader is lost or replaced, for two stint programs and for etcd.
 
-Fails if an accepted job does not finish, or if the new program misses a target. Needs etcd 3.4 or later in PATH, such
-as Debian's etcd-server. All clusters have three members and default settings.
+    tests/benchmarks/failover.py OLD_STINT NEW_STINT
+
+Fails if an accepted job does not finish, or if the new program misses a target. All clusters have three members and
+default settings. Takes five minutes.
+
+Needs an idle machine, and etcd 3.4 or later in PATH, such as Debian's etcd-server.
 """
 
 import base64

@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """Measures what unresolved work costs `stint status` and the home page, and fails if that more than doubles.
 
+    tests/benchmarks/failures.py STINT
+
 Three clusters of one replica begin with copies of one history. In the first, 100,000 jobs of twenty actions then fail.
 The control runs the same jobs, of which 100 fail. In the third, those actions run only the 100 failures, which shows
-what the overview pays for busy actions whatever their results. The measurements take turns. Needs 3 GB of disk.
+what the overview pays for busy actions whatever their results. The measurements take turns.
+
+Needs an idle machine, and 3 GB of disk.
 """
 
 import argparse

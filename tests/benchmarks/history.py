@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Compares filtered lists and restarts of two programs after a million jobs, and of the new one after ten million.
 
-All jobs have idempotency keys, and some of them print.
+    tests/benchmarks/history.py OLD_STINT NEW_STINT
 
-Needs an idle machine, and 1.7 GB of disk for each million jobs. A restart after SIGKILL depends on how long ago the
+All jobs have idempotency keys, and some of them print. A restart after SIGKILL depends on how long ago the
 last checkpoint was, so its time varies between rounds.
+
+Needs an idle machine, and 1.7 GB of disk for each million jobs: 17 GB by default.
 """
 
 import json

@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """Measures what idempotency keys cost as one cluster's history grows.
 
+    tests/benchmarks/keys.py STINT
+
 The history consists of jobs with random keys, which is the worst case. At each size, jobs with and without keys take
 turns, and each figure is also shown as a ratio to the same jobs without keys. CPU time and bytes are those of all
-replicas. Needs an idle machine, and 0.8 GB of disk on each replica for each million jobs.
+replicas.
+
+Needs an idle machine, and 0.8 GB of disk on each replica for each million jobs.
 """
 
 import argparse

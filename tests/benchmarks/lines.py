@@ -1,5 +1,10 @@
 #!/usr/bin/env python3
-"""Measures how fast `stint job logs` prints and searches output, and warm jobs that each print a line and fail."""
+"""Measures how fast `stint job logs` prints and searches output, and warm jobs that each print a line and fail.
+
+    tests/benchmarks/lines.py OLD_STINT NEW_STINT
+
+Needs an idle machine.
+"""
 
 import subprocess
 from functools import partial

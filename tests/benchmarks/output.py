@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Compares what job output costs in two programs, with one job that prints a lot, locally and from a distant worker.
 
-The data directories are in TMPDIR, which must be on a disk.
+    tests/benchmarks/output.py OLD_STINT NEW_STINT
+
+Needs an idle machine. The data directories are in TMPDIR, which must be on a disk.
 """
 
 import argparse

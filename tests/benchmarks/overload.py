@@ -1,9 +1,12 @@
+#!/usr/bin/env python3
 """Measures bursts of jobs with the settings of `stint dev`, against the same commands run without stint.
 
-    overload.py STINT [SCENARIO...]
+    tests/benchmarks/overload.py STINT [SCENARIO...]
 
-Needs an idle machine, and the `stint` package in this interpreter. It fails unless every burst reaches 80 % of the
-plain rate with no lost lease, no election and no read of a second or more.
+It fails unless every burst reaches 80 % of the plain rate with no lost lease, no election and no read of a second or
+more.
+
+Needs an idle machine, and the `stint` package in this interpreter.
 """
 
 import json

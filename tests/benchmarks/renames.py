@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
 """Measures a rename against an edit beside many waiting jobs, and fails if it costs more than twice as much.
 
+    tests/benchmarks/renames.py STINT
+
 Half of the jobs belong to the action that is renamed, and the others are the runs and steps of a workflow that calls it.
 The two operations take turns on one replica, and each begins when the replica is idle.
+
+Needs an idle machine.
 """
 
 import argparse

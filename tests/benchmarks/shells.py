@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 """Compares the rate of jobs that each start a shell with the rate of `xargs`, for two programs.
 
+    tests/benchmarks/shells.py OLD_STINT NEW_STINT [--nomad]
+
 It also compares shells that print 100 lines with silent ones, and can measure Nomad.
 
-Needs an idle machine. Run it as root, so that the jobs get cgroups and namespaces.
+Needs an idle machine, and root, so that the jobs get cgroups and namespaces. `--nomad` needs iproute2 and nomad, which
+`.ci/proof shells` installs with micromamba.
 """
 
 import json

@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
 """Measures what a distant standby adds to a commit, and how much it lacks after the loss of all voters.
 
+    tests/benchmarks/standby.py STINT
+
 One client submits 1,000 jobs a second, in batches of ten. A proxy delays the connections to the standby. Rounds with and
 without the standby take turns. Fails if it adds more than 10 %, or lacks a second of accepted jobs.
+
+Needs an idle machine.
 """
 
 import argparse

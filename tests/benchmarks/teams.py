@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Compares the requests of a small team before and after another team fills the cluster.
 
+    tests/benchmarks/teams.py STINT
+
 Needs an idle machine.
 """
 

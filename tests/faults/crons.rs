@@ -2,6 +2,8 @@
 //! Jepsen's Chronos test but stricter. Fifty crons run on real replicas that are killed, paused, partitioned
 //! and given wrong clocks. An independent library then computes the due ticks, and each must match either one
 //! job that left a trace file or one skip record.
+//!
+//! The faults last a minute, or `STINT_CRONS_SECONDS` in the test `under_all_faults`.
 
 mod checks;
 mod clocks;

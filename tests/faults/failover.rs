@@ -1,4 +1,6 @@
 //! Guarantees that hold when replicas die.
+//!
+//! The ignored tests take two minutes. They partition replicas, and resume a watch that is too old.
 
 mod early_election;
 mod event_buffer;

@@ -1,6 +1,9 @@
 //! Makes a replica pause, fail and crash at every failpoint, and checks that accepted jobs are kept and run.
 //!
 //! `tests/faults/failpoints/build` builds the program with failpoints. `catalog.rs` lists them.
+//!
+//! Run these tests with `--test-threads=4`; they take minutes. `STINT_FAILPOINT=checkpoint` selects the
+//! failpoints whose name contains that word.
 
 mod catalog;
 mod driver;

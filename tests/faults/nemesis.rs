@@ -3,6 +3,10 @@
 //! and disks, and use TLS and tokens. A cell is one combination of fault and target.
 //!
 //! Needs root, network namespaces, `iptables`, cgroups, libfaketime, loop devices and `perl`.
+//!
+//! By default, 17 cells run, in two minutes. `STINT_NEMESIS=all` runs every cell, in nine, and
+//! `STINT_NEMESIS_PAUSE_MS=30` makes the clients busier. A failure prints the values that repeat one cell,
+//! such as `STINT_NEMESIS=kill-leader STINT_NEMESIS_SEED=17`.
 
 mod call_log;
 mod cell;

@@ -4,6 +4,9 @@
 //! Each replica has its own file system, and all are shut down within 5 ms without flushing their journals.
 //! The test then kills the processes, checks and mounts the file systems, and restarts the replicas on what
 //! is left. Needs root, loop devices, `mkfs.ext4` and `perl`.
+//!
+//! `STINT_POWER_CUTS` sets the number of cuts: the default of 60 takes two minutes, and 1,000 take half an
+//! hour. `STINT_POWER_SEED` sets the first seed.
 
 mod expectations;
 mod output;

@@ -8,6 +8,11 @@
 //!
 //! To add an operation, give it a variant and a move in `plan`, and perform it in `steps`. That changes the
 //! sequence of every seed, so choose new [`FIXED_SEEDS`] if `the_fixed_seeds_use_every_operation` fails.
+//!
+//! The test `chosen_seeds` takes two minutes with the fixed seeds. `STINT_OPERATIONS_SEEDS=17,18` selects
+//! others, as a failure prints them. `new_seeds` runs for half an hour, or for `STINT_OPERATIONS_SECONDS`.
+//! `STINT_OPERATIONS_TIMEOUT` shortens the 180 s that a step may take. With `STINT_RELEASED`, some clusters
+//! start on a released program.
 
 mod addresses;
 mod advice;

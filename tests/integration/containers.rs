@@ -1,5 +1,7 @@
-//! Runs jobs in containers on the real engine that `DOCKER_HOST` names (see `tests/external/tools/docker-engine`). Needs root and
-//! Debian's `docker.io`, `docker-registry` and `busybox-static`.
+//! Runs jobs in containers on the real engine that `DOCKER_HOST` names, and tests their fencing, termination,
+//! limits and pulls. `DOCKER_HOST=$(tests/external/tools/docker-engine start DIRECTORY)` starts an engine.
+//!
+//! Needs root and Debian's `docker.io`, `docker-registry` and `busybox-static`.
 
 use std::fs;
 use std::path::Path;

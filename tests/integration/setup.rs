@@ -1,5 +1,8 @@
 //! Clusters that are set up with `cluster create`, `cluster join` and `worker join`, and manage their own
 //! certificates.
+//!
+//! The tests cover interruptions, bad input, rotations, removals, new addresses, scheduled backups, restores
+//! and `cluster.peers`.
 
 mod addresses;
 mod bad_input;

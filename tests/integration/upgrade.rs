@@ -1,4 +1,7 @@
 //! Upgrades a cluster one replica at a time while clients keep working.
+//!
+//! Most ignored tests need `STINT_RELEASED`: the paths of the released programs, separated by colons and
+//! oldest first.
 
 mod callers;
 mod client_api;

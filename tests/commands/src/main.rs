@@ -3,7 +3,20 @@
 //! Start with `plan.rs`, which says what a seed enables, and then `generator.rs`. `cluster.rs` takes each command
 //! through the code that a real entry passes, `oracles.rs` checks its effects, and `work.rs` bounds its cost.
 //!
-//! `tests/README.md` lists the variables that select other seeds. A failure prints the command that repeats it.
+//! `cargo test -p stint-commands` plays fixed seeds. With `-- --ignored --nocapture`, it plays new seeds, and needs
+//! 1 GiB of memory for each of up to four cores. A failure prints the command that repeats it.
+//!
+//! | variable | effect |
+//! |---|---|
+//! | `STINT_COMMANDS_SECONDS` | limits the time for new seeds (default 1,800) |
+//! | `STINT_COMMANDS_SEED=17` | plays one seed |
+//! | `STINT_COMMANDS_SEEDS=100` | plays that many, starting at that seed |
+//! | `STINT_COMMANDS_FEATURES=Crowds,Prefetch` | selects the seeds with these features |
+//! | `STINT_COMMANDS_PLAN=LINE` | plays a seed with given features, written as in the first line of a log |
+//! | `STINT_COMMANDS_LEVEL=8` | ends the seeds at this feature level, here the lowest that a cluster serves |
+//! | `STINT_COMMANDS_RECORD=1` | saves the logs, each with a digest of its results |
+//! | `STINT_COMMANDS_SHRINK_SECONDS` | limits the shrinking of a failure (default 20) |
+//! | `STINT_COMMANDS_LOG=$PWD/FILE` | makes the test `earlier_failures`, which is not ignored, replay only this log |
 
 #![expect(
     clippy::print_stdout,

@@ -1,4 +1,6 @@
 //! Backing up and restoring gigabytes takes a bounded amount of memory.
+//!
+//! The backup has 1 GiB, which needs 6 GiB of disk. `STINT_BACKUP_MIB=128` makes it smaller.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -24,7 +26,7 @@ const OUTPUT_MIB: usize = 4;
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
-#[ignore = "takes minutes and needs gigabytes of disk; see tests/README.md"]
+#[ignore = "takes minutes and needs gigabytes of disk"]
 #[expect(clippy::print_stderr, reason = "prints the measurements")]
 fn backup_and_restore_use_bounded_memory() {
     let size_mib: usize = number("STINT_BACKUP_MIB", 1_024);

@@ -1,6 +1,10 @@
 //! Runs the features together for an hour under random operations, and checks that no resource grows.
 //!
 //! A restart would hide a leak, so the operations spare one replica and the remote worker, and those are measured.
+//!
+//! `.ci/proof soak` runs it. It needs root, libfaketime, `openssl`, `docker.io`, `python3-aiosmtpd` and the
+//! Python package with its dependencies. `STINT_SOAK_SECONDS` sets the duration. A shorter run reports caches
+//! that are still filling.
 
 use std::path::Path;
 use std::process::Command;

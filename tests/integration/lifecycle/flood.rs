@@ -1,4 +1,7 @@
 //! One job writes output as fast as it can. Measures the effect on other clients.
+//!
+//! Submissions must continue while the job prints 20,000 lines a second. `.ci/proof flood` runs this in a
+//! `dist` build, and needs an idle machine.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -60,7 +63,7 @@ fn submissions(cluster: &Cluster, i: usize, should_stop: &AtomicBool) -> Vec<Dur
 /// Prints its measurements. The targets are enforced only in release builds and need an idle machine.
 #[test]
 #[expect(clippy::print_stdout, reason = "prints the measurements")]
-#[ignore = "generates load for a minute; see tests/README.md"]
+#[ignore = "generates load for a minute"]
 fn output_flood_has_no_gaps_and_submissions_stay_fast() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let should_stop = AtomicBool::new(false);

@@ -1,4 +1,7 @@
 //! Sending gigabytes of history to a new replica takes a bounded amount of memory on both sides.
+//!
+//! The history has 2 GiB, which needs 10 GiB of disk. `STINT_SNAPSHOT_MIB=512` makes it smaller, and
+//! `STINT_SNAPSHOT_JOB_KIB=250` makes its jobs larger.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,7 +21,7 @@ const JOB_KIB: usize = 32;
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]
-#[ignore = "takes minutes and needs gigabytes of disk; see tests/README.md"]
+#[ignore = "takes minutes and needs gigabytes of disk"]
 #[expect(clippy::print_stderr, reason = "prints the measurements")]
 fn snapshot_transfer_uses_bounded_memory() {
     let size_mib = number("STINT_SNAPSHOT_MIB", 2_048);

@@ -1,4 +1,6 @@
 //! Measures how one client that floods the cluster affects the latency of another.
+//!
+//! `.ci/proof noisy-client` runs this in a `dist` build, and needs an idle machine.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

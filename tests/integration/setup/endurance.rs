@@ -1,7 +1,7 @@
 //! A cluster whose certificates last one minute, under load, leader kills and a rotation of the authority.
 //!
-//! `STINT_CERTIFICATES_SECONDS` sets the duration. Only remote workers run jobs, because killing a replica ends
-//! the leases of its own worker.
+//! `STINT_CERTIFICATES_SECONDS` sets the duration (default 120). Only remote workers run jobs, because
+//! killing a replica ends the leases of its own worker.
 
 use std::collections::BTreeSet;
 use std::fs;

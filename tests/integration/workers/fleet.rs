@@ -1,8 +1,8 @@
 //! Forty remote workers, each in its own network namespace, run the jobs of an applied file while they and
 //! the replicas are killed, paused and partitioned.
 //!
-//! `STINT_FLEET_SECONDS` sets the duration and `STINT_FLEET_SEED` the random seed. The test sends no requests
-//! during the faults, and does not depend on the cluster's speed.
+//! `STINT_FLEET_SECONDS` sets the duration (default 30) and `STINT_FLEET_SEED` the random seed. The test
+//! sends no requests during the faults, and does not depend on the cluster's speed.
 
 mod checks;
 

@@ -2,6 +2,10 @@
 //!
 //! `STINT_SIM_SEEDS=1000` runs that many seeds. `STINT_SIM_SEED=17` runs one seed and prints its trace. With both, the
 //! seeds start at `STINT_SIM_SEED`, so that a long run can be done in parts.
+//!
+//! By default, two seeds run, in a minute of CPU time. In the `dist` build of `.ci/proof simulation`, a seed takes 3 s.
+//! Add `-- --nocapture` to see a trace. The test `promises` checks all promises, and `peers_form` the starts, wipes
+//! and partitions of replicas with `cluster.peers`. Needs a C compiler.
 
 #![expect(clippy::print_stdout, reason = "the trace is printed when a single seed is requested")]
 
