@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use stint_core::{JobSpec, Status};
+use stint_core::{Command, JobSpec, Status};
+use stint_test_replicas::{propose, within};
 use stint_worker::Worker;
 use stint_worker_api::Update;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
-use crate::harness::{TestCluster, capacity, finished, spec, stop, submit};
+use crate::harness::{TIMEOUT, TestCluster, capacity, finished, spec, stop, submit};
 
 /// Runs queued jobs of a script one at a time, and returns how many offers the worker received.
 async fn offers_for(jobs: usize, script: &str) -> usize {
@@ -16,28 +17,32 @@ async fn offers_for(jobs: usize, script: &str) -> usize {
     let mut config = cluster.config(&[("step", script)]);
     config.capacity = capacity(&[("slot", 1)]);
     let mut link = stint_dispatch::Dispatcher::start(cluster.replica.clone()).link();
-    let (forward, delayed) = mpsc::channel(64);
-    let mut updates = std::mem::replace(&mut link.updates, delayed);
-    let (queued, mut is_queued) = watch::channel(false);
+    let (forward, counted) = mpsc::channel(64);
+    let mut updates = std::mem::replace(&mut link.updates, counted);
     let offers = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&offers);
-    // Counts the offers, and delays the first until all jobs are queued.
     tokio::spawn(async move {
         while let Some(update) = updates.recv().await {
             if matches!(update, Update::Offered { .. }) {
-                is_queued.wait_for(|is_queued| *is_queued).await.expect("the test is running");
                 counter.fetch_add(1, Ordering::Relaxed);
             }
             forward.send(update).await.ok();
         }
     });
     let worker = Worker::start(link, config).expect("cannot start the worker");
+    let mut readiness = worker.readiness();
+    within(TIMEOUT, "the worker", readiness.wait_for(|is_ready| *is_ready))
+        .await
+        .expect("a worker");
+    // Without the pause, the idle worker's standing claim takes the first job before there is a backlog.
+    let (by, reason) = (String::new(), String::new());
+    propose(&cluster.replica, Command::PauseQueue { action: "step".into(), by, reason }).await;
     let mut ids = Vec::new();
     for _ in 0..jobs {
         let spec = JobSpec { capacity_map: Some(capacity(&[("slot", 1)])), ..spec("step") };
         ids.push(submit(&cluster.replica, spec, 0).await);
     }
-    queued.send_replace(true);
+    propose(&cluster.replica, Command::ResumeQueue { action: "step".into() }).await;
     for id in ids {
         assert_eq!(finished(&cluster.replica, id).await.status, Status::Done);
     }
