@@ -46,8 +46,11 @@ impl Group {
     /// Removes a replica on behalf of a client. The replica may be down. Its ID is never reused.
     pub(crate) async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
         self.change(&WireChange::MayRemove(replica.get()), replica).await?;
-        self.commit_change(origin, MembersChange::Remove { replica }).await?;
-        self.finish_change(&WireChange::Remove(replica.get()), replica).await
+        // A replica can learn of its own removal at any step, because the others commit the entries without it.
+        match (self.commit_removal(origin, replica).await, self.node().failure.current_error()) {
+            (_, Some(Error::Removed(id))) if id == replica => Ok(()),
+            (outcome, _) => outcome,
+        }
     }
 
     /// Transfers leadership on behalf of a client. The entry is only the audit record, so it comes last.
@@ -73,17 +76,15 @@ impl Group {
         answer.map(drop).map_err(|refusal| Error::MembershipRefused(refusal.to_string()))
     }
 
-    /// Performs a change whose request is committed. It may take effect even if this replica stops meanwhile.
-    async fn finish_change(&self, change: &WireChange, replica: WorkerId) -> Result<(), Error> {
-        match self.change(change, replica).await {
-            Err(Error::Removed(id)) if *change == WireChange::Remove(id.get()) => Ok(()),
+    /// Commits a removal and performs it. Once committed, it may take effect even if this replica stops.
+    async fn commit_removal(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
+        self.commit_change(origin, MembersChange::Remove { replica }).await?;
+        match self.change(&WireChange::Remove(replica.get()), replica).await {
             // The leader completes the removal once enough replicas answer.
-            Err(Error::MembershipRefused(reason)) if matches!(change, WireChange::Remove(_)) => {
+            Err(Error::MembershipRefused(reason)) => {
                 Err(Error::Unknown(format!("the request is committed, but {reason}")))
             }
-            outcome => {
-                outcome.map_err(|error| error.unknown_if_stopped("the request is committed"))
-            }
+            other => other.map_err(|error| error.unknown_if_stopped("the request is committed")),
         }
     }
 

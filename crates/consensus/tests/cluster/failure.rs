@@ -135,3 +135,19 @@ async fn a_slow_removal_of_the_called_replica_succeeds() {
     assert!(matches!(failure, Error::Removed(_)), "{failure}");
     with_timeout("the answer", removal).await.expect("a removal");
 }
+
+/// The other two replicas are a majority, and the leader sends nothing more to a replica that it has removed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lagging_replica_confirms_its_own_removal() {
+    let (cluster, leader, follower) = start().await;
+    let (replica, origin) = (cluster.replica(follower), Origin::default());
+    replica.barrier().await.expect("a read");
+    cluster.relay(leader, follower).cut();
+
+    let removal = with_timeout("the answer", replica.remove(&origin, replica.id())).await;
+
+    removal.expect("a removal");
+    let is_removed = |state: &State| state.is_removed(replica.id());
+    assert!(cluster.replica(leader).with_state(is_removed));
+    assert!(!replica.with_state(is_removed), "the replica must have missed the entry");
+}
