@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { createRequire } from "node:module";
@@ -16,7 +17,7 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@
 import * as Sentry from "@sentry/node";
 import { Client, type SubmitOptions } from "@stint/client";
 import { defineJob, NoRetry, RetryAfter, type Run, serve } from "@stint/client/job";
-import { Crons, Queues } from "@stint/client/v0";
+import { Crons, Declarations, Queues } from "@stint/client/v0";
 import { pino } from "pino";
 import { client, hooks } from "./telemetry.js";
 
@@ -24,6 +25,7 @@ interface Mail {
   id: number;
   mode?: string;
   url?: string;
+  user?: string;
 }
 
 const action = "mail";
@@ -34,14 +36,17 @@ const mail = defineJob<Mail, unknown>(action, {
   },
   parameters: ({ id }) => ({ id }),
 });
+const reported = defineJob<Mail, unknown>("reported");
 const echo = defineJob<unknown, unknown>("echo");
 const commonJs: typeof import("@stint/client") = createRequire(import.meta.url)("@stint/client");
 const exporter = new InMemorySpanExporter();
 const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
 provider.register();
 const logger = process.env.STINT_JOB_ID ? pino({ transport: { target: "./transport.js" } }) : undefined;
+const tenant = new AsyncLocalStorage<string>();
+if (process.env.SENTRY_DSN) Sentry.init({ tracesSampleRate: 1 });
 
-async function send({ id, mode, url = "" }: Mail, run: Run): Promise<unknown> {
+async function send({ id, mode, url = "", user }: Mail, run: Run): Promise<unknown> {
   if (mode === "gone") throw new NoRetry("no such address");
   if (mode === "busy" && run.attempt === 1) throw new commonJs.Snooze(1);
   if (mode === "busy" && run.attempt === 2) throw new RetryAfter(1);
@@ -51,16 +56,28 @@ async function send({ id, mode, url = "" }: Mail, run: Run): Promise<unknown> {
   if (mode === "post") return text((await once(request(url, { method: "POST" }).end("x"), "response"))[0]);
   if (mode === "stuck") return new Promise(() => {});
   if (mode === "log") return logger?.info(run.id);
-  if (mode === "crash") {
-    Sentry.init({ dsn: url, defaultIntegrations: false });
-    throw new Error("out of stamps");
+  if (mode === "tenant") return `${tenant.getStore()}`;
+  if (user) {
+    Sentry.setUser({ email: user });
+    Sentry.getCurrentScope().setTag(user, "seen");
+    await Sentry.startSpan({ name: "stamp" }, async () => console.log("stamped for", user));
   }
+  if (mode === "refuse") throw new NoRetry(`out of stamps in ${process.pid}`, { cause: user });
   run.progress(50);
   console.log("sent");
   return id;
 }
 
-if (process.env.STINT_JOB_ID) await serve([mail.handle(send), echo.handle((value) => value)], hooks(provider));
+function before(run: Run): void {
+  if (run.parameter("id", "") === "42") tenant.enterWith("acme");
+}
+
+if (process.env.STINT_JOB_ID) {
+  await serve([mail.handle(send), reported.handle(send), echo.handle((value) => value)], {
+    ...hooks(provider),
+    before,
+  });
+}
 
 async function resultOf(payload: Mail, options?: SubmitOptions): Promise<unknown> {
   return (await mail.submit(client, payload, options)).result();
@@ -196,10 +213,32 @@ test("a job's span is a child of the submitter's", async () => {
   assert.equal(await resultOf({ id: 1, mode: "parent" }), span.spanContext().spanId);
 });
 
-test("an exception reaches Sentry", async () => {
-  const job = await mail.submit(client, { id: 1, mode: "crash", url: `http://key@${host}/1` });
-  await assert.rejects(job.result(), /out of stamps/);
-  assert.ok(bodies.some((body) => body.includes("out of stamps") && body.includes(job.id)));
+test("a report to Sentry has the data of its own job only", async () => {
+  const keys = { command: [process.execPath, import.meta.filename], reuse: 100, where: "name == 000000000002" };
+  const lines = Object.entries(keys).map(([key, value]) => `${key} = ${JSON.stringify(value)}`);
+  const action = ["[actions.reported]", ...lines, `environment.SENTRY_DSN = "http://key@${host}/1"`];
+  await client.call(Declarations.method.declare, { text: ['set = "reported"', ...action].join("\n") });
+  const users = ["kim@example.org", "lee@example.org", undefined, "max@example.org"];
+  await reported.submitAndWait(client, { id: 1, user: users[0] });
+  const events = [];
+  for (const user of users.slice(1)) {
+    const job = await reported.submit(client, { id: 1, mode: "refuse", ...(user && { user }) });
+    await assert.rejects(job.result(), /out of stamps/);
+    const items = bodies.flatMap((body) => body.split("\n"));
+    const text = items.find((item) => item.includes('"exception"') && item.includes(job.id)) ?? "{}";
+    // A report also has the lines of this file around the error.
+    const { exception, ...event } = JSON.parse(text);
+    assert.deepEqual(new Set(JSON.stringify(event).match(/\w+@example.org/g)), new Set(user && [user]));
+    assert.equal(event.user?.email, user);
+    events.push({ process: exception.values.at(-1).value, trace: event.contexts.trace.trace_id });
+  }
+  assert.equal(new Set(events.map((event) => event.process)).size, 1, "flushing has retired the process");
+  assert.equal(new Set(events.map((event) => event.trace)).size, events.length);
+});
+
+test("a store that a hook enters ends with its job", async () => {
+  const stores = [await resultOf({ id: 42, mode: "tenant" }), await resultOf({ id: 1, mode: "tenant" })];
+  assert.deepEqual(stores, ["acme", "undefined"]);
 });
 
 test("an oversized batch does not break later calls", async () => {

@@ -1,5 +1,6 @@
 /** Runs a function as a job's process: for one job, or with `reuse` for many in sequence. */
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { writeFileSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { inspect } from "node:util";
@@ -27,7 +28,7 @@ export interface Hooks {
   before?(run: ServedRun): unknown;
   /** Wraps the handler, as in a span. It must call `next` and wait for it, and cannot change its outcome. */
   around?(run: ServedRun, next: () => Promise<unknown>): unknown;
-  /** Runs if the job fails, but not for a `Snooze`. Its own error is only printed. */
+  /** Runs if the job fails, but not for a `Snooze`. It has the handler's context. Its own error is only printed. */
   onFailure?(run: ServedRun, error: unknown): unknown;
   /** Runs after `onFailure` if the job gets no retry. Its own error is only printed. */
   onFinalFailure?(run: ServedRun, error: unknown): unknown;
@@ -40,6 +41,8 @@ interface CurrentJob {
   variables: Variables;
   signal: AbortSignal;
   results: ResultWriter;
+  /** Calls a function in the asynchronous context that the `around` hook has given the handler. */
+  inHandlerContext?: (call: () => unknown) => unknown;
 }
 
 interface Outcome {
@@ -70,10 +73,12 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
   let stop = new AbortController();
   process.once("SIGTERM", () => stop.abort(new Error("the job was stopped with SIGTERM")));
   const results = new ResultWriter(leftovers !== undefined);
+  // Otherwise a store that one job has set with `enterWith` would stay for the next.
+  const inFirstContext = AsyncLocalStorage.snapshot();
   for (let variables: Variables = { ...process.env }; ;) {
     const job = { variables, signal: stop.signal, results };
     const work = () => runJob(handlerOf(handler, job.variables.STINT_ACTION ?? ""), hooks, job);
-    let { code, isBroken } = await (leftovers ? leftovers.track(work) : work());
+    let { code, isBroken } = await inFirstContext(() => (leftovers ? leftovers.track(work) : work()));
     // The outcome is decided. An error in what the job left behind must not make it run again.
     const onLateError = (error: unknown) => {
       console.error("stint: an error occurred after the job had ended:", error);
@@ -143,7 +148,6 @@ async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise
   };
   process.on("beforeExit", onIdle).on("exit", onExit);
   try {
-    // The loser of a `Promise.race` would stay pending, and cost each job a garbage collection in `Leftovers`.
     work().then(resolve, reject);
     return await outcome;
   } finally {
@@ -157,7 +161,7 @@ async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job
   try {
     const value = await expectingReturn(file, async () => {
       await hooks.before?.(run);
-      return callHandler(handler, hooks, run);
+      return callHandler(handler, hooks, run, job);
     });
     keepResult(job, value, handler.version);
     return { code: 0, isBroken: false };
@@ -169,10 +173,12 @@ async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job
     // A hook may leave nothing to wait for.
     process.exitCode = 1;
     if (!isSnooze(error)) {
-      console.error(reason);
-      await callHook("onFailure", () => hooks.onFailure?.(run, error));
+      const { inHandlerContext = (call) => call() } = job;
+      // Sentry records console output in the current scope.
+      inHandlerContext(() => console.error(reason));
+      await callHook("onFailure", () => inHandlerContext(() => hooks.onFailure?.(run, error)));
       if (run.retriesLeft === 0 || directive === "no-retry")
-        await callHook("onFinalFailure", () => hooks.onFinalFailure?.(run, error));
+        await callHook("onFinalFailure", () => inHandlerContext(() => hooks.onFinalFailure?.(run, error)));
     }
     return { code: 1, isBroken: !directive };
   } finally {
@@ -180,10 +186,14 @@ async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job
   }
 }
 
-async function callHandler(handler: Handler, hooks: Hooks, run: ServedRun): Promise<unknown> {
+async function callHandler(handler: Handler, hooks: Hooks, run: ServedRun, job: CurrentJob): Promise<unknown> {
   if (!hooks.around) return handler(run);
   let outcome: Promise<unknown> | undefined;
-  const next = () => (outcome ??= (async () => handler(run))());
+  const start = async () => {
+    job.inHandlerContext = AsyncLocalStorage.snapshot();
+    return handler(run);
+  };
+  const next = () => (outcome ??= start());
   try {
     await hooks.around(run, next);
   } catch (error) {
