@@ -4,8 +4,6 @@ import importlib
 import logging.handlers
 import os
 import queue
-import sqlite3
-import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from shop import ENVIRONMENT
@@ -15,11 +13,9 @@ import stint
 # An import statement would make mypy check all of NumPy's stubs.
 numpy_random = importlib.import_module("numpy.random")
 GENERATOR = numpy_random.default_rng()
-DATABASE = sqlite3.connect(":memory:")
 SOURCE = os.open(__file__, os.O_RDONLY)
 POOL = ThreadPoolExecutor(1)
 POOL.submit(int).result()
-threading.Thread(target=threading.Event().wait, name="refresher", daemon=True).start()
 for records in (queue.Queue[logging.LogRecord](), queue.SimpleQueue[logging.LogRecord]()):
     logging.getLogger().addHandler(logging.handlers.QueueHandler(records))
     logging.handlers.QueueListener(records, logging.StreamHandler()).start()

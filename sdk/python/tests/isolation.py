@@ -62,9 +62,8 @@ def inherited_state_is_repaired_or_named(cluster: Cluster, client: Client) -> No
         numbers.add(number)
         outputs.append([line.data for line in client.logs(id)])
     equal((len(numbers), outputs[1]), (2, ["declined"] * 2))
-    warnings = [line for line in outputs[0] if line.startswith("preload:")]
-    for name, line in zip(["forked.GENERATOR", "thread 'refresher'", "forked.DATABASE"], warnings, strict=True):
-        assert name in line, warnings
+    (warning,) = (line for line in outputs[0] if line.startswith("preload:"))
+    assert "forked.GENERATOR" in warning, warning
 
 
 TESTS = [

@@ -10,6 +10,7 @@ import arguments
 import basics
 import deployments
 import faults
+import forks
 import functions
 import isolation
 import manual
@@ -25,7 +26,7 @@ def main(program: str, name_filter: str = "") -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with running_cluster(program) as cluster:
         groups = [arguments, basics, functions, processes, isolation, deployments, applications, workflows, results]
-        groups += [faults, manual]
+        groups += [forks, faults, manual]
         for test in [test for group in groups for test in group.TESTS]:
             if re.search(name_filter, test.__name__):
                 signal.alarm(2 * TIMEOUT)

@@ -1,9 +1,9 @@
-"""Repairs the state that a fork of a preloaded process inherits or loses, and names the state that has no repair.
+"""Repairs the state that a fork of a preloaded process inherits or loses, and prevents the fork if there is no repair.
 
-A fork has only the thread that forked, and shares every open descriptor. `_preload` handles connections and buffers.
+A fork has only the thread that forked, and shares every open descriptor. `_threads` decides which threads it can do
+without, and `_preload` handles descriptors and buffers.
 """
 
-import fcntl
 import gc
 import os
 import queue
@@ -12,27 +12,17 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
 
 from . import _limits as limits
-from ._preload import open_files
+from ._threads import lost_threads, stop_native_pools
 
-SAME_NUMBERS = "draw the same numbers from"
-# The classes that do not survive a fork, by module and name, and what forks do with an instance.
-HAZARDS = {
-    ("random", "Random"): SAME_NUMBERS,
-    ("numpy.random", "Generator"): SAME_NUMBERS,
-    ("numpy.random", "RandomState"): SAME_NUMBERS,
-    ("concurrent.futures.process", "ProcessPoolExecutor"): "share",
-    ("multiprocessing.pool", "Pool"): "share",
-    ("multiprocessing.queues", "Queue"): "share",
-    ("subprocess", "Popen"): "share",
-    ("sqlite3", "Connection"): "share",
-    ("asyncio", "SelectorEventLoop"): "share",
-}
+# The random number generators that forks copy, by module and name.
+GENERATORS = [("random", "Random"), ("numpy.random", "Generator"), ("numpy.random", "RandomState")]
+TIMERS = (signal.ITIMER_REAL, signal.ITIMER_VIRTUAL, signal.ITIMER_PROF)
 # The connection pools that work again after they have been emptied, by module and name, and the method for that.
 POOLS = {
     ("httpcore", "ConnectionPool"): "close",
@@ -47,8 +37,10 @@ class Inheritance:
 
     def __init__(self) -> None:
         self._pid = os.getpid()
-        self._pools: list[Any] = []
+        self._executors: list[Any] = []
+        self._pool_closers: list[Callable[[], object]] = []
         self._listeners: list[Any] = []
+        self._on_sigterm: Any = None
 
     @property
     def is_fork(self) -> bool:
@@ -56,23 +48,34 @@ class Inheritance:
 
     def prepare(self) -> None:
         """Runs after the import. Its warnings go to the output of the first job."""
-        empty_pools(gc.get_objects())
         objects = gc.get_objects()
+        self._pool_closers = list(pool_closers(objects))
         # Not isinstance, which would evaluate the lazy proxies of web frameworks.
-        pools = [each for each in objects if issubclass(type(each), ThreadPoolExecutor)]
+        executors = [each for each in objects if issubclass(type(each), ThreadPoolExecutor)]
         # A subclass may initialize its base class late, or never.
-        self._pools = [pool for pool in pools if "_threads" in vars(pool)]
+        self._executors = [each for each in executors if "_threads" in vars(each)]
         flush_logs()
         self._listeners = [each for each in log_listeners() if isinstance(each.queue, queue.Queue | queue.SimpleQueue)]
         for listener in self._listeners:
             listener.stop()
-        repaired = {threading.current_thread(), *(thread for pool in self._pools for thread in pool._threads)}
-        lost = [thread.name for thread in threading.enumerate() if thread not in repaired]
-        problems = [f"lose the import's thread {name!r}, unless its library restarts it" for name in lost]
-        if signal.getitimer(signal.ITIMER_REAL)[0]:
-            problems.append("lose the import's SIGALRM timer")
-        for problem in sorted({*problems, *find_hazards(objects)}):
-            print(f"preload: forks {problem}: create it in the job", file=sys.stderr)
+        self._on_sigterm = signal.getsignal(signal.SIGTERM)
+        if has_children():
+            print("preload: forks cannot wait for the import's subprocess: create it in the job", file=sys.stderr)
+        stop_native_pools()
+        for name in sorted(set(copied_generators(objects))):
+            print(f"preload: forks draw the same numbers from {name}: create it in the job", file=sys.stderr)
+
+    def before_fork(self) -> list[str]:
+        """Closes idle connections, and returns the work of this process that a fork would lose."""
+        obstacles = lost_threads(self._executors)
+        if not obstacles:
+            # An exporter's thread may have connected since the last fork.
+            for close in self._pool_closers:
+                with suppress(Exception):
+                    close()
+        if any(signal.getitimer(timer)[0] for timer in TIMERS):
+            obstacles.append("a signal timer")
+        return obstacles
 
     def restore(self) -> None:
         """Runs in each process that is to run jobs."""
@@ -85,7 +88,10 @@ class Inheritance:
             listener.start()
         if not self.is_fork:
             return
-        for pool in self._pools:
+        if callable(self._on_sigterm):
+            # `_signals` has removed the runner's handler, as from every fork.
+            signal.signal(signal.SIGTERM, self._on_sigterm)
+        for pool in self._executors:
             # A pool counts its lost threads as idle, and so would start no others.
             pool._threads, pool._work_queue = set(), queue.SimpleQueue()
             pool._idle_semaphore, pool._shutdown_lock = threading.Semaphore(0), threading.Lock()
@@ -93,24 +99,30 @@ class Inheritance:
         # `seed(42)` removes the seed sequence. Such a program gets the same numbers without `preload` too.
         if numpy and numpy.mtrand._rand._bit_generator._seed_seq is not None:
             numpy.seed()
-        separate_read_positions()
 
 
-def empty_pools(objects: list[Any]) -> None:
-    """Closes idle connections. A process that still has one afterwards does not fork."""
+def pool_closers(objects: list[Any]) -> Iterator[Callable[[], object]]:
+    """Yields the methods that close the idle connections of pools."""
     for (module, name), method in POOLS.items():
         kind = getattr(sys.modules.get(module), name, None)
         for pool in (each for each in objects if kind and issubclass(type(each), kind)):
             # An asynchronous pool can be closed only in its event loop.
             if not getattr(pool, "_is_asyncio", False):
-                with suppress(Exception):
-                    getattr(pool, method)()
+                yield getattr(pool, method)
 
 
-def find_hazards(objects: list[Any]) -> Iterator[str]:
+def has_children() -> bool:
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return False
+    return True
+
+
+def copied_generators(objects: list[Any]) -> Iterator[str]:
     # By id, because a metaclass can make a class unhashable.
-    classes = {id(getattr(sys.modules.get(module), name, None)): (module, name) for module, name in HAZARDS}
-    found = {id(each): each for each in objects if id(type(each)) in classes and is_open(each)}
+    classes = {id(getattr(sys.modules.get(module), name, None)): f"{module}.{name}" for module, name in GENERATORS}
+    found = {id(each): each for each in objects if id(type(each)) in classes}
     # These generators get a new seed in each fork.
     temporary_names = getattr(sys.modules.get("tempfile"), "_name_sequence", None)
     numpy_default = getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None)
@@ -124,30 +136,9 @@ def find_hazards(objects: list[Any]) -> Iterator[str]:
         if id(value) in found
     }
     for key, each in found.items():
-        kind = classes[id(type(each))]
-        yield f"{HAZARDS[kind]} the import's {'.'.join(kind)}{variables.get(key, '')}"
+        yield f"the import's {classes[id(type(each))]}{variables.get(key, '')}"
     if "torch" in sys.modules:
-        yield f"{SAME_NUMBERS} torch's default generator"
-
-
-def is_open(resource: Any) -> bool:
-    try:
-        # A closed SQLite connection raises here.
-        getattr(resource, "total_changes", None)
-    except Exception:
-        return False
-    return getattr(resource, "returncode", None) is None and not getattr(resource, "_closed", False)
-
-
-def separate_read_positions() -> None:
-    """Reopens the files that are open for reading, because a read in one fork would move the position in all."""
-    for fd in open_files():
-        path = f"/proc/self/fd/{fd}"
-        with suppress(OSError):
-            if os.path.isfile(path) and fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE == os.O_RDONLY:
-                with open(path, "rb", buffering=0) as own:
-                    own.seek(os.lseek(fd, 0, os.SEEK_CUR))
-                    os.dup2(own.fileno(), fd, inheritable=os.get_inheritable(fd))
+        yield "torch's default generator"
 
 
 def log_listeners() -> list[Any]:

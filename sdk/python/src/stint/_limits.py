@@ -78,6 +78,9 @@ WAKE_TURNS = 8
 # How long a finished job waits for its queued log records, and how often it checks. A handler may use the network.
 LOG_FLUSH_TIMEOUT = 5.0
 LOG_FLUSH_POLL_INTERVAL = 0.0005
+# How long a fork waits for the threads of known libraries to become idle, and how often it checks.
+THREAD_IDLE_TIMEOUT = 2.0
+THREAD_IDLE_POLL_INTERVAL = 0.002
 # The number of tasks and threads whose stacks a stopped job prints. It may have thousands.
 STACKS_MAX = 50
 # The delay of a job that has reached a worker without the code for it. Its 1,000 attempts then last for hours.

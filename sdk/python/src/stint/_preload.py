@@ -3,28 +3,40 @@
 Each request forks twice. The child executes the worker's guardian, so that the grandchild, which runs the job, has a
 guardian as its parent like any other run. The protocol is in docs/reference/runs.md.
 
+Jobs that shared a connection would read each other's replies. A fork therefore inherits only the descriptors that are
+known to be safe. After a refusal, the worker starts the job in a process that imports the code itself.
+
 This module imports only the standard library, because the worker's tests run it without the package.
 """
 
 import atexit
 import codecs
+import fcntl
 import gc
 import io
 import json
 import os
+import re
 import signal
 import socket
 import stat
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import IO, Any, NamedTuple
 
 PR_SET_PDEATHSIG = 1
 # The worker's argument for the guardian is a short hash.
 ARGUMENT_BYTES_MAX = 256
+# The worker reads the job's output only after a refusal, so its explanation must fit in the pipe.
+OBSTACLES_NAMED_MAX = 8
 BUFFERED_TYPES = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
+# The devices without state: null, zero, full, random and urandom.
+STATELESS_DEVICES = {os.makedev(1, minor) for minor in (3, 5, 7, 8, 9)}
+FILE_MODE = os.O_ACCMODE | os.O_APPEND
+# The modes in which a file can be opened again for each fork, without one job changing another's data.
+SEPARABLE_MODES = (os.O_RDONLY, os.O_WRONLY | os.O_APPEND)
 
 
 class Request(NamedTuple):
@@ -37,8 +49,11 @@ class Request(NamedTuple):
     stdin: int
 
 
-def preload(load: Callable[[], bytes | None]) -> None:
-    """Calls `load` if the worker asks for that, and sends its result. Returns in each process that runs a job."""
+def preload(load: Callable[[], bytes | None], before_fork: Callable[[], list[str]] = list) -> None:
+    """Calls `load` if the worker asks for that, and sends its result. Returns in each process that runs a job.
+
+    `before_fork` returns the further obstacles to a fork, such as threads.
+    """
     if not os.environ.pop("STINT_PRELOAD", ""):
         return
     reuse = os.environ.pop("STINT_REUSE", None)
@@ -53,7 +68,7 @@ def preload(load: Callable[[], bytes | None]) -> None:
         # Otherwise every fork would write the import's buffers again, and import this codec for its first connection.
         flush_files(files)
         codecs.lookup("idna")
-        if not Preloaded(worker, null.fileno()).serve() and reuse:
+        if not Preloaded(worker, null.fileno(), before_fork).serve() and reuse:
             os.environ["STINT_REUSE"] = reuse
         if "STINT_REUSE" not in os.environ:
             os.dup2(null.fileno(), 0)
@@ -62,21 +77,16 @@ def preload(load: Callable[[], bytes | None]) -> None:
 class Preloaded:
     """The process that has imported the code."""
 
-    def __init__(self, worker: socket.socket, null: int) -> None:
-        self._worker, self._null = worker, null
+    def __init__(self, worker: socket.socket, null: int, before_fork: Callable[[], list[str]]) -> None:
+        self._worker, self._null, self._before_fork = worker, null, before_fork
+        self._obstacles: list[str] = []
         self._die_with_parent = parent_death_signal()
         files = open_files()
         # A logging handler may have opened /dev/stdout. Each copy must follow its stream to the job's own pipe.
         self._copies = {fd: stream for stream in (2, 1) for fd in files if os.path.samestat(files[fd], files[stream])}
-        self._connections = [fd for fd, found in files.items() if stat.S_ISSOCK(found.st_mode) and peer(fd)]
 
     def serve(self) -> bool:
         """Returns True in each forked process, or False in this one if the worker wants no forks."""
-        for fd in self._connections:
-            print(
-                f"preload: not forking, because the import is connected to {peer(fd)}: connect in the job",
-                file=sys.stderr,
-            )
         flush()
         first_output = os.dup(1), os.dup(2)
         self._redirect(self._null, self._null)
@@ -86,7 +96,7 @@ class Preloaded:
         on_child = signal.signal(signal.SIGCHLD, signal.SIG_IGN)
         self._worker.setblocking(True)
         self._worker.sendall(b"preloaded\n")
-        if request := self._fork_on_request():
+        if request := self._fork_on_request({0, self._worker.fileno(), *first_output, *self._copies}):
             self._become_job(request)
         else:
             os.dup2(self._worker.fileno(), 0)
@@ -95,7 +105,7 @@ class Preloaded:
         close(*first_output)
         return request is not None
 
-    def _fork_on_request(self) -> Request | None:
+    def _fork_on_request(self, own: set[int]) -> Request | None:
         while True:
             data, fds, _, _ = socket.recv_fds(self._worker, 1, len(Request._fields))
             if not data:
@@ -105,10 +115,24 @@ class Preloaded:
             flush()
             # After a failure, the worker sees the descriptors close and starts the job without a fork.
             with suppress(OSError):
-                # Jobs that shared a connection would read each other's replies.
-                if len(fds) == len(Request._fields) and not self._connections and os.fork() == 0:
-                    return Request(*fds)
+                if len(fds) == len(Request._fields) and self._fork(request := Request(*fds), {*own, *fds}):
+                    return request
             close(*fds)
+
+    def _fork(self, request: Request, own: set[int]) -> bool:
+        """Returns True in a new child that shares nothing with other jobs, and False in this process."""
+        # The worker gives this process up after a refusal, so its other requests need not wait for a check.
+        self._obstacles = self._obstacles or [*self._before_fork(), *shared_descriptors(own)]
+        if refuse(request, self._obstacles) or os.fork():
+            return False
+        try:
+            # Only the child's check is final: a thread, a signal handler or a fork handler may have connected since.
+            if refuse(request, [*shared_descriptors(own), *shared_memory()]):
+                os._exit(1)
+            separate_files(own)
+        except BaseException:
+            os._exit(1)
+        return True
 
     def _become_job(self, request: Request) -> None:
         try:
@@ -165,12 +189,62 @@ def open_files() -> dict[int, os.stat_result]:
     return files
 
 
+def refuse(request: Request, obstacles: list[str]) -> bool:
+    """Returns whether there are obstacles to a fork, and names them in the job's output."""
+    if obstacles:
+        named = ", ".join(sorted(set(obstacles))[:OBSTACLES_NAMED_MAX])
+        text = f"preload: not forking, because the import has left {named}: create them in the job\n"
+        os.write(request.stderr, text.encode(errors="backslashreplace"))
+    return bool(obstacles)
+
+
+def shared_descriptors(own: set[int]) -> Iterator[str]:
+    """Describes the descriptors through which one fork could affect another."""
+    safe = own | syslog_sockets()
+    for fd, found in open_files().items():
+        if fd in safe or (stat.S_ISCHR(found.st_mode) and found.st_rdev in STATELESS_DEVICES):
+            continue
+        if stat.S_ISSOCK(found.st_mode):
+            yield f"a connection to {address}" if (address := peer(fd)) else "a socket"
+        elif not is_file(found) or fcntl.fcntl(fd, fcntl.F_GETFL) & FILE_MODE not in SEPARABLE_MODES:
+            yield f"{os.readlink(f'/proc/self/fd/{fd}')} open"
+
+
+def shared_memory() -> Iterator[str]:
+    with open("/proc/self/maps", "rb") as maps:
+        if re.search(rb" rw.s ", maps.read()):
+            yield "writable shared memory"
+
+
+def syslog_sockets() -> set[int]:
+    """Returns the datagram sockets of `SysLogHandler`, which get no replies."""
+    if not (module := sys.modules.get("logging.handlers")):
+        return set()
+    handlers = [reference() for reference in module.logging._handlerList]
+    sockets = [getattr(each, "socket", None) for each in handlers if isinstance(each, module.SysLogHandler)]
+    return {each.fileno() for each in sockets if each and each.type == socket.SOCK_DGRAM}
+
+
+def separate_files(own: set[int]) -> None:
+    """Opens the files again, because forks would share the position and the `flock` of each."""
+    for fd, found in open_files().items():
+        if fd not in own and is_file(found):
+            copy = os.open(f"/proc/self/fd/{fd}", fcntl.fcntl(fd, fcntl.F_GETFL) & FILE_MODE)
+            os.lseek(copy, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
+            os.dup2(copy, fd, inheritable=os.get_inheritable(fd))
+            os.close(copy)
+
+
+def is_file(found: os.stat_result) -> bool:
+    return stat.S_ISREG(found.st_mode) or stat.S_ISDIR(found.st_mode)
+
+
 def peer(fd: int) -> object:
-    """Returns the address that a stream socket is connected to. One of a socket pair has none."""
+    """Returns the address that a socket is connected to. One of a socket pair has none."""
     is_blocking = os.get_blocking(fd)
     try:
         with socket.socket(fileno=os.dup(fd)) as connection:
-            return connection.getpeername() if connection.type == socket.SOCK_STREAM else None
+            return connection.getpeername()
     except OSError:
         return None
     finally:

@@ -7,7 +7,6 @@ import io
 import json
 import logging
 import os
-import signal
 import sys
 import time
 from collections.abc import Callable
@@ -23,14 +22,14 @@ from ._leftovers import Leftovers, prepare_exit
 from ._preload import preload
 from ._program import Application, Program
 from ._settings import Defaults
-from ._stacks import print_stacks_on_sigterm
+from ._signals import exit_on_sigterm, print_stacks_on_sigterm
+from ._threads import starting_daemons
 from ._values import set_variables
 
 
 def serve(target: Program) -> int:
     """Runs the jobs that the worker sends, and returns the exit code of the last."""
-    # By default, SIGTERM would kill Python without running its `finally` blocks.
-    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    exit_on_sigterm()
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
     show_logging()
@@ -44,7 +43,8 @@ def serve(target: Program) -> int:
         return f"{json.dumps(target.describe())}\n".encode() if is_described else b""
 
     def load_for_forks() -> bytes:
-        description = load()
+        with starting_daemons():
+            description = load()
         inheritance.prepare()
         return description
 
@@ -53,7 +53,7 @@ def serve(target: Program) -> int:
             with take_socket() as worker:
                 worker.write(load())
             return 0
-        preload(load_for_forks)
+        preload(load_for_forks, inheritance.before_fork)
         if inheritance.is_fork and target.unknown_arguments(os.environ):
             # The preloaded process outlives a failed job, so its forks would never see the code that has arrived since.
             os.chdir(directory)
