@@ -1,5 +1,6 @@
 """Uses the shop over HTTP while its code, its database and its cluster change."""
 
+import json
 import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -9,7 +10,7 @@ from cluster import IDS, TIMEOUT, Cluster
 from django.db import connection
 from postgres import Postgres
 from services import Gunicorn, Receiver, deploy, python, until
-from shop.probes import database
+from shop.probes import database, serve
 
 import stint.testing
 from stint import rpc, v0
@@ -67,6 +68,24 @@ def test_a_failed_receipt_reaches_sentry(web: Gunicorn, cluster: Cluster, receiv
     (error,) = event["exception"]["values"]
     assert (event["tags"]["action"], error["value"]) == ("send_receipt", "nobody is not a mail address")
     assert error["stacktrace"]["frames"][-1]["function"] == "send_receipt"
+
+
+def test_telemetry_keeps_the_jobs_of_a_fork_apart(cluster: Cluster, receiver: Receiver) -> None:
+    python("stint", "deploy", "shop.probes", "--set=probes")
+    users = {"kim@example.org": False, "lee@example.org": True, "": True}
+    with cluster.client() as client:
+        ids = [client.wait(serve.submit(*each).id, timeout=TIMEOUT).id for each in users.items()]
+        client.apply('set = "probes"', prune=True)
+    events = [event for event in receiver.events if event["tags"]["job"] in ids]
+    assert [set(re.findall(r"\w+@example.org", json.dumps(event))) for event in events] == [{"lee@example.org"}, set()]
+    assert len({event["contexts"]["trace"]["trace_id"] for event in events}) == 2
+    (message,) = {event["exception"]["values"][0]["value"] for event in events}
+    assert len(set(re.findall(r"\d+", message))) == 2, "the libraries' threads have prevented the fork"
+    spans = [span for span in receiver.spans if span.name == "serve"]
+    assert [[each.value.string_value for each in span.attributes] for span in spans] == [
+        [user] if user else [] for user in users
+    ]
+    assert len({span.trace_id for span in spans}) == len(users)
 
 
 def test_a_database_restart_fails_no_job(web: Gunicorn, cluster: Cluster, postgres: Postgres) -> None:
