@@ -35,7 +35,7 @@ syslog = logging.handlers.SysLogHandler(('127.0.0.1', 9))
 memory = sqlite3.connect(':memory:')
 """
 
-# Returns the signals that a child blocks, ignores and catches, and what ends one that is still starting.
+# Finds the signals that a child blocks, ignores and catches, and the exit code of one that gets SIGTERM as it starts.
 SIGNALS = """
 def report(pipe):
     lines = [line for line in open('/proc/self/status') if line.startswith(('SigBlk', 'SigIgn', 'SigCgt'))]
@@ -43,15 +43,16 @@ def report(pipe):
     status = [int(line.split()[1], 16) % 2**31 for line in lines]
     handlers = [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)]
     pipe.send([status, [getattr(each, '__name__', repr(each)) for each in handlers], signal.set_wakeup_fd(-1)])
-def inspect_children():
+def inspect_child():
     context, (ours, theirs) = multiprocessing.get_context('fork'), multiprocessing.Pipe()
     context.Process(target=report, args=[theirs]).start()
-    found = ours.recv()
+    return ours.recv()
+def terminate_child():
     if not (child := os.fork()):
         time.sleep(10)
         os._exit(0)
     os.kill(child, signal.SIGTERM)
-    return [*found, os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])]
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 """
 
 
@@ -116,9 +117,9 @@ def a_jobs_forks_get_no_signal_handler(cluster: Cluster, client: Client) -> None
     imports = {f"signals{number}": SIGNALS + setup for number, setup in enumerate(setups)}
     declare(cluster, client, "signals", imports)
     for action, code in imports.items():
-        plain = [sys.executable, "-c", "from imported import NAMES; print(NAMES['inspect_children']()[:3])"]
+        plain = [sys.executable, "-c", "from imported import NAMES; print(NAMES['inspect_child']())"]
         expected = subprocess.check_output(plain, cwd=Path(__file__).parent, env=ENVIRONMENT | {"ON_IMPORT": code})
-        job = "*result, code = inspect_children(); assert code in (-15, 3), code"
+        job = "result = inspect_child(); assert terminate_child() in (-15, 3)"
         equal(result(client, client.submit(action, {"code": job}).id), f"True {expected.decode().strip()}")
 
 
