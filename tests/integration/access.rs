@@ -189,6 +189,15 @@ fn audit_log_is_replicated_and_survives_a_restart() {
     for i in 0..3 {
         assert_eq!(audit(&cluster, i), before, "at replica {i}");
     }
+    // Only a crash repeats a log line.
+    cluster.stop(0);
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    assert_eq!(audit(&cluster, 0), before);
+    for i in 0..3 {
+        let logged = ["CreateToken", "Submit", "RevokeToken"].map(|it| logged(&cluster, i, it));
+        assert_eq!(logged, [1, 0, 1], "at replica {i}: {}", cluster.log(i));
+    }
     cluster.restart_all();
     for i in 0..3 {
         assert_eq!(audit(&cluster, i), before, "at replica {i}");
@@ -210,6 +219,44 @@ fn audit_log_is_replicated_and_survives_a_restart() {
     assert!(table.out.contains("RevokeToken") && table.out.contains(&id), "{table:?}");
     assert_eq!(stint(&["audit", "--since", "yesterday"]).code, Some(2));
     assert_eq!(stint(&["audit", "--address", &address, "--token", &ann_token]).code, Some(1));
+}
+
+/// Counts the audit records of an operation in the log of replica `i`.
+fn logged(cluster: &Cluster, i: usize, operation: &str) -> usize {
+    let log = cluster.log(i);
+    log.lines().filter(|line| line.contains("audit record") && line.contains(operation)).count()
+}
+
+#[test]
+fn a_backup_is_audited() {
+    let cluster = cluster_with_tokens(1);
+    let bearer = format!("Bearer {}", admin(&cluster));
+    http::download(&cluster.replicas[0].address, "/api/v0/meta/backup", &bearer).expect("a backup");
+    let record = &cluster.get_json(0, "/api/v0/audit")["records"][0];
+    let shown = ["user", "operation", "result"].map(|name| &record[name]);
+    assert_eq!(shown, ["admin", "Backup", "OK"]);
+    assert_eq!(logged(&cluster, 0, "Backup"), 1);
+}
+
+#[test]
+fn a_refused_token_is_audited_once_for_each_client() {
+    let cluster = cluster_with_tokens(1);
+    let (id, revoked) = create_token(&cluster, "ann", "operator");
+    cluster.delete(0, &format!("/api/v0/tokens/{id}")).expect("request failed");
+    let guesses: Vec<_> = (10..30).map(|n| format!("stint_{n}{}", "A".repeat(41))).collect();
+    for token in guesses.iter().flat_map(|guess| [guess, &revoked]) {
+        assert_eq!(status(&cluster, 0, "GET", "/api/v0/jobs", token).0, 401);
+    }
+
+    let audit = cluster.get_json(0, "/api/v0/audit?user=token:refused");
+    let records = audit["records"].as_array().expect("no records").iter();
+    let shown = records.map(|it| ["operation", "result", "tokenID"].map(|name| &it[name]));
+    let expected = [id.as_str(), ""].map(|id| ["Authenticate", "NOT_AUTHENTICATED", id]);
+    assert_eq!(shown.collect::<Vec<_>>(), expected);
+    let log = cluster.log(0);
+    assert_eq!(log.matches("refused a token").count(), 2, "{log}");
+    let written = format!("{log}{audit}");
+    assert!(!guesses.iter().chain([&revoked]).any(|token| written.contains(token)), "{written}");
 }
 
 #[test]

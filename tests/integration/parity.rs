@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::support::document::Document;
+use crate::support::document::{ApiOperation, Document};
 use crate::support::reflection::GrpcMethods;
 use crate::support::{Cluster, Options};
 use protocols::Outcome;
@@ -119,6 +119,21 @@ const NEED_SEVERAL_REPLICAS: &[&str] = &[
     "ResetTime",
 ];
 
+/// Asserts that a new record is administrative exactly if its operation needs an administrator. Otherwise other users
+/// could evict administrative records.
+fn assert_kind_follows_role(
+    cluster: &Cluster,
+    operation: &ApiOperation,
+    before: &Value,
+    after: &Value,
+) {
+    if before == after || after["result"] != "OK" {
+        return;
+    }
+    let line = format!("audit record index={} kind=Administrative", after["index"]);
+    assert_eq!(cluster.log(0).contains(&line), operation.role == "admin", "{after}");
+}
+
 #[test]
 fn both_protocols_audit_every_change() {
     let (cluster, document, methods) = setup();
@@ -135,6 +150,7 @@ fn both_protocols_audit_every_change() {
                 let before = latest_audit_record(&cluster);
                 let response = send();
                 let after = latest_audit_record(&cluster);
+                assert_kind_follows_role(&cluster, operation, &before, &after);
                 let is_by_caller = after["user"] == "admin" && after["remote"] != "";
                 matches!(response, Outcome::Success(_)) && before != after && is_by_caller
             };

@@ -65,7 +65,8 @@ pub fn describe_proposal(bytes: &[u8]) -> String {
 
 /// Decodes the audit record of the entry at `index`.
 pub fn decode_audit(index: u64, bytes: &[u8]) -> Decoded<AuditRecord> {
-    Ok(AuditRecord { index, ..from_wire(decode::<pb::AuditRecord>("audit record", bytes)?)? })
+    Ok(AuditRecord { index, ..from_wire(decode::<pb::AuditRecord>("audit record", bytes)?)? }
+        .named())
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 //!
 //! The audit log is derived from the Raft log but is not part of the state. The origin travels in the
 //! proposal, and each replica writes the record in the same transaction as history.
+//!
+//! A backup and a refused token change nothing, so their proposal is a `Tick` with an origin.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +24,16 @@ pub struct Origin {
     pub remote: String,
     /// The request ID that the client and the server logs show.
     pub request_id: String,
+}
+
+impl Origin {
+    /// The user of a request whose token was refused. It cannot collide, because user names have no colon.
+    pub const REFUSED_USER: &str = "token:refused";
+
+    /// Returns whether the request's token was refused.
+    pub fn is_refused(&self) -> bool {
+        self.user == Self::REFUSED_USER
+    }
 }
 
 /// One change, or a refused attempt at one.
@@ -45,7 +57,16 @@ impl AuditRecord {
     /// Creates the record before the command is applied, when its outcome is still unknown.
     pub fn begin(index: u64, at: Timestamp, origin: Origin, command: &Command) -> Self {
         let (operation, object) = subject(command);
-        Self { index, at, origin, operation: operation.to_owned(), object, refusal: None }
+        Self { index, at, origin, operation: operation.to_owned(), object, refusal: None }.named()
+    }
+
+    /// Names the event that a `Tick` stands for. Earlier versions apply the same entry, and store it as `Tick`.
+    pub(crate) fn named(mut self) -> Self {
+        if self.operation == "Tick" {
+            self.operation =
+                if self.origin.is_refused() { "Authenticate" } else { "Backup" }.into();
+        }
+        self
     }
 }
 

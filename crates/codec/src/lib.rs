@@ -10,6 +10,7 @@
 mod table;
 
 mod audit;
+mod audit_kind;
 mod audited;
 mod command;
 mod convert;
@@ -34,6 +35,7 @@ use stint_core::Level;
 use thiserror::Error;
 
 pub use audit::{decode_audit, describe_proposal, encode_audit, with_origin};
+pub use audit_kind::{AuditKind, kind_of_audit};
 pub use audited::{AuditRecord, Origin};
 #[cfg(test)]
 pub(crate) use command::decode_proposal;

@@ -118,6 +118,7 @@ pub(crate) struct Api {
     pub(crate) prefix: String,
     /// `None` without single sign-on.
     pub(crate) sign_ins: Option<SignIns>,
+    refused_tokens: audit::RefusedTokens,
     /// Whether requests without a token are accepted until the cluster has its first token.
     is_open: bool,
     /// Whether this replica is about to shut down.
@@ -145,6 +146,7 @@ impl Api {
             metrics: Metrics::new(replica.clone(), Arc::new(Connections::new(config))),
             prefix: config.public_url.as_ref().map_or_default(|url| url.prefix().to_owned()),
             sign_ins: config.single_sign_on.clone().map(SignIns::new),
+            refused_tokens: audit::RefusedTokens::default(),
             is_open: config.is_open,
             is_leaving: AtomicBool::new(false),
             process_info: Arc::clone(&config.process_info),

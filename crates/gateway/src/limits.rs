@@ -293,9 +293,9 @@ pub(crate) const SESSION_AGE: Duration = Duration::from_hours(12);
 /// The length of the path that a sign-in returns to. It is kept in a cookie, and browsers drop those over 4 KiB.
 pub(crate) const SIGN_IN_NEXT_BYTES_MAX: usize = 2 * 1024;
 
-/// The number of sign-ins without a role that a replica adds to the audit log in an hour. Anyone with an account at the
-/// provider can cause them, and must not be able to push out other records.
-pub(crate) const REFUSED_SIGN_INS_PER_HOUR: u32 = 60;
+/// The number of refused tokens, and of sign-ins without a role, that a replica adds to the audit log in an hour. Callers
+/// without any rights can cause them, and each is a commit.
+pub(crate) const REFUSALS_AUDITED_PER_HOUR: usize = 60;
 
 /// The number of reports that a replica keeps for `stint sso check`, which fetches its own within seconds.
 pub(crate) const SIGN_IN_REPORTS_MAX: usize = 16;

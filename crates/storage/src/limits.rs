@@ -114,11 +114,11 @@ pub(crate) const ID_FILTER_SCAN_FACTOR: usize = 64;
 /// which are read in about a millisecond. These are part of the stored format.
 pub(crate) const ZONE_BITS: [u8; 2] = [22, 12];
 
-/// The number of audit records retained; older ones are dropped. At about 200 bytes each they take some 30
-/// MB.
+/// The number of audit records of each kind that are retained; older ones are dropped. At about 200 bytes each
+/// they take some 30 MB.
 pub const AUDIT_RECORDS_MAX: u64 = 100_000;
 
-/// How far the audit log may exceed its limit before it is trimmed.
+/// How far a kind of audit record may exceed its limit before it is trimmed.
 pub(crate) const AUDIT_STEP: u64 = 1_000;
 
 /// The size limit of an audit record, which holds a few names and IDs.

@@ -55,7 +55,7 @@ pub use self::{
     zones::ZoneFilter,
 };
 pub(crate) use self::{
-    audit::{audit_page, put as put_audit},
+    audit::{audit_page, copy as copy_audit},
     checkpoint::{Slot, Stored, chunk, stored},
     history::Tables,
     id_filter::IdFilter,
@@ -91,6 +91,7 @@ struct Inner {
     kind: OnceLock<Kind>,
     /// The classifier for indexing records; unset until indexing is enabled.
     facets_of: OnceLock<FacetsOf>,
+    audit_kind_of: OnceLock<audit::KindOf>,
     orders_by_time: AtomicBool,
     id_filter: IdFilter,
     _lock: Arc<DirLock>,
@@ -139,6 +140,7 @@ impl StateStore {
             incoming: AtomicU64::new(0),
             kind: OnceLock::new(),
             facets_of: OnceLock::new(),
+            audit_kind_of: OnceLock::new(),
             orders_by_time: AtomicBool::new(false),
             id_filter: IdFilter::default(),
             _lock: lock,
@@ -171,9 +173,14 @@ impl StateStore {
                 tables.put(records, self.orders_by_time(), &self.inner.id_filter)?;
                 tables.finish()?;
             }
-            put_audit(txn, audited)
+            audit::put(txn, audited, self.inner.audit_kind_of.get().copied())
         })?;
         Ok(failpoint!("storage::state::put")?)
+    }
+
+    /// Gives each kind of audit record its own limit. `kind_of` must be the same on every call.
+    pub fn classify_audit_by(&self, kind_of: audit::KindOf) {
+        self.inner.audit_kind_of.get_or_init(|| kind_of);
     }
 
     /// Returns up to `limit` audit records before index `before`, newest first.

@@ -29,10 +29,10 @@ fn a_typo_among_many_values_gets_a_short_refusal() {
     }
     let run = cluster.stint(&["job", "submit", "deploy", "-p", "host=typo"]);
     assert!(is_short(&run.err), "{run:?}");
-    // A backup first writes the buffered audit records.
+    // A backup first writes the buffered audit records. Its own record is the newest.
     back_up(&cluster, &cluster.dir().join("backup"));
-    let audit = cluster.get_with_retry(0, "/api/v0/audit?limit=1");
-    assert_eq!(audit["records"][0]["result"], "INVALID_PARAMETERS", "{audit}");
+    let audit = cluster.get_with_retry(0, "/api/v0/audit?limit=2");
+    assert_eq!(audit["records"][1]["result"], "INVALID_PARAMETERS", "{audit}");
 }
 
 #[test]

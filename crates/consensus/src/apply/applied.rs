@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use stint_codec::{decode_header, facets_of_job, kind_of_job};
+use stint_codec::{decode_header, facets_of_job, kind_of_audit, kind_of_job};
 use stint_core::{Event, Job, JobId, State};
 use stint_storage::{Audited, Record, StateStore, Store};
 use tokio::sync::{Notify, watch};
@@ -55,6 +55,8 @@ pub(crate) struct Applied {
     pub(super) revision_bytes_left: AtomicU64,
     /// The end of the log when this process opened it.
     pub(super) last_index_at_start: Option<u64>,
+    /// The newest audit record on disk at that time. The entries up to it were logged before the restart.
+    pub(super) last_audited_at_start: Option<u64>,
     /// The total size of the entries applied since startup.
     pub(super) bytes: AtomicU64,
     /// The part of `bytes` that the last checkpoint covers.
@@ -96,6 +98,7 @@ impl Applied {
         observer: Option<Arc<dyn ApplyObserver>>,
     ) -> Result<Self, io::Error> {
         classify_jobs(&store.state).map_err(|error| failure.report("history", &error))?;
+        store.state.classify_audit_by(kind_of_audit);
         super::failed_entry::clear(&store.log)
             .map_err(|error| failure.report("the log", &error))?;
         let view = restore_view(&store, &failure)?;
@@ -104,6 +107,12 @@ impl Applied {
         Ok(Self {
             view: RwLock::new(view),
             last_index_at_start: store.log.last_index(),
+            // A damaged record fails the reads that need it, and must not prevent the start.
+            last_audited_at_start: store
+                .state
+                .audit(None, 1)
+                .ok()
+                .and_then(|it| Some(it.first()?.index)),
             store,
             feed,
             progress,

@@ -9,7 +9,9 @@ use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::{EntryPayload, OptionalSend};
-use stint_codec::{AuditRecord, Origin, decode_audited, encode_audit, shorten_answer, wire_level};
+use stint_codec::{
+    AuditKind, AuditRecord, Origin, decode_audited, encode_audit, shorten_answer, wire_level,
+};
 use stint_core::{ActionName, Command, Event, State, TeamName, Timestamp};
 use stint_failpoint::failpoint;
 use stint_storage::Audited;
@@ -68,11 +70,13 @@ impl StateMachine {
         }
         let mut done = Vec::with_capacity(decoded.len());
         let mut audited = Vec::with_capacity(decoded.len());
+        let mut to_log = Vec::new();
         let mut history_buffer = self.0.lock_buffer_blocking();
         {
             let mut view = self.0.write();
             for (entry, responder, command) in decoded {
-                let apply = || self.apply_entry(&mut view, &entry, command, &mut audited);
+                let apply =
+                    || self.apply_entry(&mut view, &entry, command, &mut audited, &mut to_log);
                 let (answer, events) = guarded(&self.0, &entry, apply)?;
                 let position = Position { index: entry.log_id.index, at: view.state.now() };
                 done.push(PendingResult {
@@ -87,6 +91,10 @@ impl StateMachine {
             history_buffer.count_audited(&audited);
             view.audited.append(&mut audited);
         }
+        to_log
+            .iter()
+            .filter(|it| Some(it.index) > self.0.last_audited_at_start)
+            .for_each(log_audit);
         self.0.work.add(done.iter().map(|entry| &entry.events[..]), bytes);
         failpoint!("consensus::apply::applied")?;
         self.persist(&mut done, &mut history_buffer)?;
@@ -97,13 +105,15 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Applies one entry to the view, and adds its audit record to `audited`.
+    /// Applies one entry to the view, and adds its audit record to `audited`. A record that is also a log line goes
+    /// to `to_log`, because the view is locked.
     fn apply_entry(
         &self,
         view: &mut View,
         entry: &Entry,
         command: Option<(Timestamp, Command, Option<Origin>)>,
         audited: &mut Vec<Audited>,
+        to_log: &mut Vec<AuditRecord>,
     ) -> (Answer, Vec<Event>) {
         let (index, mut answer, mut events) = (entry.log_id.index, None, Vec::new());
         if let Some((at, command, origin)) = command {
@@ -121,6 +131,9 @@ impl StateMachine {
             if let Some(mut audit) = audit {
                 audit.refusal = outcome.reply.as_ref().err().cloned();
                 audited.push(Audited::new(index, team.as_deref(), encode_audit(&audit)));
+                if let AuditKind::Operational | AuditKind::Administrative = AuditKind::of(&audit) {
+                    to_log.push(audit);
+                }
             }
             (answer, events) = (Some(outcome.reply), outcome.events);
         }
@@ -269,6 +282,25 @@ impl RaftStateMachine<Types> for StateMachine {
         let applied = Arc::clone(&self.0);
         blocking(move || current(&applied)).await.map_err(io::Error::other)?
     }
+}
+
+/// Writes an audit record to the replica's own log, which can be collected outside the cluster.
+fn log_audit(record: &AuditRecord) {
+    let AuditRecord { index, origin, operation, object, .. } = record;
+    let Origin { user, token, remote, request_id } = origin;
+    let token_id = token.map(tracing::field::display);
+    let kind = AuditKind::of(record);
+    tracing::info!(
+        index,
+        ?kind,
+        operation,
+        object,
+        user,
+        token_id,
+        remote,
+        request_id,
+        "audit record"
+    );
 }
 
 /// Makes the jobs that ended in an entry visible to readers until they are written to disk.

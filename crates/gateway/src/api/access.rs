@@ -306,8 +306,13 @@ impl Api {
             }
             Some(Credentials { token: PresentedToken::Run(..), .. }) => INVALID_RUN_TOKEN,
         };
-        self.authenticate_locally(&context, credentials.as_ref())
-            .ok_or(ApiError::NotAuthenticated(reason))
+        // A new cluster refuses even its first token until that is committed, which is no cause for alarm.
+        let has_tokens = self.replica.with_state(State::is_closed);
+        let caller = self.authenticate_locally(&context, credentials.as_ref());
+        if let (true, None, Some(sent)) = (has_tokens, &caller, credentials) {
+            self.audit_refused_token(&context, sent.token).await;
+        }
+        caller.ok_or(ApiError::NotAuthenticated(reason))
     }
 
     /// Waits until a running job has a token. Its worker may register that only once the job uses it or is not short.

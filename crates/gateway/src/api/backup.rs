@@ -31,6 +31,9 @@ impl Api {
              use another replica";
             ApiError::TooManyRequests(message.to_owned())
         })?;
+        // Without a quorum, fail before the proposal waits for one too.
+        self.barrier().await?;
+        self.audit_backup(caller).await;
         let backup = self.replica.backup().await.map_err(ApiError::from_read_error)?;
         let (caller, stopping) = (caller.clone(), self.stopping.clone());
         Ok(BackupReader { api: Arc::clone(self), caller, backup, stopping, _permit: permit })

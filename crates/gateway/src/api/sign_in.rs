@@ -18,13 +18,13 @@ use super::access::Auth;
 use super::jobs::expect_done;
 use super::{Api, ApiError, Caller, RequestContext};
 use crate::config::single_sign_on::SingleSignOn;
-use crate::limits::REFUSED_SIGN_INS_PER_HOUR;
+use crate::limits::REFUSALS_AUDITED_PER_HOUR;
 
 /// This replica's single sign-on.
 pub(crate) struct SignIns {
     pub(crate) config: Arc<SingleSignOn>,
     /// An hour since the Unix epoch, and the number of people without a role who signed in during it.
-    refused: Mutex<(u64, u32)>,
+    refused: Mutex<(u64, usize)>,
     /// The latest reports for `stint sso check`, each with the hash of its terminal's secret.
     reports: Mutex<VecDeque<(TokenHash, SignInReport)>>,
 }
@@ -48,7 +48,7 @@ impl SignIns {
         let mut refused = self.refused.lock();
         let before = if refused.0 == hour { refused.1 } else { 0 };
         *refused = (hour, before.saturating_add(1));
-        before < REFUSED_SIGN_INS_PER_HOUR
+        before < REFUSALS_AUDITED_PER_HOUR
     }
 }
 

@@ -1,8 +1,12 @@
 //! The audit table: a bounded record of who changed what, keyed by log index.
 //!
-//! The owner with the most records loses its oldest, so a busy owner cannot evict the records of a quiet one.
+//! Each kind of record has its own limit. Within a kind, the owner with the most records loses its oldest, so a busy
+//! owner cannot evict the records of a quiet one.
+//!
+//! A kind other than zero is stored as a control character before the owner's name, so to earlier versions it is one
+//! more owner. The records that those versions wrote get their kind when they would otherwise be trimmed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checked::{seal, unseal};
 use crate::database::{
@@ -21,6 +25,9 @@ const SHARES: TableDefinition<'_, &[u8], (u64, u64)> = TableDefinition::new("aud
 /// snapshots and backups. This is the key of the highest protobuf field, so the body's decoder skips the name.
 const OWNER_KEY: [u8; 5] = [0xfa, 0xff, 0xff, 0xff, 0x0f];
 
+/// A function that returns the kind of a record from its body. Kinds are below 32, and most records have kind zero.
+pub(super) type KindOf = fn(&[u8]) -> u8;
+
 /// One stored audit record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Audited {
@@ -33,10 +40,8 @@ pub struct Audited {
 impl Audited {
     /// Creates a record that counts towards the share of `owner`, whose name must be shorter than 128 bytes.
     pub fn new(index: u64, owner: Option<&str>, mut body: Vec<u8>) -> Self {
-        if let Some(owner) = owner
-            && let Ok(length) = i8::try_from(owner.len())
-        {
-            body = [&OWNER_KEY[..], &length.to_be_bytes(), owner.as_bytes(), &body].concat();
+        if let Some(owner) = owner {
+            body = with_owner(owner.as_bytes(), &body);
         }
         Self { index, body }
     }
@@ -53,20 +58,60 @@ struct Share {
 type Shares = BTreeMap<Vec<u8>, Share>;
 type Records<'txn> = Table<'txn, u64, &'static [u8]>;
 
-/// Inserts or replaces records, and trims those beyond the limit.
-pub(crate) fn put(txn: &WriteTransaction, audited: &[Audited]) -> Result<(), Fault> {
+/// Inserts or replaces records, and trims each kind that is beyond the limit.
+pub(super) fn put(
+    txn: &WriteTransaction,
+    audited: &[Audited],
+    kind_of: Option<KindOf>,
+) -> Result<(), Fault> {
+    if audited.is_empty() {
+        return Ok(());
+    }
+    let kind_of = kind_of.unwrap_or(|_| 0);
+    change(txn, |table, shares| {
+        for Audited { index, body } in audited {
+            insert(table, shares, *index, with_kind(body, kind_of).as_ref().unwrap_or(body))?;
+        }
+        let kinds: BTreeSet<_> = shares.keys().map(|owner| stored_kind(owner)).collect();
+        kinds.into_iter().try_for_each(|kind| trim(table, shares, kind, kind_of))
+    })
+}
+
+/// Inserts the records of another state file unchanged. That file has already applied the limits.
+pub(crate) fn copy(txn: &WriteTransaction, audited: &[Audited]) -> Result<(), Fault> {
     if audited.is_empty() {
         return Ok(());
     }
     change(txn, |table, shares| {
-        for Audited { index, body } in audited {
-            let old = table.insert(index, seal(&index.to_be_bytes(), body).as_slice())?;
-            let share = shares.entry(owner_of(body).to_vec()).or_default();
-            share.count += u64::from(old.is_none());
-            share.start = share.start.min(*index);
-        }
-        trim(table, shares)
+        audited.iter().try_for_each(|it| insert(table, shares, it.index, &it.body))
     })
+}
+
+fn insert(
+    table: &mut Records<'_>,
+    shares: &mut Shares,
+    index: u64,
+    body: &[u8],
+) -> Result<(), Fault> {
+    let old = table.insert(index, seal(&index.to_be_bytes(), body).as_slice())?;
+    if let Some(share) = old.and_then(|old| shares.get_mut(stored_owner(index, old.value()))) {
+        share.count = share.count.saturating_sub(1);
+    }
+    let share = shares.entry(owner_of(body).to_vec()).or_default();
+    share.count += 1;
+    share.start = share.start.min(index);
+    Ok(())
+}
+
+/// Adds the kind to a body's owner. Returns `None` if the kind is zero, or is already there.
+fn with_kind(body: &[u8], kind_of: KindOf) -> Option<Vec<u8>> {
+    let (owner, rest) = split_owner(body).unwrap_or((&[], body));
+    let kind = kind_of(rest);
+    (kind != 0 && stored_kind(owner) == 0).then(|| with_owner(&[&[kind], owner].concat(), rest))
+}
+
+fn stored_kind(owner: &[u8]) -> u8 {
+    owner.first().copied().filter(u8::is_ascii_control).unwrap_or(0)
 }
 
 /// Changes the records and their shares together. No share is stored until a record has an owner.
@@ -95,23 +140,32 @@ fn change(
     Ok(())
 }
 
-/// Trims in steps, so that most batches remove nothing.
-fn trim(table: &mut Records<'_>, shares: &mut Shares) -> Result<(), Fault> {
-    let count = table.len()?;
+/// Trims one kind in steps, so that most batches remove nothing.
+fn trim(
+    table: &mut Records<'_>,
+    shares: &mut Shares,
+    kind: u8,
+    kind_of: KindOf,
+) -> Result<(), Fault> {
+    let of_kind = shares.iter().filter(|(owner, _)| stored_kind(owner) == kind);
+    let count = of_kind.map(|(_, share)| share.count).fold(0, u64::saturating_add);
     if count < AUDIT_RECORDS_MAX + AUDIT_STEP {
         return Ok(());
     }
-    let has_owners = shares.len() > 1;
     for _ in AUDIT_RECORDS_MAX..count {
-        let Some((owner, share)) = shares.iter_mut().max_by_key(|(_, share)| share.count) else {
+        let of_kind = shares.iter_mut().filter(|(owner, _)| stored_kind(owner) == kind);
+        let Some((owner, share)) = of_kind.max_by_key(|(_, share)| share.count) else { break };
+        let Some(index) = oldest_of(table, owner, share.start)? else {
+            // The count was wrong, for example because of a damaged record.
+            share.count = 0;
             break;
         };
-        share.count = share.count.saturating_sub(1);
-        if has_owners && let Some(index) = oldest_of(table, owner, share.start)? {
-            table.remove(index)?;
-            share.start = index;
-        } else {
-            table.pop_first()?;
+        (share.count, share.start) = (share.count.saturating_sub(1), index);
+        let kept = table
+            .remove(index)?
+            .and_then(|old| with_kind(unseal(&index.to_be_bytes(), old.value())?, kind_of));
+        if let Some(body) = kept {
+            insert(table, shares, index, &body)?;
         }
     }
     Ok(())
@@ -132,8 +186,19 @@ fn stored_owner(index: u64, sealed: &[u8]) -> &[u8] {
 }
 
 fn owner_of(body: &[u8]) -> &[u8] {
-    let named = body.strip_prefix(&OWNER_KEY).and_then(<[u8]>::split_first);
-    named.and_then(|(length, rest)| rest.get(..usize::from(*length))).unwrap_or_default()
+    split_owner(body).unwrap_or_default().0
+}
+
+/// Prepends an owner to a body. A length above 127 would need a second byte, so the name is cut there.
+fn with_owner(owner: &[u8], body: &[u8]) -> Vec<u8> {
+    let length = u8::try_from(owner.len()).unwrap_or(u8::MAX).min(127);
+    let owner = owner.get(..usize::from(length)).unwrap_or(owner);
+    [&OWNER_KEY[..], &[length], owner, body].concat()
+}
+
+fn split_owner(body: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = body.strip_prefix(&OWNER_KEY)?.split_first()?;
+    rest.split_at_checked(usize::from(*length))
 }
 
 pub(super) fn count_of(txn: &ReadTransaction, owner: &str) -> Result<u64, Fault> {
@@ -202,6 +267,7 @@ fn decode(
 mod tests {
     use super::super::tests::fresh;
     use super::*;
+    use crate::StateStore;
 
     fn audited(index: u64) -> Audited {
         Audited { index, body: index.to_le_bytes().to_vec() }
@@ -224,7 +290,7 @@ mod tests {
         let end = AUDIT_RECORDS_MAX + AUDIT_STEP;
         let all: Vec<_> = (0..end - 1).map(audited).collect();
         state.put_batch(&[], &all).unwrap();
-        let count = |state: &crate::StateStore| state.audit(None, usize::MAX).unwrap().len();
+        let count = |state: &StateStore| state.audit(None, usize::MAX).unwrap().len();
         assert_eq!(u64::try_from(count(&state)), Ok(end - 1));
         state.put_batch(&[], &[audited(end)]).unwrap();
         assert_eq!(u64::try_from(count(&state)), Ok(AUDIT_RECORDS_MAX));
@@ -244,5 +310,70 @@ mod tests {
         }
         let oldest = state.audit(Some(2 * AUDIT_STEP + 3), 5).unwrap();
         assert_eq!(oldest[1..], quiet);
+    }
+
+    /// Returns a record whose last byte is its kind.
+    fn of_kind(index: u64, owner: Option<&str>, kind: u8) -> Audited {
+        Audited::new(index, owner, vec![kind])
+    }
+
+    fn by_last_byte(body: &[u8]) -> u8 {
+        body[body.len() - 1]
+    }
+
+    /// Writes enough records of one kind and owner to be trimmed.
+    fn flood(state: &StateStore, first: u64, owner: Option<&str>, kind: u8) {
+        let indexes = first..first + AUDIT_RECORDS_MAX + AUDIT_STEP;
+        let all: Vec<_> = indexes.map(|index| of_kind(index, owner, kind)).collect();
+        state.put_batch(&[], &all).unwrap();
+    }
+
+    fn indexes(state: &StateStore, before: Option<u64>) -> Vec<u64> {
+        state.audit(before, usize::MAX).unwrap().iter().map(|it| it.index).collect()
+    }
+
+    #[test]
+    fn a_flood_evicts_only_its_own_kind_and_owner() {
+        let (_temp, state) = fresh();
+        state.classify_audit_by(by_last_byte);
+        let quiet = [of_kind(1, None, 3), of_kind(2, Some("busy"), 3), of_kind(3, None, 2)];
+        state.put_batch(&[], &quiet).unwrap();
+        flood(&state, 1_000_000, None, 0);
+        flood(&state, 2_000_000, Some("busy"), 2);
+        assert_eq!(indexes(&state, Some(1_000_000)), [3, 2, 1]);
+        assert_eq!(u64::try_from(indexes(&state, None).len()), Ok(2 * AUDIT_RECORDS_MAX + 2));
+    }
+
+    #[test]
+    fn records_without_a_stored_kind_are_protected() {
+        let (_temp, state) = fresh();
+        let old = [of_kind(1, None, 3), of_kind(2, None, 0), of_kind(3, None, 3)];
+        state.put_batch(&[], &old).unwrap();
+        state.classify_audit_by(by_last_byte);
+        // A restart applies the last entries again.
+        state.put_batch(&[], &old[2..]).unwrap();
+        flood(&state, 10, None, 0);
+        assert_eq!(indexes(&state, Some(10)), [3, 1]);
+        assert_eq!(state.audit_count("\u{3}").unwrap(), 2);
+    }
+
+    #[test]
+    fn a_full_log_survives_a_snapshot_and_a_rewrite() {
+        let ((_temp, state), (_other_temp, other)) = (fresh(), fresh());
+        state.put_batch(&[], &[of_kind(1, None, 3)]).unwrap();
+        state.classify_audit_by(by_last_byte);
+        flood(&state, 10, None, 0);
+        let more = (0..2 * AUDIT_STEP).map(|n| of_kind(1_000_000 + n, None, 2));
+        state.put_batch(&[], &more.collect::<Vec<_>>()).unwrap();
+        state.write_checkpoint(1, b"header", std::iter::empty()).unwrap();
+        let (mut reader, mut writer) =
+            (state.snapshot().unwrap().unwrap(), other.receive().unwrap());
+        while let Some(frame) = reader.next_frame().unwrap() {
+            writer.write_frame(&frame).unwrap();
+        }
+        other.install(writer.finish().unwrap()).unwrap();
+        assert!(other.shrink(|| true).unwrap());
+        assert!(indexes(&other, None) == indexes(&state, None), "the copy has other records");
+        assert_eq!(indexes(&other, Some(10)), [1]);
     }
 }

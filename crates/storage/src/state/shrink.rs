@@ -16,8 +16,8 @@ use crate::state::snapshot::Incoming;
 use crate::{Error, Record, StateStore};
 
 use super::{
-    INCOMING, IdFilter, Location, Slot, Tables, audit, audit_page, checkpoint, create, garbage,
-    page, put_audit, records, stats,
+    INCOMING, IdFilter, Location, Slot, Tables, audit, audit_page, checkpoint, copy_audit, create,
+    garbage, page, records, stats,
 };
 
 /// A rewrite in progress.
@@ -152,7 +152,7 @@ impl Copy<'_> {
         let after = self.audit_copied;
         let audited = self.old.read(|txn| audit_page(txn, after, SHRINK_STEP_BYTES))?;
         if !audited.is_empty() {
-            self.new.database().write(Commit::Durable, |txn| put_audit(txn, &audited))?;
+            self.new.database().write(Commit::Durable, |txn| copy_audit(txn, &audited))?;
         }
         self.audit_copied = audited.last().map(|last| last.index).or(after);
         let bytes: usize = audited.iter().map(|audited| audited.body.len()).sum();

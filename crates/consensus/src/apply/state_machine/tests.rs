@@ -1,10 +1,11 @@
-//! Tests that a bug in applying one entry is reported, and damages neither the checkpoint nor history.
+//! Tests that a bug in applying one entry is reported, and damages neither the checkpoint nor history. Also tests which
+//! audit records the applier keeps.
 
 use openraft::RaftSnapshotBuilder as _;
 use openraft::vote::RaftLeaderId as _;
-use stint_codec::{decode_job, encode_command, stamp, with_origin};
-use stint_core::{JobId, JobSpec, NewJob, Status, WorkerId};
-use stint_storage::{Identity, RECORD_BYTES_MAX, Store};
+use stint_codec::{decode_audit, decode_job, encode_command, stamp, with_origin};
+use stint_core::{JobId, JobSpec, NewJob, Status, TokenHash, WorkerId};
+use stint_storage::{AUDIT_RECORDS_MAX, Identity, RECORD_BYTES_MAX, Store};
 use tempfile::TempDir;
 
 use super::*;
@@ -37,11 +38,14 @@ fn open(panics_at: u64, memory: Memory) -> (TempDir, StateMachine) {
 }
 
 fn apply(machine: &StateMachine, index: u64, command: &Command) -> Result<(), io::Error> {
+    machine.apply_batch(vec![Ok((entry(index, command), None))])
+}
+
+fn entry(index: u64, command: &Command) -> Entry {
     let origin = Origin { user: "ann".to_owned(), ..Origin::default() };
     let bytes = stamp(Timestamp::from_ms(index), &with_origin(&encode_command(command), &origin));
     let log_id = LogId::new(LeaderId::new(1, 7), index);
-    let entry = Entry { log_id, payload: EntryPayload::Normal(Payload(bytes)) };
-    machine.apply_batch(vec![Ok((entry, None))])
+    Entry { log_id, payload: EntryPayload::Normal(Payload(bytes)) }
 }
 
 fn submit() -> Command {
@@ -52,6 +56,18 @@ fn submit() -> Command {
 async fn checkpoint(machine: &StateMachine) -> Option<u64> {
     let snapshot = Checkpointer(Arc::clone(&machine.0)).build_snapshot().await.unwrap();
     snapshot.meta.last_log_id.map(|id| id.index)
+}
+
+#[test]
+fn routine_work_evicts_no_administrative_record() {
+    let (_dir, machine) = open(0, Memory::default());
+    apply(&machine, 1, &Command::ResetAdmin { hash: TokenHash([1; 32]) }).unwrap();
+    let indexes = 2..AUDIT_RECORDS_MAX + 2_000;
+    let cancels = indexes.map(|index| Ok((entry(index, &Command::Cancel { job: JOB }), None)));
+    machine.apply_batch(cancels.collect()).unwrap();
+    let oldest = machine.0.store.state.audit(Some(1_000), 5).unwrap();
+    let operation = |it: &Audited| decode_audit(it.index, &it.body).unwrap().operation;
+    assert_eq!(oldest.iter().map(operation).collect::<Vec<_>>(), ["ResetAdmin"]);
 }
 
 #[test]

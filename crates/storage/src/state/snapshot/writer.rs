@@ -7,7 +7,7 @@ use stint_failpoint::failpoint;
 use crate::database::{Commit, Database};
 use crate::directory::{check_free_space, remove_file};
 use crate::limits::RECEIVE_STEP_BYTES;
-use crate::state::{FacetsOf, IdFilter, Kind, Slot, Tables, put_audit, put_stats};
+use crate::state::{FacetsOf, IdFilter, Kind, Slot, Tables, copy_audit, put_stats};
 use crate::{Audited, CheckpointHeader, Error, Record, StatsRow};
 
 use super::decoder::{SnapshotDecoder, SnapshotItem, bad};
@@ -188,7 +188,7 @@ impl SnapshotWriter {
             tables.put(&records, self.decoder.orders_by_time(), &self.id_filter)?;
             tables.finish_copy()?;
             put_stats(txn, &stats)?;
-            put_audit(txn, &audited)
+            copy_audit(txn, &audited)
         })
     }
 }
