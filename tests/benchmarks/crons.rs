@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::thread;
 use std::time::Duration;
 
-use chrono::{DateTime, Timelike as _, Utc};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use stint_core::TickOutcome;
 
@@ -110,13 +110,9 @@ fn throughput_of_crons_due_in_the_same_second() {
     let recorder = TickRecorder::watch(&cluster.addresses());
     // Creating the crons is slow on some machines, so schedule their common tick for after they all exist.
     create_crons(&cluster, count, "0 0 0 1 1 *");
-    let due = DateTime::<Utc>::from(std::time::SystemTime::now());
-    let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("out of range") / 50);
-    create_crons(
-        &cluster,
-        count,
-        &format!("{} {} {} * * *", due.second(), due.minute(), due.hour()),
-    );
+    let due = Timestamp::now();
+    let due = due + SignedDuration::from_secs(5 + i64::try_from(count).expect("out of range") / 50);
+    create_crons(&cluster, count, &due.strftime("%-S %-M %-H * * *").to_string());
     let ticks = wait_for("all crons to fire", || {
         let ticks = recorder.events();
         if ticks.len() == count { Ok(ticks) } else { Err(ticks.len()) }

@@ -1,9 +1,9 @@
 //! The v0 API as existing scripts use it: the example from its troubleshooting page, and a scheduled job.
 
 use std::fs;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use jiff::Timestamp;
 use serde_json::json;
 
 use crate::support::records::parse_time;
@@ -101,8 +101,7 @@ fn unplaceable_job_reports_a_reason_and_blocks_no_other() {
 #[test]
 fn scheduled_job_does_not_start_early() {
     let cluster = Cluster::start(&Options::default());
-    let scheduled_at = DateTime::<Utc>::from(SystemTime::now() + Duration::from_secs(2));
-    let scheduled_at = scheduled_at.to_rfc3339_opts(SecondsFormat::Millis, true);
+    let scheduled_at = format!("{:.3}", Timestamp::now() + Duration::from_secs(2));
     let id = cluster.submit(0, &json!({"action": "noop", "scheduledAt": scheduled_at}).to_string());
     let job = cluster.wait_for_status(0, &id, "done");
     let started = parse_time(&job["attempts"][0]["startedAt"]);

@@ -151,14 +151,14 @@ fn backfill_skips_a_live_tick_with_jitter() {
         cluster.list(0, "action=noop&status=done")?.pop().ok_or("no job".to_owned())
     });
     assert_eq!(job["parameters"]["at"], job["cronTick"]);
-    let tick = chrono::DateTime::parse_from_rfc3339(text(&job["cronTick"])).unwrap();
-    let day = (tick + chrono::Duration::hours(14)).date_naive().to_string();
+    let tick: jiff::Timestamp = text(&job["cronTick"]).parse().unwrap();
+    let day = (tick + jiff::SignedDuration::from_hours(14)).strftime("%F").to_string();
     assert_eq!(job["scheduledDate"], day);
 
     // Only this tick remains in the schedule, so that the dry run reaches it.
-    let only = tick.format("%-S %-M %-H * * *").to_string();
+    let only = tick.strftime("%-S %-M %-H * * *").to_string();
     cluster.stint_ok(&["cron", "set", "noop", &only, "--jitter", "900ms"]);
-    let day = tick.date_naive().to_string();
+    let day = tick.strftime("%F").to_string();
     let plan = cluster.stint_json(&[
         "cron",
         "backfill",

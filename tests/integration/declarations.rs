@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use chrono::{DateTime, TimeDelta, Utc};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::support::cluster::path;
@@ -143,7 +143,8 @@ only = ["closed"]
 fn calendar_days_skip_ticks_with_a_reason() {
     let cluster = Cluster::start(&Options::one_replica());
     cluster.wait_for_newest_level();
-    let day = |days: i64| (Utc::now() + TimeDelta::days(days)).format("%Y%m%d");
+    let day =
+        |days: i64| (Timestamp::now() + SignedDuration::from_hours(days * 24)).strftime("%Y%m%d");
     // Span several days, so that the test works at any time of day.
     let save = |first: i64, end: i64| {
         let event = format!(
@@ -168,9 +169,12 @@ fn calendar_days_skip_ticks_with_a_reason() {
     };
     let open = wait("open", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(2));
     assert_eq!((&open["fired"], &open["except"]), (&json!(0), &json!(["closed"])));
-    let next: DateTime<Utc> =
+    let next: Timestamp =
         open["nextRun"].as_str().expect("invalid time").parse().expect("invalid time");
-    assert!(next > Utc::now() + TimeDelta::hours(23), "{next} is on an excluded day");
+    assert!(
+        next > Timestamp::now() + SignedDuration::from_hours(23),
+        "{next} is on an excluded day"
+    );
     let closed = wait("closed", &|cron| cron["fired"].as_u64() >= Some(2));
     assert_eq!(closed["skipped"], json!({}));
 

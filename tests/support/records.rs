@@ -6,7 +6,6 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use chrono::{DateTime, Utc};
 use serde_json::Value;
 use stint_checkers::{
     Call, CallKind, CallResult, DURABILITY, Entry, FinalJob, HeldLease, History, JobResponse, KEY,
@@ -33,8 +32,8 @@ pub(crate) fn job_id_of(job: &Value) -> JobId {
 
 /// Converts an API timestamp to Unix milliseconds.
 pub(crate) fn unix_ms(text: &str) -> u64 {
-    let at: DateTime<Utc> = text.parse().expect("invalid time");
-    u64::try_from(at.timestamp_millis()).expect("time out of range")
+    let at: jiff::Timestamp = text.parse().expect("invalid time");
+    u64::try_from(at.as_millisecond()).expect("time out of range")
 }
 
 /// Returns the test's own wall clock time in Unix milliseconds.

@@ -5,13 +5,14 @@
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
-use chrono::{
-    DateTime, Days, MappedLocalTime, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone as _,
-    Utc,
-};
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::{AmbiguousOffset, Offset};
 use stint_client::Timestamp;
 use stint_core::Timeout;
 use stint_schedule::Zone;
+
+const EPOCH: DateTime = Date::constant(1970, 1, 1).at(0, 0, 0, 0);
 
 /// Formats a time as RFC 3339 with the local offset, or `Z` if that is zero.
 pub fn full(at: &Timestamp) -> String {
@@ -22,8 +23,7 @@ pub fn full(at: &Timestamp) -> String {
 pub fn with_milliseconds(at: &Timestamp) -> String {
     // Each line of a job's output gets here.
     static ZONE: LazyLock<Zone> = LazyLock::new(Zone::system);
-    let second = in_zone(at, &ZONE, "%Y-%m-%dT%H:%M:%S");
-    format!("{second}.{:03}{}", at.nanos / 1_000_000, in_zone(at, &ZONE, "%:z"))
+    in_zone(at, &ZONE, "%Y-%m-%dT%H:%M:%S%.3f%:z")
 }
 
 /// Formats a time in twelve characters: `Dec 23 14:05`, or `Dec 23  2025` for another year.
@@ -73,10 +73,32 @@ fn brief_in(at: &Timestamp, zone: &Zone, now: Timestamp) -> String {
     in_zone(at, zone, if is_this_year { "%b %d %H:%M" } else { "%b %d  %Y" })
 }
 
+/// Formats a time in `zone`, or in UTC if its local year is after 9999.
 fn in_zone(at: &Timestamp, zone: &Zone, format: &str) -> String {
-    let nanos = u32::try_from(at.nanos).unwrap_or_default();
-    let time = DateTime::from_timestamp(at.seconds, nanos);
-    time.map_or_else(|| at.to_string(), |time| time.with_timezone(zone).format(format).to_string())
+    let Some(local) = local_time(at, zone) else { return at.to_string() };
+    // RFC 3339 has no seconds in an offset.
+    let offset = zone.offset(at.seconds);
+    let (sign, minutes) =
+        (if offset.is_negative() { '-' } else { '+' }, (offset.as_secs().abs() + 30) / 60);
+    let offset = format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60);
+    local.strftime(&format.replace("%.f", fraction(local)).replace("%:z", &offset)).to_string()
+}
+
+/// Returns the format of 0, 3, 6 or 9 fractional digits, as in the API's JSON.
+fn fraction(time: DateTime) -> &'static str {
+    match (time.millisecond(), time.microsecond(), time.nanosecond()) {
+        (0, 0, 0) => "",
+        (_, 0, 0) => "%.3f",
+        (_, _, 0) => "%.6f",
+        _ => "%.9f",
+    }
+}
+
+fn local_time(at: &Timestamp, zone: &Zone) -> Option<DateTime> {
+    let nanos = SignedDuration::from_nanos(at.nanos.max(0).into());
+    let since =
+        SignedDuration::from_secs(at.seconds).checked_add(nanos + zone.offset(at.seconds))?;
+    EPOCH.checked_add(since).ok()
 }
 
 fn parse_time(
@@ -86,17 +108,18 @@ fn parse_time(
     now: Timestamp,
 ) -> Result<Timestamp, String> {
     let text = &stint_text::pasted_value(text);
-    let now = DateTime::from_timestamp(now.seconds, 0).unwrap_or_default();
+    let now = Timestamp { nanos: 0, ..now };
     if let Ok(Some(span)) = Timeout::parse(text) {
-        let span =
-            i64::try_from(span.span().as_ms()).map_or(TimeDelta::MAX, TimeDelta::milliseconds);
+        let span = SignedDuration::from_millis(span.span().as_ms().try_into().unwrap_or(i64::MAX));
+        let now = local_time(&now, &Zone::UTC).unwrap_or(EPOCH);
         let at = match direction {
-            Direction::Past => now.checked_sub_signed(span).map(|at| at.max(DateTime::UNIX_EPOCH)),
-            Direction::Future => now.checked_add_signed(span),
+            Direction::Past => Ok(now.saturating_sub(span).max(EPOCH)),
+            Direction::Future => now.checked_add(span),
         };
-        return at.map(timestamp).ok_or_else(|| format!("the duration \"{text}\" is out of range"));
+        let at = at.map_err(|_| format!("the duration \"{text}\" is out of range"))?;
+        return Ok(timestamp(at, Offset::UTC));
     }
-    let Some(wall_clock) = wall_clock(text, direction, now.with_timezone(zone).naive_local())
+    let Some(wall_clock) = wall_clock(text, direction, local_time(&now, zone).unwrap_or(EPOCH))
     else {
         // A time with an offset or `Z` does not depend on the local zone.
         return stint_text::normalize_offset(text).parse().map_err(|_| {
@@ -105,39 +128,44 @@ fn parse_time(
                 .to_owned()
         });
     };
-    match zone.from_local_datetime(&wall_clock) {
+    match zone.rules().to_ambiguous_timestamp(wall_clock).offset() {
         // A time that occurs twice when the clocks go back means the first occurrence.
-        MappedLocalTime::Single(at) | MappedLocalTime::Ambiguous(at, _) => {
-            Ok(timestamp(at.to_utc()))
+        AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Fold { before: offset, .. } => {
+            Ok(timestamp(wall_clock, offset))
         }
-        MappedLocalTime::None => Err(format!(
-            "{wall_clock} does not exist in {} because the clocks go forward; use a later time",
+        AmbiguousOffset::Gap { .. } => Err(format!(
+            "{} does not exist in {} because the clocks go forward; use a later time",
+            wall_clock.strftime(&format!("%F %T{}", fraction(wall_clock))),
             zone.name().unwrap_or("your time zone")
         )),
     }
 }
 
 /// Parses a wall-clock time without a zone.
-fn wall_clock(text: &str, direction: Direction, now: NaiveDateTime) -> Option<NaiveDateTime> {
+fn wall_clock(text: &str, direction: Direction, now: DateTime) -> Option<DateTime> {
+    // jiff refuses digits beyond nanoseconds, and reads a leap second as the one before it.
+    let (whole, digits) = text.split_once('.').unwrap_or((text, ""));
+    let extra = digits.get(9..).filter(|extra| extra.bytes().all(|byte| byte.is_ascii_digit()));
+    let text = text.strip_suffix(extra.unwrap_or_default())?;
+    let leap = SignedDuration::from_secs(whole.ends_with(":60").into());
     let both = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%dT%H:%M"];
-    let both = both.iter().find_map(|form| NaiveDateTime::parse_from_str(text, form).ok());
-    let date = || NaiveDate::parse_from_str(text, "%Y-%m-%d").ok();
-    if let Some(wall_clock) = both.or_else(|| date().map(|date| date.and_time(NaiveTime::MIN))) {
-        return Some(wall_clock);
+    let both = both.iter().find_map(|form| DateTime::strptime(form, text).ok());
+    if let Some(wall_clock) = both.or_else(|| Date::strptime("%F", text).ok().map(DateTime::from)) {
+        return Some(wall_clock.saturating_add(leap));
     }
-    let time = ["%H:%M", "%H:%M:%S"];
-    let time = time.iter().find_map(|form| NaiveTime::parse_from_str(text, form).ok())?;
-    let today = now.date().and_time(time);
+    let time = ["%H:%M", "%H:%M:%S"].iter().find_map(|form| Time::strptime(form, text).ok())?;
+    let today = now.date().to_datetime(time).saturating_add(leap);
     match direction {
-        Direction::Future if today <= now => today.checked_add_days(Days::new(1)),
-        Direction::Past if today > now => today.checked_sub_days(Days::new(1)),
+        Direction::Future if today <= now => today.tomorrow().ok(),
+        Direction::Past if today > now => today.yesterday().ok(),
         Direction::Future | Direction::Past => Some(today),
     }
 }
 
-fn timestamp(at: DateTime<Utc>) -> Timestamp {
-    let nanos = i32::try_from(at.timestamp_subsec_nanos()).unwrap_or_default();
-    Timestamp { seconds: at.timestamp(), nanos }
+fn timestamp(local: DateTime, offset: Offset) -> Timestamp {
+    let nanos = local.subsec_nanosecond();
+    let whole = local.duration_since(EPOCH) - SignedDuration::from_nanos(nanos.into());
+    Timestamp { seconds: whole.as_secs() - i64::from(offset.seconds()), nanos }
 }
 
 #[cfg(test)]
@@ -163,6 +191,9 @@ mod tests {
             ("2026-12-24T09:00:00+0100", "2026-12-24T08:00:00Z"),
             ("2026-12-24 09:00 -0330", "2026-12-24T12:30:00Z"),
             ("2026-12-24 09:00:00+02", "2026-12-24T07:00:00Z"),
+            ("2026-1-5 9:00:00.1234567891", "2026-01-05T08:00:00.123456789Z"),
+            ("2017-01-01 00:59:60", "2017-01-01T00:00:00Z"),
+            ("9999-12-31 23:59:59", "9999-12-31T22:59:59Z"),
             // This time occurs twice, and the first is used.
             ("2026-10-25 02:30", "2026-10-25T00:30:00Z"),
         ] {
@@ -206,6 +237,9 @@ mod tests {
             ("2026-07-01T23:30:00.250Z", "2026-07-02T01:30:00.250+02:00", "Jul 02 01:30"),
             ("2025-12-31T23:30:00Z", "2026-01-01T00:30:00+01:00", "Jan 01 00:30"),
             ("2025-12-31T10:00:00Z", "2025-12-31T11:00:00+01:00", "Dec 31  2025"),
+            ("2026-01-01T00:00:00.000010Z", "2026-01-01T01:00:00.000010+01:00", "Jan 01 01:00"),
+            ("9999-12-31T22:59:59Z", "9999-12-31T23:59:59+01:00", "Dec 31  9999"),
+            ("9999-12-31T23:59:59Z", "9999-12-31T23:59:59Z", "9999-12-31T23:59:59Z"),
         ] {
             let time = at.parse().expect("a time");
             assert_eq!(full_in(&time, &berlin), full);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::NaiveDate;
+use jiff::civil::Date;
 use stint_core::{
     ActionName, CronKey, CronPolicy, JobOptions, Parameters, Rule, RuleKey, SET_DEFAULT,
     ScheduleName, SetName, TeamName,
@@ -93,9 +93,9 @@ pub struct Schedule {
 /// A set of days, such as holidays.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Calendar {
-    pub dates: BTreeSet<NaiveDate>,
+    pub dates: BTreeSet<Date>,
     /// The names of the events on each day, if the days come from an iCalendar file. The cluster does not keep them.
-    pub events: BTreeMap<NaiveDate, Vec<String>>,
+    pub events: BTreeMap<Date, Vec<String>>,
     /// Warnings from reading that file.
     pub warnings: Vec<String>,
 }

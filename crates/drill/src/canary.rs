@@ -7,7 +7,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use chrono::{DateTime, Datelike, Timelike, Utc};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use serde_json::json;
 use stint_client::{Client, Error, v0};
 
@@ -59,13 +61,13 @@ schedules = [{{ schedule = "{schedule}", missed = "all" }}]
     }
 
     fn schedule(&self) -> String {
-        let field = |of: fn(&DateTime<Utc>) -> u32| {
+        let field = |of: fn(DateTime) -> i8| {
             let hours = self.created / 3_600..=self.expires / 3_600;
-            let times = hours.filter_map(|hour| DateTime::from_timestamp(hour * 3_600, 0));
-            let values: BTreeSet<_> = times.map(|time| of(&time)).collect();
-            values.iter().map(u32::to_string).collect::<Vec<_>>().join(",")
+            let times = hours.filter_map(|hour| Timestamp::from_second(hour * 3_600).ok());
+            let values: BTreeSet<_> = times.map(|time| of(Offset::UTC.to_datetime(time))).collect();
+            values.iter().map(i8::to_string).collect::<Vec<_>>().join(",")
         };
-        let [hours, days, months] = [Timelike::hour, Datelike::day, Datelike::month].map(field);
+        let [hours, days, months] = [DateTime::hour, DateTime::day, DateTime::month].map(field);
         format!("*/{TICK_SECONDS} * {hours} {days} {months} *")
     }
 

@@ -1,8 +1,10 @@
 //! A cron expression as a set of wall-clock times, searched with the `cron` crate.
 
+use std::iter::successors;
 use std::str::FromStr as _;
 
-use chrono::{Datelike as _, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime, Time};
 
 use crate::dates::DateRange;
 use crate::error::{ScheduleError, truncated};
@@ -42,6 +44,8 @@ struct Dates {
 
 /// Within 28 years each date falls on each weekday, provided that every fourth year is a leap year.
 const CYCLE_DAYS: usize = 28 * 366;
+
+const EPOCH: DateTime = Date::constant(1970, 1, 1).at(0, 0, 0, 0);
 
 impl Calendar {
     /// Parses six fields, seconds first.
@@ -91,7 +95,7 @@ impl Calendar {
     }
 
     /// Returns the first matching time after `after`, or `None` if there is none before the calendar ends.
-    pub(crate) fn next(&self, after: NaiveDateTime) -> Option<NaiveDateTime> {
+    pub(crate) fn next(&self, after: DateTime) -> Option<DateTime> {
         if let Some(shifted) = &self.shifted {
             return shifted.next(self, after);
         }
@@ -103,11 +107,11 @@ impl Calendar {
             if date == time.date() {
                 return Some(time);
             }
-            after = date.and_time(NaiveTime::MIN) - TimeDelta::seconds(1);
+            after = DateTime::from(date) - SignedDuration::from_secs(1);
         }
     }
 
-    pub(crate) fn contains(&self, time: NaiveDateTime) -> bool {
+    pub(crate) fn contains(&self, time: DateTime) -> bool {
         if let Some(shifted) = &self.shifted {
             return shifted.contains(self, time);
         }
@@ -115,7 +119,7 @@ impl Calendar {
     }
 
     /// Like [`Self::contains`], before any shift.
-    fn names(&self, time: NaiveDateTime) -> bool {
+    fn names(&self, time: DateTime) -> bool {
         self.range.has(time.date()) && self.branches.iter().any(|branch| branch.contains(time))
     }
 
@@ -153,42 +157,55 @@ impl Branch {
         Ok(Self { times, dates: (!is_plain).then_some(dates) })
     }
 
-    fn next(&self, after: NaiveDateTime) -> Option<NaiveDateTime> {
+    fn next(&self, after: DateTime) -> Option<DateTime> {
         let mut after = after;
         // `parse` has checked that some date matches, so this rejects at most the days of a few months.
         loop {
-            let time = self.times.after(&after.and_utc()).next()?.naive_utc();
+            let second = self.times.after(&for_cron(after)?).next()?.timestamp();
+            let time = EPOCH.checked_add(SignedDuration::from_secs(second)).ok()?;
             if self.matches_date(time.date()) {
                 return Some(time);
             }
-            after = time.date().and_hms_opt(23, 59, 59)?;
+            after = time.date().at(23, 59, 59, 0);
         }
     }
 
-    fn contains(&self, time: NaiveDateTime) -> bool {
-        self.times.includes(time.and_utc()) && self.matches_date(time.date())
+    fn contains(&self, time: DateTime) -> bool {
+        for_cron(time).is_some_and(|time| self.times.includes(time))
+            && self.matches_date(time.date())
     }
 
-    fn matches_date(&self, date: NaiveDate) -> bool {
+    fn matches_date(&self, date: Date) -> bool {
         self.dates.as_ref().is_none_or(|dates| dates.matches(date))
     }
 }
 
 impl Dates {
-    fn matches(&self, date: NaiveDate) -> bool {
-        let has = |values: &Values, value: u32| {
-            u8::try_from(value).is_ok_and(|value| values.contains(value))
+    fn matches(&self, date: Date) -> bool {
+        let has = |values: &Values, value: i8| {
+            values.contains(value.cast_unsigned())
                 || values.month_days.iter().any(|month_day| month_day.falls_on(date))
         };
-        has(&self.days, date.day()) && has(&self.weekdays, date.weekday().num_days_from_sunday())
+        has(&self.days, date.day()) && has(&self.weekdays, date.weekday().to_sunday_zero_offset())
     }
 
     /// Checks whether a matching date exists in one of `months` in any year.
     fn exists_in(&self, months: &Values) -> bool {
-        let is_in = |date: &NaiveDate| u8::try_from(date.month()).is_ok_and(|m| months.contains(m));
-        let mut all = NaiveDate::default().iter_days().take(CYCLE_DAYS);
+        let is_in = |date: &Date| months.contains(date.month().cast_unsigned());
+        let mut all = successors(Some(EPOCH.date()), |date| date.tomorrow().ok()).take(CYCLE_DAYS);
         all.any(|date| is_in(&date) && self.matches(date))
     }
+}
+
+/// Returns the seconds since midnight.
+pub(crate) fn second_of_day(time: DateTime) -> u32 {
+    u32::try_from(time.time().duration_since(Time::MIN).as_secs())
+        .expect("a day has 86,400 seconds")
+}
+
+/// Converts a wall-clock time for the `cron` crate, which gets it as if it were in UTC.
+fn for_cron(time: DateTime) -> Option<chrono::DateTime<chrono::Utc>> {
+    chrono::DateTime::from_timestamp(time.duration_since(EPOCH).as_secs(), 0)
 }
 
 /// Formats the values for the `cron` crate, which numbers weekdays from 1.

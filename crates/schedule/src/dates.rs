@@ -1,8 +1,10 @@
 //! The dates on which a schedule has ticks: its `starts`, `ends` and `every`.
 
-use chrono::{Datelike as _, Days, Months, NaiveDate};
+use jiff::ToSpan as _;
+use jiff::civil::Date;
 use stint_core::CronPolicy;
 
+use crate::day::day_of;
 use crate::error::{ScheduleError, truncated};
 
 /// The largest number in `every`.
@@ -11,8 +13,8 @@ const COUNT_MAX: u32 = 1_000;
 /// A range of local dates, or every few days, weeks or months of it. The default has all dates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct DateRange {
-    pub(crate) starts: Option<NaiveDate>,
-    pub(crate) ends: Option<NaiveDate>,
+    pub(crate) starts: Option<Date>,
+    pub(crate) ends: Option<Date>,
     pub(crate) every: Option<Every>,
 }
 
@@ -39,25 +41,26 @@ impl DateRange {
         Ok(Self { starts, ends, every })
     }
 
-    pub(crate) fn has(self, date: NaiveDate) -> bool {
+    pub(crate) fn has(self, date: Date) -> bool {
         self.first_from(date) == Some(date)
     }
 
     /// Returns the first date of the range on or after `date`.
-    pub(crate) fn first_from(self, date: NaiveDate) -> Option<NaiveDate> {
+    pub(crate) fn first_from(self, date: Date) -> Option<Date> {
         let starts = self.starts.unwrap_or(date);
         let date = date.max(starts);
         let first = match self.every {
             Some(Every::Days { length, cycle }) => {
-                let passed = u32::try_from((date - starts).num_days()).ok()? % cycle;
+                let passed = u32::try_from(day_of(date).0 - day_of(starts).0).ok()? % cycle;
                 let left = if passed < length { 0 } else { cycle - passed };
-                date.checked_add_days(Days::new(left.into()))?
+                date.checked_add(i64::from(left).days()).ok()?
             }
             Some(Every::Months(cycle)) => {
-                let number = |date: NaiveDate| date.year_ce().1 * 12 + date.month0();
+                let cycle = i64::from(cycle);
+                let number = |date: Date| i64::from(date.year()) * 12 + i64::from(date.month());
                 match (number(date) - number(starts)) % cycle {
                     0 => date,
-                    passed => date.with_day(1)?.checked_add_months(Months::new(cycle - passed))?,
+                    passed => date.first_of_month().checked_add((cycle - passed).months()).ok()?,
                 }
             }
             None => date,
@@ -85,9 +88,8 @@ impl Every {
     }
 }
 
-fn date(key: &'static str, text: &str) -> Result<NaiveDate, ScheduleError> {
-    let is_valid =
-        |date: &NaiveDate| (1971..2100).contains(&date.year()) && date.to_string() == text;
+fn date(key: &'static str, text: &str) -> Result<Date, ScheduleError> {
+    let is_valid = |date: &Date| (1971..2100).contains(&date.year()) && date.to_string() == text;
     text.parse().ok().filter(is_valid).ok_or_else(|| {
         let text = truncated(text);
         invalid(

@@ -10,6 +10,7 @@
 
 mod calendar;
 mod dates;
+mod day;
 mod error;
 mod field;
 #[cfg(test)]
@@ -21,9 +22,10 @@ mod values;
 mod wall;
 mod zone;
 
+pub use day::{date_of, day_of};
 pub use error::{FieldProblem, ScheduleError};
 pub use field::Field;
 pub use rules::version as time_zone_rules;
-pub use schedule::{Schedule, Timeline, date_of, day_of, in_words};
+pub use schedule::{Schedule, Timeline, in_words};
 pub use undecided::undecided;
-pub use zone::{Zone, ZoneOffset};
+pub use zone::Zone;

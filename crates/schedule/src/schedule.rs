@@ -52,12 +52,12 @@
 //! `0 */2 * * *` fires at both 2:00s, an hour apart. In Lord Howe, where the clock changes by half an hour,
 //! `@hourly` once waits 90 minutes.
 
-use chrono::{DateTime, Utc};
 use stint_core::limits::{EVERY_MAX, EVERY_MIN, SCHEDULE_BYTES_MAX, SCHEDULE_END};
 use stint_core::{CronPolicy, NewCron, Span, Timeout, Timestamp};
 
 use crate::calendar::Calendar;
 use crate::dates::{self, DateRange};
+use crate::day::day_of;
 use crate::error::{ScheduleError, truncated};
 use crate::field::Dialect;
 use crate::wall;
@@ -69,7 +69,6 @@ mod stored;
 mod timeline;
 mod words;
 
-pub use days::{date_of, day_of};
 pub use timeline::Timeline;
 pub use words::in_words;
 
@@ -244,7 +243,7 @@ impl Schedule {
 
     /// Returns the last millisecond of the date in `ends`.
     fn end(&self) -> Option<Timestamp> {
-        self.before(day_of(self.range.ends?.succ_opt()?))
+        self.before(day_of(self.range.ends?.tomorrow().ok()?))
     }
 
     /// Like [`Self::next_after`], without the ticks that a cron has stored.
@@ -261,15 +260,15 @@ impl Schedule {
                 }
                 let end = truncate_to_second(SCHEDULE_END)?;
                 let tick = wall::next_tick(calendar, &self.zone, truncate_to_second(after)?, end)?;
-                u64::try_from(tick.timestamp_millis()).ok().map(Timestamp::from_ms)
+                u64::try_from(tick.as_millisecond()).ok().map(Timestamp::from_ms)
             }
         }
     }
 }
 
 /// Truncates `at` to a whole second. Ticks are whole seconds, so the next tick is the same for both.
-fn truncate_to_second(at: Timestamp) -> Option<DateTime<Utc>> {
-    DateTime::from_timestamp(i64::try_from(at.as_ms() / 1_000).ok()?, 0)
+fn truncate_to_second(at: Timestamp) -> Option<jiff::Timestamp> {
+    jiff::Timestamp::from_second(i64::try_from(at.as_ms() / 1_000).ok()?).ok()
 }
 
 /// Splits a crontab-style time zone prefix from the expression.

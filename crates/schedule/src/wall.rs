@@ -1,11 +1,12 @@
 //! Converts wall-clock times to instants across clock changes.
 
-use chrono::{DateTime, NaiveDateTime, TimeDelta, Timelike as _, Utc};
+use jiff::civil::DateTime;
+use jiff::{SignedDuration, Timestamp};
 
-use crate::calendar::Calendar;
+use crate::calendar::{Calendar, second_of_day};
 use crate::zone::{Change, Zone};
 
-const SECOND: TimeDelta = TimeDelta::seconds(1);
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
 
 /// Returns the first tick after `after`, which is a whole second, and before `end`.
 ///
@@ -14,9 +15,9 @@ const SECOND: TimeDelta = TimeDelta::seconds(1);
 pub(crate) fn next_tick(
     calendar: &Calendar,
     zone: &Zone,
-    after: DateTime<Utc>,
-    end: DateTime<Utc>,
-) -> Option<DateTime<Utc>> {
+    after: Timestamp,
+    end: Timestamp,
+) -> Option<Timestamp> {
     let mut at = after;
     // Wall-clock times up to this one have been handled. A fixed-time expression fires once per time, so
     // repeated times count as handled. An interval follows the current wall clock.
@@ -24,7 +25,7 @@ pub(crate) fn next_tick(
         if calendar.is_interval() { zone.local(after) } else { zone.latest_local(after) };
     loop {
         let time = calendar.next(over)?;
-        let tick = zone.instant(time, at);
+        let tick = zone.instant(time, at)?;
         let Some(change) = zone.next_change(at, tick.min(end)) else {
             return (tick < end).then_some(tick);
         };
@@ -46,11 +47,11 @@ pub(crate) fn next_tick(
 ///
 /// They always do for a fixed-time expression. For an interval they do only if some skipped time, shifted by
 /// the gap, does not match.
-fn fires_after_gap(calendar: &Calendar, first: NaiveDateTime, change: Change) -> bool {
+fn fires_after_gap(calendar: &Calendar, first: DateTime, change: Change) -> bool {
     if !calendar.is_interval() {
         return true;
     }
-    let gap = change.to - change.from;
+    let gap = change.to.duration_since(change.from);
     let unit = largest_unit(gap);
     let mut skipped = Some(first);
     while let Some(time) = skipped.filter(|&time| time < change.to) {
@@ -58,13 +59,13 @@ fn fires_after_gap(calendar: &Calendar, first: NaiveDateTime, change: Change) ->
             return true;
         }
         // The shift leaves the fields below `unit` unchanged, so the rest of this unit gives the same answer.
-        let into_unit = i64::from(time.num_seconds_from_midnight()) % unit;
-        skipped = calendar.next(time + TimeDelta::seconds(unit - 1 - into_unit));
+        let into_unit = i64::from(second_of_day(time)) % unit;
+        skipped = calendar.next(time + SignedDuration::from_secs(unit - 1 - into_unit));
     }
     false
 }
 
 /// Returns the largest of an hour, a minute and a second that divides `gap`, in seconds.
-fn largest_unit(gap: TimeDelta) -> i64 {
-    [3_600, 60].into_iter().find(|unit| gap.num_seconds() % unit == 0).unwrap_or(1)
+fn largest_unit(gap: SignedDuration) -> i64 {
+    [3_600, 60].into_iter().find(|unit| gap.as_secs() % unit == 0).unwrap_or(1)
 }

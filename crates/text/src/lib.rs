@@ -4,7 +4,7 @@
 //! endings and no-break spaces. All user text passes through this crate first. It does not interpret the
 //! content, and it rejects ambiguous input with a line number. Start with [`read`] and [`decode`].
 //!
-//! The crate also formats durations, counts and untrusted text for display.
+//! The crate also parses dates and times, and formats durations, counts and untrusted text for display.
 
 mod decode;
 mod display;
@@ -26,7 +26,7 @@ pub use error::Error;
 pub use pem::pem;
 pub use secret::{secret, secret_warning};
 pub use spaces::{find_lookalike_space, line, normalize_spaces, pasted_key, pasted_value, word};
-pub use time::normalize_offset;
+pub use time::{WrittenTime, normalize_offset, parse_date, parse_time};
 pub use variables::{Variables, variables};
 
 /// Reads a text file, and converts its line endings to `\n`.

@@ -6,11 +6,35 @@ use rustls::{AlertDescription, CertificateError, Error};
 
 /// Returns the error with a clearer message, if one is known.
 pub(crate) fn explain(error: io::Error) -> io::Error {
-    let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-    match cause.and_then(|cause| Some((clearer_message(cause)?, cause.clone()))) {
+    match cause(&error).and_then(|cause| Some((clearer_message(cause)?, cause.clone()))) {
         Some((text, cause)) => io::Error::new(error.kind(), Explained { text, cause }),
         None => error,
     }
+}
+
+/// Like [`explain`], but only for a certificate with an unsupported algorithm.
+pub(crate) fn explain_algorithm(error: io::Error) -> io::Error {
+    if describe_unsupported_algorithm(&error.to_string()).is_some() {
+        explain(error)
+    } else {
+        error
+    }
+}
+
+/// Rewrites a message in which rustls reports an unsupported signature algorithm as a list of OIDs. It takes text,
+/// because tonic does not export the error's type.
+pub fn describe_unsupported_algorithm(message: &str) -> Option<String> {
+    let (context, _) = message.split_once("UnsupportedSignatureAlgorithm")?;
+    Some(format!(
+        "{context}it is signed with an unsupported algorithm; have it signed with Ed25519, or with RSA or ECDSA \
+         (P-256, P-384 or P-521) and SHA-256, SHA-384 or SHA-512"
+    ))
+}
+
+/// Returns the error of rustls in a failed handshake, explained or not.
+pub(crate) fn cause(error: &io::Error) -> Option<&Error> {
+    let inner = error.get_ref()?;
+    inner.downcast_ref::<Explained>().map(|it| &it.cause).or_else(|| inner.downcast_ref())
 }
 
 /// Returns whether an explained error says that the remote end does not know the local CA.
@@ -50,7 +74,7 @@ fn clearer_message(error: &Error) -> Option<String> {
         ) => {
             format!("the remote end rejected the local certificate ({alert:?}); its log says why")
         }
-        _ => return None,
+        _ => return describe_unsupported_algorithm(&error.to_string()),
     };
     Some(text)
 }

@@ -28,12 +28,15 @@ mod unverified;
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 pub use accept::Refused;
 pub use error::Error;
 pub use expiry::{Notice, Urgency};
+pub use explain::describe_unsupported_algorithm;
 pub use files::{Files, PeerFiles, replace_file};
 pub use keyring::fingerprint::Fingerprint;
 pub use keyring::{KEYRING_FILE, Keyring, Rotation};
@@ -54,10 +57,9 @@ pub use unverified::connect_unverified;
 pub type Stream = Either<TcpStream, Encrypted>;
 
 /// Returns the cryptography of all TLS connections.
-#[expect(
-    deprecated,
-    reason = "ring has no post-quantum key exchange, but stored secrets and certificates use it too"
-)]
 pub fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    // A client sends key shares for the first two. With the default order, in which P-384 precedes X25519, a server
+    // without ML-KEM may ask for another share, which costs a round trip.
+    let kx_groups = vec![X25519MLKEM768, X25519, SECP256R1, SECP384R1];
+    Arc::new(CryptoProvider { kx_groups, ..default_provider() })
 }

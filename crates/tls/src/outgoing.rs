@@ -14,6 +14,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use crate::error::Error;
+use crate::explain::{cause, explain_algorithm};
 use crate::files::{Files, Pem};
 use crate::trust::Trust;
 
@@ -97,20 +98,22 @@ impl Outgoing {
     {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| io::Error::other("the host is not a valid TLS server name"))?;
-        TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await
+        TlsConnector::from(Arc::clone(&self.0))
+            .connect(name, stream)
+            .await
+            .map_err(explain_algorithm)
     }
 
     /// Returns whether an error of [`Self::connect`] means that the server's certificate failed verification.
     pub fn is_invalid_certificate(error: &io::Error) -> bool {
-        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-        matches!(cause, Some(rustls::Error::InvalidCertificate(_)))
+        matches!(cause(error), Some(rustls::Error::InvalidCertificate(_)))
     }
 }
 
 fn client_builder(trust: Trust) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     ClientConfig::builder_with_provider(crate::crypto_provider())
         .with_safe_default_protocol_versions()
-        .expect("ring has the ciphers of TLS 1.2 and 1.3")
+        .expect("AWS-LC has the ciphers of TLS 1.2 and 1.3")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(trust))
 }

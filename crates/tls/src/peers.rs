@@ -199,7 +199,7 @@ fn build_configs(me: PeerName, files: &[Pem]) -> Result<Configs, Error> {
     };
     let mut listening = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&[&TLS13])
-        .expect("ring has the ciphers of TLS 1.3")
+        .expect("AWS-LC has the ciphers of TLS 1.3")
         .with_client_cert_verifier(clients)
         .with_single_cert(chain.clone(), key.key()?)
         .map_err(key_mismatch)?;
@@ -208,7 +208,7 @@ fn build_configs(me: PeerName, files: &[Pem]) -> Result<Configs, Error> {
     listening.send_tls13_tickets = 0;
     let mut dialing = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
-        .expect("ring has the ciphers of TLS 1.3")
+        .expect("AWS-LC has the ciphers of TLS 1.3")
         .dangerous()
         .with_custom_certificate_verifier(Arc::<Verifier>::clone(&verifier))
         .with_client_auth_cert(chain, key.key()?)

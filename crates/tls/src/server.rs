@@ -123,7 +123,7 @@ fn build_configs(files: &[Pem]) -> Result<Configs, Error> {
     let chain = certificate.certificates()?;
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("ring has the ciphers of TLS 1.2 and 1.3")
+        .expect("AWS-LC has the ciphers of TLS 1.2 and 1.3")
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain.clone(), key.key()?)
         .map_err(|error| {

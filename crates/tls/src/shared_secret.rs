@@ -7,7 +7,7 @@ mod channel;
 
 use std::path::Path;
 
-use ring::hmac;
+use aws_lc_rs::hmac;
 
 use crate::error::Error;
 use crate::limits::{SECRET_CHARS_MIN, SECRET_LINES_MAX};

@@ -15,6 +15,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
 use crate::error::Error;
+use crate::explain::explain_algorithm;
 use crate::files::Pem;
 
 /// The DER encoding of the object identifier of a common name.
@@ -77,7 +78,7 @@ impl Trust {
         let (own, issuers) = chain.split_first().ok_or_else(none)?;
         let name = ServerName::try_from(host).map_err(io::Error::other)?;
         let verified = self.verify_server_cert(own, issuers, &name, &[], UnixTime::now());
-        verified.map(drop).map_err(io::Error::other)
+        verified.map(drop).map_err(|error| explain_algorithm(io::Error::other(error)))
     }
 
     /// Describes a failed handshake, with advice if the `ca` setting would fix it.
@@ -205,6 +206,24 @@ mod tests {
             let verdict = verdict(&certificate, &certificate, host);
             assert!(verdict.contains(expected), "{name:?} {host}: {verdict}");
         }
+    }
+
+    #[test]
+    fn an_unsupported_signature_is_described_in_words() {
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).unwrap();
+        let params = CertificateParams::new(["chat.example".to_owned()]).unwrap();
+        let certificate = params.self_signed(&key).unwrap();
+        assert_eq!(verdict(&certificate, &certificate, "chat.example"), "accepted");
+
+        // The OIDs of ECDSA with SHA-512 and with SHA-224.
+        let der = hex::encode(certificate.der()).replace("2a8648ce3d040304", "2a8648ce3d040301");
+        let trust = Trust::from_pem(&certificate.pem()).unwrap();
+        let error =
+            trust.verify_chain(vec![hex::decode(der).unwrap()], "chat.example").unwrap_err();
+        let text = Trust::describe_failure(&error);
+        assert!(text.contains("certificate: it is signed with an unsupported algorithm"), "{text}");
+        assert!(text.ends_with("SHA-512"), "{text}");
+        assert!(crate::Outgoing::is_invalid_certificate(&error));
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) fn config() -> ClientConfig {
     let provider = crate::crypto_provider();
     ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
-        .expect("ring has the ciphers of TLS 1.2 and 1.3")
+        .expect("AWS-LC has the ciphers of TLS 1.2 and 1.3")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AcceptAny(provider)))
         .with_no_client_auth()

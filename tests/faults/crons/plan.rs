@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use chrono::{DateTime, Utc};
 use croner::parser::{CronParser, Seconds};
 use serde_json::json;
 use stint_checkers::TickSequence;
@@ -162,7 +161,7 @@ impl Ticks {
             Self::Every(ms) => tick_ms - ms,
             Self::Expression(cron, zone) => {
                 let before = cron.find_previous_occurrence(&at(zone, tick_ms), false);
-                u64::try_from(before.expect("no previous tick").timestamp_millis())
+                u64::try_from(before.expect("no previous tick").timestamp().as_millisecond())
                     .expect("time out of range")
             }
         }
@@ -171,10 +170,10 @@ impl Ticks {
 
 fn next_tick(cron: &croner::Cron, zone: &Zone, after_ms: u64) -> u64 {
     let next = cron.find_next_occurrence(&at(zone, after_ms), false).expect("no next run");
-    u64::try_from(next.timestamp_millis()).expect("time out of range")
+    u64::try_from(next.timestamp().as_millisecond()).expect("time out of range")
 }
 
-fn at(zone: &Zone, ms: u64) -> DateTime<Zone> {
-    let at = i64::try_from(ms).ok().and_then(DateTime::<Utc>::from_timestamp_millis);
-    at.expect("invalid time").with_timezone(zone)
+fn at(zone: &Zone, ms: u64) -> jiff::ZonedDateTime {
+    let at = jiff::Timestamp::from_millisecond(ms.cast_signed());
+    at.expect("invalid time").to_zoned_datetime(zone.rules().clone())
 }

@@ -1,8 +1,8 @@
 //! Submits jobs while replicas fail, and checks the accepted ones afterwards.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use jiff::Timestamp;
 
 use crate::support::load::{Clients, Load};
 use crate::support::{Cluster, records};
@@ -23,8 +23,7 @@ pub(super) fn start(cluster: &Cluster) -> Load {
 
 /// One job in four runs a process, and one is scheduled slightly in the future.
 fn body(_: &str, sequence: u64) -> String {
-    let soon: DateTime<Utc> = (SystemTime::now() + Duration::from_millis(500)).into();
-    let soon = soon.to_rfc3339_opts(SecondsFormat::Millis, true);
+    let soon = format!("{:.3}", Timestamp::now() + Duration::from_millis(500));
     match sequence % 4 {
         0 => r#"{"action":"say","retries":20}"#.to_owned(),
         1 => format!(r#"{{"action":"noop","retries":20,"scheduledAt":"{soon}"}}"#),

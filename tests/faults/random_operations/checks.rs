@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
-use std::time::SystemTime;
 
-use chrono::{DateTime, NaiveDateTime, Utc};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
 use serde_json::Value;
 
 use super::operator::{Attempt, Operator, json, output};
@@ -124,9 +124,9 @@ impl Operator {
         });
         let date = |name| {
             let value = dates.lines().find_map(|line| line.strip_prefix(name)).expect("no date");
-            NaiveDateTime::parse_from_str(value, "%b %e %H:%M:%S %Y GMT").expect("invalid date")
+            DateTime::strptime("%b %e %H:%M:%S %Y GMT", value).expect("invalid date")
         };
-        let days = (date("notAfter=") - date("notBefore=")).num_days();
+        let days = date("notAfter=").duration_since(date("notBefore=")).as_hours() / 24;
         assert!(
             days < CERTIFICATE_DAYS_MAX,
             "host {host} has a certificate of {days} days:\n{dates}"
@@ -140,9 +140,9 @@ impl Operator {
     }
 
     fn seconds_until(&self, time: &Value) -> i64 {
-        let time = DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
-        let now = DateTime::<Utc>::from(SystemTime::now()).timestamp() + self.passed + self.jump;
-        time.timestamp() - now
+        let time: Timestamp = text(time).parse().expect("invalid time");
+        let now = Timestamp::now().as_second() + self.passed + self.jump;
+        time.as_second() - now
     }
 }
 

@@ -4,7 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{DateTime, Days, NaiveDate, NaiveTime};
+use jiff::civil::Date;
+use jiff::tz::Offset;
+use jiff::{Timestamp, ToSpan as _};
 
 use super::operator::{Attempt, DESK, Operator, json, output};
 
@@ -15,7 +17,7 @@ pub(super) const WORKER: usize = 200;
 const WORKFLOWS: [(&str, &str); 2] = [("report", ""), ("load", "data")];
 const STEPS: [&str; 5] = ["list", "part0", "part1", "part2", "sum"];
 const TICK_SECONDS: usize = 2;
-const FIRST_DAY: NaiveDate = NaiveDate::from_ymd_opt(2001, 1, 1).expect("a valid date");
+const FIRST_DAY: Date = Date::constant(2001, 1, 1);
 
 /// The workers that ran each step, in order. The key is the step's action with its item, and its scheduled time.
 pub(super) type Ledger = BTreeMap<(String, i64), Vec<String>>;
@@ -29,7 +31,7 @@ impl Operator {
         let line = "$STINT_ACTION$STINT_ITEM_INDEX $STINT_SCHEDULED_AT $STINT_WORKER_ID";
         self.write("record", &format!("echo {line} >> {ledger}"));
         let from = format!("--from={FIRST_DAY}");
-        let to = format!("--to={}", FIRST_DAY + Days::new(days - 1));
+        let to = format!("--to={}", FIRST_DAY + (days - 1).cast_signed().days());
         for (name, team) in WORKFLOWS {
             let secret = self.write("secret", &format!("key-of-{name}"));
             let owner: &[&str] = if team.is_empty() { &[] } else { &["--team", team] };
@@ -77,7 +79,7 @@ impl Operator {
         // A job may be writing the last line.
         for line in text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')) {
             let words: Vec<_> = line.split(' ').collect();
-            let time = DateTime::parse_from_rfc3339(words[1]).expect("invalid time").timestamp();
+            let time = words[1].parse::<Timestamp>().expect("invalid time").as_second();
             ledger.entry((words[0].to_owned(), time)).or_default().push(words[2].to_owned());
         }
         ledger
@@ -96,11 +98,12 @@ fn check_steps(ledger: &Ledger, name: &str, days: u64, ticks: usize) -> Attempt 
     STEPS.into_iter().try_for_each(|step| {
         let found = times(step);
         let wrong = expected.symmetric_difference(&found).take(10);
-        let wrong: Vec<_> = wrong.filter_map(|time| DateTime::from_timestamp(*time, 0)).collect();
+        let wrong: Vec<_> = wrong.filter_map(|time| Timestamp::from_second(*time).ok()).collect();
         wrong.is_empty().then_some(()).ok_or(format!("{name}.{step} differs at {wrong:?}"))
     })
 }
 
 fn midnight(day: u64) -> i64 {
-    (FIRST_DAY + Days::new(day)).and_time(NaiveTime::MIN).and_utc().timestamp()
+    let date = FIRST_DAY + day.cast_signed().days();
+    Offset::UTC.to_timestamp(date.into()).expect("invalid date").as_second()
 }

@@ -103,6 +103,23 @@ fn cli_accepts_the_self_signed_certificate_that_ca_names() {
     assert!(run.err.contains("not signed by"), "{run:?}");
 }
 
+#[test]
+fn cli_accepts_ecdsa_with_sha_512() {
+    let mut cluster = Cluster::prepare(&options(1));
+    let address = cluster.replicas[0].address.clone();
+    let params = rcgen::CertificateParams::new([address.replace(":7400", "")]).unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512).unwrap();
+    let pem = cluster.dir().join("1-client.pem");
+    fs::write(&pem, params.self_signed(&key).unwrap().pem()).unwrap();
+    fs::write(pem.with_extension("key"), key.serialize_pem()).unwrap();
+    cluster.spawn(0);
+
+    wait_for("the replica to answer", || {
+        let run = stint(&["job", "list", "--address", &address, "--ca", pem.to_str().unwrap()]);
+        if run.code == Some(0) { Ok(()) } else { Err(run) }
+    });
+}
+
 /// Tries a bundle of an old CA and the signing CA, in the forms that `cat` and editors produce.
 #[test]
 fn concatenated_ca_bundles_are_read_completely() {

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use chrono::{Datelike as _, TimeDelta, Utc};
+use jiff::tz::Offset;
+use jiff::{Timestamp, ToSpan as _};
 
 use crate::support::{Cluster, Options};
 
@@ -36,13 +37,14 @@ fn truncated_calendar_is_reported_before_its_last_day() {
     let cluster = cluster_with(&["DTSTART:20000101\nRRULE:FREQ=DAILY"]);
     let status = || cluster.stint(&["status"]).out;
     let fresh = cluster.try_apply(FILE, &[]);
-    let horizon = format!("it is cut off after {}-03-", Utc::now().year() + 10);
+    let today = Offset::UTC.to_datetime(Timestamp::now()).date();
+    let horizon = format!("it is cut off after {}-03-", today.year() + 10);
     assert!(fresh.code == Some(0) && fresh.err.contains(&horizon), "{:?}", fresh.err);
     assert!(!status().contains("calendar"));
 
     // The same calendar as it will be in ten years.
-    let last = Utc::now().date_naive() + TimeDelta::days(100);
-    let days: Vec<_> = (0..4_096).map(|back| (last - TimeDelta::days(back)).to_string()).collect();
+    let last = today + 100.days();
+    let days: Vec<_> = (0..4_096_i32).map(|back| (last - back.days()).to_string()).collect();
     assert_eq!(cluster.try_apply(&format!("calendars.off.dates = {days:?}"), &[]).code, Some(0));
     let output = status();
     assert!(output.contains(&format!("calendar off is full and ends on {last}")), "{output}");

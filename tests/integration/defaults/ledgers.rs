@@ -114,7 +114,7 @@ fn no_job_runs_the_command_of_another_action() {
 
 /// Returns the second of a time in the API.
 fn second(time: &Value) -> i64 {
-    chrono::DateTime::parse_from_rfc3339(text(time)).expect("no time").timestamp()
+    text(time).parse::<jiff::Timestamp>().expect("no time").as_second()
 }
 
 impl Shop {
@@ -140,8 +140,8 @@ impl Shop {
 
 /// Waits until at least one tick of a schedule for every second has become due.
 fn wait_for_ticks() {
-    let end = chrono::Utc::now() + chrono::TimeDelta::milliseconds(1_500);
-    wait_for("the next ticks", || if chrono::Utc::now() > end { Ok(()) } else { Err(()) });
+    let end = jiff::Timestamp::now() + jiff::SignedDuration::from_millis(1_500);
+    wait_for("the next ticks", || if jiff::Timestamp::now() > end { Ok(()) } else { Err(()) });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Each date of a schedule has one job, and a wait for a step sees all ticks.
 
-use chrono::{DateTime, TimeDelta, Timelike as _, Utc};
+use jiff::{SignedDuration, Timestamp};
 
 use super::Shop;
 use crate::support::{text, wait_for};
@@ -8,9 +8,9 @@ use crate::support::{text, wait_for};
 #[test]
 fn moving_a_daily_tick_neither_repeats_nor_loses_its_date() {
     // These zones have the same time of day, far from midnight, on consecutive dates.
-    let hours = if Utc::now().hour() == 11 { 14 } else { 12 };
-    let moved = |east: i64, at: DateTime<Utc>| {
-        let time = (at + TimeDelta::hours(east)).format("%-S %-M %-H");
+    let hours = if Timestamp::now().as_second() / 3_600 % 24 == 11 { 14 } else { 12 };
+    let moved = |east: i64, at: Timestamp| {
+        let time = (at + SignedDuration::from_hours(east)).strftime("%-S %-M %-H");
         format!(
             "[actions.bill]\nshell = 'echo $STINT_SCHEDULED_DATE >> DIR/ledger'\n\
              schedules = [{{ schedule = '{time} * * *', time_zone = 'Etc/GMT{:+}' }}]",
@@ -29,17 +29,21 @@ fn moving_a_daily_tick_neither_repeats_nor_loses_its_date() {
             }
         });
     };
-    let first = Utc::now() + TimeDelta::seconds(10);
+    let first = Timestamp::now() + SignedDuration::from_secs(10);
     apply_until(moved(hours - 24, first), "/fired", 1);
     wait_for("a later second", || {
-        if Utc::now() > first + TimeDelta::seconds(2) { Ok(()) } else { Err(()) }
+        if Timestamp::now() > first + SignedDuration::from_secs(2) { Ok(()) } else { Err(()) }
     });
 
-    apply_until(moved(hours, first + TimeDelta::seconds(1)), "/fired", 2);
-    apply_until(moved(hours, Utc::now() + TimeDelta::seconds(10)), "/skipped/covered", 1);
+    apply_until(moved(hours, first + SignedDuration::from_secs(1)), "/fired", 2);
+    apply_until(
+        moved(hours, Timestamp::now() + SignedDuration::from_secs(10)),
+        "/skipped/covered",
+        1,
+    );
 
-    let dates =
-        [hours - 24, hours].map(|east| (first + TimeDelta::hours(east)).format("%F").to_string());
+    let dates = [hours - 24, hours]
+        .map(|east| (first + SignedDuration::from_hours(east)).strftime("%F").to_string());
     assert_eq!(shop.ledger(), dates.join(" "));
 }
 

@@ -62,7 +62,7 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     let link = format!("http://{}/jobs/{failed}", cluster.replicas[0].address);
     let retry = format!("stint job retry {failed} --failed");
     // The API omits trailing zeros in timestamps, but messages do not.
-    let parse = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
+    let parse = |time| text(time).parse::<jiff::Timestamp>().expect("invalid time");
     let job = cluster.job(0, failed);
     assert_eq!(parse(&message["at"]), parse(&job["attempts"][0]["endedAt"]));
     let expected = json!({

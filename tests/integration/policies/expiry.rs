@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::support::records::unix_ms;
@@ -12,7 +12,7 @@ use crate::support::{Cluster, Options, http, wait_for};
 
 fn time_from_now(time: Duration) -> (SystemTime, String) {
     let at = SystemTime::now() + time;
-    (at, DateTime::<Utc>::from(at).to_rfc3339_opts(SecondsFormat::Millis, true))
+    (at, format!("{:.3}", Timestamp::try_from(at).expect("time out of range")))
 }
 
 /// Returns the actions. Each run appends a line to a file named after its job.

@@ -4,8 +4,8 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use chrono::{DateTime, TimeDelta, Utc};
 use flate2::read::GzDecoder;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use stint_core::Level;
 
@@ -42,10 +42,10 @@ fn data_and_backups_keep_a_maintenance_until_it_ends() {
         let Some(until) = crons.find_map(|cron| cron["maintenance"]["until"].as_str()) else {
             continue;
         };
-        let until: DateTime<Utc> = until.parse().expect("invalid time");
+        let until: Timestamp = until.parse().expect("invalid time");
         for mut cluster in [with_data(&release), with_backup(&release)] {
-            let offset = until - TimeDelta::minutes(30) - Utc::now();
-            faketime::set(&faketime::install(&mut cluster), offset.num_seconds());
+            let offset = until - SignedDuration::from_mins(30) - Timestamp::now();
+            faketime::set(&faketime::install(&mut cluster), offset.as_secs());
             assert_compatible(cluster, &release, &recorded);
         }
         checked += 1;

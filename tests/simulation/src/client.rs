@@ -237,6 +237,6 @@ fn parse_job(body: &Value) -> Option<JobResponse> {
 
 /// Parses an RFC 3339 timestamp.
 pub(crate) fn parse_time(text: &str) -> Option<Timestamp> {
-    let at = chrono::DateTime::parse_from_rfc3339(text).ok()?;
-    u64::try_from(at.timestamp_millis()).ok().map(Timestamp::from_ms)
+    let at: jiff::Timestamp = text.parse().ok()?;
+    u64::try_from(at.as_millisecond()).ok().map(Timestamp::from_ms)
 }

@@ -63,6 +63,11 @@ impl Reason {
         // Only give advice for connection errors: a replica's message about its peers can contain the same
         // words.
         let is_connected = !causes(status).any(<dyn Error>::is::<ConnectError>);
+        if let Some(text) =
+            stint_tls::describe_unsupported_algorithm(&text).filter(|_| !is_connected)
+        {
+            return Self::permanent(text);
+        }
         match advice(&text).filter(|_| !is_connected) {
             Some(advice) => Self::permanent(format!("{text}; {advice}")),
             None => Self { kind: kind(status, &text), text },
@@ -132,6 +137,13 @@ mod tests {
         };
         assert_eq!(of(io::Error::other(TlsOnly)), Reason::permanent(TlsOnly.to_string()));
         assert_eq!(of(io::Error::other(TlsOnly.to_string())).kind, FailureKind::Transient);
+    }
+
+    #[test]
+    fn an_unsupported_signature_is_described_in_words() {
+        let text = "invalid peer certificate: UnsupportedSignatureAlgorithmContext { id: [6, 8] }";
+        let reason = Reason::of(&Status::from_error(Box::new(ConnectError(text.into()))));
+        assert!(reason.text.ends_with("SHA-384 or SHA-512"), "{reason:?}");
     }
 
     #[test]

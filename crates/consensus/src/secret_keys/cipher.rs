@@ -1,7 +1,7 @@
 //! Encrypts secrets with the secret key, and that key with a recovery key. Both use AES-256-GCM with a random
 //! nonce.
 
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use sha2::{Digest as _, Sha256};
 use stint_core::{Ciphertext, SecretId, StoredSecret, WrappedKey};
 use stint_tls::Keyring;

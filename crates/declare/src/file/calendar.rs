@@ -1,9 +1,9 @@
 //! Parses a `[calendars.NAME]` table, whose days come from a list of dates or an iCalendar file.
 
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
-use chrono::{DateTime, NaiveDate, Utc};
+use jiff::tz::Offset;
+use jiff::{Timestamp, civil};
 use serde::{Deserialize, Deserializer};
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use toml::Spanned;
@@ -26,7 +26,7 @@ use recurrence::Budget;
 use time::Zones;
 
 /// The year in which schedules end ([`stint_core::limits::SCHEDULE_END`]).
-const YEAR_END: i32 = 2100;
+const YEAR_END: i16 = 2100;
 
 /// A `[calendars.NAME]` table before validation.
 #[derive(Debug, Default, Deserialize)]
@@ -42,13 +42,13 @@ pub(super) struct Raw {
 
 /// A date such as `2026-12-25`, quoted or not.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Date(pub(super) NaiveDate);
+pub(super) struct Date(pub(super) civil::Date);
 
 impl<'de> Deserialize<'de> for Date {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = toml::Value::deserialize(deserializer)?;
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        text.parse().map(Self).map_err(|_| {
+        stint_text::parse_date(&text).map(Self).ok_or_else(|| {
             let what = format!("{text} is not a date: write it like \"2026-12-25\"");
             serde::de::Error::custom(what)
         })
@@ -107,11 +107,11 @@ fn read_file(source: &SourceFile, file: &Path, raw: &Raw) -> Result<Calendar, St
     let file = dir.join(file);
     let in_file = |why: String| format!("{}: {why}", file.display());
     let text = stint_text::read(&file).map_err(|error| in_file(error.to_string()))?;
-    read_text(&text, raw, DateTime::<Utc>::from(SystemTime::now()).date_naive()).map_err(in_file)
+    read_text(&text, raw, Offset::UTC.to_datetime(Timestamp::now()).date()).map_err(in_file)
 }
 
 /// Returns the days of the selected events, and those of `dates`. `today` matters only if there are too many.
-fn read_text(text: &str, raw: &Raw, today: NaiveDate) -> Result<Calendar, String> {
+fn read_text(text: &str, raw: &Raw, today: civil::Date) -> Result<Calendar, String> {
     let [include, exclude] =
         [&raw.include, &raw.exclude].map(|texts| texts.clone().map_or_default(Spanned::into_inner));
     let (mut filter, mut days) = (Filter::new(include, exclude), Days::new(today));

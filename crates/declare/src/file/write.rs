@@ -174,7 +174,7 @@ impl File {
     /// Returns the TOML keys of a calendar.
     pub(super) fn calendar(&self, name: &str) -> Option<String> {
         let dates = &self.calendars.get(name)?.dates;
-        let dates: Vec<_> = dates.iter().map(ToString::to_string).collect();
+        let dates: Vec<_> = dates.iter().map(|date| date.strftime("%F").to_string()).collect();
         // Seven dates are roughly a year of holidays.
         let lines: Vec<_> =
             dates.chunks(7).map(|some| format!("    \"{}\",\n", some.join("\", \""))).collect();

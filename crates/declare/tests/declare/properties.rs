@@ -184,8 +184,8 @@ fn schedules() -> impl Strategy<Value = BTreeMap<Key, Schedule>> {
 fn file() -> impl Strategy<Value = File> {
     let dates = btree_set(
         (0_i32..9_000).prop_map(|day| {
-            let first = chrono::NaiveDate::from_ymd_opt(2020, 1, 1).expect("a day");
-            first + chrono::Duration::days(day.into())
+            let first = jiff::civil::date(2020, 1, 1);
+            first + jiff::Span::new().days(day)
         }),
         0..20,
     );

@@ -1,6 +1,5 @@
 //! Parses RFC 3339 timestamps in requests.
 
-use chrono::DateTime;
 use stint_core::Timestamp;
 
 use crate::api::ApiError;
@@ -25,10 +24,8 @@ pub(super) fn parse(field: &str, text: &str) -> Result<Option<Timestamp>, ApiErr
         }
         Some(_) | None => text.to_owned(),
     };
-    let at = DateTime::parse_from_rfc3339(&stint_text::normalize_offset(&restored))
-        .map_err(|_| invalid())?;
-    let ms = u64::try_from(at.timestamp_millis()).map_err(|_| invalid())?;
-    Ok(Some(Timestamp::from_ms(ms)))
+    let at = stint_text::parse_time(&restored).ok_or_else(invalid)?;
+    Ok(Some(Timestamp::from_ms(at.unix_ms)))
 }
 
 #[cfg(test)]

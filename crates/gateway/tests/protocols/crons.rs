@@ -1,8 +1,10 @@
 //! Crons over both protocols, with literal requests and responses.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use chrono::{DateTime, Datelike as _, Timelike as _, Utc, Weekday};
+use jiff::Timestamp;
+use jiff::civil::{DateTime, Weekday};
+use jiff::tz::Offset;
 use serde_json::{Value, json};
 use stint_core::Command;
 use stint_proto::v0;
@@ -21,14 +23,14 @@ const EXTRA_FIELDS: &str = "\"missed\":\"one\",\"missedWindow\":\"10s\",\"overla
 
 const DAY: Duration = Duration::from_hours(24);
 
-fn next_run(cron: &Value) -> DateTime<Utc> {
+fn next_run(cron: &Value) -> DateTime {
     let text = cron["nextRun"].as_str().expect("a time");
     assert!(text.ends_with('Z'), "{text}");
-    DateTime::parse_from_rfc3339(text).expect("a time").to_utc()
+    Offset::UTC.to_datetime(text.parse().expect("a time"))
 }
 
-fn now() -> DateTime<Utc> {
-    SystemTime::now().into()
+fn now() -> DateTime {
+    Offset::UTC.to_datetime(Timestamp::now())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -49,13 +51,16 @@ async fn cron_lifecycle() {
     let id = cron["id"].as_str().expect("an id").to_owned();
     assert_eq!(id.as_bytes()[14], b'7', "{id} is not a UUID of version 7");
     let next = next_run(&cron);
-    assert_eq!((next.hour(), next.minute(), next.second(), next.nanosecond()), (3, 54, 57, 0));
+    assert_eq!(
+        (next.hour(), next.minute(), next.second(), next.subsec_nanosecond()),
+        (3, 54, 57, 0)
+    );
     assert!(next > before && next <= now() + DAY, "{next} is not the next 03:54:57");
     let literal = format!(
         "{{\"id\":\"{id}\",\"action\":\"noop\",\"schedule\":\"57 54 3 * * *\",\"retries\":2,\
          \"capacityMap\":null,\"parameters\":null,\"deadline\":\"\",\"stopTimeout\":\"\",\
          \"nextRun\":\"{}T03:54:57Z\",{EXTRA_FIELDS}",
-        next.date_naive(),
+        next.date(),
     );
     assert_eq!(response.body, literal);
     assert_eq!(cluster.get("/api/v0/crons/noop").await.body, literal);
@@ -126,19 +131,19 @@ async fn replacing_a_cron_keeps_it_paused() {
     cluster.stop().await;
 }
 
-type Predicate = fn(DateTime<Utc>) -> bool;
+type Predicate = fn(DateTime) -> bool;
 
 /// Schedules from real clients, each with the maximum days until its next run and a check of that time.
 const CLIENT_SCHEDULES: [(&str, u32, Predicate); 9] = [
-    ("0 0 1 * * 0", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
-    ("0 0 1 * * 7", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
-    ("0 0 1 * * SUN", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
+    ("0 0 1 * * 0", 7, |next| next.weekday() == Weekday::Sunday && next.hour() == 1),
+    ("0 0 1 * * 7", 7, |next| next.weekday() == Weekday::Sunday && next.hour() == 1),
+    ("0 0 1 * * SUN", 7, |next| next.weekday() == Weekday::Sunday && next.hour() == 1),
     ("0 0 3 * * *", 1, |next| (next.hour(), next.minute()) == (3, 0)),
     ("15 3 * * *", 1, |next| (next.hour(), next.minute()) == (3, 15)),
     ("@daily", 1, |next| (next.hour(), next.minute()) == (0, 0)),
-    ("@weekly", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 0),
+    ("@weekly", 7, |next| next.weekday() == Weekday::Sunday && next.hour() == 0),
     ("@monthly", 31, |next| next.day() == 1 && next.hour() == 0),
-    ("@yearly", 366, |next| next.ordinal() == 1 && next.hour() == 0),
+    ("@yearly", 366, |next| next.day_of_year() == 1 && next.hour() == 0),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -152,7 +157,7 @@ async fn schedules_from_real_clients_parse_as_intended() {
         let next = next_run(&response.json());
         assert!(is_expected(next), "{schedule}: {next}");
         assert!(next > before && next <= before + days_max * DAY, "{schedule}: {next}");
-        assert_eq!((next.second(), next.nanosecond()), (0, 0), "{schedule}: {next}");
+        assert_eq!((next.second(), next.subsec_nanosecond()), (0, 0), "{schedule}: {next}");
     }
     let count = cluster.get("/api/v0/crons").await.json()["crons"].as_array().map(Vec::len);
     assert_eq!(count, Some(1), "one for each action");
@@ -265,7 +270,10 @@ async fn crons_match_on_both_protocols() {
     assert_eq!(list.crons, std::slice::from_ref(&put));
     let json = cluster.get("/api/v0/crons/sleep").await.json();
     let next = put.next_run.expect("a time");
-    assert_eq!(next_run(&json).timestamp(), next.seconds);
+    assert_eq!(
+        Offset::UTC.to_timestamp(next_run(&json)).expect("a time").as_second(),
+        next.seconds
+    );
     assert_eq!((next_run(&json).hour(), next.nanos), (18, 0), "03:00 in Tokyo");
     let expected = json!({
         "id": put.id, "action": "sleep", "schedule": "0 0 3 * * *", "retries": 1,

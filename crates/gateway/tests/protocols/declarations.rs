@@ -1,6 +1,7 @@
 //! Applying declarations: atomic, idempotent, and with all errors reported at once.
 
-use chrono::{TimeDelta, Utc};
+use jiff::tz::Offset;
+use jiff::{Timestamp, ToSpan as _};
 use serde_json::{Value, json};
 use stint_proto::v0;
 use stint_proto::v0::actions_client::ActionsClient;
@@ -279,7 +280,8 @@ async fn declarations_have_a_higher_size_limit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn next_run_skips_excluded_calendar_days() {
     let cluster = TestCluster::start().await;
-    let dates: Vec<_> = (0..5).map(|day| Utc::now().date_naive() + TimeDelta::days(day)).collect();
+    let today = Offset::UTC.to_datetime(Timestamp::now()).date();
+    let dates: Vec<_> = today.series(1.day()).take(5).collect();
     let calendar = format!("set = 'house'\n[calendars.closed]\ndates = {dates:?}\n");
     let added = declare(&cluster, &calendar, &json!({})).await;
     assert_eq!(summaries(&added), ["add calendar  closed"]);
@@ -295,7 +297,7 @@ async fn next_run_skips_excluded_calendar_days() {
     let cron = put(json!({"action": "noop", "schedule": "@daily", "except": ["closed"]})).await;
     assert_eq!(cron.status, 202, "{cron:?}");
     let cron = cron.json();
-    let next = dates[4].succ_opt().expect("a day").format("%Y-%m-%dT00:00:00Z").to_string();
+    let next = dates[4].tomorrow().expect("a day").strftime("%Y-%m-%dT00:00:00Z").to_string();
     assert_eq!((&cron["nextRun"], &cron["except"]), (&json!(next), &json!(["closed"])));
     assert_eq!(cron["only"], Value::Null, "{cron}");
     let predicted = cluster.get("/api/v0/schedules/next?action=noop&n=1").await.json();

@@ -298,7 +298,7 @@ async fn watch_rejects_post() {
 /// Parses a timestamp as Unix seconds.
 fn second(text: &Value) -> i64 {
     let text = text.as_str().expect("a time");
-    chrono::DateTime::parse_from_rfc3339(text).expect("a time").timestamp()
+    text.parse::<jiff::Timestamp>().expect("a time").as_second()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,10 +2,12 @@
 //!
 //! A *nominal* day is one that the expression names, and its *target* is the day on which it runs.
 
-use chrono::{NaiveDate, NaiveDateTime, NaiveTime, Timelike as _};
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
 use stint_core::{AllowedDays, Day, Shift};
 
-use super::{CYCLE_DAYS, Calendar};
+use super::{CYCLE_DAYS, Calendar, second_of_day};
+use crate::day::{date_of, day_of};
 
 /// The most days by which a tick moves. A tick without an allowed day that near stays, and is skipped.
 const SHIFT_DAYS_MAX: i32 = 31;
@@ -42,16 +44,16 @@ impl Calendar {
     }
 
     /// Returns the matching time of a day that has `index` others before it.
-    fn time_on(&self, day: i32, index: u32) -> Option<NaiveDateTime> {
-        let time = NaiveTime::from_num_seconds_from_midnight_opt(self.time_at(index), 0)?;
-        Some(NaiveDate::from_epoch_days(day)?.and_time(time))
+    fn time_on(&self, day: i32, index: u32) -> Option<DateTime> {
+        let time = SignedDuration::from_secs(self.time_at(index).into());
+        DateTime::from(date_of(Day(day))?).checked_add(time).ok()
     }
 }
 
 impl ShiftedDays {
-    pub(super) fn next(&self, calendar: &Calendar, after: NaiveDateTime) -> Option<NaiveDateTime> {
-        let today = after.date().to_epoch_days();
-        let passed = calendar.times_before(after.num_seconds_from_midnight() + 1);
+    pub(super) fn next(&self, calendar: &Calendar, after: DateTime) -> Option<DateTime> {
+        let today = day_of(after.date()).0;
+        let passed = calendar.times_before(second_of_day(after) + 1);
         if passed < calendar.times_before(DAY_SECONDS) && self.is_target(calendar, today) {
             return calendar.time_on(today, passed);
         }
@@ -59,10 +61,10 @@ impl ShiftedDays {
         calendar.time_on(day, 0)
     }
 
-    pub(super) fn contains(&self, calendar: &Calendar, time: NaiveDateTime) -> bool {
-        let second = time.num_seconds_from_midnight();
+    pub(super) fn contains(&self, calendar: &Calendar, time: DateTime) -> bool {
+        let second = second_of_day(time);
         calendar.times_before(second) < calendar.times_before(second + 1)
-            && self.is_target(calendar, time.date().to_epoch_days())
+            && self.is_target(calendar, day_of(time.date()).0)
     }
 
     fn is_target(&self, calendar: &Calendar, day: i32) -> bool {

@@ -1,11 +1,11 @@
 //! Counts ticks without visiting each. After an outage or a jump of the clocks, a schedule can have missed millions.
 
-use chrono::{DateTime, TimeDelta, Timelike as _, Utc};
+use jiff::SignedDuration;
 use stint_core::limits::SCHEDULE_END;
 use stint_core::{Passed, Span, Timestamp};
 
 use super::{Schedule, Ticks, truncate_to_second};
-use crate::calendar::Calendar;
+use crate::calendar::{Calendar, second_of_day};
 
 const LAST_SECOND_OF_DAY: u32 = 86_399;
 
@@ -51,15 +51,17 @@ impl Schedule {
         until: Timestamp,
         count_max: u64,
     ) -> Option<(u64, u64)> {
-        let before = |at: DateTime<Utc>| at - TimeDelta::seconds(1);
+        let before = |at: jiff::Timestamp| at - SignedDuration::from_secs(1);
         let start = truncate_to_second(tick)?;
         let local = Some(self.zone.local(start)).filter(|local| calendar.contains(*local))?;
-        let from = local.num_seconds_from_midnight();
-        let end = (start + TimeDelta::seconds((LAST_SECOND_OF_DAY - from).into()))
+        let from = second_of_day(local);
+        let end = start
+            .checked_add(SignedDuration::from_secs((LAST_SECOND_OF_DAY - from).into()))
+            .ok()?
             .min(truncate_to_second(until.min(SCHEDULE_END))?)
             .min(before(truncate_to_second(SCHEDULE_END)?));
         let end = self.zone.next_change(start, end).map_or(end, |change| before(change.at));
-        let to = from + u32::try_from((end - start).num_seconds()).ok()?;
+        let to = from + u32::try_from(end.duration_since(start).as_secs()).ok()?;
         let index = calendar.times_before(from);
         let count = calendar.times_before(to + 1) - index - 1;
         let count = count.min(u32::try_from(count_max).unwrap_or(u32::MAX));

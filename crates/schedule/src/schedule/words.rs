@@ -114,7 +114,10 @@ fn repetition(hours: &[u8], minutes: &[u8], seconds: &[u8]) -> String {
 
 /// Describes the dates. Returns `None` for every day of the year.
 fn dates(days: &Values, months: &[u8], weekdays: &Values) -> Option<String> {
-    let month_name = |month| chrono::Month::try_from(month).map_or("", |it| it.name()).to_owned();
+    let month_name = |month: u8| {
+        let first = jiff::civil::Date::new(1970, month.cast_signed(), 1);
+        first.map_or_default(|date| date.strftime("%B").to_string())
+    };
     let months = (months.len() < 12).then(|| listed(&ranges(months, month_name), "and"));
     let mut by_date = ranges(&numbers(days), |day| format!("the {}", ordinal(day)));
     if days.count() == 16 && numbers(days).iter().all(|day| day % 2 == 1) {

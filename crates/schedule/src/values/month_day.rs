@@ -1,6 +1,6 @@
 //! Month-relative days: `L`, `L-3`, `15W`, `LW`, `MON#1` and `FRIL`.
 
-use chrono::{Datelike as _, NaiveDate, Weekday};
+use jiff::civil::{Date, Weekday};
 
 use crate::error::{FieldProblem, truncated};
 use crate::field::{Dialect, Field, SUNDAY_AS_SEVEN};
@@ -71,16 +71,18 @@ impl MonthDay {
     }
 
     /// Checks whether it falls on `date`.
-    pub(crate) fn falls_on(self, date: NaiveDate) -> bool {
-        let (day, length) = (date.day(), u32::from(date.num_days_in_month()));
-        let is_on = |weekday: u8| date.weekday().num_days_from_sunday() == u32::from(weekday);
+    pub(crate) fn falls_on(self, date: Date) -> bool {
+        let (day, length) = (date.day().cast_unsigned(), date.days_in_month().cast_unsigned());
+        let is_on = |weekday: u8| date.weekday().to_sunday_zero_offset().cast_unsigned() == weekday;
         match self {
             Self::Day(wanted) => wanted.within(length) == Some(day),
             Self::Workday(wanted) => {
-                let wanted = wanted.within(length).and_then(|day| date.with_day(day));
+                let wanted = wanted
+                    .within(length)
+                    .and_then(|day| date.with().day(day.cast_signed()).build().ok());
                 wanted.is_some_and(|wanted| workday(wanted, length) == day)
             }
-            Self::Nth(weekday, nth) => is_on(weekday) && day.div_ceil(7) == u32::from(nth),
+            Self::Nth(weekday, nth) => is_on(weekday) && day.div_ceil(7) == nth,
             Self::Last(weekday) => is_on(weekday) && day + 7 > length,
         }
     }
@@ -88,23 +90,27 @@ impl MonthDay {
 
 impl DayOfMonth {
     /// Returns the day's number in a month of this length, or `None` if the month is too short.
-    fn within(self, length: u32) -> Option<u32> {
+    fn within(self, length: u8) -> Option<u8> {
         match self {
-            Self::FromStart(day) => Some(u32::from(day)).filter(|day| *day <= length),
-            Self::FromEnd(days) => length.checked_sub(u32::from(days)).filter(|day| *day > 0),
+            Self::FromStart(day) => Some(day).filter(|day| *day <= length),
+            Self::FromEnd(days) => length.checked_sub(days).filter(|day| *day > 0),
         }
     }
 }
 
 /// Returns the Monday to Friday that is nearest to `date`, within a month of this length.
-fn workday(date: NaiveDate, length: u32) -> u32 {
-    let day = date.day();
+fn workday(date: Date, length: u8) -> u8 {
+    let day = date.day().cast_unsigned();
     match date.weekday() {
-        Weekday::Sat if day > 1 => day - 1,
-        Weekday::Sat => day + 2,
-        Weekday::Sun if day < length => day + 1,
-        Weekday::Sun => day - 2,
-        Weekday::Mon | Weekday::Tue | Weekday::Wed | Weekday::Thu | Weekday::Fri => day,
+        Weekday::Saturday if day > 1 => day - 1,
+        Weekday::Saturday => day + 2,
+        Weekday::Sunday if day < length => day + 1,
+        Weekday::Sunday => day - 2,
+        Weekday::Monday
+        | Weekday::Tuesday
+        | Weekday::Wednesday
+        | Weekday::Thursday
+        | Weekday::Friday => day,
     }
 }
 

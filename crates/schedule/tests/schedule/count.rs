@@ -2,7 +2,6 @@
 
 use std::iter::successors;
 
-use chrono::DateTime;
 use stint_core::{Passed, Span, Timestamp};
 use stint_schedule::Schedule;
 
@@ -32,7 +31,7 @@ const STARTS: &[(&str, &str)] = &[
 #[test]
 fn counting_agrees_with_visiting_each_tick() {
     for (zone, start) in STARTS {
-        let start = DateTime::parse_from_rfc3339(start).unwrap().timestamp_millis();
+        let start = start.parse::<jiff::Timestamp>().unwrap().as_millisecond();
         let first = Timestamp::from_ms(start.try_into().unwrap());
         for text in SCHEDULES {
             compare(&Schedule::parse(text, Some(zone)).unwrap(), first);

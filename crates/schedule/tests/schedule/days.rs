@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chrono::NaiveDate;
+use jiff::civil::Date;
 use stint_core::{AllowedDays, Calendar, Day, Timestamp};
 use stint_schedule::{date_of, day_of};
 
-use super::times::{at, schedule, utc, zone};
+use super::times::{at, local, schedule, zone};
 
 fn days(dates: impl IntoIterator<Item = Day>) -> Arc<Calendar> {
     let (name, set) = ("some".to_owned(), "all".into());
@@ -21,7 +21,7 @@ fn day(text: &str) -> Day {
 #[test]
 fn dates_round_trip_through_day_numbers() {
     for (text, number) in [("1970-01-01", 0), ("1969-12-31", -1), ("2026-12-25", 20_812)] {
-        let date: NaiveDate = text.parse().expect("a date");
+        let date: Date = text.parse().expect("a date");
         assert_eq!((day_of(date), date_of(Day(number))), (Day(number), Some(date)));
     }
     assert_eq!(date_of(Day(i32::MAX)), None);
@@ -55,9 +55,7 @@ fn skipping_excluded_days_matches_a_linear_search() {
                 AllowedDays { except: vec![some(2)], only: Some(vec![some(5), some(7)]) },
                 AllowedDays { except: Vec::new(), only: Some(vec![days([day("2023-11-05")])]) },
             ] {
-                let is_kept = |tick: &&Timestamp| {
-                    kept.has(day_of(utc(**tick).with_timezone(&zone).date_naive()))
-                };
+                let is_kept = |tick: &&Timestamp| kept.has(day_of(local(**tick, &zone).date()));
                 let expected: BTreeSet<_> = all.iter().filter(is_kept).copied().collect();
                 let next = |tick: &Timestamp| schedule.next_on(&kept, *tick, anchor);
                 let found: BTreeSet<_> = std::iter::successors(next(&from), next)
@@ -85,4 +83,15 @@ fn a_schedule_with_all_days_excluded_never_runs() {
     );
     let none = AllowedDays { except: Vec::new(), only: Some(Vec::new()) };
     assert_eq!(daily.next_on(&none, from, from), None);
+}
+
+#[test]
+fn days_continue_past_the_year_9999() {
+    let (schedule, last) = (schedule("@daily", Some("Asia/Tokyo")), day_of(Date::MAX));
+    for day in [Day(last.0 - 1), last, Day(last.0 + 1)] {
+        let begins = Timestamp::from_ms((u64::try_from(day.0).unwrap() * 24 - 9) * 3_600_000);
+        assert_eq!(schedule.before(day), Some(Timestamp::from_ms(begins.as_ms() - 1)));
+        assert_eq!(schedule.day(begins), day);
+    }
+    assert_eq!(schedule.day(Timestamp::from_ms(u64::MAX)), Day(i32::MAX));
 }

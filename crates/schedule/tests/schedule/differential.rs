@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::thread;
 
-use chrono::{DateTime, TimeDelta, Utc};
 use croner::parser::{CronParser, Seconds, Year};
 use croner::{Cron, JobType};
+use jiff::SignedDuration;
 use stint_core::Timestamp;
 use stint_core::limits::SCHEDULE_END;
 use stint_schedule::{Schedule, ScheduleError, Zone};
@@ -123,18 +123,18 @@ fn check(case: &Case) -> Result<Option<Difference>, Never> {
         CronParser::builder().seconds(Seconds::Optional).year(Year::Disallowed).sloppy_ranges(true);
     let cron = parser.build().parse(&line.croners);
     let cron = cron.unwrap_or_else(|error| panic!("{about}: croner: {error}: {}", line.croners));
-    let local = times::utc(*after).with_timezone(zone);
+    let local = times::local(*after, zone);
     let ours = match Schedule::parse(&line.ours, Some(name)) {
         Ok(schedule) => first_tick(&schedule, *after, &about).map(times::utc),
         Err(ScheduleError::NeverFires { .. }) => {
-            let theirs = cron.find_next_occurrence(&local.naive_local(), false);
+            let theirs = cron.find_next_occurrence(&local.datetime(), false);
             assert!(theirs.is_err(), "{about}: never, but croner: {theirs:?}");
             return Err(Never);
         }
         Err(error) => panic!("{about}: {error}"),
     };
     let end = times::utc(SCHEDULE_END);
-    let theirs = cron.find_next_occurrence(&local, false).ok().map(|tick| tick.to_utc());
+    let theirs = cron.find_next_occurrence(&local, false).ok().map(|tick| tick.timestamp());
     let theirs = theirs.filter(|&tick| tick < end);
     // The oracle searches only up to the tick that we found, so it must find that tick too.
     let until = [ours, theirs].into_iter().flatten().min().unwrap_or(times::utc(*after));
@@ -167,15 +167,16 @@ fn explain(
     cron: &Cron,
     is_interval: bool,
     case: &Case,
-    ours: Option<DateTime<Utc>>,
-    theirs: Option<DateTime<Utc>>,
+    ours: Option<jiff::Timestamp>,
+    theirs: Option<jiff::Timestamp>,
 ) -> Option<Difference> {
     let is_single = cron.determine_job_type() == JobType::FixedTime;
-    let until = [ours, theirs].into_iter().flatten().max()? + TimeDelta::seconds(1);
-    let from = truncate_to_second(case.after) - TimeDelta::days(2);
+    let until = [ours, theirs].into_iter().flatten().max()? + SignedDuration::from_secs(1);
+    let from = truncate_to_second(case.after) - SignedDuration::from_hours(2 * 24);
     let periods = periods(&case.zone, from, until, STEP);
-    let is_first =
-        |tick: DateTime<Utc>, other: Option<DateTime<Utc>>| other.is_none_or(|other| tick < other);
+    let is_first = |tick: jiff::Timestamp, other: Option<jiff::Timestamp>| {
+        other.is_none_or(|other| tick < other)
+    };
     if let Some(ours) = ours.filter(|&ours| is_first(ours, theirs)) {
         let gap = periods.windows(2).find_map(|pair| match pair {
             [before, after] if after.from == ours && after.offset > before.offset => {
@@ -193,13 +194,13 @@ fn explain(
     }
     let theirs = theirs?;
     let index = periods.iter().position(|period| theirs < period.to)?;
-    let shown = theirs.naive_utc() + periods.get(index)?.offset;
+    let shown = periods.get(index)?.offset.to_datetime(theirs);
     let has_occurred = |period: &Period| period.contains_local(shown);
     let is_again = periods.get(..index)?.iter().any(has_occurred);
     (is_again && !is_interval && !is_single).then_some(Difference::RepeatedTimeFiresOnce)
 }
 
-fn truncate_to_second(at: Timestamp) -> DateTime<Utc> {
+fn truncate_to_second(at: Timestamp) -> jiff::Timestamp {
     times::utc(Timestamp::from_ms(at.as_ms() / 1_000 * 1_000))
 }
 
@@ -221,13 +222,13 @@ const UNUSUAL: &[&str] = &[
 
 /// A cache of each zone's clock changes.
 struct Changes {
-    known: BTreeMap<&'static str, Vec<DateTime<Utc>>>,
+    known: BTreeMap<&'static str, Vec<jiff::Timestamp>>,
     /// The names of all zones.
     names: Vec<&'static str>,
 }
 
 impl Changes {
-    fn of(&mut self, zone: &'static str) -> &[DateTime<Utc>] {
+    fn of(&mut self, zone: &'static str) -> &[jiff::Timestamp] {
         self.known.entry(zone).or_insert_with(|| {
             let (from, to) = (times::utc(Timestamp::ZERO), times::utc(SCHEDULE_END));
             let mut all = periods(&times::zone(zone), from, to, STEP);

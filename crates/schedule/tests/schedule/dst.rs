@@ -1,6 +1,6 @@
 //! Tests ticks on days with a clock change.
 
-use chrono::TimeDelta;
+use jiff::SignedDuration;
 use stint_core::Timestamp;
 use stint_test_rng::Rng;
 
@@ -432,8 +432,8 @@ fn a_daily_schedule_fires_once_per_date() {
 /// Counts the midnights between two instants, including those of skipped dates.
 fn date_count(zone: &str, from: Timestamp, to: Timestamp) -> i64 {
     let zone = times::zone(zone);
-    let date = |at| utc(at).with_timezone(&zone).date_naive();
-    (date(to) - date(from)).num_days()
+    let date = |at| times::local(at, &zone).date();
+    date(to).duration_since(date(from)).as_hours() / 24
 }
 
 #[test]
@@ -445,8 +445,8 @@ fn the_search_cannot_miss_close_zone_transitions() {
         let zone = &times::zone(name);
         let year = Rng::for_case(seed, number).between(1970, 2089);
         let from = utc(at(&format!("{year}-01-01T00:00:00Z")));
-        let to = from + TimeDelta::days(3_652);
-        let fine = periods(zone, from, to, TimeDelta::hours(6));
+        let to = from + SignedDuration::from_hours(3_652 * 24);
+        let fine = periods(zone, from, to, SignedDuration::from_hours(6));
         for period in &fine {
             let is_cut = period.from == from || period.to == to;
             let length = period.to - period.from;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use chrono::{Datelike as _, NaiveDate, Weekday};
+use jiff::civil::{Date, Weekday, date};
+use jiff::tz::Offset;
 use stint_core::Timestamp;
 use stint_test_rng::Rng;
 
@@ -10,27 +11,27 @@ use super::seeds::{cases, seed};
 use super::times::{schedule, timestamp, utc};
 
 const DAYS: [(&str, Weekday); 7] = [
-    ("SUN", Weekday::Sun),
-    ("mon", Weekday::Mon),
-    ("Tue", Weekday::Tue),
-    ("WED", Weekday::Wed),
-    ("thu", Weekday::Thu),
-    ("Fri", Weekday::Fri),
-    ("SAT", Weekday::Sat),
+    ("SUN", Weekday::Sunday),
+    ("mon", Weekday::Monday),
+    ("Tue", Weekday::Tuesday),
+    ("WED", Weekday::Wednesday),
+    ("thu", Weekday::Thursday),
+    ("Fri", Weekday::Friday),
+    ("SAT", Weekday::Saturday),
 ];
 
 /// Selects an item's day from all days of a month.
-type Meaning = Box<dyn Fn(&[NaiveDate]) -> Option<NaiveDate>>;
+type Meaning = Box<dyn Fn(&[Date]) -> Option<Date>>;
 
-fn is_workday(date: NaiveDate) -> bool {
-    !matches!(date.weekday(), Weekday::Sat | Weekday::Sun)
+fn is_workday(date: Date) -> bool {
+    !matches!(date.weekday(), Weekday::Saturday | Weekday::Sunday)
 }
 
 /// Returns the month's workday that is nearest to the day at this index.
-fn nearest(month: &[NaiveDate], wanted: Option<usize>) -> Option<NaiveDate> {
+fn nearest(month: &[Date], wanted: Option<usize>) -> Option<Date> {
     let wanted = *month.get(wanted?)?;
     let workdays = month.iter().copied().filter(|date| is_workday(*date));
-    workdays.min_by_key(|date| (*date - wanted).num_days().abs())
+    workdays.min_by_key(|date| date.duration_since(wanted).abs())
 }
 
 fn day_of_month(rng: &mut Rng) -> (String, Meaning) {
@@ -52,12 +53,12 @@ fn day_of_month(rng: &mut Rng) -> (String, Meaning) {
 
 fn day_of_week(rng: &mut Rng) -> (String, Meaning) {
     let (name, weekday) = *rng.one_of(&DAYS);
-    let is_on = move |date: &&NaiveDate| date.weekday() == weekday;
+    let is_on = move |date: &&Date| date.weekday() == weekday;
     if rng.chance(1, 3) {
         return (format!("{name}L"), Box::new(move |month| month.iter().rfind(is_on).copied()));
     }
     let nth = usize::try_from(rng.between(1, 5)).expect("a number");
-    let of = move |month: &[NaiveDate]| month.iter().filter(is_on).nth(nth - 1).copied();
+    let of = move |month: &[Date]| month.iter().filter(is_on).nth(nth - 1).copied();
     (format!("{name}#{nth}"), Box::new(of))
 }
 
@@ -87,17 +88,18 @@ fn relative_days_match_a_brute_force_search() {
                 format!("0 0 {days} * {weekdays}")
             }
         };
-        let year = i32::try_from(rng.between(1971, 2098)).expect("a year");
-        let dates = NaiveDate::from_ymd_opt(year, 1, 1).expect("a date").iter_days();
+        let year = i16::try_from(rng.between(1971, 2098)).expect("a year");
+        let dates = date(year, 1, 1).series(jiff::Span::new().days(1));
         let dates: Vec<_> = dates.take_while(|date| date.year() == year).collect();
         let months = dates.chunk_by(|one, next| one.month() == next.month());
         let expected: BTreeSet<_> =
             months.flat_map(|month| meanings.iter().filter_map(|means| means(month))).collect();
         let schedule = schedule(&text, None);
-        let first = dates[0].and_hms_opt(0, 0, 0).expect("a time").and_utc();
+        let first = Offset::UTC.to_timestamp(dates[0].into()).expect("a time");
         let before = Timestamp::from_ms(timestamp(first).as_ms().saturating_sub(1));
         let next = |tick: &Timestamp| schedule.next_after(*tick, Timestamp::ZERO);
-        let found = std::iter::successors(next(&before), next).map(|tick| utc(tick).date_naive());
+        let found = std::iter::successors(next(&before), next)
+            .map(|tick| Offset::UTC.to_datetime(utc(tick)).date());
         let found: BTreeSet<_> = found.take_while(|date| date.year() == year).collect();
         assert_eq!(found, expected, "{text} in {year}, seed {seed}, case {number}");
         ticks += found.len();

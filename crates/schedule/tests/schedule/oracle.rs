@@ -3,13 +3,14 @@
 //! The real code steps from one change to the next. This one lists the repeated and skipped times. croner
 //! supplies the matching times, without a time zone.
 
-use chrono::{DateTime, NaiveDateTime, TimeDelta, Utc};
 use croner::{Cron, Direction};
+use jiff::civil::DateTime;
+use jiff::{SignedDuration, Timestamp};
 use stint_schedule::Zone;
 
 use super::wall::{Period, STEP, periods};
 
-const SECOND: TimeDelta = TimeDelta::seconds(1);
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
 
 /// Checks whether the expression is an interval: a time field starts with a star and has several values.
 pub(crate) fn is_interval(line: &str, cron: &Cron) -> bool {
@@ -33,10 +34,10 @@ pub(crate) fn next_tick(
     cron: &Cron,
     is_interval: bool,
     zone: &Zone,
-    after: DateTime<Utc>,
-    until: DateTime<Utc>,
-) -> Option<DateTime<Utc>> {
-    let from = after - TimeDelta::days(2);
+    after: Timestamp,
+    until: Timestamp,
+) -> Option<Timestamp> {
+    let from = after - SignedDuration::from_hours(2 * 24);
     let periods = periods(zone, from, until + SECOND, STEP);
     let mut ticks = Vec::new();
     for (index, period) in periods.iter().enumerate() {
@@ -59,25 +60,21 @@ fn first_tick_in_period(
     is_interval: bool,
     period: &Period,
     earlier: &[Period],
-    after: DateTime<Utc>,
-) -> Option<DateTime<Utc>> {
-    let start = period.local_start().max(after.naive_utc() + period.offset + SECOND);
+    after: Timestamp,
+) -> Option<Timestamp> {
+    let start = period.local_start().max(period.offset.to_datetime(after) + SECOND);
     times(cron, start, period.local_end())
         .find(|&time| is_interval || !earlier.iter().any(|earlier| earlier.contains_local(time)))
-        .map(|time| (time - period.offset).and_utc())
+        .map(|time| period.offset.to_timestamp(time).expect("an instant"))
 }
 
 fn fires_after_gap(cron: &Cron, is_interval: bool, before: &Period, after: &Period) -> bool {
-    let gap = after.local_start() - before.local_end();
+    let gap = after.local_start().duration_since(before.local_end());
     let mut skipped = times(cron, before.local_end(), after.local_start());
     skipped.any(|time| !is_interval || !cron.is_time_matching(&(time + gap)).expect("a time"))
 }
 
 /// Returns the matching times in `from..to`.
-fn times(
-    cron: &Cron,
-    from: NaiveDateTime,
-    to: NaiveDateTime,
-) -> impl Iterator<Item = NaiveDateTime> {
+fn times(cron: &Cron, from: DateTime, to: DateTime) -> impl Iterator<Item = DateTime> {
     cron.iter_from(from, Direction::Forward).take_while(move |&time| time < to)
 }

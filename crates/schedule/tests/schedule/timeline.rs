@@ -6,8 +6,8 @@ use stint_core::{AllowedDays, Calendar, Day, ScheduledTime, Timestamp};
 use stint_schedule::{Schedule, Timeline, date_of, day_of};
 
 pub(super) fn at(text: &str) -> Timestamp {
-    let time = chrono::DateTime::parse_from_rfc3339(text).expect("a time");
-    Timestamp::from_ms(u64::try_from(time.timestamp_millis()).expect("a time after 1970"))
+    let time: jiff::Timestamp = text.parse().expect("a time");
+    Timestamp::from_ms(u64::try_from(time.as_millisecond()).expect("a time after 1970"))
 }
 
 pub(super) fn day(text: &str) -> Day {

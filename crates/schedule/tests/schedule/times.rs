@@ -1,22 +1,24 @@
 //! Helpers that parse and format instants.
 
-use chrono::{DateTime, Utc};
 use stint_core::Timestamp;
 use stint_schedule::{Schedule, Zone};
 
 /// Parses an RFC 3339 timestamp.
 pub(crate) fn at(text: &str) -> Timestamp {
-    let time = DateTime::parse_from_rfc3339(text).expect("an instant");
-    Timestamp::from_ms(u64::try_from(time.timestamp_millis()).expect("an instant"))
+    timestamp(text.parse().expect("an instant"))
 }
 
-pub(crate) fn utc(at: Timestamp) -> DateTime<Utc> {
-    DateTime::from_timestamp_millis(i64::try_from(at.as_ms()).expect("an instant"))
+pub(crate) fn utc(at: Timestamp) -> jiff::Timestamp {
+    jiff::Timestamp::from_millisecond(i64::try_from(at.as_ms()).expect("an instant"))
         .expect("an instant")
 }
 
-pub(crate) fn timestamp(at: DateTime<Utc>) -> Timestamp {
-    Timestamp::from_ms(u64::try_from(at.timestamp_millis()).expect("an instant"))
+pub(crate) fn local(at: Timestamp, zone: &Zone) -> jiff::ZonedDateTime {
+    utc(at).to_zoned_datetime(zone.rules().clone())
+}
+
+pub(crate) fn timestamp(at: jiff::Timestamp) -> Timestamp {
+    Timestamp::from_ms(u64::try_from(at.as_millisecond()).expect("an instant"))
 }
 
 /// Parses a schedule, and panics if it is invalid.
@@ -45,7 +47,7 @@ pub(crate) fn local_ticks(text: &str, zone: &str, after: &str, count: usize) -> 
     (0..count)
         .map(|_| {
             last = schedule.next_after(last, Timestamp::ZERO).expect("an instant");
-            utc(last).with_timezone(&zone).format("%Y-%m-%dT%H:%M:%S%:z").to_string()
+            local(last, &zone).strftime("%Y-%m-%dT%H:%M:%S%:z").to_string()
         })
         .collect()
 }

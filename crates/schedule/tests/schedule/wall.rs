@@ -1,45 +1,46 @@
 //! Splits a zone's timeline into periods of constant UTC offset.
 
-use chrono::{DateTime, NaiveDateTime, Offset as _, TimeDelta, TimeZone as _, Utc};
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+use jiff::{SignedDuration, Timestamp};
 use stint_schedule::Zone;
 
 /// A lower bound on the time between two clock changes of any zone. A test of clock changes verifies it.
-pub(crate) const STEP: TimeDelta = TimeDelta::days(6);
+pub(crate) const STEP: SignedDuration = SignedDuration::from_hours(6 * 24);
 
 /// The period between two clock changes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Period {
-    pub(crate) from: DateTime<Utc>,
-    pub(crate) to: DateTime<Utc>,
-    pub(crate) offset: TimeDelta,
+    pub(crate) from: Timestamp,
+    pub(crate) to: Timestamp,
+    pub(crate) offset: Offset,
 }
 
 impl Period {
-    pub(crate) fn local_start(&self) -> NaiveDateTime {
-        self.from.naive_utc() + self.offset
+    pub(crate) fn local_start(&self) -> DateTime {
+        self.offset.to_datetime(self.from)
     }
 
     /// Returns the exclusive end of the period in local time.
-    pub(crate) fn local_end(&self) -> NaiveDateTime {
-        self.to.naive_utc() + self.offset
+    pub(crate) fn local_end(&self) -> DateTime {
+        self.offset.to_datetime(self.to)
     }
 
-    pub(crate) fn contains_local(&self, time: NaiveDateTime) -> bool {
+    pub(crate) fn contains_local(&self, time: DateTime) -> bool {
         self.local_start() <= time && time < self.local_end()
     }
 }
 
-pub(crate) fn offset(zone: &Zone, at: DateTime<Utc>) -> TimeDelta {
-    let offset = zone.offset_from_utc_datetime(&at.naive_utc()).fix();
-    TimeDelta::seconds(i64::from(offset.local_minus_utc()))
+fn offset(zone: &Zone, at: Timestamp) -> Offset {
+    zone.rules().to_offset(at)
 }
 
 /// Returns the periods from `from` to `to`, by sampling the offset every `step`.
 pub(crate) fn periods(
     zone: &Zone,
-    from: DateTime<Utc>,
-    to: DateTime<Utc>,
-    step: TimeDelta,
+    from: Timestamp,
+    to: Timestamp,
+    step: SignedDuration,
 ) -> Vec<Period> {
     let mut all = Vec::new();
     let mut start = from;
@@ -58,17 +59,12 @@ pub(crate) fn periods(
     all
 }
 
-fn first_second_of(
-    zone: &Zone,
-    new: TimeDelta,
-    from: DateTime<Utc>,
-    to: DateTime<Utc>,
-) -> DateTime<Utc> {
-    let (mut old, mut new_at) = (from.timestamp(), to.timestamp());
+fn first_second_of(zone: &Zone, new: Offset, from: Timestamp, to: Timestamp) -> Timestamp {
+    let (mut old, mut new_at) = (from.as_second(), to.as_second());
     while new_at - old > 1 {
         let middle = i64::midpoint(old, new_at);
-        let at = DateTime::from_timestamp(middle, 0).expect("an instant");
+        let at = Timestamp::from_second(middle).expect("an instant");
         if offset(zone, at) == new { new_at = middle } else { old = middle }
     }
-    DateTime::from_timestamp(new_at, 0).expect("an instant")
+    Timestamp::from_second(new_at).expect("an instant")
 }

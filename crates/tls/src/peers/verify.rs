@@ -120,7 +120,8 @@ impl Verifier {
             self.servers.verify_server_cert(own, intermediates, &server_name, &[], at)
         });
         verified.map(|_| ()).map_err(|error| {
-            format!("the other replicas would not accept it under peer_ca: {error}")
+            let text = format!("the other replicas would not accept it under peer_ca: {error}");
+            crate::describe_unsupported_algorithm(&text).unwrap_or(text)
         })
     }
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use chrono::{DateTime, TimeDelta, Utc};
+use jiff::{SignedDuration, Timestamp};
 
 use super::{DAILY, id_of, run_until, start, touch};
 use crate::support::{Cluster, Options, text, wait_for};
@@ -146,15 +146,15 @@ fn a_schedule_runs_only_between_its_dates() {
 
 #[test]
 fn a_new_holiday_moves_the_next_tick_to_today() {
-    let holiday = |at: DateTime<Utc>| format!("calendars.off.dates = ['{}']", at.format("%F"));
-    let cluster = start(Options::one_replica(), &holiday(DateTime::UNIX_EPOCH));
-    let now = DateTime::<Utc>::from(std::time::SystemTime::now());
+    let holiday = |at: Timestamp| format!("calendars.off.dates = ['{}']", at.strftime("%F"));
+    let cluster = start(Options::one_replica(), &holiday(Timestamp::UNIX_EPOCH));
+    let now = Timestamp::now();
     // In one of these zones, the date does not change during the test.
     let (zone, hours) =
-        if now.format("%H").to_string() == "23" { ("Etc/GMT-2", 2) } else { ("UTC", 0) };
-    let today = now + TimeDelta::hours(hours);
-    let tomorrow = today + TimeDelta::days(1);
-    let schedule = tomorrow.format("* * * %d %m *").to_string();
+        if now.strftime("%H").to_string() == "23" { ("Etc/GMT-2", 2) } else { ("UTC", 0) };
+    let today = now + SignedDuration::from_hours(hours);
+    let tomorrow = today + SignedDuration::from_hours(24);
+    let schedule = tomorrow.strftime("* * * %d %m *").to_string();
     cluster.stint_ok(&[
         "cron", "set", "noop", &schedule, "--tz", zone, "--except", "off", "--shift", "previous",
     ]);
@@ -165,5 +165,5 @@ fn a_new_holiday_moves_the_next_tick_to_today() {
         let cron = cluster.get_with_retry(0, "/api/v0/crons/noop");
         cron["lastJobID"].as_str().map(str::to_owned).ok_or("none")
     });
-    assert_eq!(text(&cluster.job(0, &job)["scheduledDate"]), today.format("%F").to_string());
+    assert_eq!(text(&cluster.job(0, &job)["scheduledDate"]), today.strftime("%F").to_string());
 }

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::NaiveDate;
 use stint_client::v0;
 use stint_declare::Calendar;
 
@@ -30,7 +29,7 @@ fn by_day(text: &str, calendar: &Calendar) -> String {
             None => lines.push(line.to_owned()),
             Some((_, key)) if key.starts_with("set = ") => lines.push(line.to_owned()),
             Some((sign, row)) => {
-                let days = row.split('"').filter_map(|day| day.parse::<NaiveDate>().ok());
+                let days = row.split('"').filter_map(stint_text::parse_date);
                 if sign == "+" { added.extend(days) } else { removed.extend(days) }
             }
         }

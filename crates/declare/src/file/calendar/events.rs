@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono::{NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime};
 
 use super::components::{Component, Property};
 use super::days::Days;
@@ -22,22 +23,22 @@ pub(super) struct Reader<'a, 'b> {
 /// The first occurrence of an event. All times of the event are converted to the wall clock of its zone.
 #[derive(Clone, Copy)]
 struct FirstOccurrence<'a> {
-    start: NaiveDateTime,
+    start: DateTime,
     is_date: bool,
     zone: Option<&'a str>,
     /// On the wall clock, so that an event from midnight to midnight covers one day, also when clocks change.
-    length: TimeDelta,
+    length: SignedDuration,
 }
 
 /// Occurrences of a recurring event that were deleted or moved.
 #[derive(Default)]
 struct Exceptions {
-    times: BTreeSet<NaiveDateTime>,
-    whole_days: BTreeSet<NaiveDate>,
+    times: BTreeSet<DateTime>,
+    whole_days: BTreeSet<Date>,
 }
 
 impl Exceptions {
-    fn add(&mut self, (start, is_date): (NaiveDateTime, bool)) {
+    fn add(&mut self, (start, is_date): (DateTime, bool)) {
         if is_date {
             self.whole_days.insert(start.date());
         } else {
@@ -45,7 +46,7 @@ impl Exceptions {
         }
     }
 
-    fn contains(&self, start: NaiveDateTime) -> bool {
+    fn contains(&self, start: DateTime) -> bool {
         self.times.contains(&start) || self.whole_days.contains(&start.date())
     }
 }
@@ -113,9 +114,11 @@ impl<'a> Reader<'a, '_> {
         let zone = self.zones.of_event(time);
         let start = self.convert(time, property, zone)?;
         let length = match (event.get("DTEND"), event.get("DURATION")) {
-            (Some(end), _) => self.convert(Time::parse(&end.value, end)?, end, zone)? - start,
+            (Some(end), _) => {
+                self.convert(Time::parse(&end.value, end)?, end, zone)?.duration_since(start)
+            }
             (None, Some(length)) => duration(&length.value, length)?,
-            (None, None) => TimeDelta::zero(),
+            (None, None) => SignedDuration::ZERO,
         };
         Ok(FirstOccurrence { start, is_date: time.is_date, zone, length })
     }
@@ -141,7 +144,7 @@ impl<'a> Reader<'a, '_> {
         }
         for rule in event.all("RRULE") {
             let until = match recurrence::until(rule)? {
-                Some(until) if until.is_date => Some(until.local + TimeDelta::seconds(86_399)),
+                Some(until) if until.is_date => Some(until.local.date().at(23, 59, 59, 0)),
                 Some(until) => Some(self.convert(until, rule, first.zone)?),
                 None => None,
             };
@@ -162,13 +165,15 @@ impl<'a> Reader<'a, '_> {
         text: &str,
         property: &'a Property,
         first: FirstOccurrence<'a>,
-    ) -> Result<(NaiveDateTime, TimeDelta), String> {
+    ) -> Result<(DateTime, SignedDuration), String> {
         let (start, end) = text.split_once('/').map_or((text, None), |(a, b)| (a, Some(b)));
         let (start, _) = self.occurrence(start, property, first)?;
         let length = match end {
             None => first.length,
             Some(end) if end.contains(['P', 'p']) => duration(end, property)?,
-            Some(end) => self.convert(Time::parse(end, property)?, property, first.zone)? - start,
+            Some(end) => self
+                .convert(Time::parse(end, property)?, property, first.zone)?
+                .duration_since(start),
         };
         Ok((start, length))
     }
@@ -180,12 +185,12 @@ impl<'a> Reader<'a, '_> {
         text: &str,
         property: &'a Property,
         first: FirstOccurrence<'a>,
-    ) -> Result<(NaiveDateTime, bool), String> {
+    ) -> Result<(DateTime, bool), String> {
         let time = Time::parse(text, property)?;
         let zone = if first.is_date { self.zones.of_event(time) } else { first.zone };
         let local = self.convert(time, property, zone)?;
         let is_date = first.is_date || time.is_date;
-        Ok((if is_date { local.date().and_time(first.start.time()) } else { local }, is_date))
+        Ok((if is_date { local.date().to_datetime(first.start.time()) } else { local }, is_date))
     }
 
     fn convert(
@@ -193,7 +198,7 @@ impl<'a> Reader<'a, '_> {
         time: Time<'a>,
         property: &Property,
         zone: Option<&'a str>,
-    ) -> Result<NaiveDateTime, String> {
+    ) -> Result<DateTime, String> {
         let local = self.budget.spend(1).and_then(|()| self.zones.convert(time, zone, self.budget));
         local.map_err(|why| property.error(&why))
     }
@@ -229,10 +234,11 @@ fn cover(
     days: &mut Days,
     budget: &mut Budget,
     event: &Component,
-    (start, length): (NaiveDateTime, TimeDelta),
+    (start, length): (DateTime, SignedDuration),
 ) -> Result<(), String> {
-    let end = start.checked_add_signed(length).unwrap_or(NaiveDateTime::MAX);
-    let last = if end.time() == NaiveTime::MIN { end.date().pred_opt() } else { Some(end.date()) };
+    let end = start.saturating_add(length);
+    let last =
+        if end == end.start_of_day() { end.date().yesterday().ok() } else { Some(end.date()) };
     let first = start.date();
     let visited = days.add(first, last.unwrap_or(first).max(first), event.text("SUMMARY"));
     budget.spend(visited.saturating_sub(1)).map_err(|why| format!("line {}: {why}", event.line))

@@ -3,12 +3,13 @@
 //! A rule repeats a time on the wall clock, and only days matter here. So `rrule` gets wall clock times as if they
 //! were in UTC, and never sees a time zone, whose name it might not know.
 
-use chrono::{Datelike as _, NaiveDateTime, TimeZone as _};
 use icalendar::rrule::{RRule, Tz, Unvalidated};
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
 
 use super::YEAR_END;
 use super::components::Property;
-use super::time::Time;
+use super::time::{EPOCH, Time};
 use crate::limits::{CALENDAR_STEPS_MAX, RULE_TIMES_PER_DAY_MAX};
 
 /// Days that `rrule` searches in about the time that one occurrence takes.
@@ -49,10 +50,10 @@ pub(super) fn until(rule: &Property) -> Result<Option<Time<'_>>, String> {
 /// Calls `visit` with each occurrence from `start` to `until`, in order, for as long as it returns true.
 pub(super) fn expand(
     rule: &Property,
-    start: NaiveDateTime,
-    until: Option<NaiveDateTime>,
+    start: DateTime,
+    until: Option<DateTime>,
     budget: &mut Budget,
-    mut visit: impl FnMut(NaiveDateTime, &mut Budget) -> Result<bool, String>,
+    mut visit: impl FnMut(DateTime, &mut Budget) -> Result<bool, String>,
 ) -> Result<(), String> {
     let text = parts(rule).filter(|part| !part.starts_with("UNTIL=")).collect::<Vec<_>>().join(";");
     let invalid =
@@ -74,11 +75,14 @@ pub(super) fn expand(
     let buffered = u64::try_from(times - 1).unwrap_or(u64::MAX) * 366;
     budget.spend(buffered).map_err(|why| rule.error(&why))?;
     let mut left = parsed.get_count();
-    let set = parsed.build(Tz::UTC.from_utc_datetime(&start)).map_err(invalid)?.limit();
+    let first = chrono::DateTime::from_timestamp(start.duration_since(EPOCH).as_secs(), 0)
+        .expect("chrono has more years than jiff");
+    let set = parsed.build(first.with_timezone(&Tz::UTC)).map_err(invalid)?.limit();
     let mut previous = start;
     for next in &set {
-        let next = next.naive_utc();
-        let steps = 1 + (next - previous).num_days().unsigned_abs() / DAYS_PER_STEP;
+        let next = EPOCH.saturating_add(SignedDuration::from_secs(next.timestamp()));
+        let steps =
+            1 + next.duration_since(previous).as_hours().unsigned_abs() / 24 / DAYS_PER_STEP;
         budget.spend(steps).map_err(|why| rule.error(&why))?;
         let is_over = next.year() >= YEAR_END || until.is_some_and(|until| next > until);
         if is_over || !visit(next, budget)? {

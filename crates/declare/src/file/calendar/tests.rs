@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::*;
 
-fn today() -> NaiveDate {
+fn today() -> civil::Date {
     "2027-06-01".parse().unwrap()
 }
 
@@ -44,6 +44,19 @@ fn the_end_of_an_event_is_exclusive() {
         ("DTSTART:20270301T230000|DURATION:PT1H", "03-01"),
         ("DTSTART:20270301T230000|DURATION:P1DT1H1S", "03-01 03-02 03-03"),
     ]);
+}
+
+#[test]
+fn times_may_reach_the_end_of_9999() {
+    let start = "DTSTART;TZID=Asia/Tokyo:20991231T090000";
+    for end in [
+        "DTEND;TZID=America/New_York:99991231T235959",
+        "DURATION:P4000000000W",
+        "RRULE:FREQ=DAILY;UNTIL=99991231",
+        "RRULE:FREQ=YEARLY;INTERVAL=9000;UNTIL=99991231T235960Z",
+    ] {
+        assert_days(&[(&format!("{start}|{end}"), "2099-12-31")]);
+    }
 }
 
 #[test]
@@ -151,7 +164,9 @@ fn an_endless_rule_is_expanded_to_a_fixed_day() {
 #[test]
 fn twenty_thousand_events_are_read() {
     let mut text = "BEGIN:VCALENDAR\n".to_owned();
-    for (uid, day) in today().iter_days().take(4_000).cycle().take(20_000).enumerate() {
+    for (uid, day) in
+        today().series(jiff::Span::new().days(1)).take(4_000).cycle().take(20_000).enumerate()
+    {
         write!(text, "BEGIN:VEVENT\nUID:{uid}\nDTSTART:{day}\nEND:VEVENT\n").unwrap();
     }
     assert_eq!(read(&(text + "END:VCALENDAR"), "").unwrap().dates.len(), 4_000);

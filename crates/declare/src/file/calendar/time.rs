@@ -1,9 +1,12 @@
 //! Dates, times, durations and time zones as iCalendar writes them.
+//!
+//! Arithmetic saturates, because programs write the last second of 9999 for an event without an end.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use chrono::{NaiveDate, NaiveDateTime, NaiveTime, Offset as _, TimeDelta, TimeZone as _};
+use jiff::SignedDuration;
+use jiff::civil::{self, Date, DateTime};
 use stint_schedule::Zone;
 use windows_timezones::WindowsTimezone;
 
@@ -12,11 +15,13 @@ use super::recurrence::{self, Budget};
 
 const UTC: &str = "UTC";
 
+pub(super) const EPOCH: DateTime = Date::constant(1970, 1, 1).at(0, 0, 0, 0);
+
 /// A date, or a time on the wall clock of a zone.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Time<'a> {
     /// Midnight for a date.
-    pub(super) local: NaiveDateTime,
+    pub(super) local: DateTime,
     pub(super) is_date: bool,
     /// `None` for a date, and for a floating time, which is the same in every zone.
     pub(super) zone: Option<&'a str>,
@@ -30,18 +35,19 @@ impl<'a> Time<'a> {
             Some(plain) => (plain, Some(UTC)),
             None => (plain.as_str(), property.zone.as_deref()),
         };
-        let parsed =
-            match plain.len() {
-                8 => NaiveDate::parse_from_str(plain, "%Y%m%d").ok().map(|date| Self {
-                    local: date.and_time(NaiveTime::MIN),
-                    is_date: true,
-                    zone: None,
-                }),
-                15 => NaiveDateTime::parse_from_str(plain, "%Y%m%dT%H%M%S")
-                    .ok()
-                    .map(|local| Self { local, is_date: false, zone }),
-                _ => None,
-            };
+        let parsed = match plain.len() {
+            8 => Date::strptime("%Y%m%d", plain).ok().map(|date| Self {
+                local: date.into(),
+                is_date: true,
+                zone: None,
+            }),
+            15 => DateTime::strptime("%Y%m%dT%H%M%S", plain).ok().map(|local| Self {
+                local,
+                is_date: false,
+                zone,
+            }),
+            _ => None,
+        };
         parsed.ok_or_else(|| {
             property.error(&format!(
                 "\"{text:.40}\" is not a date such as 20270106 or a time such as 20270106T090000"
@@ -51,12 +57,12 @@ impl<'a> Time<'a> {
 }
 
 /// Parses a duration such as `P3D` or `PT1H30M`. A negative one counts as zero.
-pub(super) fn duration(text: &str, property: &Property) -> Result<TimeDelta, String> {
+pub(super) fn duration(text: &str, property: &Property) -> Result<SignedDuration, String> {
     let parse = || {
         let upper = text.trim().to_ascii_uppercase();
         let rest = upper.trim_start_matches(['+', '-']).strip_prefix('P')?;
         let (days, time) = rest.split_once('T').unwrap_or((rest, ""));
-        let mut total = TimeDelta::zero();
+        let mut total = SignedDuration::ZERO;
         let units: [(&str, &[(char, i64)]); 2] = [
             (days, &[('W', 604_800), ('D', 86_400)]),
             (time, &[('H', 3_600), ('M', 60), ('S', 1)]),
@@ -64,13 +70,15 @@ pub(super) fn duration(text: &str, property: &Property) -> Result<TimeDelta, Str
         for (mut rest, units) in units {
             for (unit, seconds) in units {
                 if let Some((count, after)) = rest.split_once(*unit) {
-                    total += TimeDelta::seconds(i64::from(count.parse::<u32>().ok()?) * seconds);
+                    total +=
+                        SignedDuration::from_secs(i64::from(count.parse::<u32>().ok()?) * seconds);
                     rest = after;
                 }
             }
             rest.is_empty().then_some(())?;
         }
-        (!rest.is_empty()).then(|| if upper.starts_with('-') { TimeDelta::zero() } else { total })
+        (!rest.is_empty())
+            .then(|| if upper.starts_with('-') { SignedDuration::ZERO } else { total })
     };
     parse().ok_or_else(|| {
         property.error(&format!("\"{text:.40}\" is not a duration such as P3D or PT1H30M"))
@@ -89,7 +97,7 @@ pub(super) struct Zones<'a> {
 enum Offsets {
     Iana(Zone),
     /// The offset from each instant on, from a `VTIMEZONE`.
-    Listed(BTreeMap<NaiveDateTime, TimeDelta>),
+    Listed(BTreeMap<DateTime, SignedDuration>),
 }
 
 impl<'a> Zones<'a> {
@@ -113,12 +121,12 @@ impl<'a> Zones<'a> {
         time: Time<'a>,
         zone: Option<&'a str>,
         budget: &mut Budget,
-    ) -> Result<NaiveDateTime, String> {
+    ) -> Result<DateTime, String> {
         let Some((from, to)) = time.zone.zip(zone).filter(|(from, to)| from != to) else {
             return Ok(time.local);
         };
         let utc = self.offsets(from, budget)?.to_utc(time.local);
-        Ok(utc + self.offsets(to, budget)?.at(utc))
+        Ok(utc.saturating_add(self.offsets(to, budget)?.at(utc)))
     }
 
     fn offsets(&mut self, name: &'a str, budget: &mut Budget) -> Result<&Offsets, String> {
@@ -154,16 +162,16 @@ impl Offsets {
             let to = offset(period.required("TZOFFSETTO")?)?;
             let start = period.required("DTSTART")?;
             let start = Time::parse(&start.value, start)?.local;
-            changes.insert(start - from, to);
+            changes.insert(start.saturating_sub(from), to);
             for dates in period.all("RDATE") {
                 for text in dates.value.split(',') {
-                    changes.insert(Time::parse(text, dates)?.local - from, to);
+                    changes.insert(Time::parse(text, dates)?.local.saturating_sub(from), to);
                 }
             }
             for rule in period.all("RRULE") {
-                let until = recurrence::until(rule)?.map(|until| until.local + from);
+                let until = recurrence::until(rule)?.map(|until| until.local.saturating_add(from));
                 recurrence::expand(rule, start, until, budget, |local, _| {
-                    changes.insert(local - from, to);
+                    changes.insert(local.saturating_sub(from), to);
                     Ok(true)
                 })?;
             }
@@ -174,11 +182,9 @@ impl Offsets {
         Ok(Self::Listed(changes))
     }
 
-    fn at(&self, utc: NaiveDateTime) -> TimeDelta {
+    fn at(&self, utc: DateTime) -> SignedDuration {
         match self {
-            Self::Iana(zone) => TimeDelta::seconds(
-                zone.offset_from_utc_datetime(&utc).fix().local_minus_utc().into(),
-            ),
+            Self::Iana(zone) => zone.offset(utc.duration_since(EPOCH).as_secs()),
             Self::Listed(changes) => {
                 let last = changes.range(..=utc).next_back().or_else(|| changes.first_key_value());
                 last.map_or_default(|(_, offset)| *offset)
@@ -187,18 +193,20 @@ impl Offsets {
     }
 
     /// A time that is skipped or repeated has the offset from before the change (RFC 5545, 3.3.5).
-    fn to_utc(&self, local: NaiveDateTime) -> NaiveDateTime {
-        let [before, after] = [-1, 1].map(|days| self.at(local + TimeDelta::days(days)));
-        let fits = |offset: &TimeDelta| self.at(local - *offset) == *offset;
-        local - [before, after].into_iter().find(fits).unwrap_or(before)
+    fn to_utc(&self, local: DateTime) -> DateTime {
+        let [before, after] =
+            [-24, 24].map(|hours| self.at(local.saturating_add(SignedDuration::from_hours(hours))));
+        let fits = |offset: &SignedDuration| self.at(local.saturating_sub(*offset)) == *offset;
+        local.saturating_sub([before, after].into_iter().find(fits).unwrap_or(before))
     }
 }
 
 /// Parses an offset from UTC such as `+0100` or `-023015`.
-fn offset(property: &Property) -> Result<TimeDelta, String> {
+fn offset(property: &Property) -> Result<SignedDuration, String> {
     let digits = property.value.trim_start_matches(['+', '-']).replace(':', "");
-    let time = NaiveTime::parse_from_str(&format!("{digits:0<6}"), "%H%M%S");
-    let length =
-        time.map_err(|_| property.error("expected an offset such as +0100"))? - NaiveTime::MIN;
+    let time = civil::Time::strptime("%H%M%S", format!("{digits:0<6}"));
+    let length = time
+        .map_err(|_| property.error("expected an offset such as +0100"))?
+        .duration_since(civil::Time::MIN);
     Ok(if property.value.starts_with('-') { -length } else { length })
 }

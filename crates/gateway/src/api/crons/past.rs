@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use chrono::{DateTime, NaiveDate};
 use stint_consensus::{Error, blocking};
 use stint_core::limits::{BACKFILL_RUNNING_MAX, BACKFILL_TICKS_MAX};
 use stint_core::{
@@ -289,7 +288,7 @@ fn days(request: &v0::StartBackfillRequest) -> Result<(Day, Day), ApiError> {
 }
 
 fn date(text: &str) -> Option<Day> {
-    let day = day_of(text.parse::<NaiveDate>().ok()?);
+    let day = day_of(stint_text::parse_date(text)?);
     (text.len() == "2026-01-31".len() && day.0 >= 0).then_some(day)
 }
 
@@ -306,12 +305,7 @@ impl RunAt {
         if text.is_empty() {
             return Ok(Self::Now);
         }
-        let time = || {
-            let ms = DateTime::parse_from_rfc3339(&stint_text::normalize_offset(text))
-                .ok()?
-                .timestamp_millis();
-            u64::try_from(ms).ok().map(|ms| Self::Time(Timestamp::from_ms(ms)))
-        };
+        let time = || Some(Self::Time(Timestamp::from_ms(stint_text::parse_time(text)?.unix_ms)));
         let expected =
             "a date such as 2026-01-31 or a time such as 2026-01-31T02:00:00+01:00, from 1970 on";
         date(text)

@@ -3,7 +3,6 @@
 //! A job without `timezone` runs by the server's clock, whose zone is not in the API. The job's `next` run
 //! shows the zone's current offset.
 
-use chrono::{DateTime, FixedOffset};
 use stint_core::Timestamp;
 use stint_schedule::Schedule;
 
@@ -28,7 +27,7 @@ pub(super) struct Sample {
     schedule: String,
     next_ms: u64,
     /// The offset that `next` was written with.
-    offset_hours: i32,
+    offset_hours: i64,
 }
 
 impl Sample {
@@ -39,11 +38,11 @@ impl Sample {
             return None;
         }
         // This also accepts an offset without a colon, such as +0900.
-        let next: DateTime<FixedOffset> = job.get_text("next")?.parse().ok()?;
+        let next = stint_text::parse_time(job.get_text("next")?)?;
         Some(Self {
             schedule: timing::of(&schedule, Dialect::Go, None).ok()?.text,
-            next_ms: u64::try_from(next.timestamp_millis()).ok()?,
-            offset_hours: next.offset().local_minus_utc() / 3_600,
+            next_ms: next.unix_ms,
+            offset_hours: next.offset_seconds / 3_600,
         })
     }
 

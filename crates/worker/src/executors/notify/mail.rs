@@ -246,7 +246,7 @@ pub(super) fn build_mail(mail: &Mail, message: &Message) -> Vec<u8> {
     let title = message.title();
     MessageBuilder::new()
         .message_id(format!("{}@{}", message.id, domain(mail)))
-        .date(message.at().timestamp())
+        .date(message.at().as_second())
         .from(named(&mail.from))
         .to(HeaderAddress::new_list(mail.to.iter().map(named).collect()))
         .subject(format!("[stint] {title}"))

@@ -1,6 +1,6 @@
 //! The content of a notification, independent of its destination.
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use jiff::Timestamp;
 use stint_core::{CronKey, Detail, JobId, Notification, Occasion, Parameters, Subject};
 use stint_declare::Field;
 
@@ -129,7 +129,7 @@ impl Message {
             ("Schedule", self.field(Field::Schedule) + &text_if(is_unnamed, "(unnamed)")),
             ("Check", self.field(Field::Check)),
             ("Host", self.field(Field::Host)),
-            ("When", self.at().format("%F %T UTC").to_string()),
+            ("When", self.at().strftime("%F %T UTC").to_string()),
             (
                 "Reason",
                 text_if(detail != format!("exit code {exit_code}") && !self.leaves_work(), &detail),
@@ -181,7 +181,7 @@ impl Message {
             Field::Action => notification.subject.action().unwrap_or_default().to_owned(),
             Field::Schedule => schedule.map_or_default(String::from),
             Field::Check => check.cloned().unwrap_or_default(),
-            Field::At => self.at().to_rfc3339_opts(SecondsFormat::Millis, true),
+            Field::At => format!("{:.3}", self.at()),
             Field::Job => notification.job.map_or_default(|job| job.to_string()),
             Field::ExitCode => notification.exit_code.map_or_default(|code| code.to_string()),
             Field::Detail => notification.detail.to_string(),
@@ -223,8 +223,8 @@ impl Message {
         matches!(self.notification.occasion, Occasion::Recovery | Occasion::Success)
     }
 
-    pub(super) fn at(&self) -> DateTime<Utc> {
+    pub(super) fn at(&self) -> Timestamp {
         let ms = i64::try_from(self.notification.at.as_ms()).ok();
-        ms.and_then(DateTime::from_timestamp_millis).unwrap_or_default()
+        ms.and_then(|ms| Timestamp::from_millisecond(ms).ok()).unwrap_or_default()
     }
 }
