@@ -62,6 +62,8 @@ async function send({ id, mode, url = "", user }: Mail, run: Run): Promise<unkno
     Sentry.getCurrentScope().setTag(user, "seen");
     await Sentry.startSpan({ name: "stamp" }, async () => console.log("stamped for", user));
   }
+  if (mode === "race") await Promise.race([new Promise((resolve) => process.once("SIGUSR2", resolve)), Promise.resolve()]);
+  if (mode === "pid" || mode === "race") return process.pid;
   if (mode === "refuse") throw new NoRetry(`out of stamps in ${process.pid}`, { cause: user });
   run.progress(50);
   console.log("sent");
@@ -219,21 +221,24 @@ test("a report to Sentry has the data of its own job only", async () => {
   const action = ["[actions.reported]", ...lines, `environment.SENTRY_DSN = "http://key@${host}/1"`];
   await client.call(Declarations.method.declare, { text: ['set = "reported"', ...action].join("\n") });
   const users = ["kim@example.org", "lee@example.org", undefined, "max@example.org"];
-  await reported.submitAndWait(client, { id: 1, user: users[0] });
-  const events = [];
+  const traces = new Set();
   for (const user of users.slice(1)) {
+    const pid = await reported.submitAndWait(client, { id: 1, mode: "pid", user: users[0] });
     const job = await reported.submit(client, { id: 1, mode: "refuse", ...(user && { user }) });
-    await assert.rejects(job.result(), /out of stamps/);
+    await assert.rejects(job.result(), new RegExp(`out of stamps in ${pid}`));
     const items = bodies.flatMap((body) => body.split("\n"));
     const text = items.find((item) => item.includes('"exception"') && item.includes(job.id)) ?? "{}";
     // A report also has the lines of this file around the error.
-    const { exception, ...event } = JSON.parse(text);
+    const { exception: _, ...event } = JSON.parse(text);
     assert.deepEqual(new Set(JSON.stringify(event).match(/\w+@example.org/g)), new Set(user && [user]));
     assert.equal(event.user?.email, user);
-    events.push({ process: exception.values.at(-1).value, trace: event.contexts.trace.trace_id });
+    traces.add(event.contexts.trace.trace_id);
   }
-  assert.equal(new Set(events.map((event) => event.process)).size, 1, "flushing has retired the process");
-  assert.equal(new Set(events.map((event) => event.trace)).size, events.length);
+  assert.equal(traces.size, users.length - 1);
+});
+
+test("the pending loser of a race retires its process", async () => {
+  assert.notEqual(await resultOf({ id: 1, mode: "race" }), await resultOf({ id: 1, mode: "pid" }));
 });
 
 test("a store that a hook enters ends with its job", async () => {

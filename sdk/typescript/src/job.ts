@@ -148,6 +148,7 @@ async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise
   };
   process.on("beforeExit", onIdle).on("exit", onExit);
   try {
+    // The loser of a `Promise.race` would stay pending, and cost each job a garbage collection in `Leftovers`.
     work().then(resolve, reject);
     return await outcome;
   } finally {

@@ -26,15 +26,11 @@ export class Leftovers {
   #settled: WeakSet<object> | undefined;
   /** The descriptions of pending callbacks, by asynchronous id. */
   readonly #callbacks = new Map<number, string>();
-  #isInRace = false;
 
   constructor() {
-    this.#observeRaces();
     promiseHooks.createHook({
       init: (promise, parent) => {
-        if (!this.#isInJob.getStore()) return;
-        if (parent === undefined) this.#roots.add(promise);
-        else if (!this.#isInRace) this.#promises.add(promise);
+        if (this.#isInJob.getStore()) (parent === undefined ? this.#roots : this.#promises).add(promise);
       },
       settled: (promise) =>
         this.#roots.delete(promise) || this.#promises.delete(promise) || this.#settled?.add(promise),
@@ -64,21 +60,6 @@ export class Leftovers {
     }
   }
 
-  /** Ignores the promises with which `Promise.race` watches its entries. That of a lost timeout runs no code. */
-  #observeRaces(): void {
-    Promise.race = new Proxy(Promise.race, {
-      apply: (race, owner, args) => {
-        // Any other iterable may run the job's code.
-        this.#isInRace = Array.isArray(args[0]);
-        try {
-          return Reflect.apply(race, owner, args);
-        } finally {
-          this.#isInRace = false;
-        }
-      },
-    });
-  }
-
   /** Keeps a late rejection from crashing a later job. Its error may hold this job's data, so it is not printed. */
   #catchRejections(): void {
     const report = () =>
@@ -87,7 +68,7 @@ export class Leftovers {
     this.#roots.clear();
   }
 
-  /** Forgets the promises that can never settle, such as one that waits for a canceled timer. */
+  /** Forgets the promises that can never settle, such as the canceled timeout of a `Promise.race`. */
   async #forgetUnreachable(): Promise<void> {
     const references = Array.from(this.#promises, (promise) => new WeakRef(promise));
     this.#promises.clear();
