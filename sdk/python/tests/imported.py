@@ -7,7 +7,7 @@ import stint
 
 MODULES = "asyncio, fcntl, logging.handlers, mmap, multiprocessing, os, signal, socket, sqlite3, subprocess, threading"
 NAMES: dict[str, Any] = {"IMPORTER": os.getpid()}
-exec(f"import {MODULES}, time, _thread, concurrent.futures\n{os.environ['ON_IMPORT']}", NAMES)
+exec(f"import {MODULES}, time, _thread, concurrent.futures, http.server\n{os.environ['ON_IMPORT']}", NAMES)
 
 
 @stint.job

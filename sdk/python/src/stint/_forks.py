@@ -18,7 +18,9 @@ from contextlib import suppress
 from typing import Any
 
 from . import _limits as limits
-from ._threads import lost_threads, stop_native_pools
+from ._preload import is_connected, resource_tracker
+from ._servers import Servers
+from ._threads import bound_exit, lost_threads, stop_native_pools
 
 # The random number generators that forks copy, by module and name.
 GENERATORS = [("random", "Random"), ("numpy.random", "Generator"), ("numpy.random", "RandomState")]
@@ -41,6 +43,9 @@ class Inheritance:
         self._pool_closers: list[Callable[[], object]] = []
         self._listeners: list[Any] = []
         self._on_sigterm: Any = None
+        self._is_preloading = False
+        self._bounds_exit = False
+        self.servers = Servers()
 
     @property
     def is_fork(self) -> bool:
@@ -50,6 +55,10 @@ class Inheritance:
         """Runs after the import. Its warnings go to the output of the first job."""
         objects = gc.get_objects()
         self._pool_closers = list(pool_closers(objects))
+        self._empty_pools()
+        # Threads with a connection may have a long queue to send.
+        self._is_preloading, self._bounds_exit = True, not is_connected()
+        os.register_at_fork(before=lambda: self.servers.wait_until_idle() if self._is_preloading else None)
         # Not isinstance, which would evaluate the lazy proxies of web frameworks.
         executors = [each for each in objects if issubclass(type(each), ThreadPoolExecutor)]
         # A subclass may initialize its base class late, or never.
@@ -59,7 +68,7 @@ class Inheritance:
         for listener in self._listeners:
             listener.stop()
         self._on_sigterm = signal.getsignal(signal.SIGTERM)
-        if has_children():
+        if has_children() and not resource_tracker():
             print("preload: forks cannot wait for the import's subprocess: create it in the job", file=sys.stderr)
         stop_native_pools()
         for name in sorted(set(copied_generators(objects))):
@@ -67,18 +76,22 @@ class Inheritance:
 
     def before_fork(self) -> list[str]:
         """Closes idle connections, and returns the work of this process that a fork would lose."""
-        obstacles = lost_threads(self._executors)
+        obstacles = lost_threads(self._executors, self.servers)
         if not obstacles:
             # An exporter's thread may have connected since the last fork.
-            for close in self._pool_closers:
-                with suppress(Exception):
-                    close()
+            self._empty_pools()
         if any(signal.getitimer(timer)[0] for timer in TIMERS):
             obstacles.append("a signal timer")
         return obstacles
 
+    def _empty_pools(self) -> None:
+        for close in self._pool_closers:
+            with suppress(Exception):
+                close()
+
     def restore(self) -> None:
         """Runs in each process that is to run jobs."""
+        self._is_preloading = False
         for listener in self._listeners:
             # Every fork would repeat the records of the threads that keep running in the preloaded process.
             while self.is_fork and not listener.queue.empty():
@@ -87,7 +100,10 @@ class Inheritance:
                     listener.queue.task_done()
             listener.start()
         if not self.is_fork:
+            if self._bounds_exit:
+                bound_exit()
             return
+        self.servers.mark_stopped()
         if callable(self._on_sigterm):
             # `_signals` has removed the runner's handler, as from every fork.
             signal.signal(signal.SIGTERM, self._on_sigterm)
@@ -124,9 +140,10 @@ def copied_generators(objects: list[Any]) -> Iterator[str]:
     classes = {id(getattr(sys.modules.get(module), name, None)): f"{module}.{name}" for module, name in GENERATORS}
     found = {id(each): each for each in objects if id(type(each)) in classes}
     # These generators get a new seed in each fork.
-    temporary_names = getattr(sys.modules.get("tempfile"), "_name_sequence", None)
+    sequence = getattr(sys.modules.get("tempfile"), "_RandomNameSequence", None)
+    temporary_names = [getattr(each, "_rng", None) for each in objects if type(each) is sequence]
     numpy_default = getattr(sys.modules.get("numpy.random.mtrand"), "_rand", None)
-    for reseeded in (vars(random)["_inst"], getattr(temporary_names, "_rng", None), numpy_default):
+    for reseeded in (vars(random)["_inst"], *temporary_names, numpy_default):
         found.pop(id(reseeded), None)
     variables = {
         id(value): f" {module_name}.{name}"

@@ -81,6 +81,10 @@ LOG_FLUSH_POLL_INTERVAL = 0.0005
 # How long a fork waits for the threads of known libraries to become idle, and how often it checks.
 THREAD_IDLE_TIMEOUT = 2.0
 THREAD_IDLE_POLL_INTERVAL = 0.002
+# How long it waits for an unknown thread, which may be starting a server.
+THREAD_START_TIMEOUT = 0.5
+# How long a process that could not be forked waits at exit for the import's threads. They may never end.
+IMPORT_EXIT_TIMEOUT = 2.0
 # The number of tasks and threads whose stacks a stopped job prints. It may have thousands.
 STACKS_MAX = 50
 # The delay of a job that has reached a worker without the code for it. Its 1,000 attempts then last for hours.

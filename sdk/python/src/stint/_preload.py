@@ -11,6 +11,7 @@ This module imports only the standard library, because the worker's tests run it
 
 import atexit
 import codecs
+import errno
 import fcntl
 import gc
 import io
@@ -23,7 +24,7 @@ import stat
 import sys
 import weakref
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import IO, Any, NamedTuple
 
 PR_SET_PDEATHSIG = 1
@@ -36,7 +37,16 @@ BUFFERED_TYPES = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)
 STATELESS_DEVICES = {os.makedev(1, minor) for minor in (3, 5, 7, 8, 9)}
 FILE_MODE = os.O_ACCMODE | os.O_APPEND
 # The modes in which a file can be opened again for each fork, without one job changing another's data.
-SEPARABLE_MODES = (os.O_RDONLY, os.O_WRONLY | os.O_APPEND)
+SEPARABLE_MODES = (os.O_RDONLY, os.O_WRONLY | os.O_APPEND, os.O_RDWR | os.O_APPEND)
+# Linux gives a socket that sends without `bind` a port from here upward, by default.
+EPHEMERAL_PORT_MIN = 32768
+# The largest of the following options is a `timeval`.
+OPTION_BYTES_MAX = 16
+# The options that a fork's own UDP socket takes over.
+SENDER_OPTIONS = {
+    socket.SOL_SOCKET: (socket.SO_BROADCAST, socket.SO_RCVTIMEO, socket.SO_SNDTIMEO),
+    socket.IPPROTO_IP: (socket.IP_TOS, socket.IP_MULTICAST_IF, socket.IP_MULTICAST_TTL, socket.IP_MULTICAST_LOOP),
+}
 
 
 class Request(NamedTuple):
@@ -49,10 +59,15 @@ class Request(NamedTuple):
     stdin: int
 
 
-def preload(load: Callable[[], bytes | None], before_fork: Callable[[], list[str]] = list) -> None:
+def preload(
+    load: Callable[[], bytes | None],
+    before_fork: Callable[[], list[str]] = list,
+    is_served: Callable[[socket.socket], bool] = lambda _: False,
+) -> None:
     """Calls `load` if the worker asks for that, and sends its result. Returns in each process that runs a job.
 
-    `before_fork` returns the further obstacles to a fork, such as threads.
+    `before_fork` returns the further obstacles to a fork, such as threads. `is_served` finds the sockets that stay with
+    a server in this process.
     """
     if not os.environ.pop("STINT_PRELOAD", ""):
         return
@@ -68,7 +83,7 @@ def preload(load: Callable[[], bytes | None], before_fork: Callable[[], list[str
         # Otherwise every fork would write the import's buffers again, and import this codec for its first connection.
         flush_files(files)
         codecs.lookup("idna")
-        if not Preloaded(worker, null.fileno(), before_fork).serve() and reuse:
+        if not Preloaded(worker, null.fileno(), before_fork, is_served).serve() and reuse:
             os.environ["STINT_REUSE"] = reuse
         if "STINT_REUSE" not in os.environ:
             os.dup2(null.fileno(), 0)
@@ -77,8 +92,14 @@ def preload(load: Callable[[], bytes | None], before_fork: Callable[[], list[str
 class Preloaded:
     """The process that has imported the code."""
 
-    def __init__(self, worker: socket.socket, null: int, before_fork: Callable[[], list[str]]) -> None:
-        self._worker, self._null, self._before_fork = worker, null, before_fork
+    def __init__(
+        self,
+        worker: socket.socket,
+        null: int,
+        before_fork: Callable[[], list[str]],
+        is_served: Callable[[socket.socket], bool],
+    ) -> None:
+        self._worker, self._null, self._before_fork, self._is_served = worker, null, before_fork, is_served
         self._obstacles: list[str] = []
         self._die_with_parent = parent_death_signal()
         files = open_files()
@@ -120,16 +141,17 @@ class Preloaded:
             close(*fds)
 
     def _fork(self, request: Request, own: set[int]) -> bool:
-        """Returns True in a new child that shares nothing with other jobs, and False in this process."""
+        """Returns True in a new child that can get no other job's replies, and False in this process."""
         # The worker gives this process up after a refusal, so its other requests need not wait for a check.
-        self._obstacles = self._obstacles or [*self._before_fork(), *shared_descriptors(own)]
+        self._obstacles = self._obstacles or [*self._before_fork(), *shared_descriptors(own, self._is_served)]
         if refuse(request, self._obstacles) or os.fork():
             return False
         try:
             # Only the child's check is final: a thread, a signal handler or a fork handler may have connected since.
-            if refuse(request, [*shared_descriptors(own), *shared_memory()]):
+            if refuse(request, list(shared_descriptors(own, self._is_served))):
                 os._exit(1)
             separate_files(own)
+            separate_sockets(own, self._is_served)
         except BaseException:
             os._exit(1)
         return True
@@ -193,63 +215,139 @@ def refuse(request: Request, obstacles: list[str]) -> bool:
     """Returns whether there are obstacles to a fork, and names them in the job's output."""
     if obstacles:
         named = ", ".join(sorted(set(obstacles))[:OBSTACLES_NAMED_MAX])
-        text = f"preload: not forking, because the import has left {named}: create them in the job\n"
+        text = f"preload: not forking: the import has left {named}, so each process repeats the import\n"
         os.write(request.stderr, text.encode(errors="backslashreplace"))
     return bool(obstacles)
 
 
-def shared_descriptors(own: set[int]) -> Iterator[str]:
-    """Describes the descriptors through which one fork could affect another."""
-    safe = own | syslog_sockets()
+def shared_descriptors(own: set[int], is_served: Callable[[socket.socket], bool]) -> Iterator[str]:
+    """Describes the descriptors through which one fork could read another's replies or damage its data."""
     for fd, found in open_files().items():
-        if fd in safe or (stat.S_ISCHR(found.st_mode) and found.st_rdev in STATELESS_DEVICES):
+        if fd in own or fd == resource_tracker():
             continue
-        if stat.S_ISSOCK(found.st_mode):
-            yield f"a connection to {address}" if (address := peer(fd)) else "a socket"
-        elif not is_file(found) or fcntl.fcntl(fd, fcntl.F_GETFL) & FILE_MODE not in SEPARABLE_MODES:
-            yield f"{os.readlink(f'/proc/self/fd/{fd}')} open"
+        try:
+            if stat.S_ISSOCK(found.st_mode):
+                with borrowed(fd) as each:
+                    if not is_served(each) and not is_sender(each):
+                        yield f"a connection to {address}" if (address := peer(each)) else "a socket"
+            elif not is_safe_file(fd, found):
+                yield f"{os.readlink(f'/proc/self/fd/{fd}')} open"
+        except OSError as error:
+            # A server's thread may have closed the descriptor since.
+            if error.errno not in (errno.EBADF, errno.ENOTSOCK, errno.ENOENT):
+                raise
 
 
-def shared_memory() -> Iterator[str]:
+def resource_tracker() -> int | None:
+    """Returns the pipe to the process that deletes the locks and memory of `multiprocessing`. It sends no replies."""
+    tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
+    return getattr(tracker, "_fd", None)
+
+
+def is_safe_file(fd: int, found: os.stat_result) -> bool:
+    if not is_file(found):
+        return stat.S_ISCHR(found.st_mode) and found.st_rdev in STATELESS_DEVICES
+    if file_mode(fd) != os.O_RDWR:
+        return True
+    # The shared memory of `multiprocessing`. Other mapped files may belong to a database.
     with open("/proc/self/maps", "rb") as maps:
-        if re.search(rb" rw.s ", maps.read()):
-            yield "writable shared memory"
+        return bool(re.search(rb" rw.s \S+ \S+ %d +(/dev/shm/|.*/pym-)" % found.st_ino, maps.read()))
 
 
-def syslog_sockets() -> set[int]:
-    """Returns the datagram sockets of `SysLogHandler`, which get no replies."""
-    if not (module := sys.modules.get("logging.handlers")):
-        return set()
-    handlers = [reference() for reference in module.logging._handlerList]
-    sockets = [getattr(each, "socket", None) for each in handlers if isinstance(each, module.SysLogHandler)]
-    return {each.fileno() for each in sockets if each and each.type == socket.SOCK_DGRAM}
+def is_sender(each: socket.socket) -> bool:
+    """Returns whether a socket sends datagrams from no address of the program's choice."""
+    if each.type != socket.SOCK_DGRAM:
+        return False
+    if each.family == socket.AF_UNIX:
+        return not each.getsockname() and peer(each) != ""
+    if each.family not in (socket.AF_INET, socket.AF_INET6):
+        return False
+    host, port, *_ = each.getsockname()
+    return (not port or port >= EPHEMERAL_PORT_MIN) and (host in ("0.0.0.0", "::") or bool(peer(each)))
+
+
+def separate_sockets(own: set[int], is_served: Callable[[socket.socket], bool]) -> None:
+    """Gives up the sockets of servers, and replaces each UDP socket, in case it does get replies."""
+    for fd, found in open_files().items():
+        if fd in own or not stat.S_ISSOCK(found.st_mode):
+            continue
+        with borrowed(fd) as old, socket.socket(old.family, old.type) as new:
+            if not is_served(old):
+                if old.family == socket.AF_UNIX:
+                    continue
+                for level, options in SENDER_OPTIONS.items():
+                    for option in options:
+                        new.setsockopt(level, option, old.getsockopt(level, option, OPTION_BYTES_MAX))
+                if address := peer(old):
+                    new.connect(address)
+            os.set_blocking(new.fileno(), os.get_blocking(fd))
+            os.dup2(new.fileno(), fd, inheritable=os.get_inheritable(fd))
 
 
 def separate_files(own: set[int]) -> None:
-    """Opens the files again, because forks would share the position and the `flock` of each."""
-    for fd, found in open_files().items():
-        if fd not in own and is_file(found):
-            copy = os.open(f"/proc/self/fd/{fd}", fcntl.fcntl(fd, fcntl.F_GETFL) & FILE_MODE)
-            os.lseek(copy, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
-            os.dup2(copy, fd, inheritable=os.get_inheritable(fd))
-            os.close(copy)
+    """Opens the files again, because forks would share the position and the `flock` of each.
+
+    A file in write mode keeps the shared position, so that no job overwrites another's lines, until a job locks it.
+    """
+    files = {fd: found for fd, found in open_files().items() if fd not in own and is_file(found)}
+    written = {fd: found for fd, found in files.items() if file_mode(fd) == os.O_WRONLY}
+    for fd in files:
+        if file_mode(fd) in SEPARABLE_MODES:
+            reopen(fd, file_mode(fd))
+
+    def before_lock(event: str, arguments: tuple[Any, ...]) -> None:
+        found = written.pop(arguments[0], None) if event == "fcntl.flock" else None
+        if found and os.path.samestat(found, os.fstat(fd := arguments[0])):
+            reopen(fd, file_mode(fd) | os.O_APPEND)
+
+    if written:
+        sys.addaudithook(before_lock)
+
+
+def reopen(fd: int, mode: int) -> None:
+    copy = os.open(f"/proc/self/fd/{fd}", mode)
+    os.lseek(copy, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
+    os.dup2(copy, fd, inheritable=os.get_inheritable(fd))
+    os.close(copy)
+
+
+def file_mode(fd: int) -> int:
+    return fcntl.fcntl(fd, fcntl.F_GETFL) & FILE_MODE
 
 
 def is_file(found: os.stat_result) -> bool:
     return stat.S_ISREG(found.st_mode) or stat.S_ISDIR(found.st_mode)
 
 
-def peer(fd: int) -> object:
-    """Returns the address that a socket is connected to. One of a socket pair has none."""
-    is_blocking = os.get_blocking(fd)
+def is_connected() -> bool:
+    """Returns whether this process has a stream connection to an address."""
+    for fd in open_files():
+        with suppress(OSError), borrowed(fd) as each:
+            if each.type == socket.SOCK_STREAM and peer(each):
+                return True
+    return False
+
+
+def peer(each: socket.socket) -> Any:
+    """Returns the address that a socket is connected to. That of a socket pair is empty."""
     try:
-        with socket.socket(fileno=os.dup(fd)) as connection:
-            return connection.getpeername()
+        return each.getpeername()
     except OSError:
         return None
-    finally:
+
+
+@contextmanager
+def borrowed(fd: int) -> Iterator[socket.socket]:
+    is_blocking, copy = os.get_blocking(fd), os.dup(fd)
+    try:
+        each = socket.socket(fileno=copy)
+    except OSError:
+        os.close(copy)
+        raise
+    with each:
         # With a default timeout, Python makes every socket that it wraps non-blocking.
-        os.set_blocking(fd, is_blocking)
+        os.set_blocking(copy, is_blocking)
+        yield each
 
 
 def flush_files(files: weakref.WeakSet[IO[Any]]) -> None:

@@ -23,7 +23,6 @@ from ._preload import preload
 from ._program import Application, Program
 from ._settings import Defaults
 from ._signals import exit_on_sigterm, print_stacks_on_sigterm
-from ._threads import starting_daemons
 from ._values import set_variables
 
 
@@ -43,8 +42,7 @@ def serve(target: Program) -> int:
         return f"{json.dumps(target.describe())}\n".encode() if is_described else b""
 
     def load_for_forks() -> bytes:
-        with starting_daemons():
-            description = load()
+        description = load()
         inheritance.prepare()
         return description
 
@@ -53,7 +51,7 @@ def serve(target: Program) -> int:
             with take_socket() as worker:
                 worker.write(load())
             return 0
-        preload(load_for_forks, inheritance.before_fork)
+        preload(load_for_forks, inheritance.before_fork, inheritance.servers.is_served)
         if inheritance.is_fork and target.unknown_arguments(os.environ):
             # The preloaded process outlives a failed job, so its forks would never see the code that has arrived since.
             os.chdir(directory)

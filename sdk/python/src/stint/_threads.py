@@ -1,22 +1,25 @@
 """Decides whether a fork can do without the other threads of a preloaded process.
 
 A fork would wait forever for the work or the locks of a thread that it has lost. A thread is therefore harmless only if
-it is idle, and known to be replaced in the fork.
+it is idle, and known to be replaced in the fork or to serve other processes.
 """
 
 import functools
 import os
+import signal
 import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+import weakref
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from . import _limits as limits
+from ._servers import Servers
 
+EXECUTOR = "concurrent.futures.thread._worker"
 SENTRY_SENDER = "sentry_sdk.worker.BackgroundWorker._target"
 # The targets of the threads that their library starts again in a fork.
 RESTARTED = {
@@ -30,23 +33,36 @@ RESTARTED = {
 ALLOCATOR_THREAD = "jemalloc_bg_thd"
 
 
-@contextmanager
-def starting_daemons() -> Iterator[None]:
-    """Makes daemons of the import's threads. Without a fork, a failed job would otherwise wait for them forever."""
-    original, is_active = threading.Thread.start, True
+def bound_exit() -> None:
+    """Bounds Python's wait at exit for the import's threads and their offspring. A fork would not have them at all."""
+    others = [each for each in threading.enumerate() if each is not threading.current_thread()]
+    # An idle executor will only have the work of jobs.
+    inherited = weakref.WeakSet(each for each in others if not (target_name(each) == EXECUTOR and is_idle(each)))
+    original_start, original_shutdown = threading.Thread.start, vars(threading)["_shutdown"]
 
-    @functools.wraps(original)
+    @functools.wraps(original_start)
     def start(thread: threading.Thread) -> None:
-        if is_active:
-            thread.daemon = True
-        original(thread)
+        if threading.current_thread() in inherited:
+            inherited.add(thread)
+        original_start(thread)
 
-    # The wrapper stays, because libraries wrap it in turn.
-    threading.Thread.start = start  # type: ignore[method-assign, assignment]
-    try:
-        yield
-    finally:
-        is_active = False
+    def give_up(*_: object) -> None:
+        if all(each.daemon or each in inherited or each is threading.main_thread() for each in threading.enumerate()):
+            raise TimeoutError("the import's threads have not ended")
+
+    def shutdown() -> None:
+        signal.signal(signal.SIGALRM, give_up)
+        signal.setitimer(signal.ITIMER_REAL, limits.IMPORT_EXIT_TIMEOUT, limits.IMPORT_EXIT_TIMEOUT)
+        try:
+            original_shutdown()
+        except TimeoutError as error:
+            print(f"stint: exiting, although {error}", file=sys.stderr)
+        finally:
+            signal.setitimer(signal.ITIMER_REAL, 0)
+
+    if any(not each.daemon for each in inherited):
+        threading.Thread.start = start  # type: ignore[method-assign, assignment]
+        vars(threading)["_shutdown"] = shutdown
 
 
 def stop_native_pools() -> None:
@@ -57,25 +73,32 @@ def stop_native_pools() -> None:
             subprocess.run(["true"], group=os.getegid())
 
 
-def lost_threads(executors: list[Any]) -> list[str]:
+def lost_threads(executors: list[Any], servers: Servers) -> list[str]:
     """Describes the threads that a fork may need. It waits briefly for those that may become harmless."""
-    end = time.monotonic() + limits.THREAD_IDLE_TIMEOUT
+    start = time.monotonic()
     queues = {thread: executor._work_queue for executor in executors for thread in executor._threads}
     while True:
+        serving, waited = servers.threads(), time.monotonic() - start
         threads = [each for each in threading.enumerate() if each is not threading.current_thread()]
+        threads = [each for each in threads if each not in serving]
         unknown = [each for each in threads if each not in queues and target_name(each) not in RESTARTED]
         senders = [each for each in unknown if target_name(each) == SENTRY_SENDER]
         if unknown != senders:
+            # It may be about to serve, or have just answered a request.
+            if waited < (limits.THREAD_IDLE_TIMEOUT if serving else limits.THREAD_START_TIMEOUT):
+                time.sleep(limits.THREAD_IDLE_POLL_INTERVAL)
+                continue
             return [f"the thread {each.name!r}" for each in unknown if each not in senders]
         for sender in senders:
             # In a fork, its queue would wake the lost thread. It sends its events and ends, until there are more.
             vars(sender)["_target"].__self__.kill()
         busy = [each for each in threads if not is_idle(each) or (each in queues and not queues[each].empty())]
+        busy += [each for each, is_waiting in serving.items() if not is_waiting]
         states = native_states()
-        has_native = len(states) > len(threads) + 1
+        has_native = len(states) > len(threads) + len(serving) + 1
         # A thread that has been joined can still be exiting. One that sleeps is not.
-        may_change = busy or senders or (has_native and len(states) - states.count("S") > 1)
-        if not may_change or time.monotonic() > end:
+        may_change = busy or senders or (has_native and (serving or len(states) - states.count("S") > 1))
+        if not may_change or waited > limits.THREAD_IDLE_TIMEOUT:
             return [f"the thread {each.name!r}" for each in busy + senders] + ["a native thread"] * has_native
         time.sleep(limits.THREAD_IDLE_POLL_INTERVAL)
 
