@@ -5,6 +5,7 @@ mod configuration;
 mod failover;
 mod finishing;
 mod fleet;
+mod homes;
 mod isolation;
 mod joining;
 mod leaving;

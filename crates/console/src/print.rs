@@ -1,5 +1,6 @@
 //! The only place that writes to standard output and standard error.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, IsTerminal, Read as _, Write};
 
 use serde::Serialize;
@@ -11,6 +12,20 @@ pub mod table;
 mod terminal;
 
 pub use stint_text::{counted, plain};
+
+/// Describes what the isolation of a worker with these labels means for its jobs, unless they have a namespace.
+pub fn isolation_note(labels: &BTreeMap<String, String>) -> Option<&'static str> {
+    Some(match labels.get(stint_declare::ISOLATION_LABEL)?.as_str() {
+        "landlock" => {
+            "jobs are isolated with Landlock, because this host allows no namespace. They cannot create files directly in the \
+             directories above stint's own, use sudo, or read a file in /etc that is replaced while they run"
+        }
+        _ => {
+            "jobs are not isolated, because this host allows neither a namespace nor Landlock. Those that run as the worker's \
+             user can read and change stint's files"
+        }
+    })
+}
 
 /// A failure to write to standard output.
 #[derive(Debug, Error)]

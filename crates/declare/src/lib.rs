@@ -46,3 +46,6 @@ pub use sender::{
 pub use source::SourceFile;
 pub use text::{Length, Size, duration, length};
 pub use toml_text::{key as toml_key, text as toml_string};
+
+/// The label of a worker that has no namespace for its jobs. Its value is `landlock` or `none`.
+pub const ISOLATION_LABEL: &str = "stint.isolation";

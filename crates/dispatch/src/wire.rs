@@ -188,16 +188,55 @@ pub(crate) fn job_ids_of(pb::JobIds { ids }: pb::JobIds) -> Vec<JobId> {
 }
 
 pub(crate) fn catalog(ActionCatalog { number, actions, has_more }: ActionCatalog) -> pb::Catalog {
-    let listed =
-        |ActionCatalogEntry { name, definition, is_leaving, is_for_others, team, secrets }| {
-            pb::Listed { name, definition, is_leaving, is_for_others, team, secrets }
-        };
+    let listed = |ActionCatalogEntry {
+                      name,
+                      definition,
+                      is_leaving,
+                      is_for_others,
+                      team,
+                      secrets,
+                      identity,
+                      set,
+                      workflows,
+                  }| {
+        pb::Listed {
+            name,
+            definition,
+            is_leaving,
+            is_for_others,
+            team,
+            secrets,
+            identity,
+            set,
+            workflows,
+        }
+    };
     pb::Catalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
 }
 
 pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog) -> ActionCatalog {
-    let listed = |pb::Listed { name, definition, is_leaving, is_for_others, team, secrets }| {
-        ActionCatalogEntry { name, definition, is_leaving, is_for_others, team, secrets }
+    let listed = |pb::Listed {
+                      name,
+                      definition,
+                      is_leaving,
+                      is_for_others,
+                      team,
+                      secrets,
+                      identity,
+                      set,
+                      workflows,
+                  }| {
+        ActionCatalogEntry {
+            name,
+            definition,
+            is_leaving,
+            is_for_others,
+            team,
+            secrets,
+            identity,
+            set,
+            workflows,
+        }
     };
     ActionCatalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
 }

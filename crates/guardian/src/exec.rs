@@ -46,12 +46,14 @@ pub(crate) fn spawn(
             wire::send_packet(control, &started, true)
                 .map_err(|error| format!("cannot report the start: {error}"))
         };
-        let reason = match prepare(launch, resources, guardian).and_then(report_start) {
-            Ok(()) => format!("cannot start \"{}\": {}", launch.name, command.exec()),
-            Err(reason) => reason,
-        };
+        let failure = confine(resources).map_or_else(Report::NotReady, |()| {
+            Report::Failed(match prepare(launch, guardian).and_then(report_start) {
+                Ok(()) => format!("cannot start \"{}\": {}", launch.name, command.exec()),
+                Err(reason) => reason,
+            })
+        });
         // Ignore errors: if the guardian is gone, nothing reads the reason.
-        wire::send_packet(&theirs, &Report::Failed(reason).encode(), true).ok();
+        wire::send_packet(&theirs, &failure.encode(), true).ok();
         std::process::exit(1);
     };
     let pid = Pid::from_raw(child_pid).ok_or(io::ErrorKind::InvalidData)?;
@@ -62,15 +64,21 @@ pub(crate) fn spawn(
     Ok((ours, pid))
 }
 
-fn prepare(launch: &Launch, resources: &Resources, guardian: Pid) -> Result<(), String> {
+/// Applies what the guardian has prepared.
+fn confine(resources: &Resources) -> Result<(), String> {
     setpgid(None, None).ok();
-    let dir = &launch.working_dir;
     resources.cgroup.join().map_err(|error| format!("cannot join the cgroup: {error}"))?;
     // Raising the score needs no privilege, so this fails only without `/proc`.
     fs::write("/proc/self/oom_score_adj", OOM_SCORE).ok();
     if let Some(rules) = &resources.rules {
         rules.enforce().map_err(|error| format!("cannot use Landlock: {error}"))?;
     }
+    Ok(())
+}
+
+/// Applies the action's settings.
+fn prepare(launch: &Launch, guardian: Pid) -> Result<(), String> {
+    let dir = &launch.working_dir;
     apply_limits(launch.limits)?;
     isolation::drop_escapes(launch)
         .map_err(|error| format!("cannot drop capabilities: {error}"))?;

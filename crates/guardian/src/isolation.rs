@@ -18,6 +18,7 @@ use crate::launch::{Isolation, Launch, Mechanism};
 pub(crate) mod covers;
 pub(crate) mod probe;
 pub(crate) mod rules;
+pub mod tree;
 
 /// The capabilities with which a process can undo its mounts, open a file without its path, or read other memory.
 const ESCAPES: [CapabilitySet; 7] = [

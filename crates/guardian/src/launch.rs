@@ -45,6 +45,12 @@ pub struct Isolation {
     pub hidden: Vec<PathBuf>,
     /// The run's own directories inside the hidden ones.
     pub revealed: Vec<PathBuf>,
+    /// The directories inside the hidden ones that the run may only read.
+    pub readable: Vec<PathBuf>,
+    /// The root of the [tree](crate::tree) that has the directories of jobs. It is hidden, or inside a hidden directory.
+    pub tree: PathBuf,
+    /// The symlinks that a mount namespace shows in hidden directories, with their targets.
+    pub links: BTreeMap<PathBuf, PathBuf>,
     /// A number that changes when one of the paths is replaced, so that the guardian prepares them again.
     pub version: u64,
 }
@@ -144,10 +150,18 @@ impl Launch {
         });
         writer.number(u64::from(*may_keep_cgroup));
         writer.number(u64::from(*has_pid_namespace));
-        writer.list(isolation, |writer, Isolation { mechanism, hidden, revealed, version }| {
+        writer.list(isolation, |writer, isolation| {
+            let Isolation { mechanism, hidden, revealed, readable, tree, links, version } =
+                isolation;
             writer.text(mechanism.name());
-            writer.list(hidden, |writer, path| writer.path(path));
-            writer.list(revealed, |writer, path| writer.path(path));
+            for paths in [hidden, revealed, readable] {
+                writer.list(paths, |writer, path| writer.path(path));
+            }
+            writer.path(tree);
+            writer.list(links, |writer, (link, target)| {
+                writer.path(link);
+                writer.path(target);
+            });
             writer.number(*version);
         });
         writer.number(u64::from(*leaves_background));
@@ -200,6 +214,9 @@ impl Launch {
                     mechanism: Mechanism::ALL.into_iter().find(|it| it.name() == name)?,
                     hidden: reader.list(Reader::path)?,
                     revealed: reader.list(Reader::path)?,
+                    readable: reader.list(Reader::path)?,
+                    tree: reader.path()?,
+                    links: reader.list(|reader| Some((reader.path()?, reader.path()?)))?,
                     version: reader.number()?,
                 })
             })?,
@@ -339,6 +356,9 @@ mod tests {
                 mechanism: Mechanism::Landlock,
                 hidden: vec!["/data".into(), "/token".into()],
                 revealed: vec!["/data/home".into()],
+                readable: vec!["/data/results".into()],
+                tree: "/data/places".into(),
+                links: BTreeMap::from([("/data/.ssh".into(), "/data/home/.ssh".into())]),
                 version: 7,
             }),
             leaves_background: true,

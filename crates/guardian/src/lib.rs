@@ -48,8 +48,9 @@ use std::process::ExitCode;
 use rustix::process::Pid;
 
 pub use clock::Boottime;
+pub use isolation::covers::{SSH_INCLUDES_DIR, SSH_POLICY};
 pub use isolation::probe::PROBE;
-pub use isolation::rules::has_complete_landlock;
+pub use isolation::tree;
 pub use launch::{Account, Isolation, Launch, Limits, Mechanism};
 pub use limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_QUICK_TIMEOUT, LAUNCH_TIMEOUT};
 pub use memory::NOT_LOCKED;
@@ -134,6 +135,6 @@ fn guard(is_dedicated: bool) -> ExitCode {
         },
         Err(reason) => reason,
     };
-    wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
+    wire::send_packet(&control, &Report::NotReady(reason).encode(), false).ok();
     ExitCode::FAILURE
 }

@@ -31,7 +31,7 @@ pub(crate) fn guard(control: OwnedFd, launch: Launch, until: Boottime, resources
                 run = GuardedRun::new(run.control, launch, until, run.resources);
             }
             Ok(None) => return,
-            Err(reason) => return run.report(&Report::Failed(reason)),
+            Err(reason) => return run.report(&Report::NotReady(reason)),
         }
     }
 }
@@ -128,7 +128,7 @@ impl GuardedRun {
                 }
                 Err(error) => {
                     let reason = format!("the guardian cannot start its first process: {error}");
-                    self.report(&Report::Failed(reason));
+                    self.report(&Report::NotReady(reason));
                 }
             }
         }
@@ -260,14 +260,14 @@ impl GuardedRun {
             }
             Ok(None) => Report::Started(Some(leader)),
             Ok(Some(packet)) => match Report::decode(&packet) {
-                Some(failed @ Report::Failed(_)) => failed,
+                Some(failed @ (Report::Failed(_) | Report::NotReady(_))) => failed,
                 _ => return,
             },
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
             Err(error) => Report::Failed(format!("cannot read the start status: {error}")),
         };
         self.exec_socket = None;
-        let has_failed = matches!(report, Report::Failed(_));
+        let has_failed = matches!(report, Report::Failed(_) | Report::NotReady(_));
         self.report(&report);
         if has_failed {
             self.start_kill();

@@ -50,6 +50,8 @@ pub enum Report {
     Started(Option<Pid>),
     /// The program could not start, for this reason.
     Failed(String),
+    /// The guardian could not prepare the run, for this reason. The job is not at fault, and has not started.
+    NotReady(String),
     /// The first process has exited. Its descendants run until the worker orders the kill.
     Ended(ProcessExit),
     /// The processes that were still running when the worker ordered the kill.
@@ -224,6 +226,7 @@ impl Report {
         match self {
             Self::Started(pid) => [b"P".as_slice(), &Pid::as_raw(*pid).to_le_bytes()].concat(),
             Self::Failed(reason) => [b"F", reason.as_bytes()].concat(),
+            Self::NotReady(reason) => [b"W", reason.as_bytes()].concat(),
             Self::Ended(ProcessExit { termination, was_signaled, is_expired }) => {
                 let (is_signal, number) = match termination {
                     Termination::Code(code) => (false, *code),
@@ -252,6 +255,7 @@ impl Report {
         match kind {
             b'P' => Some(Self::Started(Pid::from_raw(i32::from_le_bytes(rest.try_into().ok()?)))),
             b'F' => Some(Self::Failed(String::from_utf8_lossy(rest).into_owned())),
+            b'W' => Some(Self::NotReady(String::from_utf8_lossy(rest).into_owned())),
             b'E' => {
                 let (flags, number) = rest.split_at_checked(3)?;
                 let number = i32::from_le_bytes(number.try_into().ok()?);
@@ -327,6 +331,7 @@ mod tests {
             Report::Started(Pid::from_raw(4711)),
             Report::Started(None),
             Report::Failed("no".to_owned()),
+            Report::NotReady("no".to_owned()),
             end(Termination::Code(-1), false, false),
             end(Termination::Signal(9), true, false),
             end(Termination::Signal(9), false, true),

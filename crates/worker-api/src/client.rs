@@ -121,6 +121,12 @@ pub struct ActionCatalogEntry {
     pub team: Option<String>,
     /// The names of the stored secrets that its jobs receive.
     pub secrets: Vec<String>,
+    /// The key under which history knows the action. A rename does not change it.
+    pub identity: String,
+    /// The set that declares the action.
+    pub set: String,
+    /// The workflows that have the action as a step, also through a nested workflow.
+    pub workflows: Vec<String>,
 }
 
 /// Extra data for a notification message, beyond the parameters of the notification job.

@@ -27,12 +27,14 @@ mod claim_count;
 mod claims;
 mod declared;
 mod disconnect;
+mod disk_reserve;
 pub(crate) mod finishing;
 pub(crate) mod handover;
 mod inventory;
 mod load;
 mod local;
 mod offer;
+mod owners;
 mod phase;
 mod profile;
 mod proposals;
@@ -45,11 +47,13 @@ mod work;
 use claims::{LastClaim, Share};
 use declared::{Declared, Refreshed};
 use disconnect::Disconnects;
+use disk_reserve::{DiskReserve, Reading};
 use finishing::{FinishRequest, Finishing};
 use handover::Upgrade;
 use inventory::Inventory;
 use load::{Load, LoadEvent};
 use offer::PendingOffer;
+use owners::Owners;
 use phase::{PendingRegistration, Phase, Renewal};
 use profile::{HostFacts, Inspection};
 use proposals::ProposalResult;
@@ -68,6 +72,8 @@ pub(crate) struct Agent {
     previous_actions: BTreeMap<String, (Arc<Action>, Option<crate::Rule>)>,
     /// The actions that are declared for the whole cluster.
     declared: Declared,
+    owners: Owners,
+    disk: DiskReserve,
     pending_offer: PendingOffer,
     /// Notified when the code of an application can run other jobs than before.
     code_changed: Arc<Notify>,
@@ -169,6 +175,7 @@ enum Wake {
     SearchResult(SearchResult),
     Refreshed(Option<Refreshed>),
     Inspection(Inspection),
+    DiskReading(Reading),
     Load(LoadEvent),
     LeaseExpired,
     Handover(handover::Event),
@@ -193,6 +200,8 @@ impl Agent {
             actions: share_actions(&config.actions),
             previous_actions: BTreeMap::new(),
             declared: Declared::stale(),
+            owners: Owners::default(),
+            disk: DiskReserve::new(config.runner.is_none()),
             pending_offer: PendingOffer::default(),
             code_changed: Arc::default(),
             host_facts: HostFacts::new(&config, context.cluster.host().is_none()),
@@ -278,6 +287,7 @@ impl Agent {
             result = next(&mut self.searches) => Wake::SearchResult(result),
             refreshed = next(self.declared.refreshes()) => Wake::Refreshed(refreshed),
             inspected = next(&mut self.host_facts.inspections) => Wake::Inspection(inspected),
+            reading = next(&mut self.disk.checks) => Wake::DiskReading(reading),
             event = next(&mut self.load.tasks) => Wake::Load(event),
             event = self.upgrade.next() => Wake::Handover(event),
             Some(request) = self.finishing.requests.recv() => Wake::FinishRequested(request),
@@ -298,6 +308,7 @@ impl Agent {
             Wake::SearchResult(result) => self.on_search_result(result),
             Wake::Refreshed(refreshed) => self.on_refreshed(refreshed),
             Wake::Inspection(inspected) => self.on_inspection(inspected),
+            Wake::DiskReading(reading) => self.on_disk_reading(reading),
             Wake::Load(event) => self.load.handle(event),
             Wake::LeaseExpired => self.check_lease(),
             Wake::Handover(event) => self.on_handover_event(event),
@@ -330,6 +341,7 @@ impl Agent {
         self.report(now);
         self.refresh(now);
         self.inspect(now);
+        self.check_disk(now);
         self.confirm_adoption();
         self.offer();
         self.watch_load(now);
@@ -350,6 +362,7 @@ impl Agent {
                 self.series.due(Instant::now()),
                 self.declared.refresh_due(),
                 self.host_facts.inspection_due(),
+                self.disk.due(),
             ])
             .chain([self.load.due(), self.disconnects.next_kill(), self.report_due()])
             .flatten()

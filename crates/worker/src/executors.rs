@@ -85,8 +85,6 @@ async fn prepare(
     kept: Option<Kept>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let team = context.secrets.scope.team.as_deref();
-    context.job_dir = context.isolator.job_dir(team, &job.spec.action, &action);
     let is_ca = |(name, _): &&(String, String)| name == CA_VARIABLE;
     let kept_ca =
         kept.as_ref().and_then(|kept| kept.previous()?.access.iter().find(is_ca).cloned());
@@ -111,7 +109,8 @@ async fn prepare(
     let Fetched { job, files, volumes } = match fetched {
         Ok(fetched) => fetched,
         Err(reason) => {
-            return after_failed_start(&context, &job, &attempt, reason, &mut orders).await;
+            let failure = NotStarted::Failed(reason);
+            return after_failed_start(&context, &job, &attempt, failure, &mut orders).await;
         }
     };
     if let Some(code) = context.code.take() {
@@ -146,10 +145,11 @@ async fn execute(
     };
     match exit {
         Ok(exit) => exit,
-        Err(NotStarted::LeaseExpired) => None,
-        Err(NotStarted::Failed(reason)) => {
-            let reason = run.mask().text(&reason);
-            after_failed_start(&run.context, &run.job, &run.attempt, reason, &mut orders).await
+        Err(mut failure) => {
+            if let NotStarted::Failed(reason) = &mut failure {
+                *reason = run.mask().text(reason);
+            }
+            after_failed_start(&run.context, &run.job, &run.attempt, failure, &mut orders).await
         }
     }
 }

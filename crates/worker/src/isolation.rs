@@ -1,40 +1,39 @@
 //! Decides which paths are hidden from each job, and gives jobs directories of their own.
-//!
-//! An action or application has `jobs/NAME/home` and `jobs/NAME/files` in the data directory, for `HOME` and for results
-//! and inputs. They are not per job, so that a guardian can keep its rules, and a warm process its `HOME`.
 
-use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder};
+use std::collections::BTreeMap;
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
 
 use parking_lot::Mutex;
 use rustix::process::geteuid;
-use stint_declare::{Action, BACKUP_ACTION, Confinement};
+use stint_declare::{BACKUP_ACTION, Confinement};
 use stint_guardian::{Account, Isolation, Mechanism};
 
 use crate::config::Config;
-use crate::config::private::{BACKUP_DIR, CONFIG_DIR, PrivatePaths};
+use crate::host::files::create_dir;
 use crate::host::guardian::Program;
-use crate::host::path::short_hash;
-use crate::limits::{HIDDEN_PATHS_LIFETIME, JOB_DIR_NAME_CHARS_MAX};
 
 mod hidden;
+mod homes;
+pub(crate) mod places;
+pub(crate) mod results;
 mod self_test;
+mod view;
 
-use hidden::Hidden;
+use hidden::{Hidden, version_of};
+pub(crate) use homes::{FILES, HOME, Homes, Owner, Record};
+use places::{PLACES, Places};
+use view::{Sources, View};
 
-const JOBS: &str = "jobs";
-pub(crate) const HOME: &str = "home";
-pub(crate) const FILES: &str = "files";
+/// The directory in an account's home that `ssh` reads, whatever `HOME` says.
+const SSH: &str = ".ssh";
 
 /// The isolation of one worker's jobs.
 #[derive(Debug)]
 pub(crate) struct Isolator {
     data_dir: PathBuf,
+    pub(crate) homes: Homes,
     /// The mechanism that has passed the self-test, or the reasons why none has.
     mechanism: Result<Mechanism, String>,
     state: Mutex<State>,
@@ -44,22 +43,9 @@ pub(crate) struct Isolator {
 
 #[derive(Debug, Default)]
 struct State {
-    private: PrivatePaths,
-    /// The directories that `[cluster.backup]` has named. The last one is the current one, if the table still exists.
-    backup_dirs: Vec<PathBuf>,
+    sources: Sources,
     has_backup_action: bool,
     view: Option<Arc<View>>,
-}
-
-/// The recent state of the host's file system.
-#[derive(Debug)]
-struct View {
-    taken_at: Instant,
-    from_jobs: Hidden,
-    from_backups: Hidden,
-    etc_changed_at: Option<SystemTime>,
-    /// The job directories that are known to exist.
-    created: Mutex<BTreeSet<PathBuf>>,
 }
 
 /// The process of a job, as far as it matters for its isolation.
@@ -67,39 +53,48 @@ pub(crate) struct JobProcess<'a> {
     pub(crate) action_name: &'a str,
     pub(crate) confinement: &'a Confinement,
     pub(crate) account: Option<&'a Account>,
-    /// The result of [`Isolator::job_dir`].
-    pub(crate) job_dir: &'a Path,
+    /// The home directory in the user database.
+    pub(crate) account_home: Option<&'a Path>,
+    pub(crate) has_team: bool,
+    pub(crate) owner: &'a Owner,
     pub(crate) workspace: Option<&'a Path>,
 }
 
-impl JobProcess<'_> {
-    /// Returns whether the process has the worker's user ID. No other user can enter the data directory.
-    pub(crate) fn is_workers_user(&self) -> bool {
-        self.account.is_none_or(|account| account.uid == geteuid().as_raw())
-    }
+/// The surroundings that a process gets.
+pub(crate) struct Prepared {
+    /// The directory that has its `home` and `files`. No other user than the worker's can enter one.
+    pub(crate) place: Option<PathBuf>,
+    pub(crate) isolation: Option<Isolation>,
+    /// A number that changes when a process that has started earlier would see an outdated host.
+    pub(crate) host_version: u64,
 }
 
 impl Isolator {
-    /// Selects and tests the mechanism. Blocks.
-    pub(crate) fn new(config: &Config, program: &Program) -> Self {
+    /// Selects and tests the mechanism. `is_idle` says that no job is running. Blocks.
+    pub(crate) fn new(config: &Config, program: &Program, is_idle: bool) -> Self {
         let data_dir = &config.data_dir.canonicalize().unwrap_or_else(|_| config.data_dir.clone());
-        let mechanism = Err("runs are simulated".to_owned());
+        let has_processes = config.runner.is_none();
+        let places =
+            if has_processes { Places::locate(data_dir, is_idle) } else { Places::default() };
         let mut isolator = Self {
             data_dir: data_dir.clone(),
-            mechanism,
+            homes: Homes::new(data_dir, places),
+            mechanism: Err("runs are simulated".to_owned()),
             state: Mutex::default(),
             taking_view: Mutex::default(),
         };
         isolator.configure(config);
-        if config.runner.is_none() {
-            isolator.mechanism = self_test::select(program, data_dir, &isolator.view().from_jobs);
+        if has_processes {
+            isolator.mechanism = self_test::select(program, data_dir, &isolator.view());
+            isolator.state.get_mut().view = None;
         }
         isolator
     }
 
     pub(crate) fn configure(&self, config: &Config) {
         let mut state = self.state.lock();
-        state.private.clone_from(&config.private);
+        state.sources.private.clone_from(&config.private);
+        state.sources.results_dir.clone_from(&config.results_dir);
         state.view = None;
     }
 
@@ -107,8 +102,8 @@ impl Isolator {
     pub(crate) fn set_backup_dir(&self, dir: Option<PathBuf>) {
         let mut state = self.state.lock();
         state.has_backup_action = dir.is_some();
-        state.backup_dirs.retain(|known| Some(known) != dir.as_ref());
-        state.backup_dirs.extend(dir);
+        state.sources.backup_dirs.retain(|known| Some(known) != dir.as_ref());
+        state.sources.backup_dirs.extend(dir);
         state.view = None;
     }
 
@@ -116,26 +111,14 @@ impl Isolator {
     pub(crate) fn obstacle(&self) -> Option<String> {
         let error = self.mechanism.as_ref().err()?;
         Some(format!(
-            "this worker cannot hide stint's files from jobs: allow Landlock or user namespaces, or accept \
+            "this worker cannot hide stint's files from jobs: allow user namespaces or Landlock, or accept \
              the risk with worker.require_isolation = false ({error})"
         ))
     }
 
-    /// Returns the directory of an action's jobs. The actions of an application share their processes, and so this too.
-    pub(crate) fn job_dir(&self, team: Option<&str>, name: &str, action: &Action) -> PathBuf {
-        let application = action.application.name.as_deref();
-        let name = application.unwrap_or(name);
-        let key = format!("{}\0{}\0{name}", team.unwrap_or_default(), application.is_some());
-        let hash = short_hash(key.as_bytes());
-        let label = name.chars().filter(|c| c.is_ascii_alphanumeric() || "-_".contains(*c));
-        let label: String = label.take(JOB_DIR_NAME_CHARS_MAX).collect();
-        self.data_dir.join(JOBS).join(format!("{label}-{hash:016x}"))
-    }
-
-    /// Lists the directories with the results and inputs of all actions.
-    pub(crate) fn files_dirs(data_dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-        let entries = fs::read_dir(data_dir.join(JOBS)).into_iter().flatten().flatten();
-        entries.map(|entry| entry.path().join(FILES))
+    /// Returns the mechanism that has passed the self-test.
+    pub(crate) fn mechanism(&self) -> Option<Mechanism> {
+        self.mechanism.as_ref().ok().copied()
     }
 
     /// Returns whether a process could reach stint's files without isolation, although its action does not ask for root.
@@ -145,34 +128,39 @@ impl Isolator {
         !is_root_on_purpose && account.is_none_or(|it| self.view().from_jobs.is_open_to(it))
     }
 
-    /// Returns a hidden path that is inside `path`, or that contains it. Reads the disk.
+    /// Returns a hidden path that is inside `path`, or that contains it. An operator may share the results. Reads the disk.
     pub(crate) fn overlap(&self, path: &Path) -> Option<PathBuf> {
-        let overlaps = |hidden: &&PathBuf| hidden.starts_with(path) || path.starts_with(hidden);
-        self.view().from_jobs.paths.iter().find(overlaps).cloned()
-    }
-
-    /// Returns the time of the last change in `/etc`, if a process that has started before it may be unable to read a file
-    /// there. Landlock's rules do not cover a file that replaces another, as a new `resolv.conf` does.
-    pub(crate) fn rules_date(&self) -> Option<SystemTime> {
-        self.view().etc_changed_at.filter(|_| self.mechanism == Ok(Mechanism::Landlock))
+        let view = self.view();
+        let mut hidden =
+            view.from_jobs.paths.iter().filter(|it| Some(*it) != view.hidden_results.as_ref());
+        hidden.find(|it| it.starts_with(path) || path.starts_with(it)).cloned()
     }
 
     /// Creates the directories of a process, and returns its isolation. Reads the disk.
-    pub(crate) fn prepare(&self, process: &JobProcess<'_>) -> io::Result<Option<Isolation>> {
-        let view = self.view();
-        let mut revealed = Vec::new();
-        if process.is_workers_user() {
-            revealed.extend([HOME, FILES].map(|name| process.job_dir.join(name)));
-            if !view.created.lock().contains(process.job_dir) {
-                revealed.iter().try_for_each(|dir| create_dir(dir))?;
-                view.created.lock().insert(process.job_dir.to_owned());
-            }
+    pub(crate) fn prepare(&self, process: &JobProcess<'_>) -> io::Result<Prepared> {
+        let is_own_user = process.account.is_none_or(|account| account.uid == geteuid().as_raw());
+        let place = is_own_user.then(|| self.homes.open(&process.owner.record)).transpose()?;
+        let mut view = self.view();
+        // The tree was deleted, and has just been created again.
+        if place.as_ref().is_some_and(|place| view.from_jobs.covering(place).is_none()) {
+            self.state.lock().view = None;
+            view = self.view();
         }
-        let Ok(mechanism) = self.mechanism else { return Ok(None) };
-        if !self.is_needed(process.confinement, process.account) {
-            return Ok(None);
-        }
-        revealed.extend(process.workspace.map(Path::to_owned));
+        let mechanism =
+            self.mechanism().filter(|_| self.is_needed(process.confinement, process.account));
+        let isolation = mechanism.map(|it| self.isolation(it, process, place.as_deref(), &view));
+        Ok(Prepared { place, isolation, host_version: view.host_version })
+    }
+
+    fn isolation(
+        &self,
+        mechanism: Mechanism,
+        process: &JobProcess<'_>,
+        place: Option<&Path>,
+        view: &View,
+    ) -> Isolation {
+        let own = place.into_iter().flat_map(|place| [HOME, FILES].map(|it| place.join(it)));
+        let mut revealed: Vec<_> = own.chain(process.workspace.map(Path::to_owned)).collect();
         let mut hidden = &view.from_jobs;
         if let Some(dir) = self.backup_dir(process.action_name) {
             hidden = &view.from_backups;
@@ -184,20 +172,46 @@ impl Isolator {
             let dir = dir.canonicalize().ok().filter(|dir| !self.data_dir.starts_with(dir));
             revealed.extend(dir.filter(|dir| hidden.is_strictly_above(dir)));
         }
-        Ok(Some(hidden.isolation(mechanism, revealed)))
+        // They must exist now, because a result may arrive while the process runs.
+        let results = |dir: &PathBuf| results::create(view.results.as_ref()?, dir).ok();
+        revealed.extend(results(&process.owner.results));
+        let readable: Vec<_> = process.owner.reads.iter().filter_map(results).collect();
+        let home = place.map(|place| place.join(HOME));
+        let mut links =
+            BTreeMap::from_iter(self.homes.old_path(&process.owner.record).zip(home.clone()));
+        let (tree, inside) = (self.homes.places.root.clone(), self.data_dir.join(PLACES));
+        // Files can have a path from before the tree has moved.
+        links.extend((tree != inside).then(|| (inside, tree.clone())));
+        if let Some(ssh) = hidden_ssh_dir(process, hidden) {
+            if let Some(real) = ssh.canonicalize().ok().filter(|_| !process.has_team) {
+                if real == ssh {
+                    revealed.push(ssh);
+                } else {
+                    links.insert(ssh, real);
+                }
+            } else if let Some(own) =
+                home.map(|it| it.join(SSH)).filter(|_| mechanism != Mechanism::Landlock)
+            {
+                // `ssh` cannot create the directory through a link.
+                create_dir(&own).ok();
+                links.insert(ssh, own);
+            }
+        }
+        let version =
+            hidden.version ^ view.host_version ^ version_of(revealed.iter().chain(&readable));
+        let hidden = hidden.paths.clone();
+        Isolation { mechanism, hidden, revealed, readable, tree, links, version }
     }
 
     fn backup_dir(&self, action_name: &str) -> Option<PathBuf> {
         let state = self.state.lock();
         let is_backup = action_name == BACKUP_ACTION && state.has_backup_action;
-        state.backup_dirs.last().filter(|_| is_backup).cloned()
+        state.sources.backup_dirs.last().filter(|_| is_backup).cloned()
     }
 
-    /// Returns the hidden paths. Most jobs get a cached view, because a new one takes a hundred system calls.
+    /// Returns the hidden paths. Most jobs get a cached view.
     fn view(&self) -> Arc<View> {
-        let fresh = |state: &State| {
-            state.view.clone().filter(|it| it.taken_at.elapsed() < HIDDEN_PATHS_LIFETIME)
-        };
+        let fresh = |state: &State| state.view.clone().filter(|it| it.is_fresh());
         if let Some(view) = fresh(&self.state.lock()) {
             return view;
         }
@@ -206,34 +220,19 @@ impl Isolator {
             return view;
         }
         // The lock is also taken on the runtime's threads, which must not wait for a disk.
-        let sources = (state.private.clone(), state.backup_dirs.clone());
+        let sources = state.sources.clone();
         drop(state);
-        let view = Arc::new(View::take(&self.data_dir, &sources.0, &sources.1));
+        let view = Arc::new(View::take(&self.data_dir, &sources, self.mechanism()));
         let mut state = self.state.lock();
-        if state.private.own == sources.0.own && state.backup_dirs == sources.1 {
+        if state.sources == sources {
             state.view = Some(Arc::clone(&view));
         }
         view
     }
 }
 
-impl View {
-    fn take(data_dir: &Path, private: &PrivatePaths, backup_dirs: &[PathBuf]) -> Self {
-        let mut paths = private.of_host();
-        paths.push(data_dir.to_owned());
-        let from_backups = Hidden::resolve(&paths);
-        paths.extend([CONFIG_DIR, BACKUP_DIR].map(PathBuf::from));
-        paths.extend(backup_dirs.iter().chain(&private.backups).cloned());
-        Self {
-            taken_at: Instant::now(),
-            from_jobs: Hidden::resolve(&paths),
-            from_backups,
-            etc_changed_at: fs::metadata("/etc").and_then(|found| found.modified()).ok(),
-            created: Mutex::default(),
-        }
-    }
-}
-
-pub(crate) fn create_dir(dir: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(dir)
+/// Returns the account's `.ssh` if it is hidden, as in the packages, whose user has the data directory as its home.
+fn hidden_ssh_dir(process: &JobProcess<'_>, hidden: &Hidden) -> Option<PathBuf> {
+    let home = process.account_home?.canonicalize().ok()?;
+    hidden.covering(&home).map(|_| home.join(SSH))
 }

@@ -26,7 +26,7 @@ pub use config::Config;
 pub use config::accepts::{Accepts, Rule};
 pub use config::containers::Containers;
 pub use config::environment::PassedEnvironment;
-pub use config::private::PrivatePaths;
+pub use config::private::{PrivatePaths, RESULTS};
 pub use config::runner::{RunOutput, Runner};
 pub use config::webhooks::{Allowed, Secret, Webhooks};
 pub use error::Error;

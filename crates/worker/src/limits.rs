@@ -4,6 +4,7 @@ use std::time::Duration;
 
 mod calls;
 mod code;
+pub(crate) mod disk;
 
 pub(crate) use calls::*;
 pub(crate) use code::*;
@@ -453,6 +454,13 @@ pub(crate) const PROGRESS_WORKER_INTERVAL: Duration = Duration::from_millis(250)
 /// so that a cluster without a working worker reports the problem.
 pub(crate) const HAND_BACK_ATTEMPTS_MAX: u32 = 4;
 
+/// How often a job waits again because one worker could not prepare its run, and how long. The cause may be lasting.
+pub(crate) const START_FAULTS_MAX: u32 = 5;
+pub(crate) const START_FAULT_SNOOZE: Duration = Duration::from_secs(1);
+
+/// The number of jobs for which a worker counts such faults.
+pub(crate) const FAULTED_JOBS_MAX: usize = 100_000;
+
 /// The pause before each attempt to report that a run only waits for background processes. Most exit sooner.
 pub(crate) const BACKGROUND_REPORT_PAUSE: Duration = Duration::from_secs(5);
 
@@ -464,9 +472,6 @@ pub(crate) const DISK_WATCH_PAUSE: Duration = Duration::from_millis(500);
 
 /// The size of a job's files up to which it is never stopped, so that a team can still clean up.
 pub(crate) const DISK_WATCH_IGNORED_BYTES: u64 = 1024 * 1024;
-
-/// The number of a team's files that one measurement visits, which takes a few seconds.
-pub(crate) const DISK_SHARE_FILES_MAX: usize = 1_000_000;
 
 /// How long a report of the teams' reserves stays in the profile. A new one visits their files and costs a log entry.
 pub(crate) const RESERVE_REPORT_INTERVAL: Duration = Duration::from_mins(5);

@@ -19,7 +19,7 @@ pub(crate) mod access;
 pub(crate) mod code;
 mod context;
 mod directive;
-mod disk_share;
+pub(crate) mod disk_share;
 pub(crate) mod disk_watch;
 mod environment_file;
 pub(crate) mod hand_back;
@@ -269,8 +269,10 @@ pub(crate) async fn conclude(
             (Ok(_), Err(why)) => note = note.or(Some(format!("the job's result {why}"))),
         }
     }
-    let note =
-        note.into_iter().chain(directive::note(&exit.cause)).reduce(|a, b| format!("{a}; {b}"));
+    let note = note
+        .into_iter()
+        .chain(directive::note(&exit.cause).filter(|_| has_exited))
+        .reduce(|a, b| format!("{a}; {b}"));
     let last = note.map(|text| Line { stream: Stream::Note, text: secrets.text(&text) });
     lines.flush(context, last, orders).await.ok().map(|()| secrets.exit(exit))
 }
@@ -281,6 +283,8 @@ pub(crate) enum RunOutcome {
     Ended(ProcessExit),
     /// The run could not start, for this reason.
     Failed(String),
+    /// The guardian could not prepare the run, for this reason.
+    NotReady(String),
     /// The guardian did not report an outcome.
     Lost,
 }
@@ -296,7 +300,7 @@ impl RunOutcome {
     pub(crate) fn is_expired(&self, lease: &Lease) -> bool {
         match self {
             Self::Ended(end) => end.is_expired,
-            Self::Failed(_) => false,
+            Self::Failed(_) | Self::NotReady(_) => false,
             Self::Lost => lease.may_have_killed(),
         }
     }
@@ -310,7 +314,9 @@ pub(crate) const SIGKILL: i32 = 9;
 pub(crate) fn exit(outcome: RunOutcome, stop: &Stop) -> Exit {
     let ProcessExit { termination, was_signaled, .. } = match outcome {
         RunOutcome::Ended(end) => end,
-        RunOutcome::Failed(reason) => return could_not_start(reason),
+        RunOutcome::Failed(reason) | RunOutcome::NotReady(reason) => {
+            return could_not_start(reason);
+        }
         RunOutcome::Lost if stop.cause() == ExitCause::Own => {
             let reason = "the job started, but its exit status is unknown: its guardian was killed, which killed the job";
             return could_not_start(reason.to_owned());

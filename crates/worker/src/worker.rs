@@ -50,7 +50,7 @@ impl Worker {
         if config.runner.is_none() {
             records.cgroups.remove_abandoned();
         }
-        Ok(Self::spawn(link, config, records, |_| Ok(()))?.0)
+        Ok(Self::spawn(link, config, records, true, |_| Ok(()))?.0)
     }
 
     /// Continues the epoch and the runs that the previous executable of this process has handed over. The lease keeps
@@ -70,8 +70,9 @@ impl Worker {
             tracing::warn!(?ttl, configured = ?config.ttl, "lease_ttl needs a restart to change");
         }
         let records = RunRecords::open(&config.data_dir)?;
+        let is_idle = handover.worker.runs.is_empty();
         let adopt = |agent: &mut Agent| agent.adopt(handover).map_err(Error::Handover);
-        Self::spawn(link, Config { ttl, ..config }, records, adopt)
+        Self::spawn(link, Config { ttl, ..config }, records, is_idle, adopt)
     }
 
     /// Returns why a worker with `config` would refuse declared actions for lack of isolation, if it would. Blocks.
@@ -79,13 +80,15 @@ impl Worker {
         // Jobs of other users need no mechanism.
         let has_own_user = config.default_user.is_some() && rustix::process::geteuid().is_root();
         let applies = config.requires_isolation && config.accepts != Accepts::Nothing;
-        (applies && !has_own_user).then(|| Isolator::new(config, &Program::find()).obstacle())?
+        (applies && !has_own_user)
+            .then(|| Isolator::new(config, &Program::find(), false).obstacle())?
     }
 
     fn spawn<T>(
         link: Link,
         config: Config,
         records: RunRecords,
+        is_idle: bool,
         prepare: impl FnOnce(&mut Agent) -> Result<T, Error>,
     ) -> Result<(Self, T), Error> {
         let records = Arc::new(records);
@@ -106,8 +109,14 @@ impl Worker {
         if config.runner.is_none() {
             program.test_fencing();
         }
-        let context =
-            Context::new(link.cluster, Arc::new(lease), records, Arc::new(program), &config);
+        let context = Context::new(
+            link.cluster,
+            Arc::new(lease),
+            records,
+            Arc::new(program),
+            &config,
+            is_idle,
+        );
         warn_about_limits(&config, &context.records.cgroups);
         let sweep = Arc::clone(&context.workspaces).sweep(Arc::clone(&context.cluster));
         let has_processes = config.runner.is_none();

@@ -113,7 +113,8 @@ fn a_result_with_a_credential_fails_its_job() {
         failed.assert_failed("its result contains a secret");
         assert!(!format!("{failed:?}").contains("reporter"), "{failed:?}");
     }
-    assert!(!cluster.dir().join("results").exists());
+    let dirs = fs::read_dir(cluster.dir().join("results/actions")).unwrap().flatten();
+    assert_eq!(dirs.flat_map(|dir| fs::read_dir(dir.path()).unwrap()).count(), 0);
 }
 
 #[test]

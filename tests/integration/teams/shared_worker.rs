@@ -38,10 +38,9 @@ fn a_large_result_is_private_to_its_team() {
         let file = text(&job["resultReference"]["location"]);
 
         assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, of_file);
-        assert_eq!(run(&cluster, "etl", &format!("head -1 {file}")).out, ["1"]);
-        assert!(
-            run(&cluster, "web", &format!("head -1 {file}")).rest.contains("Permission denied")
-        );
+        assert_eq!(fs::metadata(file).unwrap().uid(), 1, "the file belongs to daemon");
+        let read = |action| run(&cluster, action, &format!("head -1 {file}")).out == ["1"];
+        assert_eq!(["etl", "web"].map(read), [action == "etl", false]);
     }
 }
 

@@ -6,7 +6,7 @@ use rustix::process::geteuid;
 use serde_json::json;
 
 use super::capabilities::{ACCEPTS_ALL, UNPRIVILEGED, start_unprivileged, submit_blocked};
-use super::small_cluster;
+use super::{small_cluster, wait_for_list_text};
 use crate::integration::actions::scripts::{run, wait_for_finish};
 use crate::support::cluster::path;
 use crate::support::remote::RemoteWorker;
@@ -27,18 +27,22 @@ done; true; }"#;
 
 /// The ways in which a host can limit a worker. As root, they select a mount namespace, a user namespace and Landlock.
 #[derive(Debug, Clone, Copy)]
-enum Host {
+pub(super) enum Host {
     Unrestricted,
     Unprivileged,
     WithoutNamespaces,
 }
 
-const HOSTS: [Host; 3] = [Host::Unrestricted, Host::Unprivileged, Host::WithoutNamespaces];
+pub(super) const HOSTS: [Host; 3] =
+    [Host::Unrestricted, Host::Unprivileged, Host::WithoutNamespaces];
 
-/// Starts a cluster, and a worker that has the secret `db`.
-fn start(host: Host) -> (Cluster, RemoteWorker) {
+/// Starts a cluster, and a worker that has the secret `db` and keeps large results.
+pub(super) fn start(host: Host) -> (Cluster, RemoteWorker) {
     let cluster = small_cluster();
-    let remote = RemoteWorker::new(&cluster, &format!("{ACCEPTS_ALL}secrets_dir = 'secrets'"));
+    let remote = RemoteWorker::new(
+        &cluster,
+        &format!("{ACCEPTS_ALL}secrets_dir = 'secrets'\nresults_dir = 'results'"),
+    );
     fs::create_dir(remote.file("secrets")).expect("I/O error");
     remote.write("secrets/db", "x9-kq2-Lmn4z");
     let remote = match host {
@@ -52,7 +56,7 @@ fn start(host: Host) -> (Cluster, RemoteWorker) {
 
 /// Runs a script that must succeed, and returns its standard output.
 #[track_caller]
-fn output(cluster: &Cluster, action: &str, script: &str) -> Vec<String> {
+pub(super) fn output(cluster: &Cluster, action: &str, script: &str) -> Vec<String> {
     let finished = run(cluster, action, &format!("{TRY}\n{script}"));
     assert_eq!(finished.job["status"], "done", "{script}: {}\n{}", finished.job, finished.rest);
     finished.out
@@ -152,7 +156,7 @@ fn a_warm_process_reaches_only_its_own_workspace() {
         shell = """
         while :; do
             echo mine > "$STINT_WORKSPACE/file"
-            cat "$STINT_WORKSPACE"/../../*/files/file > "$STINT_RESULT"
+            find "${STINT_WORKSPACE%%.jobs/*}.jobs" -name file -exec cat {} + > "$STINT_RESULT"
             echo 0 >&0
             read -r next || exit 0
             STINT_WORKSPACE=$(echo "$next" | sed 's/.*"STINT_WORKSPACE":"\\([^"]*\\).*/\\1/')
@@ -244,8 +248,16 @@ fn a_worker_without_isolation_refuses_declared_actions() {
     cluster.apply("[actions.declared]\nshell = 'true'");
     let id = submit_blocked(&cluster, "declared", "worker.require_isolation = false");
     cluster.run_job(0, r#"{"action": "local"}"#);
+    wait_for_list_text(&cluster, "jobs are not isolated");
 
     remote.write("worker.toml", &format!("{ACCEPTS_ALL}require_isolation = false"));
     remote.signal(rustix::process::Signal::HUP);
     cluster.wait_for_status(0, &id, "done");
+}
+
+#[test]
+fn the_limits_of_landlock_are_a_note_not_a_problem() {
+    let (cluster, _remote) = start(Host::WithoutNamespaces);
+    wait_for_list_text(&cluster, "cannot create files directly");
+    cluster.stint(&["status"]).assert_code(0);
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_client::v0;
 use stint_console::args::Output;
+use stint_console::print::isolation_note;
 use stint_top::{full_worker_name, worker_host};
 
 use super::{Error, Printer, json, line, note, plain, table};
@@ -38,7 +39,9 @@ impl Printer {
 fn warnings(workers: &[v0::Worker]) -> Vec<String> {
     let mut all: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for worker in workers {
-        for warning in &worker.warnings {
+        for warning in
+            worker.warnings.iter().map(String::as_str).chain(isolation_note(&worker.labels))
+        {
             all.entry(warning).or_default().push(full_worker_name(worker_host(worker), &worker.id));
         }
     }

@@ -44,7 +44,7 @@ pub(super) fn catalog(
         rest.sort_by_key(|&(name, ..)| name);
         let mut page =
             ActionCatalog { number: state.declared_number(), ..ActionCatalog::default() };
-        let mut bytes = 0;
+        let (mut bytes, workflows) = (0, workflows_by_step(state));
         for (name, action, is_leaving) in rest {
             if bytes > CATALOG_BYTES_MAX {
                 page.has_more = true;
@@ -54,7 +54,11 @@ pub(super) fn catalog(
                 (action.number > known).then(|| without_tags(&action.definition).to_owned());
             let secrets = state.secrets_for_action(action);
             let secrets: Vec<_> = secrets.iter().map(|secret| secret.id.name.clone()).collect();
-            bytes += secrets.iter().map(String::len).sum::<usize>();
+            let workflows = workflows.get(action.name.as_str()).into_iter().flatten();
+            let workflows: Vec<_> = workflows.map(ToString::to_string).collect();
+            let identity = state.identities().of_action(&action.name).to_string();
+            bytes += secrets.iter().chain(&workflows).map(String::len).sum::<usize>();
+            bytes += identity.len() + action.set.len();
             bytes += name.len() + definition.as_ref().map_or(0, String::len);
             let both = action.offer.placement.as_ref().zip(state.worker(worker));
             let is_for_others = both.is_some_and(|(placement, worker)| !placement.allows(worker));
@@ -65,10 +69,29 @@ pub(super) fn catalog(
                 is_for_others,
                 team: action.team.as_ref().map(String::from),
                 secrets,
+                identity,
+                set: action.set.to_string(),
+                workflows,
             });
         }
         page
     })
+}
+
+/// Returns the workflows that contain each action, at any depth.
+fn workflows_by_step(state: &State) -> BTreeMap<&str, BTreeSet<&str>> {
+    let mut all = BTreeMap::<_, BTreeSet<_>>::new();
+    for outer in state.declared_actions().chain(state.leaving_actions()) {
+        let mut unvisited = Vec::from_iter(&outer.offer.workflow);
+        while let Some(workflow) = unvisited.pop() {
+            for step in workflow.steps() {
+                if all.entry(step.action.as_str()).or_default().insert(outer.name.as_str()) {
+                    unvisited.extend(state.workflow(&step.action));
+                }
+            }
+        }
+    }
+    all
 }
 
 /// Returns a page of an input of a job that the worker holds. A worker cannot read any other results.

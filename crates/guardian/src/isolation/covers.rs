@@ -1,9 +1,11 @@
 //! Hides paths in a mount namespace: a directory becomes empty and read-only, and a file cannot be opened.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CStr;
 use std::fs::{self, File};
-use std::io;
-use std::os::fd::AsRawFd as _;
+use std::io::{self, Write as _};
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use nix::sched::{CloneFlags, unshare};
@@ -14,13 +16,14 @@ use rustix::mount::{
 };
 use rustix::process::{getegid, geteuid};
 
+use super::tree::Routes;
 use crate::launch::{Isolation, Mechanism};
 
 const INERT: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV).union(MountFlags::NOEXEC);
 
 /// The files that the system's `ssh_config` includes on the common distributions.
-const SSH_INCLUDES_DIR: &str = "/etc/ssh/ssh_config.d";
-const SSH_POLICY: &str = "/etc/crypto-policies/back-ends/openssh.config";
+pub const SSH_INCLUDES_DIR: &str = "/etc/ssh/ssh_config.d";
+pub const SSH_POLICY: &str = "/etc/crypto-policies/back-ends/openssh.config";
 
 /// Moves this process to a user namespace in which it keeps its IDs and may change its mounts.
 pub(crate) fn enter_user_namespace() -> io::Result<()> {
@@ -31,29 +34,48 @@ pub(crate) fn enter_user_namespace() -> io::Result<()> {
     fs::write("/proc/self/gid_map", format!("{gid} {gid} 1"))
 }
 
-/// Covers the hidden paths in this process's own mount namespace.
-pub(crate) fn apply(isolation: &Isolation) -> io::Result<()> {
-    let Isolation { mechanism, hidden, revealed, .. } = isolation;
+/// A directory that stays reachable inside a hidden one.
+struct Opening<'a> {
+    dir: &'a Path,
+    source: OwnedFd,
+    is_writable: bool,
+}
+
+/// Covers the hidden paths in this process's own mount namespace. Returns the locks that keep the worker from giving the
+/// job's slots to another action, which must be held for as long as a process is in the namespace.
+pub(crate) fn apply(isolation: &Isolation) -> io::Result<Vec<File>> {
+    let Isolation { mechanism, hidden, revealed, readable, tree, links, .. } = isolation;
     // The covers must not propagate to the host.
     mount_change("/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)?;
-    let mut sources = Vec::new();
-    for dir in revealed {
+    let routes = Routes::new(tree, revealed);
+    let lock = |slot| File::open(slot).inspect(|file| drop(file.lock_shared()));
+    let locks = routes.slots().map(lock).collect::<io::Result<Vec<_>>>()?;
+    let own_tree = (!locks.is_empty()).then_some(tree);
+    let writable = revealed.iter().filter(|dir| !dir.starts_with(tree)).chain(own_tree);
+    let all = readable.iter().map(|dir| (dir, false)).chain(writable.map(|dir| (dir, true)));
+    let openings = all.map(|(dir, is_writable)| {
         let source = rustix::fs::open(dir, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
-        sources.push((dir, File::from(source)));
-    }
+        Ok(Opening { dir, source, is_writable })
+    });
+    let openings = openings.collect::<io::Result<Vec<_>>>()?;
+    let mut covered = hidden.iter().filter(|path| Some(*path) != own_tree);
     // Temporary mounts pile up on one hidden directory, whose cover then hides them too.
-    if let Some(scratch) = hidden.iter().find(|path| path.is_dir()) {
-        let mut ancestors: Vec<_> = hidden.iter().flat_map(|it| it.ancestors().skip(1)).collect();
-        ancestors.sort_unstable();
-        ancestors.dedup();
-        for dir in ancestors {
+    if let Some(scratch) = covered.clone().find(|path| path.is_dir()) {
+        if own_tree.is_some() {
+            pin_routes(tree, &routes, scratch)?;
+        }
+        let ancestors = hidden.iter().flat_map(|it| it.ancestors().skip(1));
+        let uncovered = own_tree.filter(|tree| hidden.contains(tree)).map(PathBuf::as_path);
+        for dir in ancestors.chain(uncovered).collect::<BTreeSet<_>>() {
             unless_missing(pin(dir, scratch))?;
         }
         if *mechanism == Mechanism::UserNamespace {
-            unless_missing(own_ssh_includes(scratch))?;
+            own_ssh_includes(scratch)?;
         }
     }
-    hidden.iter().try_for_each(|path| unless_missing(cover(path, &sources)))
+    covered.try_for_each(|path| unless_missing(cover(path, &openings, links)))?;
+    routes.others().iter().try_for_each(|entry| mount_empty(entry, MountFlags::RDONLY))?;
+    Ok(locks)
 }
 
 /// Ignores the error for a path that was removed after the worker listed it.
@@ -61,17 +83,40 @@ fn unless_missing(outcome: io::Result<()>) -> io::Result<()> {
     outcome.or_else(|error| (error.kind() == io::ErrorKind::NotFound).then_some(()).ok_or(error))
 }
 
-fn cover(path: &Path, revealed: &[(&PathBuf, File)]) -> io::Result<()> {
-    if fs::metadata(path)?.is_dir() {
-        mount_empty(path)?;
-        for (dir, source) in revealed.iter().filter(|(dir, _)| dir.starts_with(path)) {
-            fs::create_dir_all(dir)?;
-            mount_bind_recursive(format!("/proc/self/fd/{}", source.as_raw_fd()), *dir)?;
-        }
-    } else {
+fn cover(
+    path: &Path,
+    openings: &[Opening<'_>],
+    links: &BTreeMap<PathBuf, PathBuf>,
+) -> io::Result<()> {
+    if !fs::metadata(path)?.is_dir() {
         // `NODEV` keeps even root from opening it.
         mount_bind("/dev/null", path)?;
+        return make_read_only(path);
     }
+    mount_empty(path, MountFlags::empty())?;
+    for (link, target) in links.iter().filter(|(link, _)| link.starts_with(path)) {
+        link.parent().map_or(Ok(()), fs::create_dir_all)?;
+        symlink(target, link)?;
+    }
+    for Opening { dir, source, is_writable } in
+        openings.iter().filter(|it| it.dir.starts_with(path))
+    {
+        fs::create_dir_all(dir)?;
+        let source = format!("/proc/self/fd/{}", source.as_raw_fd());
+        // The mounts on the hidden directory itself include its cover.
+        if *dir == path {
+            mount_bind(source, *dir)?;
+        } else {
+            mount_bind_recursive(source, *dir)?;
+        }
+        if !is_writable {
+            make_read_only(dir)?;
+        }
+    }
+    make_read_only(path)
+}
+
+fn make_read_only(path: &Path) -> io::Result<()> {
     Ok(mount_remount(path, MountFlags::BIND | MountFlags::RDONLY | INERT, "")?)
 }
 
@@ -84,26 +129,41 @@ fn pin(dir: &Path, scratch: &Path) -> io::Result<()> {
     if access(parent, Access::WRITE_OK).is_err() && !geteuid().is_root() {
         return Ok(());
     }
-    // In a user namespace, a directory can be bound only together with the mounts below it.
-    mount_bind(parent, scratch).or_else(|_| mount_bind_recursive(parent, scratch))?;
-    mount_empty(&scratch.join(name))
+    bind(parent, scratch)?;
+    mount_empty(&scratch.join(name), MountFlags::empty())
+}
+
+/// Pins the directories that lead to the job's own, and those too. The worker would follow a symlink in their place.
+fn pin_routes(tree: &Path, routes: &Routes<'_>, scratch: &Path) -> io::Result<()> {
+    bind(tree, scratch)?;
+    let steps = routes.steps.iter().rev().flat_map(|step| step.strip_prefix(tree));
+    steps.map(|step| scratch.join(step)).try_for_each(|dir| bind(&dir, &dir))
+}
+
+/// In a user namespace, a directory can be bound only together with the mounts below it.
+fn bind(dir: &Path, to: &Path) -> io::Result<()> {
+    Ok(mount_bind(dir, to).or_else(|_| mount_bind_recursive(dir, to))?)
 }
 
 /// Replaces the files that `ssh_config` includes with copies. In a user namespace root's files appear to belong to
-/// `nobody`, and `ssh` would refuse to start.
+/// `nobody`, and `ssh` would refuse to start. The whole directory is replaced, because it can get new files.
 fn own_ssh_includes(scratch: &Path) -> io::Result<()> {
-    let listed = fs::read_dir(SSH_INCLUDES_DIR).into_iter().flatten().flatten();
-    let files = listed.map(|entry| entry.path()).chain([SSH_POLICY.into()]);
-    for (file, text) in files.filter_map(|file| fs::read(&file).ok().map(|text| (file, text))) {
-        let copy = scratch.join("copy");
-        mount_empty(scratch)?;
-        fs::write(&copy, text)?;
-        rustix::fs::chmod(&copy, Mode::RUSR)?;
-        mount_bind(&copy, &file)?;
+    let write = |file: &Path, text: &[u8]| {
+        File::options().write(true).create_new(true).mode(0o400).open(file)?.write_all(text)
+    };
+    if let Ok(text) = fs::read(SSH_POLICY) {
+        mount_empty(scratch, MountFlags::empty())?;
+        write(&scratch.join("copy"), &text)?;
+        mount_bind(scratch.join("copy"), SSH_POLICY)?;
     }
-    Ok(())
+    let Ok(entries) = fs::read_dir(SSH_INCLUDES_DIR) else { return Ok(()) };
+    let files = entries.flatten().filter_map(|it| Some((it.path(), fs::read(it.path()).ok()?)));
+    let files: Vec<_> = files.collect();
+    mount_empty(SSH_INCLUDES_DIR.as_ref(), MountFlags::empty())?;
+    files.iter().try_for_each(|(file, text)| write(file, text))?;
+    make_read_only(SSH_INCLUDES_DIR.as_ref())
 }
 
-fn mount_empty(dir: &Path) -> io::Result<()> {
-    Ok(mount("stint", dir, "tmpfs", INERT, Some::<&CStr>(c"mode=755"))?)
+fn mount_empty(dir: &Path, flags: MountFlags) -> io::Result<()> {
+    Ok(mount("stint", dir, "tmpfs", INERT | flags, Some::<&CStr>(c"mode=755"))?)
 }

@@ -9,8 +9,8 @@ use std::time::SystemTime;
 use std::{fs, io};
 
 use landlock::{
-    ABI, Access as _, AccessFs, BitFlags, CompatLevel, Compatible as _, PathBeneath, Ruleset,
-    RulesetAttr as _, RulesetCreated, RulesetCreatedAttr as _, RulesetStatus,
+    ABI, Access as _, AccessFs, BitFlags, PathBeneath, Ruleset, RulesetAttr as _, RulesetCreated,
+    RulesetCreatedAttr as _, RulesetStatus,
 };
 use rustix::fs::{Mode, OFlags};
 
@@ -27,15 +27,9 @@ pub(crate) struct Rules {
     ruleset: RulesetCreated,
 }
 
-/// Returns whether this kernel's Landlock supports every kind of access that the rules name.
-pub fn has_complete_landlock() -> bool {
-    let strict = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
-    strict.handle_access(AccessFs::from_all(VERSION)).is_ok()
-}
-
 impl Rules {
     pub(crate) fn new(isolation: &Isolation) -> io::Result<Self> {
-        let Isolation { hidden, revealed, .. } = isolation;
+        let Isolation { hidden, revealed, readable, .. } = isolation;
         let handled = Ruleset::default().handle_access(AccessFs::from_all(VERSION));
         let mut ruleset = handled.and_then(Ruleset::create).map_err(io::Error::other)?;
         // Programs list `/` and `/etc`, and a rule always covers everything below its directory.
@@ -53,6 +47,9 @@ impl Rules {
         }
         for dir in revealed {
             allow(&mut ruleset, dir, AccessFs::from_all(VERSION))?;
+        }
+        for dir in readable {
+            allow(&mut ruleset, dir, AccessFs::from_read(VERSION))?;
         }
         Ok(Self { isolation: isolation.clone(), listed, ruleset })
     }

@@ -33,6 +33,8 @@ pub(crate) struct Mounts {
     host: Option<Host>,
     is_in_copy: bool,
     kept: Option<KeptMounts>,
+    /// The locks on the slots that the copy shows.
+    slots: Vec<File>,
     /// Whether the current run could change its mounts.
     may_mount: bool,
     /// When the text of the host's table was last compared.
@@ -45,8 +47,8 @@ struct Host {
     /// The worker's root directory, which differs from the namespace's under `chroot`.
     root: File,
     is_user_namespace: bool,
-    /// A guardian cannot leave a user namespace, so there `namespace` is itself a copy. If the real host does not propagate
-    /// its mounts, this is its table, and the guardian exits when that changes.
+    /// A guardian cannot leave a user namespace, so there `namespace` is itself a copy. The real host need not propagate
+    /// its mounts to that, so this is its table, and the guardian exits when it changes.
     outside: Option<Snapshot>,
 }
 
@@ -95,7 +97,8 @@ impl Mounts {
             mount_proc(launch.last_pid)?;
         }
         if let Some(isolation) = isolation {
-            covers::apply(isolation).map_err(|error| format!("hide stint's files: {error}"))?;
+            self.slots =
+                covers::apply(isolation).map_err(|error| format!("hide stint's files: {error}"))?;
         }
         self.kept = host.and_then(|host| KeptMounts::new(host, launch));
         Ok(())
@@ -137,6 +140,7 @@ impl Mounts {
 
     fn leave(&mut self) -> io::Result<()> {
         self.kept = None;
+        self.slots.clear();
         if let (true, Some(Host { namespace, root, .. })) = (self.is_in_copy, &self.host) {
             setns(namespace, CloneFlags::CLONE_NEWNS)?;
             fchdir(root).and_then(|()| chroot("."))?;
@@ -152,9 +156,7 @@ impl Host {
         let is_user_namespace =
             isolation.is_some_and(|it| it.mechanism == Mechanism::UserNamespace);
         if is_user_namespace {
-            if !fs::read_to_string(MOUNT_TABLE).is_ok_and(|table| table.contains(" shared:")) {
-                outside = Snapshot::take(Path::new(MOUNT_TABLE));
-            }
+            outside = Snapshot::take(Path::new(MOUNT_TABLE));
             covers::enter_user_namespace()
                 .map_err(|error| format!("create a user namespace: {error}"))?;
         }

@@ -268,6 +268,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         } else if kind.is_file() {
             fs::copy(entry.path(), &to)?;
             fs::File::open(&to)?.sync_all()?;
+        } else if kind.is_symlink() {
+            std::os::unix::fs::symlink(fs::read_link(entry.path())?, &to)?;
         }
     }
     fs::File::open(to)?.sync_all()

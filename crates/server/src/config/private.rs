@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use stint_worker::PrivatePaths;
+use stint_worker::{PrivatePaths, RESULTS};
 use toml::{Table, Value};
 
 use super::Error;
@@ -45,6 +45,8 @@ pub(super) fn paths(
         let separate = super::read(&file).ok().and_then(|text| text.parse().ok());
         own.extend(separate.iter().flat_map(|table| named_in(table, &file)));
     }
+    let results_dir = table.get("worker").and_then(|it| it.get("results_dir")?.as_str());
+    own.extend(results_dir.map(|dir| relative_to(source.file, dir.as_ref()).join(RESULTS)));
     own.push(data_dir.to_owned());
     own.extend(repair_copies(data_dir));
     own.extend(user_dir("XDG_CONFIG_HOME", ".config").map(|dir| dir.join("stint")));

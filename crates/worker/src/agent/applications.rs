@@ -9,9 +9,13 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use crate::config::secrets::Scope;
+use crate::isolation::Owner;
 use crate::limits::CODES_MAX;
 use crate::run::Context;
 use crate::run::code::Code;
+
+/// The secrets and the directories of a process.
+type Reach = (Scope, Arc<Owner>);
 
 /// The code of the actions with `describe`.
 #[derive(Debug, Default)]
@@ -24,7 +28,7 @@ pub(super) struct Applications {
 #[derive(Debug)]
 struct Group {
     first: Arc<Action>,
-    scope: Scope,
+    reach: Reach,
     revisions: BTreeSet<String>,
     actions: Vec<(String, Arc<Action>)>,
 }
@@ -32,7 +36,7 @@ struct Group {
 #[derive(Debug)]
 struct Watched {
     code: Arc<Code>,
-    scope: Scope,
+    reach: Reach,
     revisions: BTreeSet<String>,
     _task: JoinSet<()>,
 }
@@ -57,28 +61,28 @@ impl Applications {
     /// Replaces the actions. Code stays loaded unless its settings or its declared revision have changed.
     pub(super) fn update(
         &mut self,
-        actions: Vec<(String, Arc<Action>, Scope)>,
+        actions: Vec<(String, Arc<Action>, Reach)>,
         context: &Context,
         changed: &Arc<Notify>,
     ) {
         let mut previous = std::mem::take(self);
-        for Group { first, scope, revisions, actions } in group(actions) {
+        for Group { first, reach, revisions, actions } in group(actions) {
             let known = previous.watched.iter().position(|it| {
                 it.code.action.shares_processes_with(&first)
-                    && it.scope == scope
+                    && it.reach == reach
                     && it.revisions == revisions
             });
             let watched = if let Some(index) = known {
                 previous.watched.swap_remove(index)
             } else {
                 let code =
-                    Arc::new(Code::new(first, !scope.stored.is_empty(), Arc::clone(changed)));
+                    Arc::new(Code::new(first, !reach.0.stored.is_empty(), Arc::clone(changed)));
                 let mut context = context.clone();
-                context.secrets.scope.clone_from(&scope);
+                (context.secrets.scope, context.owner) = reach.clone();
                 let mut task = JoinSet::new();
                 task.spawn(Arc::clone(&code).watch(context));
                 changed.notify_one();
-                Watched { code, scope, revisions, _task: task }
+                Watched { code, reach, revisions, _task: task }
             };
             for (name, action) in actions {
                 self.by_action.insert(name, (action, Arc::clone(&watched.code)));
@@ -92,17 +96,17 @@ impl Applications {
 }
 
 /// Groups the actions. Those beyond [`CODES_MAX`] groups are left out, so only their own process checks their jobs.
-fn group(actions: Vec<(String, Arc<Action>, Scope)>) -> Vec<Group> {
+fn group(actions: Vec<(String, Arc<Action>, Reach)>) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
-    for (name, action, scope) in actions {
+    for (name, action, reach) in actions {
         let revision = action.application.code_revision.clone();
-        let fits = |it: &&mut Group| it.first.shares_processes_with(&action) && it.scope == scope;
+        let fits = |it: &&mut Group| it.first.shares_processes_with(&action) && it.reach == reach;
         if let Some(group) = groups.iter_mut().find(fits) {
             group.revisions.insert(revision);
             group.actions.push((name, action));
         } else if groups.len() < CODES_MAX {
             let actions = vec![(name, Arc::clone(&action))];
-            groups.push(Group { first: action, scope, revisions: [revision].into(), actions });
+            groups.push(Group { first: action, reach, revisions: [revision].into(), actions });
         }
     }
     groups

@@ -47,6 +47,8 @@ pub(super) struct Declared {
     unable: BTreeMap<String, Obstacle>,
     /// Accepted actions that depend on secrets or users, which can be added or removed at any time.
     rechecked: BTreeSet<String>,
+    /// The actions that have filled the disk, with the reasons.
+    pub(super) filling: BTreeMap<String, String>,
     local: LocalVerdicts,
     /// All senders that parse, even refused ones: the policy is checked again for each message.
     senders: BTreeMap<String, Arc<Sender>>,
@@ -146,8 +148,9 @@ impl Declared {
     pub(super) fn reset(&mut self) -> BTreeMap<String, Arc<Action>> {
         let senders = std::mem::take(&mut self.senders);
         let local = std::mem::take(&mut self.local);
-        let scopes = std::mem::take(&mut self.scopes);
-        std::mem::replace(self, Self { local, senders, scopes, ..Self::stale() }).accepted
+        let (scopes, filling) =
+            (std::mem::take(&mut self.scopes), std::mem::take(&mut self.filling));
+        std::mem::replace(self, Self { filling, local, senders, scopes, ..Self::stale() }).accepted
     }
 
     /// Returns the refresh tasks.
@@ -163,7 +166,8 @@ impl Declared {
         }
         let unable = self.unable.iter().map(|(name, obstacle)| (name, &obstacle.reason));
         let (without_code, mut signatures) = self.applications.offer();
-        let mut all: Vec<_> = self.refused.iter().chain(unable).chain(&without_code).collect();
+        let mut all: Vec<_> =
+            self.refused.iter().chain(unable).chain(&without_code).chain(&self.filling).collect();
         // A reason matters least if the action's `where` excludes this worker anyway.
         all.sort_by_key(|(name, _)| self.excluded.contains(*name));
         let mut free_bytes = REFUSED_ACTIONS_BYTES_MAX.saturating_sub(all.len() * size_of::<u64>());
@@ -356,6 +360,7 @@ impl Agent {
         let mut has_changes = self.declared.apply(refreshed);
         if let Some(all) = all {
             self.declared.forget_removed(&all);
+            self.owners.update(&all);
             self.host_facts.invalidate();
             let names = all.into_iter().filter(|entry| !entry.is_leaving).map(|entry| entry.name);
             let shadowed: Vec<_> = names.filter(|name| self.actions.contains_key(name)).collect();

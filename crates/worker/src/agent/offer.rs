@@ -79,6 +79,7 @@ impl Agent {
         self.previous_actions =
             declared.chain(local.map(|(name, local)| (name, (local, None)))).collect();
         self.config = config;
+        self.owners.invalidate();
         self.pending_offer.add();
         self.host_facts.invalidate();
         self.context.clear_pools();
@@ -92,9 +93,13 @@ impl Agent {
         let all = self.declared.for_this_worker();
         let described =
             all.filter(|(name, it)| it.application.describes && !self.actions.contains_key(*name));
-        let scopes = self.declared.scopes();
-        let actions =
-            described.map(|(name, it)| (name.clone(), Arc::clone(it), scopes.of(name))).collect();
+        let described: Vec<_> =
+            described.map(|(name, it)| (name.clone(), Arc::clone(it))).collect();
+        let with_reach = |(name, action): (String, Arc<_>)| {
+            let reach = (self.declared.scopes().of(&name), self.owner_of(&name, &action));
+            (name, action, reach)
+        };
+        let actions = described.into_iter().map(with_reach).collect();
         let context = self.context.configured(&self.config, self.config.accepts.rule());
         self.declared.applications.update(actions, &context, &self.code_changed);
     }

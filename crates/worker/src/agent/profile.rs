@@ -8,10 +8,12 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use stint_core::limits::{LABELS_MAX, WARNINGS_MAX};
 use stint_core::{Labels, Level, Profile, ReserveUse};
-use stint_declare::{Action, REPLICA_LABEL};
+use stint_declare::{Action, ISOLATION_LABEL, REPLICA_LABEL};
+use stint_guardian::Mechanism;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -91,12 +93,26 @@ impl Agent {
         if self.context.cluster.host().is_some() && labels.len() < LABELS_MAX {
             labels.entry(REPLICA_LABEL.to_owned()).or_default();
         }
+        let isolation = match self.context.isolator.mechanism() {
+            Some(Mechanism::Mounts | Mechanism::UserNamespace) => None,
+            Some(Mechanism::Landlock) => Some("landlock"),
+            None => self.config.runner.is_none().then_some("none"),
+        };
+        if let Some(value) = isolation.filter(|_| labels.len() < LABELS_MAX) {
+            labels.insert(ISOLATION_LABEL.to_owned(), value.to_owned());
+        }
+        let mut unable = self.declared.local().unable.clone();
+        unable.extend(self.disk.refusals().filter(|(name, _)| self.actions.contains_key(name)));
         let unfenced =
             self.context.program.fencing_error().map(|error| {
                 format!("the fencing test failed, so runs of a job can overlap: {error}")
             });
-        let warnings =
-            unfenced.iter().chain(clock).chain(self.declared.warning()).chain(&inspected.obstacles);
+        let warnings = unfenced
+            .iter()
+            .chain(self.disk.warnings())
+            .chain(clock)
+            .chain(self.declared.warning())
+            .chain(&inspected.obstacles);
         Arc::new(Profile {
             labels,
             runs_max: u32::try_from(self.config.runs_max).unwrap_or(u32::MAX),
@@ -107,7 +123,7 @@ impl Agent {
             level: Level::NEWEST,
             fencing: self.context.program.fencing(),
             reserves: inspected.reserves.clone(),
-            unable: self.declared.local().unable.clone(),
+            unable,
         })
     }
 
@@ -140,7 +156,12 @@ impl Agent {
         let mut scopes = self.declared.scopes().clone();
         scopes.remove_local(&self.actions);
         let (recent, context) = (self.host_facts.recent_reserves(now), self.context.clone());
+        let live = self.live_owners();
         let inspect = move || {
+            if let Some(live) = live {
+                let records: Vec<_> = live.iter().map(|it| it.record()).collect();
+                context.isolator.homes.sweep(&records, SystemTime::now());
+            }
             let teams = actions.keys().filter_map(|name| scopes.of(name).team).collect();
             context.watched.set_users(&teams, context.cluster.host().is_some());
             let reserves = recent.unwrap_or_else(|| reserves::measure(&context, &teams));

@@ -36,7 +36,7 @@ async fn fixture() -> Fixture {
     let mut config = Config::new(dir.path().to_owned());
     config.ttl = LONG;
     let link = stint_dispatch::Dispatcher::start(replica).link();
-    let context = Context::new(link.cluster, lease, records, program, &config);
+    let context = Context::new(link.cluster, lease, records, program, &config, true);
     let (_, configs) = watch::channel(config);
     let mut agent = Agent::new(context, link.updates, configs, asked);
     agent.phase = Phase::Active(Epoch(1));

@@ -122,11 +122,12 @@ impl Agent {
     }
 
     /// Handles the end of a run's task.
-    pub(super) fn on_run_ended(&mut self, task: Id, result: Result<Option<Exit>, JoinError>) {
+    pub(super) fn on_run_ended(&mut self, task: Id, mut result: Result<Option<Exit>, JoinError>) {
         // A run that its guardian killed at lease expiry may end before the expiry event arrives. That signal
         // must not be reported as the job's result.
         self.check_lease();
         let Some(ended) = self.inventory.end(task, Instant::now()) else { return };
+        self.disk.end(ended.run_id.lease, result.as_mut().ok().and_then(Option::as_mut));
         let mut report = self.context.take_report(ended.run_id.lease);
         if let Some(usage) =
             report.usage.as_mut().filter(|_| !self.context.records.cgroups.has_memory_peak())
@@ -266,6 +267,15 @@ impl Agent {
         orders: watch::Receiver<Orders>,
     ) -> AbortHandle {
         let mut context = self.context.configured(&self.config, rule);
+        let ClaimedJob { job, attempt } = &claimed;
+        context.owner = self.owner_of(&job.spec.action, &action);
+        if context.runner.is_none() {
+            let home = context.isolator.homes.link_to(&context.owner);
+            self.disk.begin(attempt.lease, &job.spec.action, home, false);
+            if let Some(files) = job.workspace().map(|link| context.workspaces.link_to(link)) {
+                self.disk.begin(attempt.lease, &job.spec.action, files, true);
+            }
+        }
         if !self.actions.contains_key(claimed.job.spec.action.as_str()) {
             context.secrets.scope = self.declared.scopes().of(&claimed.job.spec.action);
             context.code = self.declared.applications.code_of(&claimed.job.spec.action);

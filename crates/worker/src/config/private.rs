@@ -18,6 +18,9 @@ pub(crate) const CONFIG_DIR: &str = "/etc/stint";
 /// The backups of the packages and the chart.
 pub(crate) const BACKUP_DIR: &str = "/var/backups/stint";
 
+/// The directory in `results_dir` that has the results of all actions.
+pub const RESULTS: &str = "actions";
+
 /// The data and the credentials of the packages and images.
 const INSTALLED: [&str; 10] = [
     "/var/lib/stint",
@@ -33,7 +36,7 @@ const INSTALLED: [&str; 10] = [
 ];
 
 /// The configuration, credentials and data of a replica or worker. All paths are absolute.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PrivatePaths {
     /// The files and directories of this process.
     pub own: Vec<PathBuf>,

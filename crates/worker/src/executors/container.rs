@@ -167,10 +167,15 @@ impl<'a> Supervisor<'a> {
         launcher: Option<LauncherData>,
     ) -> Result<Attached, String> {
         let process = &self.running.guardian.process;
-        match process.next_report().await {
-            Some(Report::Started(_)) => {}
+        let fault = match process.next_report().await {
+            Some(Report::Started(_)) => None,
             Some(Report::Failed(reason)) => return Err(reason),
-            Some(_) | None => return Err("the guardian has exited".to_owned()),
+            Some(Report::NotReady(reason)) => Some(reason),
+            Some(_) | None => Some(run::hand_back::LOST_GUARDIAN.to_owned()),
+        };
+        if let Some(reason) = fault {
+            self.reported = Some(RunOutcome::NotReady(reason.clone()));
+            return Err(reason);
         }
         if let Some(launcher) = &launcher {
             self.created.install_launcher(launcher.archive.clone()).await?;
@@ -290,7 +295,11 @@ impl<'a> Supervisor<'a> {
         context.report(run_id.lease, |report| report.usage = guardian.process.measured().take());
         let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
         let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
-        let exit = run::exit(combine_outcomes(exited, reported, stop), stop);
+        let (exit, note) = if let RunOutcome::NotReady(reason) = reported {
+            run::hand_back::after_fault(context, run_id.job, reason)
+        } else {
+            (run::exit(combine_outcomes(exited, reported, stop), stop), note)
+        };
         run::conclude(context, run_id, exit, note, result_file, lines, orders).await
     }
 }

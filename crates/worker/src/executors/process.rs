@@ -1,6 +1,7 @@
 //! Runs a job as a process on the host.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use stint_core::{Exit, Line, Stream};
@@ -123,13 +124,14 @@ async fn proceed(
     previous: &RunInputs,
     (guardian, mut warm): (Guardian, Warm),
 ) -> Result<Option<Started>, NotStarted> {
-    let Context { lease, job_dir, roots, .. } = &run.context;
+    let Context { lease, roots, .. } = &run.context;
     if lease.may_start(run.attempt.lease)
         && let Some(mut invocation) =
             warm.invocation().and_then(|last| run.invocation_after(previous, last))
+        && let Some(dir) =
+            invocation.environment.get(result::VARIABLE).and_then(|it| Path::new(it).parent())
     {
-        let result_file = ResultFile::for_process(&job_dir.join(FILES), run.attempt.lease, None)?
-            .with_rules_of(run);
+        let result_file = ResultFile::for_process(dir, run.attempt.lease, None)?.with_rules_of(run);
         invocation.environment.insert(result::VARIABLE.to_owned(), result_file.path());
         if let Some(pipes) = warm.proceed(invocation) {
             roots.insert(run.attempt.lease, guardian.process.guardian());
@@ -193,12 +195,14 @@ fn start(run: &Arc<RunInputs>, source: Source) -> Result<Option<Started>, NotSta
 }
 
 fn prepare(run: &RunInputs) -> Result<(Invocation, ResultFile), NotStarted> {
-    let Context { lease, records, job_dir, .. } = &run.context;
+    let Context { lease, records, .. } = &run.context;
     let mut invocation = run.invocation().map_err(service::with_sandbox)?;
-    let notes = isolate(&run.context, &run.job.spec.action, &run.action, &mut invocation)?;
+    let (place, notes) = isolate(&run.context, &run.job.spec.action, &run.action, &mut invocation)?;
     run.notes.get_or_init(|| notes);
     let account = invocation.account.as_ref();
-    let dir = if account.is_some() { records.dir.clone() } else { job_dir.join(FILES) };
+    let dir = place
+        .filter(|_| account.is_none())
+        .map_or_else(|| records.dir.clone(), |it| it.join(FILES));
     let result_file = ResultFile::for_process(&dir, run.attempt.lease, account)?.with_rules_of(run);
     invocation.environment.insert(result::VARIABLE.to_owned(), result_file.path());
     if !lease.may_start(run.attempt.lease) {
@@ -222,7 +226,9 @@ fn start_new(
 ) -> Result<Started, NotStarted> {
     let Context { records, program, roots, .. } = &run.context;
     let preloads = preload::is_enabled(&run.context, &run.action);
-    let start_error = |error: io::Error| format!("cannot start the guardian process: {error}");
+    let start_error = |error: io::Error| {
+        NotStarted::NotReady(format!("cannot start the guardian process: {error}"))
+    };
     let (pipes, write_ends) = Pipes::new(run.action.merges_stderr).map_err(start_error)?;
     let warm = (run.action.reuse > 0 || preloads).then(|| Warm::new(run, &invocation, &pipes));
     let (warm, input) = warm.transpose().map_err(start_error)?.unzip();

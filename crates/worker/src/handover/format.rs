@@ -1,14 +1,14 @@
 //! The state that an in-place upgrade passes to the new executable, as JSON.
 //!
 //! A build must read what the previous release has written: add fields with a default, and never rename or remove
-//! one. Raise [`Handover::FORMAT`](super::Handover::FORMAT) with each change after a release, so that older
-//! builds refuse to take over. The guardians of adopted runs can be of any earlier release, so the format also
+//! one. Raise [`Handover::FORMAT`](super::Handover::FORMAT) if older builds cannot ignore a change, so
+//! that they refuse to take over. The guardians of adopted runs can be of any earlier release, so the format also
 //! covers the orders `Renew`, `Terminate`, `Kill` and `Release`, all reports (`stint_guardian::wire`), and the run
 //! records.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use stint_core::LeaseId;
@@ -152,6 +152,9 @@ pub(crate) struct ResultFile {
     pub(crate) is_read: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) private: Option<PrivateResult>,
+    /// The directory for a large result, relative to `results_dir`.
+    #[serde(default, skip_serializing_if = "Path::is_empty")]
+    pub(crate) kept_in: PathBuf,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) no_retry_exit_codes: Vec<i32>,
     /// The result from a warm process's reply. A running process may still send one.

@@ -44,6 +44,11 @@ fn own_variables() -> Variables {
     )
 }
 
+/// Returns the home directory of the worker's own user.
+pub(crate) fn own_home() -> Option<String> {
+    own_variables().into_iter().find(|(name, _)| *name == "HOME").map(|(_, home)| home)
+}
+
 /// Returns the ID of `user`, or the worker's own for `None`.
 pub(crate) fn user_id(user: Option<&str>) -> Result<u32, String> {
     user.map_or(Ok(Uid::effective()), |user| find_user(user).map(|(uid, _)| uid)).map(Uid::as_raw)

@@ -1,14 +1,16 @@
 //! A set of paths to hide, as they are on the disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use rustix::fs::{Access, Mode, access};
-use stint_guardian::{Account, Isolation, Mechanism};
+use rustix::fs::Mode;
+use stint_guardian::Account;
+
+use crate::host::mounts::MountTable;
 
 const WRITE: u32 = 0o2;
 const SEARCH: u32 = 0o1;
@@ -17,45 +19,39 @@ const SEARCH: u32 = 0o1;
 pub(super) struct Hidden {
     /// Canonical paths that exist, none of which is inside another.
     pub(super) paths: Vec<PathBuf>,
-    version: u64,
+    pub(super) version: u64,
     /// The cached results of `is_open_to`, by user and group.
     open_to: Mutex<BTreeMap<(u32, u32), bool>>,
 }
 
 impl Hidden {
-    pub(super) fn resolve(paths: &[PathBuf]) -> Self {
+    /// Finds every path to the files that `paths` name.
+    pub(super) fn resolve(paths: &[PathBuf], mounts: &MountTable) -> Self {
+        let outermost = |paths: &mut Vec<PathBuf>| {
+            paths.sort_unstable();
+            paths.dedup_by(|inner, outer| inner.starts_with(outer));
+        };
         let mut paths: Vec<_> = paths.iter().flat_map(fs::canonicalize).collect();
-        paths.sort_unstable();
-        paths.dedup_by(|inner, outer| inner.starts_with(outer));
-        let mut version = DefaultHasher::new();
         // A setting may name a device or a pipe, such as `/dev/null`, which holds nothing.
-        paths.retain(|path| {
-            fs::metadata(path).is_ok_and(|found| {
-                (found.dev(), found.ino()).hash(&mut version);
-                found.is_dir() || found.is_file()
-            })
-        });
-        Self { paths, version: version.finish(), open_to: Mutex::default() }
+        paths.retain(|path| path.is_dir() || path.is_file());
+        outermost(&mut paths);
+        paths.extend(paths.iter().flat_map(|path| mounts.aliases(path)).collect::<Vec<_>>());
+        outermost(&mut paths);
+        Self { version: version_of(&paths), paths, open_to: Mutex::default() }
     }
 
-    pub(super) fn isolation(&self, mechanism: Mechanism, revealed: Vec<PathBuf>) -> Isolation {
-        // A job can replace one of its directories only where nothing isolates it, but an operator can anywhere.
-        let inodes = revealed.iter().flat_map(fs::metadata).map(|found| found.ino());
-        let version = inodes.fold(self.version, u64::wrapping_add);
-        Isolation { mechanism, hidden: self.paths.clone(), revealed, version }
+    /// Returns the hidden directory or file that has this canonical path.
+    pub(super) fn covering(&self, path: &Path) -> Option<&PathBuf> {
+        self.paths.iter().find(|hidden| path.starts_with(hidden))
     }
 
     pub(super) fn is_strictly_above(&self, path: &Path) -> bool {
         self.paths.iter().any(|hidden| path.starts_with(hidden) && path != hidden)
     }
 
-    /// Returns the directories in which this user can create files, but a job under Landlock could not.
-    pub(super) fn writable_ancestors(&self) -> Vec<&Path> {
-        let mut all: Vec<_> = self.paths.iter().flat_map(|it| it.ancestors().skip(1)).collect();
-        all.sort_unstable();
-        all.dedup();
-        all.retain(|dir| access(*dir, Access::WRITE_OK).is_ok());
-        all
+    /// Returns the directories above the hidden paths.
+    pub(super) fn ancestors(&self) -> BTreeSet<&Path> {
+        self.paths.iter().flat_map(|it| it.ancestors().skip(1)).collect()
     }
 
     /// Returns whether the permissions let an account use, rename or remove one of the paths.
@@ -68,6 +64,15 @@ impl Hidden {
             is_open
         })
     }
+}
+
+/// Returns a number that changes when one of the paths is replaced. A new file can get the inode of a deleted one.
+pub(super) fn version_of<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> u64 {
+    let mut version = DefaultHasher::new();
+    for found in paths.into_iter().flat_map(fs::metadata) {
+        (found.dev(), found.ino(), found.created().ok()).hash(&mut version);
+    }
+    version.finish()
 }
 
 fn is_open_to(path: &Path, account: &Account) -> bool {
@@ -112,7 +117,7 @@ mod tests {
         fs::write(base.join("data.toml"), "").unwrap();
         symlink("data", base.join("link")).unwrap();
         let named = ["data/log", "data.toml", "link", "missing", "/dev/null"];
-        let hidden = Hidden::resolve(&named.map(|name| base.join(name)));
+        let hidden = Hidden::resolve(&named.map(|name| base.join(name)), &MountTable::default());
         assert_eq!(hidden.paths, ["data", "data.toml"].map(|name| base.join(name)));
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stint_core::{ActionName, JobResult, LeaseId, NewLines, Usage};
+use stint_core::{ActionName, JobId, JobResult, LeaseId, NewLines, Usage};
 use stint_declare::Action;
 use stint_worker_api::Cluster;
 
@@ -32,7 +32,7 @@ use crate::host::admission::Roots;
 use crate::host::guardian::Program;
 use crate::host::images::Images;
 use crate::host::orphans::RunRecords;
-use crate::isolation::Isolator;
+use crate::isolation::{Isolator, Owner};
 use crate::limits::{
     GUARDIAN_IDLE_TIMEOUT, IDLE_GUARDIANS_MAX, WARM_IDLE_TIMEOUT, WARM_PROCESSES_MAX,
 };
@@ -81,8 +81,8 @@ pub(crate) struct Context {
     /// The guardian executable.
     pub(crate) program: Arc<Program>,
     pub(crate) isolator: Arc<Isolator>,
-    /// The directory of the action's jobs. Set when a run starts.
-    pub(crate) job_dir: PathBuf,
+    /// The owner of the action's directories. Set when a run starts.
+    pub(crate) owner: Arc<Owner>,
     /// The run's workspace on the host.
     pub(crate) workspace: Option<PathBuf>,
     /// The CA certificate for jobs that may submit children.
@@ -120,6 +120,8 @@ pub(crate) struct Context {
     pub(crate) progress_pacer: Arc<ProgressPacer>,
     pub(crate) rate_limits: Arc<RateLimits>,
     pub(crate) output_shares: Arc<OutputShares>,
+    /// How often this worker could not prepare each job's run.
+    pub(super) start_faults: Arc<Mutex<BTreeMap<JobId, u32>>>,
     reports: Arc<Mutex<BTreeMap<LeaseId, Report>>>,
 }
 
@@ -130,14 +132,18 @@ impl Context {
         records: Arc<RunRecords>,
         program: Arc<Program>,
         config: &Config,
+        is_idle: bool,
     ) -> Self {
+        let isolator = Arc::new(Isolator::new(config, &program, is_idle));
+        let workspaces = Workspaces::new(&config.data_dir, Arc::clone(&isolator.homes.places));
         Self {
             retiring: Retiring::new(&lease, &records),
             cluster,
             lease,
             records,
-            isolator: Arc::new(Isolator::new(config, &program)),
-            job_dir: PathBuf::new(),
+            isolator,
+            owner: Arc::default(),
+            start_faults: Arc::default(),
             workspace: None,
             program,
             ca: config.ca.as_deref().map(Arc::from),
@@ -151,7 +157,7 @@ impl Context {
             containers: Arc::new(config.containers.clone()),
             images: Arc::new(Images::new(&config.data_dir)),
             results_dir: config.results_dir.as_deref().map(Arc::from),
-            workspaces: Arc::new(Workspaces::new(&config.data_dir)),
+            workspaces: Arc::new(workspaces),
             parking: Parking::default(),
             spare: Pool::new(IDLE_GUARDIANS_MAX, GUARDIAN_IDLE_TIMEOUT, Guardian::dismiss_idle),
             warm: Pool::new(WARM_PROCESSES_MAX, WARM_IDLE_TIMEOUT, warm::retire),

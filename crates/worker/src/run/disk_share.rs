@@ -4,19 +4,17 @@
 //! disk that is a quarter empty, and then nothing is measured.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
-use std::{fs, io};
 
 use parking_lot::Mutex;
 use stint_core::{Quota, TeamReserve};
 use tokio::time::Instant;
 
-use crate::limits::{DISK_SHARE_FILES_MAX, DISK_SHARE_SAMPLE_INTERVAL};
-
-/// The unit of `st_blocks`.
-const BLOCK_BYTES: u64 = 512;
+use crate::host::files::{bytes_of, walk};
+use crate::limits::DISK_SHARE_SAMPLE_INTERVAL;
 
 /// The recently measured bytes of each team, for one kind of file.
 #[derive(Debug, Default)]
@@ -24,14 +22,14 @@ pub(crate) struct DiskShares(Mutex<BTreeMap<String, (Instant, u64)>>);
 
 /// The size of a file system.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Space {
-    pub(super) total_bytes: u64,
-    pub(super) free_bytes: u64,
+pub(crate) struct Space {
+    pub(crate) total_bytes: u64,
+    pub(crate) free_bytes: u64,
 }
 
 impl Space {
     /// Returns `None` if the directory is missing, or its file system reports no size.
-    pub(super) fn of(dir: &Path) -> Option<Self> {
+    pub(crate) fn of(dir: &Path) -> Option<Self> {
         let found = rustix::fs::statvfs(dir).ok().filter(|it| it.f_blocks > 0)?;
         Some(Self {
             total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
@@ -73,29 +71,19 @@ impl DiskShares {
     }
 }
 
-/// Lists a directory, or nothing if it cannot be read.
-pub(super) fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
-}
-
 pub(super) fn measure(paths: Vec<PathBuf>) -> u64 {
     measure_changed(paths, UNIX_EPOCH)
 }
 
 /// Returns the size of the files that have changed since a time. Archivers set the modification time, so it is not used.
-pub(super) fn measure_changed(mut paths: Vec<PathBuf>, since: SystemTime) -> u64 {
+pub(super) fn measure_changed(paths: Vec<PathBuf>, since: SystemTime) -> u64 {
     let since = since.duration_since(UNIX_EPOCH).unwrap_or_default();
     let since = (since.as_secs().cast_signed(), i64::from(since.subsec_nanos()));
     let mut bytes = 0;
-    for left in (0..DISK_SHARE_FILES_MAX).rev() {
-        let Some(path) = paths.pop() else { break };
-        let Ok(found) = fs::symlink_metadata(&path) else { continue };
+    walk(paths, |_, found| {
         if (found.ctime(), found.ctime_nsec()) >= since {
-            bytes += found.blocks() * BLOCK_BYTES;
+            bytes += bytes_of(found);
         }
-        if found.is_dir() {
-            paths.extend(entries(&path).take(left.saturating_sub(paths.len())));
-        }
-    }
+    });
     bytes
 }

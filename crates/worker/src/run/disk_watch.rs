@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use stint_core::{Exit, ExitCause, Job, LeaseId, Quota, TeamReserve};
@@ -24,16 +24,11 @@ use super::{Context, result, workspace};
 use crate::handover::format::TeamFiles;
 use crate::host::wait::blocking;
 use crate::isolation::FILES;
+use crate::limits::disk::{FILE_TIME_LAG, MEASURE_DIVISOR};
 use crate::limits::{DISK_WATCH_IGNORED_BYTES, DISK_WATCH_PAUSE};
-
-/// Files are measured again when the free space has fallen by one part in this many.
-const MEASURE_DIVISOR: u64 = 16;
 
 /// A workspace is deleted if its newest files are this many times the free space: they have half of the reserve.
 const DELETE_FACTOR: u64 = 7;
-
-/// The most by which the kernel's clock for files is behind: one timer tick.
-const FILE_TIME_LAG: Duration = Duration::from_millis(10);
 
 /// The runs of teams on one worker.
 #[derive(Default)]
@@ -89,7 +84,8 @@ pub(crate) fn files_of(
 ) -> Option<TeamFiles> {
     let team = context.secrets.scope.team.clone()?;
     let workspace = job.workspace().map(|link| context.workspaces.record_of(link));
-    let result = result::local_path(&context.job_dir.join(FILES), lease);
+    let result =
+        result::local_path(&context.isolator.homes.link_to(&context.owner).join(FILES), lease);
     Some(TeamFiles { team, workspace, inputs: inputs.0.iter().cloned().chain([result]).collect() })
 }
 

@@ -204,7 +204,11 @@ impl Process {
                     Some(Report::Paused(is_paused)) => return is_paused,
                     Some(Report::Started(Some(pid))) => started(pid),
                     Some(
-                        Report::Failed(_) | Report::Ended(_) | Report::Gone | Report::Reusable,
+                        Report::Failed(_)
+                        | Report::NotReady(_)
+                        | Report::Ended(_)
+                        | Report::Gone
+                        | Report::Reusable,
                     )
                     | None => return false,
                     Some(_) => {}
@@ -245,6 +249,7 @@ impl Process {
             Report::OutOfMemory => self.is_out_of_memory.store(true, Ordering::Relaxed),
             Report::Used(usage) => self.measured.add(*usage),
             Report::Failed(_)
+            | Report::NotReady(_)
             | Report::Ended(_)
             | Report::Leftovers(_)
             | Report::Gone
@@ -373,6 +378,7 @@ pub(crate) async fn wait_until_gone(
                 Some(
                     Report::Started(_)
                     | Report::Failed(_)
+                    | Report::NotReady(_)
                     | Report::Ended(_)
                     | Report::Empty
                     | Report::Paused(_)

@@ -19,9 +19,10 @@ use stint_worker_api::{Cluster, Error, InputPage};
 use super::Context;
 use super::result::{LINK_EXTENSION, LOCAL_EXTENSION, create};
 use crate::host::account;
+use crate::host::files::create_dir;
 use crate::host::path::short_hash;
 use crate::host::wait::{blocking, in_place};
-use crate::isolation::{FILES, Isolator, create_dir};
+use crate::isolation::{FILES, Isolator};
 use crate::limits::{BACKOFF_MAX, BACKOFF_MIN};
 
 /// The directory of the input files inside a container.
@@ -59,9 +60,11 @@ pub(crate) async fn fetch(
     for (index, (parameter, _)) in job.inputs().enumerate() {
         let failed = |why: String| format!("cannot fetch the input \"{parameter}\": {why}");
         let reader = Reader::of(action).await.map_err(failed)?;
-        let stem = reader.dir(context).join(format!("{lease}-input-{index}"));
+        let (dir, name) = (reader.dir(context), format!("{lease}-input-{index}"));
         let (file, path, mut created) =
-            blocking(move || reader.create_file(&stem, "json")).await.map_err(failed)?;
+            blocking(move || reader.create_file(&dir()?.join(name), "json"))
+                .await
+                .map_err(failed)?;
         fetched.files.0.append(&mut created.0);
         let encoding = download(&context.cluster, job.id, parameter, file).await.map_err(failed)?;
         let mut path = path.to_string_lossy().into_owned();
@@ -95,10 +98,11 @@ pub(crate) async fn share_ca(
     };
     // An unknown user is reported when the process starts.
     let Ok(reader) = Reader::of(action).await else { return Ok(()) };
-    let (ca, stem) = (PathBuf::from(&*variable), reader.dir(context).join(format!("{lease}-ca")));
+    let (ca, dir) = (PathBuf::from(&*variable), reader.dir(context));
     let isolator = Arc::clone(&context.isolator);
     let copy = blocking(move || {
-        (!is_shared(&reader, &ca, &isolator)).then(|| copy_certificates(&ca, &reader, &stem))
+        (!is_shared(&reader, &ca, &isolator))
+            .then(|| copy_certificates(&ca, &reader, &dir()?.join(format!("{lease}-ca"))))
     });
     if let Some((path, mut created)) = copy.await.transpose()? {
         files.0.append(&mut created.0);
@@ -153,11 +157,16 @@ fn copy_certificates(
 }
 
 impl Reader {
-    /// Returns the directory for this reader's files, or for the links to them.
-    fn dir(&self, context: &Context) -> PathBuf {
-        match self {
-            Self::SameUser => context.job_dir.join(FILES),
-            Self::OtherUser(_) | Self::Container => context.records.dir.clone(),
+    /// Returns a blocking function that finds the directory for this reader's files, or for the links to them.
+    fn dir(&self, context: &Context) -> impl FnOnce() -> Result<PathBuf, String> + use<> {
+        let own = matches!(self, Self::SameUser).then(|| Arc::clone(&context.owner));
+        let (isolator, records) = (Arc::clone(&context.isolator), context.records.dir.clone());
+        move || {
+            let Some(owner) = own else { return Ok(records) };
+            let place = isolator.homes.open(&owner.record);
+            place
+                .map(|it| it.join(FILES))
+                .map_err(|error| format!("cannot create the job's directories: {error}"))
         }
     }
 

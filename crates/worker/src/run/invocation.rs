@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::time::SystemTime;
 
 use stint_core::{Attempt, Job, Mismatch, Parameters, variable_name};
 use stint_declare::{Action, Confinement};
@@ -48,8 +47,8 @@ pub(crate) struct Release {
     /// The device and inode of the working directory, which change when a symlink in its path is switched.
     directory: Option<(u64, u64)>,
     code_load: u64,
-    /// The result of [`Isolator::rules_date`](crate::isolation::Isolator::rules_date).
-    pub(super) rules_date: Option<SystemTime>,
+    /// The value of [`Prepared::host_version`](crate::isolation::Prepared::host_version).
+    pub(super) host_version: u64,
 }
 
 impl Invocation {

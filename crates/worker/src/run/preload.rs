@@ -175,7 +175,9 @@ fn guard(
     let report = wire::receive_packet(process.socket(), true)?;
     match report.as_deref().and_then(Report::decode) {
         Some(Report::Started(_)) => {}
-        Some(Report::Failed(reason)) => return Err(io::Error::other(reason)),
+        Some(Report::Failed(reason) | Report::NotReady(reason)) => {
+            return Err(io::Error::other(reason));
+        }
         _ => return Err(io::Error::other("the forked process did not execute the guardian")),
     }
     roots.insert(run.attempt.lease, pid);

@@ -8,7 +8,7 @@ use stint_core::{Quota, ReserveUse, TeamReserve};
 
 use super::disk_share::{self, Space};
 use super::{Context, disk_watch};
-use crate::limits::DISK_SHARE_FILES_MAX;
+use crate::limits::disk::WALKED_FILES_MAX;
 
 /// The precision of a reported disk limit. Free space always changes a little, which is not worth a log entry.
 const LIMIT_BITS: u32 = 6;
@@ -41,7 +41,7 @@ pub(crate) fn measure(context: &Context, teams: &BTreeSet<String>) -> Vec<Reserv
 
 fn by_team(paths: impl Iterator<Item = (String, PathBuf)>) -> BTreeMap<String, Vec<PathBuf>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
-    for (team, path) in paths.take(DISK_SHARE_FILES_MAX) {
+    for (team, path) in paths.take(WALKED_FILES_MAX) {
         all.entry(team).or_default().push(path);
     }
     all

@@ -19,11 +19,13 @@ use stint_core::{JobResult, LeaseId, TeamReserve, is_encoding};
 use stint_guardian::Account;
 
 use super::RunInputs;
-use super::disk_share::{DiskShares, Space, entries};
+use super::disk_share::{DiskShares, Space};
+use crate::config::private::RESULTS;
 use crate::handover::format::{self, PrivateResult};
+use crate::host::files::entries;
 use crate::host::proc::RunId;
 use crate::host::wait::in_place;
-use crate::isolation::Isolator;
+use crate::isolation::{Homes, results};
 use crate::limits::{DIRECTIVE_BYTES_MAX, RESULT_FILE_BYTES_MAX};
 use crate::output::mask::Mask;
 
@@ -57,6 +59,8 @@ pub(crate) struct ResultFile {
     /// Whether a later step reads the result, which therefore must not be masked.
     pub(super) is_read: bool,
     private: Option<PrivateResult>,
+    /// The directory for a large result, relative to `results_dir`.
+    kept_in: PathBuf,
     /// The exit codes that have the effect of `::stint-no-retry` in the file.
     pub(super) no_retry_exit_codes: Vec<i32>,
     /// The result that a warm process has put in its reply. That process has not created the file.
@@ -88,6 +92,7 @@ impl ResultFile {
             inline_bytes_max: RESULT_BYTES_MAX,
             is_read: false,
             private: None,
+            kept_in: PathBuf::new(),
             no_retry_exit_codes: Vec::new(),
             inline: None,
             skipped: 0,
@@ -112,6 +117,7 @@ impl ResultFile {
         Self {
             path: local_path(dir, lease),
             other_user: None,
+            kept_in: PathBuf::new(),
             inline_bytes_max: RESULT_BYTES_MAX,
             is_read: false,
             private: None,
@@ -131,6 +137,7 @@ impl ResultFile {
                 owner: self.other_user.as_ref().map(|(uid, _)| *uid).or_else(in_container),
             }
         });
+        self.kept_in = Path::new(RESULTS).join(&run.context.owner.results);
         self.no_retry_exit_codes = run.action.no_retry_exit_codes.iter().copied().collect();
         self.inline_bytes_max = job.result_bytes_max();
         self.is_read = job.step().is_some_and(|step| step.context.is_read);
@@ -144,6 +151,7 @@ impl ResultFile {
             inline_bytes_max: Some(self.inline_bytes_max).filter(|max| *max != RESULT_BYTES_MAX),
             is_read: self.is_read,
             private: self.private,
+            kept_in: self.kept_in.clone(),
             no_retry_exit_codes: self.no_retry_exit_codes.clone(),
             inline: self.inline.clone(),
         }
@@ -157,6 +165,7 @@ impl ResultFile {
             inline_bytes_max,
             is_read: saved.is_read,
             private: saved.private,
+            kept_in: saved.kept_in,
             no_retry_exit_codes: saved.no_retry_exit_codes,
             inline: saved.inline,
             skipped: 0,
@@ -246,10 +255,12 @@ impl ResultFile {
                 .take(team, TeamReserve::ResultBytes, bytes, space, || results_of(dir, team))
                 .map_err(|error| format!("cannot be stored: {error}"))?;
         }
-        let path = dir.join(file_name(run_id, team));
+        let unstored = |error| format!("cannot be stored in {}: {error}", dir.display());
+        let path =
+            results::create(dir, &self.kept_in).map_err(unstored)?.join(file_name(run_id, team));
         store(from_start().map_err(unreadable)?, dir, &path, self.private).map_err(|error| {
             fs::remove_file(&path).ok();
-            format!("cannot be stored in {}: {error}", dir.display())
+            unstored(error)
         })
     }
 
@@ -304,9 +315,10 @@ fn results_of(dir: &Path, team: &str) -> Vec<PathBuf> {
     of_teams(dir).filter(|(owner, _)| owner == team).map(|(_, path)| path).collect()
 }
 
-/// Lists the stored results of teams, each with its team.
+/// Lists the files and directories that have the stored results of teams, each with its team.
 pub(super) fn of_teams(dir: &Path) -> impl Iterator<Item = (String, PathBuf)> {
     entries(dir)
+        .chain(entries(&dir.join(RESULTS)))
         .filter_map(|path| Some((path.file_name()?.to_str()?.split_once('@')?.1.to_owned(), path)))
 }
 
@@ -322,7 +334,7 @@ pub(super) fn local_path(dir: &Path, lease: LeaseId) -> PathBuf {
 
 /// Removes the result and input files that a killed worker left behind.
 pub(crate) fn remove_leftovers(records_dir: &Path) {
-    let job_dirs = records_dir.parent().into_iter().flat_map(Isolator::files_dirs);
+    let job_dirs = records_dir.parent().into_iter().flat_map(Homes::files_dirs);
     for path in job_dirs.chain([records_dir.to_owned()]).flat_map(|dir| entries(&dir)) {
         let extension = path.extension().unwrap_or_default();
         // A job could leave a link to any file in its own directory.
@@ -339,7 +351,7 @@ pub(super) fn create(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
-/// Copies a result to `path` in `dir`, and syncs it before the log refers to it.
+/// Copies a result to `path` below `dir`, and syncs it before the log refers to it.
 fn store(
     from: impl Read,
     dir: &Path,
@@ -350,11 +362,14 @@ fn store(
     if location.len() > RESULT_LOCATION_BYTES_MAX {
         return Err(io::Error::other("the path is too long"));
     }
-    fs::create_dir_all(dir)?;
+    // The operator shares results through the group of a set-group-ID directory.
+    let group =
+        Some(fs::metadata(dir)?).filter(|it| it.mode() & Mode::SGID.bits() != 0).map(|it| it.gid());
     let mut to = match private {
-        Some(private) => create_private(dir, path, private)?,
+        Some(private) => create_private(path, private, group.is_some())?,
         None => File::create_new(path)?,
     };
+    fchown(&to, None, group).ok();
     let (mut from, mut hash) = (BufReader::new(from), Sha256::new());
     while let part @ [_, ..] = from.fill_buf()? {
         hash.update(part);
@@ -363,7 +378,7 @@ fn store(
         from.consume(count);
     }
     to.sync_all()?;
-    File::open(dir)?.sync_all()?;
+    File::open(path.parent().unwrap_or(dir))?.sync_all()?;
     Ok(JobResult::Reference {
         location,
         bytes: to.metadata()?.len(),
@@ -371,10 +386,10 @@ fn store(
     })
 }
 
-/// Creates a file that only its owner can read, and the group of a set-group-ID directory, which the operator chose.
-fn create_private(dir: &Path, path: &Path, private: PrivateResult) -> io::Result<File> {
+/// Creates a file that only its owner can read, and perhaps its group.
+fn create_private(path: &Path, private: PrivateResult, has_group: bool) -> io::Result<File> {
     let file = create(path)?;
-    if fs::metadata(dir)?.mode() & Mode::SGID.bits() != 0 {
+    if has_group {
         file.set_permissions(fs::Permissions::from_mode(0o640))?;
     }
     // This fails on a network file system that squashes root. The result is still kept, and still private.

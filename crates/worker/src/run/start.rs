@@ -97,6 +97,8 @@ impl ReusableCgroup {
 /// The reason why a run did not start.
 pub(crate) enum NotStarted {
     Failed(String),
+    /// The worker could not prepare the run, through no fault of the job.
+    NotReady(String),
     /// The lease has expired.
     LeaseExpired,
 }
@@ -125,7 +127,7 @@ pub(crate) fn guard(
     let record = kept.unwrap_or(run_id);
     let failed = |what: &str, error: io::Error| {
         records.end(record.lease);
-        NotStarted::Failed(format!("{what}: {error}"))
+        NotStarted::NotReady(format!("{what}: {error}"))
     };
     failpoint!("worker::run::note")
         .map_err(io::Error::from)

@@ -135,7 +135,7 @@ pub(crate) fn retire((guardian, warm): (Guardian, Warm)) {
     warm.retiring.add(guardian, warm.reuse.map(|reuse| reuse.pipes));
 }
 
-/// Returns the invocation without per-job variables. It still changes when a secret does.
+/// Returns the invocation without per-job variables. It still changes when a secret or a hidden path does.
 fn without_job_variables(invocation: &Invocation) -> impl PartialEq {
     let Invocation {
         name,
@@ -149,8 +149,7 @@ fn without_job_variables(invocation: &Invocation) -> impl PartialEq {
         release,
     } = invocation;
     let common: Vec<_> = environment.iter().filter(|(name, _)| !is_job_variable(name)).collect();
-    let revealed = isolation.as_ref().map(|isolation| &isolation.revealed);
-    (name, program, arguments, common, working_dir, account, confinement, revealed, release)
+    (name, program, arguments, common, working_dir, account, confinement, isolation, release)
 }
 
 pub(super) fn is_job_variable(variable: &str) -> bool {

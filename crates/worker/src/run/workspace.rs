@@ -1,8 +1,9 @@
 //! The directories that the steps of a workflow run share.
 //!
-//! `workspaces/ID` in the data directory has an empty file named after each run that has used the workspace, and the
-//! directory `files`. Other users cannot enter the data directory. For them, the symlink `elsewhere` leads to a
-//! directory that has `files`. The worker owns that one too, so a job cannot replace `files` by a link.
+//! `workspaces/ID` in the data directory has an empty file named after each run that has used the workspace. Its symlink
+//! `elsewhere` leads to a directory that has `files`: a [place](crate::isolation::places), or a temporary directory for other
+//! users, who cannot enter one. The worker owns both kinds, so a job cannot replace `files` by a link. A record without the
+//! symlink has `files` itself.
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
@@ -19,10 +20,12 @@ use stint_guardian::Account;
 use stint_worker_api::Cluster;
 
 use super::Context;
-use super::disk_share::{DiskShares, Space, entries};
+use super::disk_share::{DiskShares, Space};
 use super::input::Fetched;
+use crate::host::files::{entries, remove_all};
 use crate::host::wait::blocking;
 use crate::host::{account, service};
+use crate::isolation::places::{ELSEWHERE, Places, WORKSPACES};
 use crate::limits::{WORKSPACE_SWEEP_PAUSE, WORKSPACES_PER_SWEEP_MAX};
 
 mod inventory;
@@ -30,7 +33,6 @@ mod inventory;
 const VARIABLE: &str = "STINT_WORKSPACE";
 const CONTAINER_DIR: &str = "/run/stint/workspace";
 const FILES: &str = "files";
-const ELSEWHERE: &str = "elsewhere";
 
 /// The file in a record whose directory was lost, and then created again for a step that reports the failure.
 const LOST: &str = "lost";
@@ -44,6 +46,7 @@ const SHARED_DIR: &str = "/var/tmp";
 /// The workspaces of one worker.
 pub(crate) struct Workspaces {
     dir: PathBuf,
+    places: Arc<Places>,
     /// Held while a workspace is opened, because the first steps of a run can start together.
     opening: Mutex<()>,
     shares: DiskShares,
@@ -98,9 +101,10 @@ pub(crate) async fn enter(
 }
 
 impl Workspaces {
-    pub(crate) fn new(data_dir: &Path) -> Self {
+    pub(crate) fn new(data_dir: &Path, places: Arc<Places>) -> Self {
         Self {
-            dir: data_dir.join("workspaces"),
+            dir: data_dir.join(WORKSPACES),
+            places,
             opening: Mutex::default(),
             shares: DiskShares::default(),
         }
@@ -139,6 +143,11 @@ impl Workspaces {
     /// Refuses an item to a team that is over its share, because any number of small items could fill the disk.
     fn check_item(&self, team: &str, files: &Path) -> io::Result<()> {
         Space::of(files).map_or(Ok(()), |space| self.check_team(team, space))
+    }
+
+    /// Returns a path to the files of a workspace that only the worker can use. It may not exist yet.
+    pub(crate) fn link_to(&self, link: WorkspaceLink) -> PathBuf {
+        self.record_of(link).join(ELSEWHERE).join(FILES)
     }
 
     pub(super) fn record_of(&self, link: WorkspaceLink) -> PathBuf {
@@ -208,7 +217,8 @@ impl Workspaces {
             fs::write(record.join(LOST), "")?;
         }
         if !exists {
-            files = create(&record, account)?;
+            files = create(&self.places, &record, account)?;
+            symlink(Path::new(ELSEWHERE).join(FILES), record.join(FILES)).ok();
         }
         let owner = fs::metadata(&files)?.uid();
         if account.is_some_and(|it| it.uid != owner) {
@@ -249,14 +259,14 @@ impl Workspaces {
     }
 }
 
-fn create(record: &Path, account: Option<&Account>) -> io::Result<PathBuf> {
+fn create(places: &Places, record: &Path, account: Option<&Account>) -> io::Result<PathBuf> {
     let with_mode = |dir: PathBuf, mode| {
         DirBuilder::new().mode(0o700).create(&dir)?;
         fs::set_permissions(&dir, Permissions::from_mode(mode)).map(|()| dir)
     };
+    // Only its image knows a container's user. The place keeps the host's other users out.
+    let Some(account) = account else { return with_mode(places.open(record)?.join(FILES), 0o777) };
     fs::remove_file(record.join(ELSEWHERE)).ok();
-    // Only its image knows a container's user. The record keeps the host's other users out.
-    let Some(account) = account else { return with_mode(record.join(FILES), 0o777) };
     let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
     let outer = Path::new(SHARED_DIR).join(format!("stint-workspace-{random:016x}"));
     symlink(&outer, record.join(ELSEWHERE))?;
@@ -272,7 +282,7 @@ pub(super) fn files_in(record: &Path) -> PathBuf {
 
 /// Returns the directory outside the record. Any user can reuse its name after a cleanup of temporary files.
 fn elsewhere(record: &Path) -> Option<PathBuf> {
-    let outer = fs::read_link(record.join(ELSEWHERE)).ok()?;
+    let outer = record.join(fs::read_link(record.join(ELSEWHERE)).ok()?);
     let found = fs::symlink_metadata(&outer).ok()?;
     (found.is_dir() && found.uid() == rustix::process::geteuid().as_raw()).then_some(outer)
 }
@@ -288,7 +298,7 @@ fn remove_if_unused(record: &Path, removed: &[JobId]) {
         return;
     }
     let files = elsewhere(record).unwrap_or_else(|| record.join(FILES));
-    if let Err(error) = fs::remove_dir_all(&files)
+    if let Err(error) = remove_all(&files)
         && error.kind() != io::ErrorKind::NotFound
     {
         tracing::warn!(path = %files.display(), %error, "cannot remove the workspace of a removed run; delete it by hand");
@@ -313,21 +323,28 @@ mod tests {
         is_optional: false,
     };
 
+    fn workspaces(dir: &Path) -> Workspaces {
+        let data_dir = dir.join("data");
+        fs::create_dir(&data_dir).unwrap();
+        Workspaces::new(&data_dir, Arc::new(Places::locate(&data_dir, true)))
+    }
+
     #[test]
     fn a_workspace_stays_until_its_last_run_is_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let all = Workspaces::new(dir.path());
+        let all = workspaces(dir.path());
         let [files, resumed] = RUNS.map(|run| all.open(LINK, run, None).unwrap());
-        remove_if_unused(files.parent().unwrap(), &RUNS[..1]);
+        remove_if_unused(&all.record_of(LINK), &RUNS[..1]);
         assert!(files == resumed && files.exists());
-        remove_if_unused(files.parent().unwrap(), &RUNS);
+        remove_if_unused(&all.record_of(LINK), &RUNS);
         assert_eq!(fs::read_dir(&all.dir).unwrap().count(), 0);
+        assert!(!files.parent().unwrap().exists());
     }
 
     #[test]
     fn a_step_of_another_user_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let all = Workspaces::new(dir.path());
+        let all = workspaces(dir.path());
         all.open(LINK, RUNS[0], None).unwrap();
         let other = Account { uid: 54_321, gid: 54_321, groups: Vec::new(), label: String::new() };
         assert!(
@@ -341,7 +358,7 @@ mod tests {
             return;
         }
         let dir = tempfile::tempdir().unwrap();
-        let all = Workspaces::new(dir.path());
+        let all = workspaces(dir.path());
         let first = all.open(LINK, RUNS[0], all.creator(LINK, Some("54321")).as_ref()).unwrap();
         let host = Account { uid: 54_321, gid: 1, groups: Vec::new(), label: String::new() };
         let second = all.open(LINK, RUNS[0], Some(&host));
@@ -352,7 +369,7 @@ mod tests {
     #[test]
     fn a_team_over_its_share_gets_no_new_workspace() {
         let dir = tempfile::tempdir().unwrap();
-        let all = Workspaces::new(dir.path());
+        let all = workspaces(dir.path());
         let files = all.open_for(Some("busy"), LINK, RUNS[0], None).unwrap();
         fs::write(files.join("large"), vec![1; 400_000]).unwrap();
         let space = Space { total_bytes: 1_000_000, free_bytes: 100_000 };

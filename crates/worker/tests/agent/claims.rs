@@ -17,8 +17,8 @@ async fn offers_for(jobs: usize, script: &str) -> usize {
     let mut config = cluster.config(&[("step", script)]);
     config.capacity = capacity(&[("slot", 1)]);
     let mut link = stint_dispatch::Dispatcher::start(cluster.replica.clone()).link();
-    let (forward, counted) = mpsc::channel(64);
-    let mut updates = std::mem::replace(&mut link.updates, counted);
+    let (sender, receiver) = mpsc::channel(64);
+    let mut updates = std::mem::replace(&mut link.updates, receiver);
     let offers = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&offers);
     tokio::spawn(async move {
@@ -26,7 +26,7 @@ async fn offers_for(jobs: usize, script: &str) -> usize {
             if matches!(update, Update::Offered { .. }) {
                 counter.fetch_add(1, Ordering::Relaxed);
             }
-            forward.send(update).await.ok();
+            sender.send(update).await.ok();
         }
     });
     let worker = Worker::start(link, config).expect("cannot start the worker");

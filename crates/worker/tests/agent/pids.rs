@@ -84,20 +84,11 @@ async fn a_job_survives_a_guardian_that_dies_before_it_starts() {
     if !rustix::process::geteuid().is_root() {
         return;
     }
-    let (job, runs) = lose_guardian_before_start(OnWorkerLoss::Reclaim).await;
-    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
-    assert_eq!((job.extra().attempt_count, runs), (2, 1));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_abandon_job_fails_if_its_guardian_dies_before_it_starts() {
-    if !rustix::process::geteuid().is_root() {
-        return;
+    for on_worker_loss in [OnWorkerLoss::Reclaim, OnWorkerLoss::Abandon] {
+        let (job, runs) = lose_guardian_before_start(on_worker_loss).await;
+        assert_eq!(attempt_end(&job), AttemptEnd::Exited(0), "{on_worker_loss:?}");
+        assert_eq!((job.extra().attempt_count, runs), (2, 1), "{on_worker_loss:?}");
     }
-    let (job, runs) = lose_guardian_before_start(OnWorkerLoss::Abandon).await;
-    let reason = "its guardian was killed before the job started".to_owned();
-    assert_eq!(attempt_end(&job), AttemptEnd::CouldNotStart(reason));
-    assert_eq!((job.extra().attempt_count, runs), (1, 0));
 }
 
 /// Kills a job's guardian before it starts the program. Returns the finished job, and how often its program ran.

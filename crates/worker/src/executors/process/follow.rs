@@ -139,8 +139,14 @@ impl ProcessRun<'_> {
         if !finished.has_lease || finished.is_expired {
             return None;
         }
-        if let Some(reason) = unstarted {
-            let (exit, note) = hand_back::after_lost_process(reason, may_hand_back);
+        let unstarted = if let RunOutcome::NotReady(reason) = &finished.outcome {
+            Some(hand_back::after_fault(context, job_run_id.job, reason.clone()))
+        } else {
+            unstarted.map(|reason| {
+                hand_back::after_lost_process(context, job_run_id.job, reason, may_hand_back)
+            })
+        };
+        if let Some((exit, note)) = unstarted {
             return conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         }
         let mut exit = exit(finished.outcome, &stop);
@@ -178,7 +184,7 @@ impl ProcessRun<'_> {
         let end = match outcome {
             RunOutcome::Ended(end) => *end,
             RunOutcome::Lost => ProcessExit { termination, was_signaled: false, is_expired: false },
-            RunOutcome::Failed(_) => return false,
+            RunOutcome::Failed(_) | RunOutcome::NotReady(_) => return false,
         };
         let is_killed = end.termination != Termination::Code(0)
             && self.stop.cause() == ExitCause::Own
@@ -251,7 +257,9 @@ impl ProcessRun<'_> {
                         .wait_for_descendants(&activity, is_exiting, &mut self.stop, orders, lines)
                         .await
                 }
-                RunOutcome::Ended(_) | RunOutcome::Failed(_) => (has_lease, Descendants::Ending),
+                RunOutcome::Ended(_) | RunOutcome::Failed(_) | RunOutcome::NotReady(_) => {
+                    (has_lease, Descendants::Ending)
+                }
                 RunOutcome::Lost => (has_lease, Descendants::Unknown),
             };
             (finished.has_lease, finished.descendants) = (has_lease, Some(descendants));

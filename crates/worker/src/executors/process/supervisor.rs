@@ -246,6 +246,7 @@ impl<'a> Supervisor<'a> {
                 None
             }
             Some(Report::Failed(reason)) => Some(RunOutcome::Failed(reason)),
+            Some(Report::NotReady(reason)) => Some(RunOutcome::NotReady(reason)),
             Some(Report::Ended(end)) => Some(RunOutcome::Ended(end)),
             Some(
                 Report::Leftovers(_)

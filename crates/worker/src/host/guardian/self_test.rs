@@ -33,7 +33,7 @@ pub(super) fn run_job(program: &Program, launch: Launch) -> io::Result<Terminati
             let report = Report::decode(&packet);
             if let Some(Report::Ended(exit)) = report {
                 return Ok(exit.termination);
-            } else if let Some(Report::Failed(reason)) = report {
+            } else if let Some(Report::Failed(reason) | Report::NotReady(reason)) = report {
                 return Err(io::Error::other(reason));
             }
         }
@@ -63,7 +63,7 @@ fn with_guardian<T>(
     let mut outcome = test(&control);
     wire::send_packet(&control, &Order::Kill.encode(), false).ok();
     while let Ok(Some(packet)) = wire::receive_packet(&control, true) {
-        if let Some(Report::Failed(reason)) = Report::decode(&packet) {
+        if let Some(Report::Failed(reason) | Report::NotReady(reason)) = Report::decode(&packet) {
             outcome = Err(io::Error::other(reason));
         }
     }

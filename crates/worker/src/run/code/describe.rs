@@ -35,7 +35,7 @@ use crate::run::isolate::isolate;
 use crate::run::preload::{self, Forker, Preloaded};
 use crate::run::start::Guardian;
 use crate::run::warm::{Origin, PRELOADED};
-use crate::run::{Context, launch};
+use crate::run::{Context, NotStarted, launch};
 
 /// The variable that asks a process for its description.
 const VARIABLE: &str = "STINT_DESCRIBE";
@@ -82,7 +82,6 @@ pub(super) async fn run(context: &Context, action: &Arc<Action>) -> Result<Descr
     let _permit = LOADS.acquire().await;
     // The process belongs to no job, even if a job has asked for it.
     let context = &mut context.clone();
-    context.job_dir = context.isolator.job_dir(context.secrets.scope.team.as_deref(), "", action);
     context.workspace = None;
     let starting = {
         let context = context.clone();
@@ -149,7 +148,11 @@ fn resolve(context: &Context, action: &Action) -> Result<(Invocation, Mask), Str
         Invocation::resolve(&action, &Parameters::new(), variables, &context.passed, &secret)?;
     invocation.program = program.unwrap_or(invocation.program);
     invocation.note_release(context.code_load);
-    isolate(context, "", &action, &mut invocation)?;
+    if let Err(NotStarted::Failed(reason) | NotStarted::NotReady(reason)) =
+        isolate(context, "", &action, &mut invocation)
+    {
+        return Err(reason);
+    }
     let mask = Mask::new(secrets.take());
     match obstacles_in(&action, context.passed.0.get("PATH")).first() {
         Some((_, reason)) => Err(mask.text(reason)),

@@ -1,0 +1,163 @@
+//! The host's mount table: the other paths that lead to a file, and the mounts that a job's namespace does not receive.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::fs::{Mode, OFlags};
+use rustix::time::Timespec;
+
+/// The options that name the directories of an overlay.
+const LAYER_OPTIONS: [&str; 3] = ["lowerdir=", "lowerdir+=", "upperdir="];
+
+/// The mounts of this process at one time. Empty if they cannot be read.
+#[derive(Debug, Default)]
+pub(crate) struct MountTable {
+    mounts: Vec<Mount>,
+    file: Option<File>,
+    /// The kernel reports a change only once.
+    has_changed: AtomicBool,
+}
+
+/// One line of `/proc/self/mountinfo`.
+#[derive(Debug, Hash)]
+pub(crate) struct Mount {
+    id: String,
+    parent: String,
+    device: String,
+    /// The directory of the file system that it shows.
+    root: PathBuf,
+    pub(crate) point: PathBuf,
+    /// Whether mounts on it also appear in copies of the namespace.
+    is_shared: bool,
+    /// The directories that an overlay shows. Of one that was given as a relative path, only the end is known.
+    layers: Vec<PathBuf>,
+}
+
+impl MountTable {
+    pub(crate) fn read() -> Self {
+        let (mut file, mut text) = (File::open("/proc/self/mountinfo").ok(), Vec::new());
+        file.as_mut().and_then(|file| file.read_to_end(&mut text).ok());
+        let mounts = text.split(|byte| *byte == b'\n').filter_map(Mount::parse).collect();
+        Self { mounts, file, has_changed: AtomicBool::new(false) }
+    }
+
+    /// Returns whether nothing was mounted or unmounted since the table was read.
+    pub(crate) fn is_current(&self) -> bool {
+        let has_event = self.file.as_ref().is_some_and(|file| {
+            poll(&mut [PollFd::new(file, PollFlags::PRI)], Some(&Timespec::default())) != Ok(0)
+        });
+        !(self.has_changed.fetch_or(has_event, Ordering::Relaxed) || has_event)
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Mount> {
+        self.mounts.iter()
+    }
+
+    /// Returns the mounts that a copy of the namespace has only if it was made after them.
+    pub(crate) fn unpropagated(&self) -> impl Iterator<Item = &Mount> {
+        let shared = self.all().filter(|it| it.is_shared).map(|it| &it.id);
+        let shared: BTreeSet<_> = shared.collect();
+        self.all().filter(move |it| !shared.contains(&it.parent))
+    }
+
+    /// Returns every path at which a mount shows the canonical `path`, or a part of it.
+    pub(crate) fn aliases(&self, path: &Path) -> Vec<PathBuf> {
+        let holder = mount_id(path).and_then(|id| self.all().find(|it| it.id == id));
+        let own =
+            holder.and_then(|it| Some((it, joined(&it.root, path.strip_prefix(&it.point).ok()?))));
+        let inner = self.all().filter(|it| it.point.starts_with(path) && it.point != path);
+        let mut found = Vec::new();
+        for (source, part) in own.into_iter().chain(inner.map(|it| (it, it.root.clone()))) {
+            for other in self.all().filter(|it| it.device == source.device && it.id != source.id) {
+                let alias = match part.strip_prefix(&other.root) {
+                    Ok(rest) => joined(&other.point, rest),
+                    Err(_) if other.root.starts_with(&part) => other.point.clone(),
+                    Err(_) => continue,
+                };
+                // Another mount may be on top.
+                if mount_id(&alias).is_some_and(|id| id == other.id) {
+                    found.push(alias);
+                }
+            }
+        }
+        for overlay in self.all() {
+            let parts =
+                path.ancestors().filter(|dir| overlay.layers.iter().any(|it| dir.ends_with(it)));
+            let parts = parts.filter_map(|layer| path.strip_prefix(layer).ok());
+            let parts = parts.map(|part| Path::new("/").join(part));
+            let aliases = parts.filter_map(|it| {
+                Some(joined(&overlay.point, it.strip_prefix(&overlay.root).ok()?))
+            });
+            found
+                .extend(aliases.filter(|alias| mount_id(alias).is_some_and(|id| id == overlay.id)));
+        }
+        found
+    }
+}
+
+impl Mount {
+    fn parse(line: &[u8]) -> Option<Self> {
+        let mut fields = line.split(|byte| *byte == b' ');
+        let mut text = || String::from_utf8(fields.next()?.to_vec()).ok();
+        let (id, parent, device) = (text()?, text()?, text()?);
+        let (root, point) = (unescape(fields.next()?), unescape(fields.next()?));
+        let is_shared = fields.take_while(|it| *it != b"-").any(|it| it.starts_with(b"shared:"));
+        let options = line.rsplit(|byte| *byte == b' ').next()?.split(|byte| *byte == b',');
+        let lists = options.filter_map(|it| {
+            LAYER_OPTIONS.iter().find_map(|name| it.strip_prefix(name.as_bytes()))
+        });
+        let layers = lists.flat_map(|list| list.split(|byte| *byte == b':')).map(unescape);
+        let names =
+            |layer: PathBuf| layer.iter().skip_while(|it| *it == "." || *it == "..").collect();
+        let layers = layers.map(names).filter(|it: &PathBuf| !it.is_empty()).collect();
+        Some(Self { id, parent, device, root, point, is_shared, layers })
+    }
+}
+
+/// Returns the ID of the mount that `path` is on. `statx` has it only from Linux 5.8.
+pub(crate) fn mount_id(path: &Path) -> Option<String> {
+    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let file = rustix::fs::open(path, flags, Mode::empty()).ok()?;
+    let text = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).ok()?;
+    text.lines().find_map(|line| Some(line.strip_prefix("mnt_id:")?.trim().to_owned()))
+}
+
+/// Joins two paths without a final slash, which the path of a file must not have.
+fn joined(start: &Path, rest: &Path) -> PathBuf {
+    start.components().chain(rest.components()).collect()
+}
+
+/// Decodes the octal escapes with which the kernel writes spaces and backslashes.
+fn unescape(field: &[u8]) -> PathBuf {
+    let mut parts = field.split(|byte| *byte == b'\\');
+    let mut bytes = parts.next().unwrap_or_default().to_vec();
+    for (digits, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
+        bytes.extend(str::from_utf8(digits).ok().and_then(|it| u8::from_str_radix(it, 8).ok()));
+        bytes.extend(rest);
+    }
+    OsString::from_vec(bytes).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_mounts_on_private_ones_are_unpropagated() {
+        let text = "1 0 8:1 / / rw - ext4 a rw\n\
+                    2 1 8:2 /x /big\\040disk rw shared:7 - ext4 b rw\n\
+                    3 2 0:9 / /big\\040disk/share rw - nfs shared:c rw\n\
+                    4 3 0:10 / /big\\040disk/share/inner rw - tmpfs d rw";
+        let mounts = text.lines().filter_map(|line| Mount::parse(line.as_bytes())).collect();
+        let table = MountTable { mounts, ..MountTable::default() };
+        let points: Vec<_> = table.unpropagated().map(|it| it.point.to_str().unwrap()).collect();
+        assert_eq!(points, ["/", "/big disk", "/big disk/share/inner"]);
+    }
+}

@@ -1,0 +1,129 @@
+//! The directories of an action's jobs belong to its identity, and no other action reaches them.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::isolation::{HOSTS, Host, output, start};
+use crate::integration::actions::scripts::{run, start_job, wait_for_finish};
+use crate::support::cluster::path;
+use crate::support::{text, wait_for};
+
+const EVAL: &str = r#"shell = 'eval "$STINT_PARAM_SCRIPT"'"#;
+
+#[test]
+fn a_home_follows_the_identity_and_not_the_name() {
+    let (cluster, remote) = start(Host::Unrestricted);
+    let apply = |set: &str, actions: &str| {
+        cluster
+            .try_apply(&format!("set = '{set}'\n{actions}"), &["--yes", "--prune"])
+            .assert_code(0);
+    };
+    let visit = |action: &str, note: &str| {
+        output(&cluster, action, &format!("cat ~/login; echo {note} > ~/login"))
+    };
+    let unrelated = format!("[actions.unrelated]\n{EVAL}\n");
+    apply("payroll", &format!("[actions.export]\n{EVAL}"));
+    assert_eq!(visit("export", "first"), [""; 0]);
+
+    apply("payroll", &format!("[actions.renamed]\nrenamed_from = 'export'\n{EVAL}"));
+    assert_eq!(visit("renamed", "second"), ["first"]);
+    apply("payroll", &format!("[actions.renamed]\n{EVAL}\n[actions.export]\n{EVAL}"));
+    assert_eq!(visit("export", "third"), [""; 0], "the name was reused");
+
+    apply("payroll", &unrelated);
+    apply("payroll", &format!("{unrelated}[actions.renamed]\n{EVAL}"));
+    assert_eq!(visit("renamed", "fourth"), ["second"], "the prune was undone");
+    apply("payroll", &unrelated);
+    wait_for("the removal", || {
+        let marks = fs::read_dir(remote.file("data/jobs/.removed")).map_or(0, Iterator::count);
+        if marks == 2 { Ok(()) } else { Err(marks) }
+    });
+    apply("payroll", &format!("{unrelated}[actions.renamed]\nretries = 1\n{EVAL}"));
+    assert_eq!(visit("renamed", "fifth"), [""; 0], "another action has the name");
+    apply("marketing", &format!("[actions.export]\n{EVAL}"));
+    assert_eq!(visit("export", "sixth"), [""; 0], "another set has the name");
+}
+
+#[test]
+fn a_running_job_cannot_reach_a_later_home() {
+    for host in HOSTS {
+        let (cluster, remote) = start(host);
+        let later = remote.file("later");
+        remote.write("later", "");
+        let later = path(&later);
+        let script = format!(
+            "echo waiting; until [ -s {later} ]; do sleep 0.05; done; cat $(cat {later}); true"
+        );
+        let id = start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
+
+        let file = output(&cluster, "other", "echo login > ~/file; realpath ~/file").remove(0);
+        remote.write("later", &file);
+
+        assert_eq!(wait_for_finish(&cluster, &id).out, ["waiting"], "{host:?}");
+    }
+}
+
+#[test]
+fn a_job_cannot_replace_the_path_to_its_home() {
+    for host in HOSTS {
+        let (cluster, _remote) = start(host);
+        output(&cluster, "other", "true");
+        let script = r#"dir=$HOME; while [ "$dir" != / ]; do
+            case $dir in *.jobs*) ! mv "$dir" "$dir.moved" || echo "$dir";; esac; dir=$(dirname "$dir")
+        done"#;
+        assert_eq!(output(&cluster, "sh", script), [""; 0], "{host:?}");
+    }
+}
+
+#[test]
+fn a_changed_mode_above_a_home_stops_no_job() {
+    let (cluster, _remote) = start(Host::Unprivileged);
+    output(&cluster, "other", "echo kept > ~/file");
+    output(&cluster, "sh", r#"chmod 0 "${HOME%%.jobs/*}.jobs""#);
+    assert_eq!(output(&cluster, "other", "cat ~/file"), ["kept"]);
+}
+
+#[test]
+fn a_warm_process_survives_the_deletion_of_its_home() {
+    let warm = r#"[actions.warm]
+        reuse = 100
+        shell = 'while :; do echo "$HOME" > ~/path && cat ~/path; echo $? >&0; read -r next || exit 0; done'"#;
+    for host in HOSTS {
+        let (cluster, remote) = start(host);
+        cluster.apply(warm);
+        let home = || {
+            let finished = wait_for_finish(&cluster, &cluster.submit(0, r#"{"action": "warm"}"#));
+            assert_eq!(finished.job["status"], "done", "{host:?}: {finished:?}");
+            finished.out.concat()
+        };
+        fs::remove_dir_all(home()).unwrap();
+        for dir in ["data/jobs", "data.jobs"] {
+            home();
+            fs::remove_dir_all(remote.file(dir)).unwrap();
+        }
+        let script = format!("try {}/path", home());
+        assert_eq!(output(&cluster, "sh", &script), [""; 0], "{host:?}");
+    }
+}
+
+#[test]
+fn a_large_result_reaches_only_related_actions() {
+    let actions = format!(
+        "[actions.export]\n{EVAL}\n[actions.next]\n{EVAL}\n[actions.caller]\nsubmits = ['outer']\n{EVAL}\n\
+         [actions.parent]\nchildren = true\n{EVAL}\n[actions.inner.steps.export]\naction = 'export'\n\
+         [actions.outer.steps]\ninner.action = 'inner'\nnext.action = 'next'"
+    );
+    for host in HOSTS {
+        let (cluster, _remote) = start(host);
+        cluster.apply(&actions);
+        let job = run(&cluster, "export", "seq 20000 > $STINT_RESULT").job;
+        let file = text(&job["resultReference"]["location"]);
+        let script = format!("head -1 {file}; ! rm {file} || echo removed");
+        for (action, expected) in
+            [("sh", ""), ("next", "1"), ("caller", "1"), ("parent", "1"), ("export", "1removed")]
+        {
+            assert_eq!(output(&cluster, action, &script).concat(), expected, "{host:?}: {action}");
+        }
+    }
+}
