@@ -121,6 +121,11 @@ async fn supervise(
     if let Some(since) = *began {
         let leader = wait_for_start(plan, replicas).await?;
         print::line(&guide::text(plan, replicas, &leader, since.elapsed())?)?;
+        let workers =
+            client(&plan.addresses(), None, None, Some(START_TIMEOUT))?.list_workers().await?;
+        if let Some(note) = workers.iter().find_map(|it| print::isolation_note(&it.labels)) {
+            print::note(&format!("note: {note}"));
+        }
         *began = None;
         ready.notify_one();
     }

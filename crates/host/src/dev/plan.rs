@@ -210,6 +210,8 @@ impl Plan {
         ));
         // All replicas stop together, so no majority would be left to record the results of jobs.
         add(format_args!("finish_limit = \"0s\"\n"));
+        // The jobs are the developer's own.
+        add(format_args!("require_isolation = false\npass_environment = [\"PATH\"]\n"));
         if let Ok(cores) = std::thread::available_parallelism() {
             add(format_args!("cores = {}\n", cores.get().div_ceil(self.layouts.len())));
         }

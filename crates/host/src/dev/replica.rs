@@ -13,6 +13,9 @@ use super::plan::ReplicaLayout;
 /// Log lines to show when a replica exits.
 const TAIL_LINES: usize = 10;
 
+/// The variable that adds to the developer's variables that jobs get.
+const PASS_ENVIRONMENT: &str = "STINT_WORKER__PASS_ENVIRONMENT";
+
 /// A handle to the child process.
 pub(super) struct Replica {
     id: String,
@@ -42,12 +45,14 @@ impl Replica {
             .open(&layout.log)
             .with_context(|| format!("cannot write {}", layout.log.display()))?;
         let mut command = Command::new(&program);
-        // The environment must not override the generated configuration, which lacks these keys.
-        let kept = ["STINT_WORKER__PASS_ENVIRONMENT", "STINT_REPLICA__ALLOWED_ORIGINS"];
+        // The environment must not override the generated configuration, which lacks this key.
         for name in
-            stint_server::config::variables().filter(|it| !kept.iter().any(|name| it == name))
+            stint_server::config::variables().filter(|it| it != "STINT_REPLICA__ALLOWED_ORIGINS")
         {
             command.env_remove(name);
+        }
+        if let Ok(list) = std::env::var(PASS_ENVIRONMENT) {
+            command.env(PASS_ENVIRONMENT, list.replacen('[', "[\"PATH\",", 1));
         }
         let mut child = command
             .args(["serve", "--stop-on-stdin-eof", "--config"])
