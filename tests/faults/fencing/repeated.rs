@@ -34,11 +34,8 @@ fn killed_restarted_or_paused_worker_is_fenced() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn run_ends_when_its_guardians_fail_with_the_worker() {
-    if !rustix::process::geteuid().is_root() {
-        // Only root can have the kernel kill all descendants of a process.
-        return;
-    }
     let dir = tempfile::tempdir().expect("no temp dir");
     let heartbeats = Heartbeats::new(dir.path());
     let actions = Box::leak(heartbeats.action().into_boxed_str());

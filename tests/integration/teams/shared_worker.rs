@@ -21,10 +21,8 @@ fn start(options: &Options) -> Cluster {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn a_large_result_is_private_to_its_team() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let worker = format!("declared_actions = true\nresults_dir = '{}'", dir.path().display());
     let cluster = start(&Options { worker: worker.leak(), ..Options::one_replica() });
@@ -45,10 +43,8 @@ fn a_large_result_is_private_to_its_team() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn a_teams_job_gets_a_copy_of_a_private_ca_file() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let cluster =
         start(&Options { worker: "declared_actions = true", tls: true, ..Options::one_replica() });
     fs::set_permissions(cluster.dir(), Permissions::from_mode(0o700)).unwrap();

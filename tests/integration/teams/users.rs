@@ -26,10 +26,8 @@ shell = 'id'
 ";
 
 #[test]
+#[ignore = "needs only root"]
 fn jobs_run_as_the_user_of_their_team() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let cluster = cluster();
     cluster.apply(SHARED);
     let _worker = start_worker(&cluster, "shared");
@@ -47,10 +45,8 @@ fn jobs_run_as_the_user_of_their_team() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn a_job_cannot_read_the_files_of_its_worker() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let cluster = cluster();
     cluster.apply(SHARED);
     let worker = start_worker(&cluster, "shared");

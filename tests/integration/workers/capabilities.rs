@@ -1,6 +1,5 @@
 //! A worker does not claim jobs that it cannot run, and says why.
 
-use std::fs;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::process::geteuid;
@@ -139,10 +138,8 @@ fn unprivileged_worker_ignores_cgroups_left_by_root() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn an_action_without_a_user_runs_as_the_default_user() {
-    if !geteuid().is_root() {
-        return;
-    }
     let cluster = small_cluster();
     let config = format!("{ACCEPTS_ALL}[actions.own]\ncommand = ['id', '-un']");
     let mut remote = RemoteWorker::new(&cluster, &config);
@@ -164,13 +161,8 @@ fn an_action_without_a_user_runs_as_the_default_user() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn out_of_memory_kill_is_reported_as_such() {
-    let has_cgroups = ["/sys/fs/cgroup/memory", "/sys/fs/cgroup/memory.stat"]
-        .iter()
-        .any(|path| fs::metadata(path).is_ok());
-    if !geteuid().is_root() || !has_cgroups {
-        return;
-    }
     let cluster = small_cluster();
     let config = "[actions.greedy]\nmemory = '16MiB'\n\
                   command = ['dd', 'if=/dev/zero', 'of=/dev/null', 'bs=64M', 'count=1']\n\

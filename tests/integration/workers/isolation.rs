@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use rustix::process::geteuid;
 use serde_json::json;
 
 use super::capabilities::{ACCEPTS_ALL, UNPRIVILEGED, start_unprivileged, submit_blocked};
@@ -226,10 +225,8 @@ fn a_hidden_working_directory_is_explained() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn only_an_action_that_names_root_is_exempt() {
-    if !geteuid().is_root() {
-        return;
-    }
     let cluster = small_cluster();
     let remote =
         RemoteWorker::new(&cluster, &format!("{ACCEPTS_ALL}default_user = 'root'")).start(&cluster);

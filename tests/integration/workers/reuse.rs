@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rustix::process::{Signal, geteuid};
+use rustix::process::Signal;
 use serde_json::json;
 
 use super::small_cluster;
@@ -31,11 +31,7 @@ struct Host {
 }
 
 impl Host {
-    fn start(lease_ttl: &str) -> Option<Self> {
-        let can_write = rustix::fs::access("/sys/fs/cgroup", rustix::fs::Access::WRITE_OK).is_ok();
-        if !geteuid().is_root() || !can_write {
-            return None;
-        }
+    fn start(lease_ttl: &str) -> Self {
         let cluster = small_cluster();
         let config = format!(
             "[worker]\nruns_max = 1\ndeclared_actions = true\nlease_ttl = '{lease_ttl}'\n\
@@ -50,7 +46,7 @@ impl Host {
             "worker",
             &format!("exec unshare --mount '{}' worker \"$@\"", program.display()),
         );
-        Some(Self { worker: worker.start(&cluster), cluster })
+        Self { worker: worker.start(&cluster), cluster }
     }
 
     /// Queues these actions and scripts after one more job, because nothing is kept from a guardian's first run.
@@ -109,8 +105,9 @@ fn wait_until_none(what: &str, dirs: &[PathBuf], is_left: fn(&Path) -> bool) {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn a_kept_cgroup_carries_nothing_over() {
-    let Some(host) = Host::start("1m") else { return };
+    let host = Host::start("1m");
     an_unchanged_cgroup_is_kept(&host);
     a_removed_cgroup_is_created_again(&host);
     usage_starts_at_zero(&host);
@@ -194,8 +191,9 @@ fn no_process_or_descriptor_is_inherited(host: &Host) {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn kept_mounts_are_always_those_of_the_host() {
-    let Some(host) = Host::start("1m") else { return };
+    let host = Host::start("1m");
     let dir = host.worker.file("mounted").display().to_string();
     fs::create_dir(&dir).unwrap();
     let mount = format!("mount -t tmpfs none {dir} && touch {dir}/file");
@@ -216,8 +214,9 @@ fn kept_mounts_are_always_those_of_the_host() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn a_run_in_a_kept_cgroup_is_fenced() {
-    let Some(host) = Host::start("5s") else { return };
+    let host = Host::start("5s");
     let dirs = host.start_daemon("open");
     host.signal_guardians(Signal::KILL);
     wait_until_none("the worker to kill the run", &dirs, Path::exists);
@@ -233,8 +232,9 @@ fn a_run_in_a_kept_cgroup_is_fenced() {
 
 /// The run's record is not synced, so a cut of the disk's power can leave it empty.
 #[test]
+#[ignore = "needs only root"]
 fn a_restart_ends_the_run_in_a_kept_cgroup_even_without_its_record() {
-    let Some(mut host) = Host::start("5s") else { return };
+    let mut host = Host::start("5s");
     for loses_record in [false, true] {
         let dirs = host.start_daemon("open");
         host.worker.signal(Signal::STOP);
@@ -255,8 +255,9 @@ fn a_restart_ends_the_run_in_a_kept_cgroup_even_without_its_record() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn a_worker_removes_only_the_cgroups_of_dead_workers() {
-    let Some(mut host) = Host::start("1m") else { return };
+    let mut host = Host::start("1m");
     let [job] = host.run([("plain", ":")]);
     let of_worker: Vec<_> =
         paths(&job.out[1]).iter().map(|it| it.parent().unwrap().to_owned()).collect();

@@ -353,10 +353,8 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs only root"]
     fn a_host_step_follows_a_container_of_its_uid() {
-        if !rustix::process::geteuid().is_root() {
-            return;
-        }
         let dir = tempfile::tempdir().unwrap();
         let all = workspaces(dir.path());
         let first = all.open(LINK, RUNS[0], all.creator(LINK, Some("54321")).as_ref()).unwrap();

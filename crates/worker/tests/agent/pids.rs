@@ -19,10 +19,8 @@ fn guardian(cluster: &TestCluster) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs only root"]
 async fn a_job_sees_only_its_own_processes() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let cluster = TestCluster::new().await;
     let mut config = cluster.config(&[]);
     let script = format!(
@@ -44,10 +42,8 @@ async fn a_job_sees_only_its_own_processes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs only root"]
 async fn killing_the_guardian_kills_its_namespace() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let cluster = TestCluster::new().await;
     let mut config = cluster.config(&[]);
     let pipe = cluster.node.dir.path().join("pipe");
@@ -80,10 +76,8 @@ async fn killing_the_guardian_kills_its_namespace() {
 
 /// The kill timer kills a guardian that stalls while it prepares a run, although the worker keeps its lease.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs only root"]
 async fn a_job_survives_a_guardian_that_dies_before_it_starts() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     for on_worker_loss in [OnWorkerLoss::Reclaim, OnWorkerLoss::Abandon] {
         let (job, runs) = lose_guardian_before_start(on_worker_loss).await;
         assert_eq!(attempt_end(&job), AttemptEnd::Exited(0), "{on_worker_loss:?}");
@@ -136,10 +130,8 @@ async fn lose_guardian_before_start(on_worker_loss: OnWorkerLoss) -> (Arc<Job>, 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs only root"]
 async fn a_reused_guardian_leaks_no_mounts_or_output() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let cluster = TestCluster::new().await;
     let mut config = cluster.config(&[]);
     // Mount below `/proc`, which is private to the run even if the host's mounts are shared.
@@ -169,10 +161,8 @@ async fn a_reused_guardian_leaks_no_mounts_or_output() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs only root"]
 async fn a_burst_has_records_only_while_it_runs() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let cluster = TestCluster::new().await;
     let list = format!("ls {}", worker_dir(&cluster.node).join("runs").display());
     let mut config = cluster.config(&[("list", &list), ("other", &list)]);

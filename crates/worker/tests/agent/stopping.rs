@@ -249,11 +249,8 @@ fn cgroups(pid: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs only root"]
 async fn a_run_and_its_guardian_have_separate_cgroups() {
-    if !rustix::process::geteuid().is_root() || !cgroups("self").contains("0::") {
-        // Cgroups may be unavailable. Other tests cover runs without them.
-        return;
-    }
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let script = format!("echo $PPID; {}", with_pid_file(&file, "sleep 600"));

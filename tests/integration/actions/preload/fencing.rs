@@ -70,11 +70,8 @@ fn forks_die_with_the_lease_or_the_worker() {
 }
 
 #[test]
+#[ignore = "needs only root"]
 fn each_fork_has_its_own_limits() {
-    // Only root can create cgroups.
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
     let app = App::new("preload = true\nmemory = '48MiB'\npids = 2\nopen_files = 40", "");
     let script = "data = b'x' * (24 << 20)\n\
         if not os.fork(): until('end'); os._exit(0)\n\
