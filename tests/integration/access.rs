@@ -182,10 +182,11 @@ fn audit_log_is_replicated_and_survives_a_restart() {
         .iter()
         .map(|record| ["user", "operation", "object"].map(|name| record[name].as_str()))
         .collect();
-    assert_eq!(changes.len(), 3, "{before}");
+    assert_eq!(changes.len(), 4, "{before}");
     assert_eq!(changes[0], [Some("admin"), Some("RevokeToken"), Some(id.as_str())]);
     assert_eq!(changes[1][..2], [Some("ann"), Some("Submit")]);
     assert_eq!(changes[2], [Some("admin"), Some("CreateToken"), Some(id.as_str())]);
+    assert_eq!(changes[3][1], Some("Close"), "the first token");
     for i in 0..3 {
         assert_eq!(audit(&cluster, i), before, "at replica {i}");
     }
@@ -231,6 +232,7 @@ fn logged(cluster: &Cluster, i: usize, operation: &str) -> usize {
 fn a_backup_is_audited() {
     let cluster = cluster_with_tokens(1);
     let bearer = format!("Bearer {}", admin(&cluster));
+    assert_eq!(status(&cluster, 0, "HEAD", "/api/v0/meta/backup", admin(&cluster)).0, 200);
     http::download(&cluster.replicas[0].address, "/api/v0/meta/backup", &bearer).expect("a backup");
     let record = &cluster.get_json(0, "/api/v0/audit")["records"][0];
     let shown = ["user", "operation", "result"].map(|name| &record[name]);
@@ -257,6 +259,17 @@ fn a_refused_token_is_audited_once_for_each_client() {
     assert_eq!(log.matches("refused a token").count(), 2, "{log}");
     let written = format!("{log}{audit}");
     assert!(!guesses.iter().chain([&revoked]).any(|token| written.contains(token)), "{written}");
+}
+
+#[test]
+fn a_malformed_token_is_audited_in_a_short_line() {
+    let cluster = cluster_with_tokens(1);
+    let path = format!("/api/v0/jobs/{}", "x".repeat(12_000));
+    assert_eq!(status(&cluster, 0, "GET", &path, admin(&cluster).split_at(25).0).0, 401);
+    assert_eq!(cluster.get_json(0, "/api/v0/audit")["records"][0]["operation"], "Authenticate");
+    let log = cluster.log(0);
+    let line = log.lines().find(|line| line.contains("refused a token")).expect("no line");
+    assert!(line.len() < 1_000, "{line}");
 }
 
 #[test]

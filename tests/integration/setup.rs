@@ -57,6 +57,31 @@ fn work_continues_through_a_rotation() {
 }
 
 #[test]
+fn each_step_of_a_setup_is_audited_and_logged_once() {
+    let mut site = Site::on_loopback();
+    let invitations = site.start_cluster(1, &[]);
+    site.join_worker(1, &invitations.worker);
+    site.run_job();
+    site.admin(&["backup", &site.path(0, "backup")]).succeeds();
+    restore::restore_in_place(&mut site, &[]);
+    site.wait_until_ready(0);
+
+    let audit = site.admin_json(&["audit", "--limit", "100"]).unwrap();
+    let (records, log) = (audit["records"].as_array().unwrap(), site.read(0, "log"));
+    for operation in
+        ["Close", "InviteReplica", "InviteWorker", "JoinWorker", "Refound", "ResetAdmin"]
+    {
+        let record = records.iter().find(|it| it["operation"] == operation).expect(operation);
+        let start = format!("audit record index={} ", record["index"]);
+        let lines: Vec<_> = log.lines().filter(|line| line.contains(&start)).collect();
+        let at = format!("at=\"{}", record["at"].as_str().unwrap().split_at(19).0);
+        assert!(matches!(lines[..], [line] if line.contains(&at)), "{record}\n{log}");
+        assert_eq!(lines[0].contains("Administrative"), operation != "JoinWorker", "{record}");
+    }
+    assert!(!Path::new(&site.path(0, "data/audit_unlogged")).exists());
+}
+
+#[test]
 fn a_connected_worker_follows_many_quick_rotations() {
     let mut site = Site::on_loopback();
     let invitations = site.start_cluster(1, &[]);

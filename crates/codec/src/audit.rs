@@ -4,7 +4,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use stint_proto::log::v1 as pb;
 
-use crate::audited::{AuditRecord, Origin, subject};
+use crate::audited::{AuditRecord, Origin, hide_tokens, subject};
 use crate::convert::{Convert, from_wire, required};
 use crate::limits::{
     AUDIT_BYTES_MAX, DESCRIBED_BYTES_MAX, OBJECT_BYTES_MAX, ORIGIN_TEXT_BYTES_MAX,
@@ -58,6 +58,7 @@ pub fn describe_proposal(bytes: &[u8]) -> String {
     };
     let Ok(command) = from_wire(proposal) else { return format!("an invalid command, {by}") };
     let (operation, mut object) = subject(&command);
+    hide_tokens(&mut object);
     shorten(&mut object, DESCRIBED_BYTES_MAX);
     let separator = if object.is_empty() { "" } else { " " };
     format!("command {operation}{separator}{}, {by}", object.escape_debug())
@@ -66,7 +67,7 @@ pub fn describe_proposal(bytes: &[u8]) -> String {
 /// Decodes the audit record of the entry at `index`.
 pub fn decode_audit(index: u64, bytes: &[u8]) -> Decoded<AuditRecord> {
     Ok(AuditRecord { index, ..from_wire(decode::<pb::AuditRecord>("audit record", bytes)?)? }
-        .named())
+        .shown())
 }
 
 #[cfg(test)]
@@ -107,6 +108,20 @@ mod tests {
         let decoded = decode_audit(7, &encoded).unwrap();
         assert!(decoded.object.ends_with("x... (truncated from 100000 bytes)"));
         assert!(matches!(decoded.refusal, Some(Refusal::NoSuchAction(_))));
+    }
+
+    #[test]
+    fn a_token_in_a_new_or_stored_record_is_hidden() {
+        let token = format!("stint_{}abc", "aB3-_".repeat(8));
+        let typed = format!("stint_backup/{token} é {token}");
+        let hidden = "stint_backup/stint_... é stint_...";
+        let origin = Origin { user: typed.clone(), request_id: typed.clone(), ..someone() };
+        let command = Command::ResumeQueue { action: token.as_str().into() };
+        let new = AuditRecord::begin(7, at(5), origin.clone(), &command);
+        assert_eq!(new.object, "stint_...");
+        let stored = encode_audit(&AuditRecord { origin, object: typed, ..new });
+        let AuditRecord { origin, object, .. } = decode_audit(7, &stored).unwrap();
+        assert_eq!([origin.user, origin.request_id, object], [hidden; 3]);
     }
 
     #[test]

@@ -32,7 +32,9 @@ impl AuditKind {
             "Approve" | "Reject" | "PauseQueue" | "ResumeQueue" | "StartMaintenance"
             | "EndMaintenance" | "SetCapacity" | "Drain" | "Resume" | "PutCron" | "DeleteCron"
             | "PauseCron" | "ResumeCron" | "StartBackfill" | "CancelBackfill" | "DismissHoles"
-            | "PutActionConfig" | "DeleteActionConfig" | "SignIn" => Self::Operational,
+            | "PutActionConfig" | "DeleteActionConfig" | "SignIn" | "JoinWorker" => {
+                Self::Operational
+            }
             // Any user can sign out, which revokes the user's own token.
             "RevokeToken" if origin.token.is_some_and(|own| own.to_string() == *object) => {
                 Self::Operational

@@ -57,16 +57,33 @@ impl AuditRecord {
     /// Creates the record before the command is applied, when its outcome is still unknown.
     pub fn begin(index: u64, at: Timestamp, origin: Origin, command: &Command) -> Self {
         let (operation, object) = subject(command);
-        Self { index, at, origin, operation: operation.to_owned(), object, refusal: None }.named()
+        Self { index, at, origin, operation: operation.to_owned(), object, refusal: None }.shown()
     }
 
-    /// Names the event that a `Tick` stands for. Earlier versions apply the same entry, and store it as `Tick`.
-    pub(crate) fn named(mut self) -> Self {
+    /// Hides tokens, and names the event that a `Tick` stands for. Earlier versions store records without either.
+    pub(crate) fn shown(mut self) -> Self {
+        let Origin { user, token: _, remote, request_id } = &mut self.origin;
+        [user, remote, request_id, &mut self.object].into_iter().for_each(hide_tokens);
         if self.operation == "Tick" {
             self.operation =
                 if self.origin.is_refused() { "Authenticate" } else { "Backup" }.into();
         }
         self
+    }
+}
+
+/// Hides each token that was typed in place of a name. A shorter name with the same prefix, like `stint_backup`, stays.
+pub(crate) fn hide_tokens(text: &mut String) {
+    const PREFIX: &str = "stint_";
+    const SECRET_BYTES_MIN: usize = 43;
+    let mut start = 0;
+    while let Some(found) = text.get(start..).and_then(|rest| rest.find(PREFIX)) {
+        start += found + PREFIX.len();
+        let is_secret = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
+        let length = text.bytes().skip(start).take_while(is_secret).count();
+        if length >= SECRET_BYTES_MIN {
+            text.replace_range(start..start + length, "...");
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Applies committed entries to the state, persists history and output, and publishes events.
 
 pub(crate) mod applied;
+pub(crate) mod audit_lines;
 pub(crate) mod caller_team;
 pub(crate) mod disk_growth;
 pub(crate) mod event_size;

@@ -26,6 +26,7 @@ mod secret_keys;
 mod snapshot;
 mod tasks;
 
+pub use apply::audit_lines::log_audit_after;
 pub use apply::caller_team::team_of_token;
 pub use apply::events::Events;
 pub use apply::observer::{AppliedEntry, ApplyObserver};

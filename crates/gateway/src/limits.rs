@@ -122,6 +122,9 @@ pub(crate) const LOG_PAGE_LINES_MAX: usize = 1_000;
 /// The maximum length of a client's request id. Longer ones are replaced.
 pub(crate) const REQUEST_ID_BYTES_MAX: usize = 64;
 
+/// The length of a request's method or path in a log line.
+pub(crate) const LOGGED_BYTES_MAX: usize = 512;
+
 /// The maximum length of an idempotency key. It matches other services, so existing clients' keys fit.
 pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 
@@ -293,8 +296,8 @@ pub(crate) const SESSION_AGE: Duration = Duration::from_hours(12);
 /// The length of the path that a sign-in returns to. It is kept in a cookie, and browsers drop those over 4 KiB.
 pub(crate) const SIGN_IN_NEXT_BYTES_MAX: usize = 2 * 1024;
 
-/// The number of refused tokens, and of sign-ins without a role, that a replica adds to the audit log in an hour. Callers
-/// without any rights can cause them, and each is a commit.
+/// The number of unknown tokens, of other refused tokens, and of sign-ins without a role, that a replica adds to the audit
+/// log in an hour. Callers without any rights can cause them, and each is a commit.
 pub(crate) const REFUSALS_AUDITED_PER_HOUR: usize = 60;
 
 /// The number of reports that a replica keeps for `stint sso check`, which fetches its own within seconds.

@@ -33,7 +33,7 @@ use crate::daemon::reload::{ProcessKind, Reload};
 use crate::daemon::stop::let_jobs_finish;
 use crate::daemon::supervisor;
 use crate::limits::{UPGRADE_GATEWAY_TIMEOUT, UPGRADE_REPLICA_TIMEOUT, UPGRADE_TRACES_TIMEOUT};
-use crate::setup::{first_token, init, ownership, reset_admin};
+use crate::setup::{bootstrap, first_token, init, ownership, reset_admin};
 use crate::upgrade::{
     self, ImmutableSettings, InheritedState, NextStep, Requester, UpgradeListener,
 };
@@ -236,6 +236,9 @@ async fn start(
     let addresses = SavedAddresses::read(&config.data_dir).with_configured(&config);
     let (id, data_dir) = (config.id, config.data_dir);
     tracing::info!(replica = %id, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
+    if let Err(error) = bootstrap::log_audit_records(&data_dir, &store) {
+        tracing::warn!(%error, "cannot log the audit records of the cluster's creation");
+    }
     let consensus_config = stint_consensus::Config {
         id,
         cluster: config.cluster,

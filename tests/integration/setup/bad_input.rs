@@ -86,6 +86,7 @@ fn used_expired_and_revoked_invitations_are_refused() {
         );
     };
     join("cluster", &invitations.replicas[0], "has been used");
+    assert!(site.read(0, "log").contains("refused an invitation"));
     // Knowing a member's ID and its invitation is not enough to get its certificate.
     let id = format!("replica.id={}", site.replica_id(1));
     let again = ["cluster", "join", &invitations.replicas[0], "--set", &id];

@@ -9,14 +9,13 @@ use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::{EntryPayload, OptionalSend};
-use stint_codec::{
-    AuditKind, AuditRecord, Origin, decode_audited, encode_audit, shorten_answer, wire_level,
-};
+use stint_codec::{AuditRecord, Origin, decode_audited, encode_audit, shorten_answer, wire_level};
 use stint_core::{ActionName, Command, Event, State, TeamName, Timestamp};
 use stint_failpoint::failpoint;
 use stint_storage::Audited;
 
 use crate::apply::applied::{Applied, HistoryBuffer, View, restore_view};
+use crate::apply::audit_lines::{is_logged, log_audit};
 use crate::apply::caller_team::team_of_origin;
 use crate::apply::persist::changes_history;
 use crate::apply::recent::{Position, TeamPart};
@@ -119,6 +118,9 @@ impl StateMachine {
         if let Some((at, command, origin)) = command {
             let team = origin.as_ref().and_then(|it| team_of_origin(&view.state, it)).cloned();
             let revisions = PendingRevision::of(&view.state, at, &command, origin.as_ref());
+            // Several replicas may propose a first token, and only one is created.
+            let is_late = matches!(command, Command::Close { .. }) && view.state.is_closed();
+            let origin = origin.filter(|_| !is_late);
             let audit = origin.map(|origin| AuditRecord::begin(index, at, origin, &command));
             let mut outcome = match &self.0.observer {
                 Some(observer) => view.state.apply_within(at, command, observer.budget()),
@@ -131,7 +133,7 @@ impl StateMachine {
             if let Some(mut audit) = audit {
                 audit.refusal = outcome.reply.as_ref().err().cloned();
                 audited.push(Audited::new(index, team.as_deref(), encode_audit(&audit)));
-                if let AuditKind::Operational | AuditKind::Administrative = AuditKind::of(&audit) {
+                if is_logged(&audit) {
                     to_log.push(audit);
                 }
             }
@@ -282,25 +284,6 @@ impl RaftStateMachine<Types> for StateMachine {
         let applied = Arc::clone(&self.0);
         blocking(move || current(&applied)).await.map_err(io::Error::other)?
     }
-}
-
-/// Writes an audit record to the replica's own log, which can be collected outside the cluster.
-fn log_audit(record: &AuditRecord) {
-    let AuditRecord { index, origin, operation, object, .. } = record;
-    let Origin { user, token, remote, request_id } = origin;
-    let token_id = token.map(tracing::field::display);
-    let kind = AuditKind::of(record);
-    tracing::info!(
-        index,
-        ?kind,
-        operation,
-        object,
-        user,
-        token_id,
-        remote,
-        request_id,
-        "audit record"
-    );
 }
 
 /// Makes the jobs that ended in an entry visible to readers until they are written to disk.

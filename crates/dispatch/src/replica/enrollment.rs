@@ -4,7 +4,7 @@
 //! invitation is redeemed. Until then, the certificate names no member and so authorizes nothing else.
 
 use stint_consensus::Replica;
-use stint_core::{MembersRefusal, State, Timestamp, TokenHash, WorkerId};
+use stint_core::{MembersRefusal, State, Timestamp, TokenHash, TokenId, WorkerId};
 use stint_proto::work::v1 as pb;
 use stint_tls::Managed;
 use tokio::net::TcpStream;
@@ -38,7 +38,15 @@ pub(super) async fn enroll(
         .ok_or_else(|| Status::invalid_argument("the replica id has more than 48 bits"))?;
     replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let (hash, now) = (admission::hash(&request.invitation), replica.now());
-    let is_redeemed = replica.with_state(|state| check_invitation(state, hash, id, now))?;
+    let checked = replica.with_state(|state| check_invitation(state, hash, id, now));
+    // Anyone can send an unknown invitation, and must not be able to fill the log.
+    if let Err(status) = &checked
+        && replica.with_state(|state| state.invitations().any(|one| one.hash == hash))
+    {
+        let (invitation, reason) = (TokenId::of(hash), status.message());
+        tracing::warn!(%invitation, replica = %id, reason, "refused an invitation");
+    }
+    let is_redeemed = checked?;
     let members = replica.status().members;
     let mut response = pb::EnrollResponse {
         peers: members.iter().map(|one| (one.id.get(), one.member.peer_address.clone())).collect(),

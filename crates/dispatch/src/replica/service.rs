@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use futures_util::stream::{self, BoxStream};
-use stint_consensus::VERSION;
-use stint_core::{Command, Refusal, RemoteWorkerRefusal, RemoteWorkersChange};
+use stint_consensus::{Origin, VERSION};
+use stint_core::{Command, Refusal, RemoteWorkerRefusal, RemoteWorkersChange, TokenId};
 use stint_proto::work::v1::work_server::{Work, WorkServer};
 use stint_proto::work::v1::{self as pb, to_worker};
 use tonic::metadata::MetadataValue;
@@ -63,7 +63,10 @@ impl Work for Service {
                 RemoteWorkersChange::Enroll { invitation, worker, token, is_ephemeral }
             }
         };
-        let answer = hub.replica.propose(Command::RemoteWorkers(Box::new(change))).await;
+        let (token, remote) = (invitation.map(TokenId::of), caller.source());
+        let origin = Origin { token, remote, ..Origin::default() };
+        let answer =
+            hub.replica.propose_for(&origin, Command::RemoteWorkers(Box::new(change))).await;
         answer.map_err(|error| Status::unavailable(error.to_string()))?.map_err(refused)?;
         hub.refusals.lock().forget(worker);
         tracing::info!(%worker, from = caller.source(), "a worker has joined");

@@ -310,7 +310,7 @@ impl Api {
         let has_tokens = self.replica.with_state(State::is_closed);
         let caller = self.authenticate_locally(&context, credentials.as_ref());
         if let (true, None, Some(sent)) = (has_tokens, &caller, credentials) {
-            self.audit_refused_token(&context, sent.token).await;
+            self.audit_refused_token(&context, Some(sent.token)).await;
         }
         caller.ok_or(ApiError::NotAuthenticated(reason))
     }

@@ -20,9 +20,10 @@ const APPLIED: &str = "OK";
 /// The address of a refused client, and the ID of its token if the cluster has issued that token.
 type Refused = (IpAddr, Option<TokenId>);
 
-/// An hour since the Unix epoch, and the refused clients that this replica has recorded during it.
+/// An hour since the Unix epoch, and the refused clients that this replica has recorded during it. Tokens that the
+/// cluster has issued have the second set, so that strangers cannot use up their limit.
 #[derive(Default)]
-pub(super) struct RefusedTokens(Mutex<(u64, BTreeSet<Refused>)>);
+pub(super) struct RefusedTokens(Mutex<(u64, [BTreeSet<Refused>; 2])>);
 
 impl RefusedTokens {
     /// Returns whether to record a refusal. A client that retries counts once, so that it does not hide the others.
@@ -30,9 +31,16 @@ impl RefusedTokens {
         let hour = now.as_ms() / (60 * 60 * 1000);
         let mut recorded = self.0.lock();
         if recorded.0 != hour {
-            *recorded = (hour, BTreeSet::new());
+            *recorded = (hour, [BTreeSet::new(), BTreeSet::new()]);
         }
-        recorded.1.len() < REFUSALS_AUDITED_PER_HOUR && recorded.1.insert(refused)
+        let [unknown, issued] = &mut recorded.1;
+        let (clients, tokens) =
+            if refused.1.is_some() { (issued, "issued") } else { (unknown, "unknown") };
+        let is_new = clients.len() < REFUSALS_AUDITED_PER_HOUR && clients.insert(refused);
+        if is_new && clients.len() == REFUSALS_AUDITED_PER_HOUR {
+            tracing::warn!(tokens, "no more refused tokens are recorded in this hour");
+        }
+        is_new
     }
 }
 
@@ -67,14 +75,18 @@ impl Api {
     }
 
     /// Records a refused token, within a limit. An unknown token may be a secret of another system, so nothing that is
-    /// derived from it is kept.
-    pub(super) async fn audit_refused_token(&self, context: &RequestContext, sent: PresentedToken) {
+    /// derived from it is kept. `sent` is `None` for a malformed token.
+    pub(crate) async fn audit_refused_token(
+        &self,
+        context: &RequestContext,
+        sent: Option<PresentedToken>,
+    ) {
         let token = match sent {
-            PresentedToken::User(hash, of_file) => self.replica.with_state(|state| {
+            Some(PresentedToken::User(hash, of_file)) => self.replica.with_state(|state| {
                 let mut ids = [hash, of_file].into_iter().map(TokenId::of);
                 ids.find(|id| state.token(*id).is_some() || state.is_retired(id.to_bytes()))
             }),
-            PresentedToken::Run(..) => None,
+            Some(PresentedToken::Run(..)) | None => None,
         };
         if !self.refused_tokens.admit(self.now(), (context.remote.ip(), token)) {
             return;
@@ -108,10 +120,13 @@ mod tests {
         let refused = RefusedTokens::default();
         for hour in [7, 8] {
             let now = Timestamp::from_ms(hour * 60 * 60 * 1000);
-            let clients = (0..1_000).map(|n| (Ipv4Addr::from_bits(n).into(), None));
-            let recorded = clients.filter(|client| refused.admit(now, *client)).count();
-            assert_eq!(recorded, REFUSALS_AUDITED_PER_HOUR);
-            assert_eq!(refused.0.lock().1.len(), REFUSALS_AUDITED_PER_HOUR);
+            for token in [None, Some(TokenId::from_bytes([1; 16]))] {
+                let clients = (0..1_000).map(|n| (Ipv4Addr::from_bits(n).into(), token));
+                let recorded = clients.filter(|client| refused.admit(now, *client)).count();
+                assert_eq!(recorded, REFUSALS_AUDITED_PER_HOUR, "{token:?}");
+            }
+            let kept = refused.0.lock().1.each_ref().map(BTreeSet::len);
+            assert_eq!(kept, [REFUSALS_AUDITED_PER_HOUR; 2]);
         }
     }
 }

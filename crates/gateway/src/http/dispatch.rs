@@ -4,14 +4,14 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use futures_util::stream;
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use serde::Serialize;
 use stint_proto::v0;
 
 use super::answer::{self, json, secret};
 use super::decode::Input;
 use super::{accept, docs, jobs, list, logs, wait, watch};
-use crate::api::{ApiError, BackupReader, Call};
+use crate::api::{ApiError, BackupReader, Call, Resource};
 use crate::operation::Operation;
 use crate::parse;
 
@@ -116,6 +116,14 @@ pub(super) async fn dispatch(
         Operation::GetClusterStatus => respond!(json, get_cluster_status),
         Operation::GetStatistics => respond!(json, get_statistics),
         Operation::GetDiagnostics => respond!(json, get_diagnostics),
+        // Nothing is downloaded, so no backup is started or recorded.
+        Operation::Backup if head.method == Method::HEAD => {
+            call.authorize(Resource::Cluster).await?;
+            answer::file(
+                Body::from_stream(stream::empty::<Result<Vec<u8>, ApiError>>()),
+                "stint.backup",
+            )
+        }
         Operation::Backup => backup(call.backup(input.read()?).await?),
         Operation::InviteReplica => respond!(secret, invite_replica, body),
         Operation::ListInvitations => respond!(json, list_invitations),

@@ -189,6 +189,7 @@ async fn sign_in(
         Err(error) => return login(api, StatusCode::BAD_REQUEST, &error.to_string(), "/"),
     };
     let Some(secret) = Secret::from_text(&token) else {
+        api.audit_refused_token(&context, None).await;
         let problem = "Invalid token format. A token is stint_ followed by 43 characters.";
         return login(api, StatusCode::UNAUTHORIZED, problem, &next);
     };

@@ -303,12 +303,18 @@ impl Frontend {
         if probes::is_scrape(&request, self.config.metrics_token.as_ref()) {
             return Box::pin(probes::render_metrics(&self.api)).await;
         }
+        let is_malformed = matches!(credentials, Ok(None))
+            && request.headers().contains_key(header::AUTHORIZATION);
+        let malformed = is_malformed.then(|| Box::new(context.clone()));
         let admitted = match credentials {
             Ok(credentials) => {
                 self.admit(protocol, request.uri().path(), context, credentials, in_flight).await
             }
             Err(error) => Err(error),
         };
+        if let (Some(context), Err(ApiError::NotAuthenticated(_))) = (malformed, &admitted) {
+            Box::pin(self.api.audit_refused_token(&context, None)).await;
+        }
         match admitted {
             Ok(caller) => {
                 let mut router = match protocol {
@@ -388,7 +394,8 @@ impl Frontend {
 }
 
 fn span(id: &str, method: &Method, path: &str) -> Span {
-    let path = ping::without_secret(path);
+    let [method, path] = [method.as_str(), ping::without_secret(path)]
+        .map(|text| text.split_at(text.floor_char_boundary(limits::LOGGED_BYTES_MAX)).0);
     tracing::info_span!("request", id, job = tracing::field::Empty, %method, path)
 }
 

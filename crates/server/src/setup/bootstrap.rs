@@ -2,7 +2,9 @@
 //! invitations. So `stint cluster create` can print everything that the other hosts need before the service is started.
 
 use std::net::TcpListener;
+use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use anyhow::{Context as _, anyhow};
 use stint_consensus::{Origin, RecoveryKey, Replica};
@@ -16,6 +18,9 @@ use crate::config::Config;
 use crate::daemon::certificates::Certificates;
 use crate::limits::{SETUP_POLL_INTERVAL, SETUP_TIMEOUT};
 use crate::setup::first_token;
+
+/// Exists until the service first starts. It has the index of the last audit record that the creation did not add.
+const UNLOGGED_FILE: &str = "audit_unlogged";
 
 /// The first token and the invitations to commit.
 pub struct BootstrapOptions {
@@ -52,7 +57,23 @@ pub fn bootstrap(
     peers: TcpListener,
     options: &BootstrapOptions,
 ) -> anyhow::Result<JoinCredentials> {
+    let last = store.state.audit(None, 1)?.first().map_or(0, |record| record.index);
+    let path = config.data_dir.join(UNLOGGED_FILE);
+    fs::write(&path, last.to_string())
+        .with_context(|| format!("cannot write {}", path.display()))?;
     block_on(run_replica(config, store, peers, options))?
+}
+
+/// Logs the audit records that [`bootstrap`] has added, once. That command has no log of its own.
+pub(crate) fn log_audit_records(data_dir: &Path, store: &Store) -> anyhow::Result<()> {
+    let path = data_dir.join(UNLOGGED_FILE);
+    let last = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        // A power loss can leave the file empty.
+        text => text?.parse().unwrap_or(0),
+    };
+    stint_consensus::log_audit_after(store, last)?;
+    Ok(fs::remove_file(path)?)
 }
 
 async fn run_replica(
@@ -87,10 +108,14 @@ async fn commit(
     while replica.barrier().await.is_err() {
         tokio::time::sleep(SETUP_POLL_INTERVAL).await;
     }
-    let propose = async |command| anyhow::Ok(replica.propose(command).await??);
     let origin = Origin { request_id: "cluster create".to_owned(), ..Origin::default() };
-    first_token::activate(replica, options.token.hash(), options.is_restored.then_some(&origin))
-        .await??;
+    let propose = async |command| anyhow::Ok(replica.propose_for(&origin, command).await??);
+    let hash = options.token.hash();
+    if options.is_restored {
+        first_token::activate(replica, hash, &origin).await??;
+    } else {
+        propose(Command::Close { hash }).await?;
+    }
     if let Some(key) = &options.recovery_key {
         // This is the only replica, so a secret key that it lacks is lost.
         replica.use_recovery_key(&origin, key, true).await??;

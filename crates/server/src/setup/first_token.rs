@@ -62,29 +62,28 @@ fn hash_path(data_dir: &Path) -> PathBuf {
     data_dir.join("admin_token_hash")
 }
 
-/// Makes a token the first one of a new cluster, which turns on authentication. With `origin`, it also becomes an admin
-/// token of a cluster that has others, such as a restored one.
+/// Makes a token the first one of a new cluster, which turns on authentication, or an admin token of a cluster that
+/// has others, such as a restored one.
 pub(crate) async fn activate(
     replica: &Replica,
     hash: TokenHash,
-    origin: Option<&Origin>,
+    origin: &Origin,
 ) -> Result<Result<Reply, Refusal>, stint_consensus::Error> {
-    let closed = replica.propose(Command::Close { hash }).await?;
-    match origin {
-        Some(origin) if closed.is_ok() => {
-            replica.propose_for(origin, Command::ResetAdmin { hash }).await
-        }
-        Some(_) | None => Ok(closed),
+    match replica.propose_for(origin, Command::Close { hash }).await? {
+        Ok(_) => replica.propose_for(origin, Command::ResetAdmin { hash }).await,
+        refused => Ok(refused),
     }
 }
 
 /// Commits the first token as soon as there is a leader, which turns on authentication. Never returns.
 pub(crate) async fn commit(replica: &Replica, hash: Option<TokenHash>) -> anyhow::Error {
     if let Some(hash) = hash {
+        let remote = format!("replica {}", replica.id());
+        let origin = Origin { remote, request_id: "first token".to_owned(), ..Origin::default() };
         while !replica.with_state(State::is_closed) {
             // The command is never refused, so only errors need handling. The loop condition checks the
             // result.
-            if let Err(error) = activate(replica, hash, None).await {
+            if let Err(error) = replica.propose_for(&origin, Command::Close { hash }).await {
                 tracing::debug!(%error, "the first token is not committed yet");
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }

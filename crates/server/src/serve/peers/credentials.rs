@@ -94,7 +94,7 @@ impl AppliedCredentials {
             return Ok(());
         }
         if current().is_none() {
-            first_token::activate(replica, hash, Some(&origin)).await?.map_err(refused)?;
+            first_token::activate(replica, hash, &origin).await?.map_err(refused)?;
         }
         if let Some(id) =
             previous.filter(|id| replica.with_state(|state| state.token(*id).is_some()))
