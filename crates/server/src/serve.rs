@@ -110,6 +110,9 @@ fn serve(
     let (clients, peers) = bind(&config)?;
     let opened = Store::open(&config.data_dir, config.identity());
     let store = opened.map_err(|error| storage_error(config.id, error))?;
+    if let Err(error) = bootstrap::log_audit_records(&config.data_dir, &store) {
+        tracing::warn!(%error, "cannot log the audit records of the cluster's creation");
+    }
     let outcome = runtime.block_on(async {
         let mut stop_requests = stop_requests.map_or_else(|| StopRequests::listen(stops_with_stdin), Ok)?;
         let sighups = certificates::listen_for_sighup()?;
@@ -236,9 +239,6 @@ async fn start(
     let addresses = SavedAddresses::read(&config.data_dir).with_configured(&config);
     let (id, data_dir) = (config.id, config.data_dir);
     tracing::info!(replica = %id, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
-    if let Err(error) = bootstrap::log_audit_records(&data_dir, &store) {
-        tracing::warn!(%error, "cannot log the audit records of the cluster's creation");
-    }
     let consensus_config = stint_consensus::Config {
         id,
         cluster: config.cluster,

@@ -128,7 +128,9 @@ fn outdated_keys_are_reported_with_the_fix() {
         if is_done { Ok(()) } else { Err(status) }
     });
     let log = site.read(2, "log").split_off(start);
-    assert!(log.contains(&pull) && !log.contains("cluster alert"), "{log}");
+    // The rollback repeats the audit record that declares the alerts.
+    let is_alert = |line: &str| line.contains("cluster alert") && !line.contains("audit record");
+    assert!(log.contains(&pull) && !log.lines().any(is_alert), "{log}");
 
     fs::copy(current, outdated).unwrap();
     site.restart(2);
