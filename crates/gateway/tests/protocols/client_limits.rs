@@ -183,7 +183,11 @@ async fn revoking_a_token_ends_only_its_streams() {
     let lease = worker.claim(&cluster.replica, job).await;
     worker.print(&cluster.replica, (job, lease), 0, &["one"]).await;
     let path = format!("{JOBS}/{job}/logs?stream=true");
-    let (log, log_seen) = listen(&cluster, &path, &ann).await;
+    let (mut log, mut log_seen) = listen(&cluster, &path, &ann).await;
+    // The head of the response can arrive before the first line.
+    while !String::from_utf8_lossy(&log_seen).contains(r#""one""#) {
+        assert!(with_timeout("the first line", read_some(&mut log, &mut log_seen)).await);
+    }
     let (watch, watch_seen) = listen(&cluster, "/api/v0/watch", &ann).await;
     let (bobs_watch, bob_seen) = listen(&cluster, &path, &bob).await;
     let channel = channel(&cluster).await;
