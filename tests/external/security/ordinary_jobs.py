@@ -335,7 +335,7 @@ def check_full_home(work: Path) -> None:
                 break
         assert found["status"] == "waiting", found
         assert host.output("echo running", "other") == "running"
-        shutil.rmtree(next(host.cluster.replicas[0].data_dir.glob("jobs/sh-*/home")).resolve())
+        shell(f"rm {host.cluster.replicas[0].data_dir}/jobs/sh-*/home/*")
         assert host.finished(job)["status"] == "done"
 
 

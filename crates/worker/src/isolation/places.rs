@@ -110,12 +110,15 @@ impl Places {
         Err(io::Error::other("no slot is free"))
     }
 
-    /// Removes the places that no record links to. The nodes stay, because running jobs have covers on them.
+    /// Removes the places that no record links to, and what jobs have left above their own. The nodes stay, because running jobs have covers on them.
     pub(super) fn remove_orphans(&self) {
         let mut nodes = vec![self.root.clone()];
         while let Some(node) = nodes.pop() {
             restore_mode(&node);
-            for orphan in entries(&node.join(SLOT)).filter(|place| self.is_orphan(place)) {
+            let is_stray =
+                |it: &PathBuf| BRANCHES.iter().chain([&SLOT]).all(|name| !it.ends_with(name));
+            let orphans = entries(&node.join(SLOT)).filter(|place| self.is_orphan(place));
+            for orphan in orphans.chain(entries(&node).filter(is_stray)) {
                 if let Err(error) = remove_all(&orphan) {
                     tracing::warn!(path = %orphan.display(), %error, "cannot remove the files of former jobs");
                 }

@@ -98,7 +98,7 @@ pub(crate) async fn after_failed_start(
             HANDED_BACK,
             Some(format!("the worker cannot write to its disk, so the job waits again: {reason}")),
         )
-    } else if is_workers_fault {
+    } else if probe.is_ok() && is_workers_fault {
         after_fault(context, job.id, reason)
     } else {
         (could_not_start(reason), None)
