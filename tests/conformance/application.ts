@@ -62,7 +62,8 @@ async function send({ id, mode, url = "", user }: Mail, run: Run): Promise<unkno
     Sentry.getCurrentScope().setTag(user, "seen");
     await Sentry.startSpan({ name: "stamp" }, async () => console.log("stamped for", user));
   }
-  if (mode === "race") await Promise.race([new Promise((resolve) => process.once("SIGUSR2", resolve)), Promise.resolve()]);
+  if (mode === "race")
+    await Promise.race([new Promise((resolve) => process.once("SIGUSR2", resolve)), Promise.resolve()]);
   if (mode === "pid" || mode === "race") return process.pid;
   if (mode === "refuse") throw new NoRetry(`out of stamps in ${process.pid}`, { cause: user });
   run.progress(50);
