@@ -2,8 +2,8 @@
 
     outage.py STINT NAME=COMMAND...
 
-`tests/external/clients/sdks STINT DRIVER --benchmark` runs it. Needs etcd and etcdctl 3.4 or later. Both clusters have three
-members and default settings. The fault is SIGSTOP, and each figure is the median of the rounds' longest waits.
+`tests/external/clients/sdks STINT DRIVER --benchmark` runs it. Needs etcd and etcdctl 3.4 or later. Both clusters have
+three members and default settings. The fault is SIGSTOP, and each figure is the median of the rounds' longest waits.
 """
 
 import json
