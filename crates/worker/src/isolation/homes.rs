@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
+use rustix::fs::{Access, access};
 
 use super::places::{ELSEWHERE, JOBS, Places};
 use crate::host::files::{create_dir, entries, remove_all};
@@ -79,8 +80,11 @@ impl Homes {
     pub(crate) fn open(&self, record: &Record) -> io::Result<PathBuf> {
         let dir = self.dir.join(&record.key);
         let is_intact = || dir.join(HOME).is_symlink() && !self.mark_of(&record.key).exists();
-        let is_whole =
-            |place: &PathBuf| [HOME, FILES].iter().all(|it| is_real_dir(&place.join(it)));
+        // `access` ignores the worker's capabilities, which a job lacks.
+        let is_whole = |place: &PathBuf| {
+            access(place, Access::EXEC_OK).is_ok()
+                && [HOME, FILES].iter().all(|it| is_real_dir(&place.join(it)))
+        };
         if let Some(place) = self.places.of(&dir).filter(|it| is_whole(it) && is_intact()) {
             return Ok(place);
         }
