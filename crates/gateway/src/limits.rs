@@ -296,8 +296,7 @@ pub(crate) const SESSION_AGE: Duration = Duration::from_hours(12);
 /// The length of the path that a sign-in returns to. It is kept in a cookie, and browsers drop those over 4 KiB.
 pub(crate) const SIGN_IN_NEXT_BYTES_MAX: usize = 2 * 1024;
 
-/// The number of unknown tokens, of other refused tokens, and of sign-ins without a role, that a replica adds to the audit
-/// log in an hour. Callers without any rights can cause them, and each is a commit.
+/// The refused tokens or sign-ins of each kind that a replica audits in an hour. They need no rights, and each is a commit.
 pub(crate) const REFUSALS_AUDITED_PER_HOUR: usize = 60;
 
 /// The number of reports that a replica keeps for `stint sso check`, which fetches its own within seconds.
