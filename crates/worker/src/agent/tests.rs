@@ -36,7 +36,7 @@ async fn fixture() -> Fixture {
     let mut config = Config::new(dir.path().to_owned());
     config.ttl = LONG;
     let link = stint_dispatch::Dispatcher::start(replica).link();
-    let context = Context::new(link.cluster, lease, records, program, &config, true);
+    let context = Context::new(link.cluster, lease, records, program, &config, false);
     let (_, configs) = watch::channel(config);
     let mut agent = Agent::new(context, link.updates, configs, asked);
     agent.phase = Phase::Active(Epoch(1));
@@ -209,6 +209,7 @@ async fn an_unkillable_run_does_not_block_shutdown() {
     // Nothing else is due for a long time.
     agent.renewal.at = Instant::now() + LONG;
     agent.host_facts = HostFacts::default();
+    agent.disk = DiskReserve::default();
     let late = Instant::now() + drain_limit + DRAIN_GRACE;
     agent.leave(late);
     assert!(orders.borrow().is_lost, "the run was not abandoned");
