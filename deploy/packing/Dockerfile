@@ -1,5 +1,4 @@
-# The image for replicas, workers and the command line. deploy/release builds it from root.tar, which has the
-# static binaries, an init, BusyBox for jobs, CA certificates and the user account.
+# The image for replicas, workers and the command line. deploy/packing/image makes root.tar.
 FROM scratch
 ADD root.tar /
 ARG VERSION

@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Writes a release's CycloneDX bill of materials and its collected licences. Arguments: SBOM COPYRIGHT."""
+"""Writes a release's CycloneDX bill of materials and its collected licences.
+
+contents.py SBOM COPYRIGHT KIND...   with the kinds of deploy/release, and `aarch64` for its option
+"""
 
 import json
 import subprocess
@@ -13,16 +16,12 @@ from urllib.parse import quote
 # A component and its licence files.
 Part = tuple[dict[str, Any], list[Path]]
 NOTICES = ("LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE")
+IMAGE_PACKAGES = ("busybox-static", "ca-certificates", "libc6", "libgcc-s1", "tini")
+COMMON_LICENSES = Path("/usr/share/common-licenses")
 
 
-def main(sbom: str, notices: str) -> None:
-    parts = [*crates(), *(debian(name, "in the image") for name in ["busybox-static", "ca-certificates", "tini"])]
-    parts.append(({"type": "library", "name": "rust-std", "version": said("rustc", "-V").split()[1]}, []))
-    musl = {"type": "library", "name": "musl", "description": "in the static programs, as rust-std has it"}
-    parts.append((musl, [Path("/usr/share/doc/musl/copyright")]))
-    mdbook = {"type": "library", "name": "mdbook", "description": "the scripts and styles of the HTML manual"}
-    mdbook["version"] = said("mdbook", "--version").split()[1].removeprefix("v")
-    parts.append((mdbook, [Path("/usr/share/common-licenses/MPL-2.0")]))
+def main(sbom: str, notices: str, *kinds: str) -> None:
+    parts = [*crates(), *other_parts(set(kinds))]
     version = tomllib.loads(Path("Cargo.toml").read_text())["workspace"]["package"]["version"]
     document = {
         "bomFormat": "CycloneDX",
@@ -39,8 +38,8 @@ def main(sbom: str, notices: str) -> None:
         for file in files:
             holders.setdefault(file.read_bytes(), []).append(holder)
     # Debian's copyright notices only refer to these texts.
-    for name in ["GPL-2", "LGPL-2.1"]:
-        holders.setdefault(Path("/usr/share/common-licenses", name).read_bytes(), []).append(name)
+    for name in ["GPL-2", "GPL-3", "LGPL-2.1"] if "image" in kinds else []:
+        holders.setdefault((COMMON_LICENSES / name).read_bytes(), []).append(name)
     Path(notices).write_bytes(b"\n".join(f"== {', '.join(who)}\n\n".encode() + text for text, who in holders.items()))
 
 
@@ -70,8 +69,22 @@ def crates() -> Iterator[Part]:
         yield component, [file for file in files if file.name.upper().startswith(NOTICES) and file.is_file()]
 
 
+def other_parts(kinds: set[str]) -> Iterator[Part]:
+    yield {"type": "library", "name": "rust-std", "version": said("rustc", "-V").split()[1]}, []
+    if "image" in kinds:
+        yield from (debian(name, "in the image") for name in IMAGE_PACKAGES)
+    if kinds & {"static", "aarch64"}:
+        musl = {"type": "library", "name": "musl", "description": "in the static programs, as rust-std has it"}
+        yield musl, [Path("/usr/share/doc/musl/copyright")]
+    if kinds & {"archive", "deb", "rpm", "static"}:
+        mdbook = {"type": "library", "name": "mdbook", "description": "the scripts and styles of the HTML manual"}
+        mdbook["version"] = said("mdbook", "--version").split()[1].removeprefix("v")
+        yield mdbook, [COMMON_LICENSES / "MPL-2.0"]
+
+
 def debian(name: str, where: str) -> Part:
-    version = said("dpkg-query", "-W", "-f", "${Version}", name)
+    # A host that cross-compiles has libc6 for two architectures, in one version.
+    version = said("dpkg-query", "-W", "-f", "${Version} ", name).split()[0]
     purl = f"pkg:deb/debian/{name}@{quote(version)}"
     component = {"type": "library", "name": name, "version": version, "purl": purl, "description": where}
     return component, [Path("/usr/share/doc", name, "copyright")]

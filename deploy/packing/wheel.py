@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Packs the static programs as the wheel stint-bin, which pip installs into an environment's `bin`.
+"""Packs the programs as the wheel stint-bin, which pip installs into an environment's `bin`.
 
-wheel.py PROGRAMS LICENSES OUTPUT VERSION MACHINE COMPRESSION_LEVEL
+wheel.py PROGRAMS LICENSES OUTPUT VERSION PLATFORM[.PLATFORM...] COMPRESSION_LEVEL
 """
 
 import base64
@@ -11,12 +11,10 @@ import zipfile
 from pathlib import Path
 
 
-def main(programs: str, licenses: str, output: str, version: str, machine: str, level: str) -> None:
+def main(programs: str, licenses: str, output: str, version: str, platforms: str, level: str) -> None:
     version = version.replace("-", "")
     name = f"stint_bin-{version}"
-    # A static program runs with either C library.
-    platforms = [f"manylinux_2_17_{machine}", f"musllinux_1_1_{machine}"]
-    tags = "".join(f"Tag: py3-none-{platform}\n" for platform in platforms)
+    tags = "".join(f"Tag: py3-none-{platform}\n" for platform in platforms.split("."))
     summary = "The programs of stint, a distributed job scheduler"
     files = {f"{name}.data/scripts/{each}": Path(programs, each).read_bytes() for each in ("stint", "stint-guardian")}
     for file, text in {
@@ -27,7 +25,7 @@ def main(programs: str, licenses: str, output: str, version: str, machine: str, 
         files[f"{name}.dist-info/{file}"] = text.encode()
     record = "".join(f"{path},sha256={digest(data)},{len(data)}\n" for path, data in files.items())
     files[f"{name}.dist-info/RECORD"] = f"{record}{name}.dist-info/RECORD,,\n".encode()
-    with zipfile.ZipFile(Path(output, f"{name}-py3-none-{'.'.join(platforms)}.whl"), "w") as wheel:
+    with zipfile.ZipFile(Path(output, f"{name}-py3-none-{platforms}.whl"), "w") as wheel:
         for path, data in files.items():
             # The default date is constant, which makes the wheel reproducible.
             entry = zipfile.ZipInfo(path)

@@ -16,26 +16,20 @@ boot_debian() {
   await 'running|degraded' docker exec "$1" systemctl is-system-running
 }
 
-# Builds stint's image like a release's, and an application's image without stint. Both get the program's libraries.
-# $work/node gets the stripped programs in `bin`, and both images in `images`: PROGRAM
+# Builds stint's image like a release's, and an application's image without stint or a C library. $work/node gets the
+# stripped programs in `bin`, and both images in `images`: PROGRAM
 build_images() {
-  local node=${work:?}/node root=$work/node/root tool
-  mkdir -p "$root"/{bin,etc/stint,app,usr/local/bin,var/lib/stint} "$node"/{bin,images,context}
-  install -d -m 1777 "$root/tmp"
-  { ldd "$1" || true; } | awk '/\(0x/ && $(NF - 1) ~ /^\// { print $(NF - 1) }' | xargs -r cp --parents -t "$root"
+  local node=${work:?}/node root=$work/node/root
+  mkdir -p "$root"/{bin,app} "$node"/{bin,images}
   cp /bin/busybox "$root/bin"
-  for tool in $(busybox --list); do [ "$tool" = busybox ] || ln -s busybox "$root/bin/$tool"; done
+  chroot "$root" /bin/busybox --install -s /bin
   printf '#!/bin/sh\necho "$DATABASE_URL as $(id -u)"\n' | install /dev/stdin "$root/app/invoices"
-  tar -c -C "$root" . | docker import --change 'ENV PATH=/app:/bin' - shop > /dev/null
+  # This ends every program that loads it, as does a library that needs a newer glibc.
+  cc -shared -xc -o "$root/app/preload.so" - <<< 'void _exit(int); __attribute__((constructor)) void end(void) { _exit(1); }'
+  tar -c -C "$root" . | docker import --change 'ENV PATH=/app:/bin LD_PRELOAD=/app/preload.so' - shop > /dev/null
   install -s "$1" "$node/bin/stint"
   install -s "$1-guardian" "$node/bin/stint-guardian"
-  ln "$node"/bin/* "$root/usr/local/bin"
-  install /usr/bin/tini-static "$root/usr/local/bin/tini"
-  printf '%s\n' root:x:0:0::/:/bin/sh stint:x:10001:10001::/var/lib/stint:/bin/sh > "$root/etc/passwd"
-  printf '%s\n' root:x:0: stint:x:10001: > "$root/etc/group"
-  install -d -m 0700 -o 10001 -g 10001 "$root/var/lib/stint"
-  tar -cf "$node/context/root.tar" -C "$root" --exclude ./app .
-  cp deploy/packing/Dockerfile "$node/context"
+  deploy/packing/image "$node/bin" "$node/context"
   docker build --quiet --tag stint "$node/context" > /dev/null
   docker save --output "$node/images/stint.tar" stint shop
 }

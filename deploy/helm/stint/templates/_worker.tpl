@@ -43,6 +43,7 @@ initContainers:
         {{- if $pool.image }}
         cd /usr/local/bin
         cp stint stint-guardian tini /stint/bin
+        [ ! -d ../lib/stint ] || cp ../lib/stint/* /stint/bin
         {{- end }}
         until stint worker join --config /tmp/join.toml --secret-file /etc/stint/secrets/worker.secret \
           --data-dir /stint/data --set machine.ephemeral=true \
@@ -63,6 +64,10 @@ containers:
     env:
       - name: NODE
         valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+      {{- if and $pool.image (list $pool.passEnvironment $pool.env | toJson | regexMatch `"(LD_PRELOAD|(LD_)?\*)"` | not) }}
+      # The image's value is meant for its own programs, and can stop the worker from starting.
+      - { name: LD_PRELOAD, value: "" }
+      {{- end }}
       {{- include "stint.items" $pool.env | nindent 6 }}
     envFrom: {{ toJson $pool.envFrom }}
     ports:
@@ -81,6 +86,10 @@ containers:
       - { name: stint-config, mountPath: /etc/stint/config, readOnly: true }
       - { name: stint, mountPath: /stint }
       - { name: stint-bin, mountPath: /stint/bin, readOnly: true }
+      {{- if $pool.image }}
+      # The programs load their libraries from here, so the image needs none.
+      - { name: stint-bin, mountPath: /usr/local/lib/stint, readOnly: true }
+      {{- end }}
       - { name: stint-tmp, mountPath: /tmp }
       {{- include "stint.items" $pool.volumeMounts | nindent 6 }}
 volumes:

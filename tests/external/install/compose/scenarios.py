@@ -160,6 +160,17 @@ def the_image_alone_is_a_worker() -> None:
     docker("rm", "--force", worker)
 
 
+def the_programs_find_users_in_both_images() -> None:
+    docker("build", "--build-arg", "PACKAGES=haproxy", "-t", "stint-jobs", ".")
+    file = Path("../user.toml").resolve()
+    for image in ["stint", "stint-jobs"]:
+        for user in ["stint", "no-such"]:
+            file.write_text(f'[machine]\n[actions.a]\ncommand = ["true"]\nuser = "{user}"\n')
+            check = ["run", "--rm", "--user", "0", "-v", f"{file}:/user.toml", "--entrypoint", "sh", image, "-c"]
+            said = docker(*check, "stint config check --config /user.toml 2>&1; true")
+            assert ("user not found" in said) == (user == "no-such"), said
+
+
 def dev_is_reached_by_a_published_port() -> None:
     dev = docker("run", "-d", "--read-only", "-p", "127.0.0.1:7401:7401", "stint", "dev", "--expose")
     wait_for("the guide", lambda: "open on all addresses" in docker("logs", dev))
@@ -180,6 +191,7 @@ def main(chosen: list[str]) -> None:
         volumes_outlive_containers_and_a_lost_one_is_not_made_anew,
         a_cluster_of_an_older_program_is_upgraded_under_load,
         the_image_alone_is_a_worker,
+        the_programs_find_users_in_both_images,
         dev_is_reached_by_a_published_port,
     ]
     others = [story for story in others if any(part in story.__name__ for part in chosen or [""])]
