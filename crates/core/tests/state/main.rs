@@ -3,4 +3,5 @@
 mod bounds;
 mod forbidden;
 mod history;
+mod levels;
 mod workflows;
