@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt as _;
 use super::{DAY, JOB, OTHER, add, batch, fresh, lines, new_batch, old, open};
 use crate::limits::{BATCH_BYTES_MAX, OUTPUT_QUEUE_BYTES_MAX, OUTPUT_QUEUE_CHANGES_MAX};
 use crate::testing::TestDir;
-use crate::{Batch, Output};
+use crate::{Append, Batch, Output};
 
 fn all(output: &Output, job: &[u8; 16]) -> Vec<Batch> {
     output.read(DAY, job, 0, usize::MAX).unwrap()
@@ -52,12 +52,10 @@ fn the_queue_is_full_at_either_limit() {
     for (size, count) in
         [(1, OUTPUT_QUEUE_CHANGES_MAX), (BATCH_BYTES_MAX, OUTPUT_QUEUE_BYTES_MAX / BATCH_BYTES_MAX)]
     {
-        for _ in 0..count {
+        for first_line in (0..).take(count) {
             assert!(output.queue_percent() < 100);
-            output.enqueue(new_batch(
-                JOB,
-                Batch { first_line: 0, line_count: 1, bytes: vec![0; size] },
-            ));
+            let batch = Batch { first_line, line_count: 1, bytes: vec![0; size] };
+            output.enqueue(Append { is_new: true, ..new_batch(JOB, batch) });
         }
         assert_eq!(output.queue_percent(), 100);
         output.delete(DAY, &JOB).unwrap();
