@@ -7,7 +7,12 @@
     clippy::string_slice,
     reason = "an index out of bounds should fail the test"
 )]
+#![cfg_attr(
+    not(all_tests),
+    allow(dead_code, unused_imports, reason = "the quick tests use only some of the helpers")
+)]
 
+#[cfg(all_tests)]
 mod benchmarks;
 mod support;
 

@@ -22,12 +22,14 @@ use crate::support::{number, wait_for};
 /// Default duration of the fault phase, long enough for each fault to occur once.
 const SECONDS: u64 = 60;
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "takes minutes; needs root, libfaketime and iproute2; run by .ci/run"]
 fn each_tick_is_accounted_for_under_all_faults() {
     check(Duration::from_secs(number("STINT_CRONS_SECONDS", SECONDS)), true);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn each_tick_is_accounted_for_when_leaders_are_killed() {
     check(Duration::from_secs(20), false);

@@ -2,6 +2,8 @@
 //!
 //! These tests use real file systems, and need root and loop devices.
 
+#![cfg(all_tests)]
+
 mod broken;
 mod forecast;
 mod full;

@@ -74,6 +74,7 @@ fn restarted_leader_passes() {
     assert_no_canaries(&cluster);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_long_outage_and_a_missing_replica_fail() {
     let mut cluster = Cluster::start(&Options { worker: WORKER, ..Options::default() });
@@ -95,6 +96,7 @@ fn a_long_outage_and_a_missing_replica_fail() {
     assert_eq!(report["replicas"].as_object().map(serde_json::Map::len), Some(3));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn drill_without_a_fault_fails() {
     let cluster =
@@ -104,6 +106,7 @@ fn drill_without_a_fault_fails() {
     assert_no_canaries(&cluster);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cleanup_removes_only_the_canaries_of_drills() {
     let cluster = Cluster::start(&Options { worker: WORKER, ..Options::one_replica() });
@@ -119,6 +122,7 @@ fn cleanup_removes_only_the_canaries_of_drills() {
     assert_eq!(cluster.stint_json(&["job", "list"])["jobs"][0]["action"], "own");
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "takes a minute"]
 fn local_drill_passes_four_faults() {

@@ -5,6 +5,8 @@
 //! Run these tests with `--test-threads=4`; they take minutes. `STINT_FAILPOINT=checkpoint` selects the
 //! failpoints whose name contains that word.
 
+#![cfg(all_tests)]
+
 mod catalog;
 mod driver;
 mod half_done;

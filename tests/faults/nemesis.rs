@@ -8,6 +8,8 @@
 //! `STINT_NEMESIS_PAUSE_MS=30` makes the clients busier. A failure prints the values that repeat one cell,
 //! such as `STINT_NEMESIS=kill-leader STINT_NEMESIS_SEED=17`.
 
+#![cfg(all_tests)]
+
 mod call_log;
 mod cell;
 mod checks;

@@ -8,6 +8,8 @@
 //! `STINT_POWER_CUTS` sets the number of cuts: the default of 60 takes two minutes, and 1,000 take half an
 //! hour. `STINT_POWER_SEED` sets the first seed.
 
+#![cfg(all_tests)]
+
 mod expectations;
 mod output;
 mod setup;

@@ -14,6 +14,8 @@
 //! `STINT_OPERATIONS_TIMEOUT` shortens the 180 s that a step may take. With `STINT_RELEASED`, some clusters
 //! start on a released program.
 
+#![cfg(all_tests)]
+
 mod addresses;
 mod advice;
 mod checks;

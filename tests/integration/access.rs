@@ -97,6 +97,7 @@ fn token_works_on_every_replica_until_revoked() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cli_takes_a_token_from_a_file_or_an_argument() {
     let cluster = cluster_with_tokens(1);
@@ -123,6 +124,7 @@ fn cli_takes_a_token_from_a_file_or_an_argument() {
     assert_eq!(revoke(&id), Some(7));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn initial_token_file_is_private_and_not_overwritten() {
     use std::os::unix::fs::PermissionsExt as _;
@@ -148,6 +150,7 @@ fn initial_token_file_is_private_and_not_overwritten() {
 }
 
 /// `sha256sum FILE` includes the file's trailing newline in the hash.
+#[cfg(all_tests)]
 #[test]
 fn hash_of_a_token_file_is_accepted() {
     let options = Options { requires_token: true, ..Options::one_replica() };
@@ -228,6 +231,7 @@ fn logged(cluster: &Cluster, i: usize, operation: &str) -> usize {
     log.lines().filter(|line| line.contains("audit record") && line.contains(operation)).count()
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_backup_is_audited() {
     let cluster = cluster_with_tokens(1);
@@ -240,6 +244,7 @@ fn a_backup_is_audited() {
     assert_eq!(logged(&cluster, 0, "Backup"), 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_refused_token_is_audited_once_for_each_client() {
     let cluster = cluster_with_tokens(1);
@@ -261,6 +266,7 @@ fn a_refused_token_is_audited_once_for_each_client() {
     assert!(!guesses.iter().chain([&revoked]).any(|token| written.contains(token)), "{written}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_malformed_token_is_audited_in_a_short_line() {
     let cluster = cluster_with_tokens(1);
@@ -272,6 +278,7 @@ fn a_malformed_token_is_audited_in_a_short_line() {
     assert!(line.len() < 1_000, "{line}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn reset_admin_recovers_from_lost_admin_tokens() {
     let mut cluster = cluster_with_tokens(3);
@@ -333,6 +340,7 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     assert!(!cluster.log(2).contains(&new_token), "a token was logged");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn reset_admin_requires_the_replicas_own_data() {
     let cluster = Cluster::prepare(&Options { replicas: 2, ..Options::default() });

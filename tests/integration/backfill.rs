@@ -63,6 +63,7 @@ fn backfill_follows_the_zone_across_a_clock_change() {
     assert_eq!(take_runs(&cluster), expected);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn rerun_selects_among_ticks_with_a_job() {
     let cluster = declare(
@@ -92,6 +93,7 @@ fn rerun_selects_among_ticks_with_a_job() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_deleted_job_does_not_count() {
     let cluster = declare("@daily", "", "true");
@@ -108,6 +110,7 @@ fn a_deleted_job_does_not_count() {
     assert_eq!(run(), ["01", "02", "03"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_manual_retry_keeps_its_tick() {
     let cluster = declare("@daily", "retries = 1", "[ -e fixed ]");
@@ -131,6 +134,7 @@ fn a_manual_retry_keeps_its_tick() {
     assert_eq!(cluster.stint_json(&day(&["--dry-run", "--rerun", "failed"]))["skipped"], 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn backfill_skips_a_live_tick_with_jitter() {
     let cluster = Cluster::start(&Options::one_replica());
@@ -173,6 +177,7 @@ fn backfill_skips_a_live_tick_with_jitter() {
     assert_eq!((&plan["total"], &plan["skipped"]), (&json!(1), &json!(1)), "{plan}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn backfill_survives_the_loss_of_the_leader() {
     let mut cluster = Cluster::start(&Options { lease_ttl: "2s", ..Options::default() });
@@ -200,6 +205,7 @@ fn backfill_survives_the_loss_of_the_leader() {
     assert_eq!((jobs.len(), days.len()), (731, 731));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn only_unrecorded_ticks_depend_on_retention() {
     let cluster = declare("@daily", "", "true");
@@ -221,6 +227,7 @@ fn only_unrecorded_ticks_depend_on_retention() {
     assert!(run.err.contains("would run 2 ticks and skip 3;"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_year_of_minutes_can_be_started_and_canceled() {
     let cluster = declare("@every 1m", "", "sleep 600");
@@ -246,6 +253,7 @@ fn a_year_of_minutes_can_be_started_and_canceled() {
     assert_eq!(cluster.list(0, "action=export").unwrap().len(), 2);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn bad_requests_say_what_is_wrong() {
     let cluster = declare("@daily", "except = ['holidays']", "true");
@@ -265,6 +273,7 @@ fn bad_requests_say_what_is_wrong() {
     assert!(run.err.contains("$STINT_SCHEDULED_DATE"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_repeated_backfill_runs_the_day_that_was_canceled() {
     // The job takes a second to stop, so it is still unfinished when the second backfill starts.
@@ -280,6 +289,7 @@ fn a_repeated_backfill_runs_the_day_that_was_canceled() {
     assert_eq!(take_days(&cluster), ["01", "01", "02"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_backfill_skips_a_day_that_was_run_meanwhile() {
     let cluster = declare(
@@ -333,6 +343,7 @@ fn run_workflow_at(cluster: &Cluster, at: &str) {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn listed_periods_outlive_their_runs() {
     let cluster = declare_workflow("{ schedule = '0 5 * * *', paused = true }");
@@ -356,6 +367,7 @@ fn listed_periods_outlive_their_runs() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn retries_of_an_old_period_do_not_hide_a_newer_run() {
     let cluster = declare_workflow("{ schedule = '@daily', paused = true }");
@@ -370,6 +382,7 @@ fn retries_of_an_old_period_do_not_hide_a_newer_run() {
     assert_ne!(periods(&cluster, 2)[1]["run"]["job"]["id"], old["run"]["job"]["id"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_long_gap_is_listed_as_one_period() {
     let cluster = declare_workflow("");

@@ -1,5 +1,7 @@
 //! Misbehaving clients get the documented error, and the replica neither panics nor leaks memory.
 
+#![cfg(all_tests)]
+
 mod calls;
 mod credentials;
 mod frames;

@@ -77,6 +77,7 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
     assert_eq!(due_scan_count(&cluster, 0), 2);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn batch_key_returns_the_same_jobs_after_failover() {
     let mut cluster = cluster(3);
@@ -99,6 +100,7 @@ fn batch_key_returns_the_same_jobs_after_failover() {
     assert_eq!(due_scan_count(&cluster, (leader + 1) % 3), 600);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn resubmitting_a_corrected_file_creates_no_duplicates() {
     let cluster = cluster(1);

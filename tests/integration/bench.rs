@@ -36,6 +36,7 @@ fn number(figures: &Value, name: &str) -> f64 {
     figures[name].as_f64().unwrap_or_else(|| panic!("no {name} in {figures}"))
 }
 
+#[cfg(all_tests)]
 #[test]
 fn every_workload_reports_throughput_and_cost() {
     let cluster = cluster();
@@ -70,6 +71,7 @@ fn every_workload_reports_throughput_and_cost() {
     assert_eq!(jobs_left(&cluster), 0, "each workload removes its jobs");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn printing_jobs_have_keys_unless_disabled() {
     let cluster =
@@ -93,6 +95,7 @@ fn jobs_left(cluster: &Cluster) -> usize {
         .count()
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cron_workload_cleans_up_and_replaces_no_cron() {
     let cluster = cluster();
@@ -121,6 +124,7 @@ fn idle_replicas_and_single_jobs_are_measured() {
     assert!(accepted <= running && running <= done, "{latency}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn batch_and_worker_workloads_clean_up() {
     let cluster = cluster();
@@ -146,6 +150,7 @@ fn batch_and_worker_workloads_clean_up() {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn benchmarks_kill_only_a_replica_of_their_cluster() {
     let cluster = Cluster::start(&Options::one_replica());
@@ -161,6 +166,7 @@ fn benchmarks_kill_only_a_replica_of_their_cluster() {
     other.stint_ok(&["job", "list"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn workflow_workload_reports_its_figures_and_cleans_up() {
     let cluster = cluster();
@@ -176,6 +182,7 @@ fn workflow_workload_reports_its_figures_and_cleans_up() {
     assert!(!cluster.stint_ok(&["export"]).out.contains("stint-bench"));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn comparison_fails_on_a_regression() {
     let cluster = cluster();

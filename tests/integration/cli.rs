@@ -97,6 +97,7 @@ fn followed_log_has_each_line_once_across_failover() {
     assert_eq!(lines, expected);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn crons_action_configs_and_settings() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::one_replica() });
@@ -147,6 +148,7 @@ fn crons_action_configs_and_settings() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn queries_change_nothing_and_accept_any_id_spelling() {
     let cluster = Cluster::start(&Options {
@@ -197,6 +199,7 @@ fn completions_and_man_pages_are_generated() {
     assert!(page.contains("priority"), "{page}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn bench_outage_measures_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
@@ -211,6 +214,7 @@ fn bench_outage_measures_a_leader_kill() {
     assert_ne!(cluster.leader(), leader, "the dead replica is still the leader");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn streams_replay_the_past_and_exit_on_a_closed_pipe() {
     let actions = "[actions.quiet]\nshell = 'echo started $STINT_JOB_ID; exec sleep 600'";
@@ -237,6 +241,7 @@ fn streams_replay_the_past_and_exit_on_a_closed_pipe() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn dev_starts_a_cluster_that_exits_with_it() {
     let dir = tempfile::tempdir().expect("no temp dir");

@@ -3,6 +3,8 @@
 //!
 //! Needs root and Debian's `docker.io`, `docker-registry` and `busybox-static`.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;

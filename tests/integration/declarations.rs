@@ -102,6 +102,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     assert!(jobs.iter().all(|job| job["workerID"] != other), "{jobs:#?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn errors_name_their_file_and_change_nothing() {
     let cluster = Cluster::start(&Options::one_replica());
@@ -203,6 +204,7 @@ fn calendar_days_skip_ticks_with_a_reason() {
     assert!(rejected.err.contains("there is no [calendars.open]"), "{rejected:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn large_file_applies_and_reports_errors_normally() {
     let cluster = cluster();

@@ -122,6 +122,7 @@ fn simultaneous_retries_run_each_piece_once() {
     assert!(again.err.contains("skipped 16 jobs: already retried"), "{again:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_retry_by_id_repeats_work_only_with_again() {
     let shop = Shop::open(Options::one_replica());
@@ -136,6 +137,7 @@ fn a_retry_by_id_repeats_work_only_with_again() {
     assert_eq!(shop.ledger(), "0 0");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn failed_work_stays_visible_after_a_recovery() {
     let mut shop = Shop::open(Options::one_replica());
@@ -159,6 +161,7 @@ fn failed_work_stays_visible_after_a_recovery() {
     assert!(metrics.contains(r#"stint_jobs_unresolved{action="receipt"} 3"#), "{metrics}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn one_cause_is_retried_across_actions_and_workflows() {
     let shop = Shop::open(Options::one_replica());
@@ -176,6 +179,7 @@ fn one_cause_is_retried_across_actions_and_workflows() {
     assert_eq!(shop.json("job failures")["total"], 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_single_failure_is_one_entry_of_the_status() {
     let shop = Shop::open(Options::one_replica());
@@ -184,6 +188,7 @@ fn a_single_failure_is_one_entry_of_the_status() {
     assert!(status.contains("connection refused") && !status.contains("undone"), "{status}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_status_suggests_no_second_retry() {
     let shop = Shop::open(Options::one_replica());
@@ -194,6 +199,7 @@ fn the_status_suggests_no_second_retry() {
     assert!(status.contains("a retry is under way") && !status.contains("job retry"), "{status}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn all_commands_share_the_filters() {
     let shop = Shop::open(Options::one_replica());
@@ -219,6 +225,7 @@ fn all_commands_share_the_filters() {
     assert_eq!(shop.count("--unresolved --action patient"), 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn dismissed_work_is_neither_shown_nor_retried() {
     let shop = Shop::open(Options::one_replica());
@@ -234,6 +241,7 @@ fn dismissed_work_is_neither_shown_nor_retried() {
     assert!(!status.contains("receipt") && !status.contains("invoice"), "{status}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_snoozing_job_that_expires_is_failed_work() {
     let shop = Shop::open(Options::one_replica());
@@ -251,6 +259,7 @@ fn a_snoozing_job_that_expires_is_failed_work() {
     assert_eq!([shop.count("--failed"), shop.count("--unresolved")], [1, 1]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_queue_shows_its_backlog_and_its_limit() {
     let shop = Shop::open(Options::one_replica());

@@ -57,6 +57,7 @@ fn a_started_run_stays_held_across_a_restart() {
     cluster.wait_for_status(0, &run, "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_renamed_action_stays_held() {
     let cluster =
@@ -71,6 +72,7 @@ fn a_renamed_action_stays_held() {
     cluster.wait_for_status(0, &job, "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_pause_names_the_steps_that_still_start() {
     let (cluster, _) = with_started_run();
@@ -78,6 +80,7 @@ fn a_pause_names_the_steps_that_still_start() {
     assert!(paused.err.contains("still start these steps: publish\n"), "{paused:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_wait_includes_prefetched_jobs() {
     let cluster =
@@ -94,6 +97,7 @@ fn a_wait_includes_prefetched_jobs() {
     assert_eq!(cluster.get_json(0, "/api/v0/maintenance")["maintenance"][0]["held"], 200 - sent);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_wait_fails_if_the_maintenance_ends_first() {
     let (cluster, _) = with_started_run();
@@ -101,6 +105,7 @@ fn a_wait_fails_if_the_maintenance_ends_first() {
     assert!(run.err.contains("ended before its running jobs"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_misspelled_name_holds_nothing() {
     let (cluster, _) = with_started_run();

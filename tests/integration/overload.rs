@@ -80,6 +80,7 @@ fn assert_survives_burst(cluster: &Cluster) -> Value {
     waiting
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_burst_of_cpu_bound_jobs_is_held_back() {
     let cluster = Cluster::start(&one_replica());
@@ -90,6 +91,7 @@ fn a_burst_of_cpu_bound_jobs_is_held_back() {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_remote_worker_holds_a_burst_back() {
     let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
@@ -116,6 +118,7 @@ fn other_actions_pass_a_backlog() {
     assert_others_pass_a_backlog(&Cluster::start(&one_replica()));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn other_actions_pass_a_remote_workers_backlog() {
     let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
@@ -123,6 +126,7 @@ fn other_actions_pass_a_remote_workers_backlog() {
     assert_others_pass_a_backlog(&cluster);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn sleeping_jobs_run_up_to_runs_max() {
     let cluster = Cluster::start(&one_replica());
@@ -147,6 +151,7 @@ fn wrapped(script: &str) -> Cluster {
     cluster
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root to hide the cgroups"]
 fn without_cgroups_runs_beyond_32_are_niced() {
@@ -163,6 +168,7 @@ fn without_cgroups_runs_beyond_32_are_niced() {
     assert_eq!(cluster.stop(0), Some(0));
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root to hide the cgroups"]
 fn peak_memory_covers_all_processes() {
@@ -209,6 +215,7 @@ impl Drop for MemoryLimit {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root and a cgroup that limits memory"]
 fn large_jobs_wait_for_memory_while_small_ones_run() {
@@ -227,6 +234,7 @@ fn large_jobs_wait_for_memory_while_small_ones_run() {
     assert_eq!(cluster.stop(0), Some(0));
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root and a cgroup that limits memory"]
 fn the_largest_job_is_killed_when_memory_runs_out() {
@@ -245,6 +253,7 @@ fn the_largest_job_is_killed_when_memory_runs_out() {
     assert_eq!(cluster.stop(0), Some(0));
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root and a cgroup that limits memory"]
 fn a_job_that_fills_the_name_cache_is_not_killed() {

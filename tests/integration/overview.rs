@@ -1,5 +1,7 @@
 //! The overview of a day, tags, and the counts above the job list.
 
+#![cfg(all_tests)]
+
 use serde_json::{Value, json};
 
 use crate::support::{Cluster, Options, text, wait_for};

@@ -134,6 +134,7 @@ fn assert_kind_follows_role(
     assert_eq!(cluster.log(0).contains(&line), operation.role == "admin", "{after}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn both_protocols_audit_every_change() {
     let (cluster, document, methods) = setup();

@@ -100,6 +100,7 @@ impl Drop for KillOnDrop {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn invited_worker_runs_the_job_that_waits_for_its_label() {
     let cluster = labeled(&[""]);

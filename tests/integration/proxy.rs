@@ -28,6 +28,7 @@ fn a_cookie_is_secure_if_the_proxy_reports_tls() {
     assert!(!cookie(&cluster, "X-Forwarded-Proto: http\r\n").contains("Secure"));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_cookie_is_limited_to_the_public_url() {
     let mut cluster = Cluster::prepare(&Options::one_replica());
@@ -41,6 +42,7 @@ fn a_cookie_is_limited_to_the_public_url() {
     assert!(cookie.ends_with("; Secure"), "{cookie}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_open_cluster_answers_to_its_advertised_name() {
     let mut cluster = Cluster::prepare(&Options::one_replica());

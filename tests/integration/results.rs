@@ -1,5 +1,7 @@
 //! Fetching job results.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use serde_json::json;

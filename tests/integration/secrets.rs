@@ -131,6 +131,7 @@ fn no_file_contains_a_stored_secret() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_workers_own_file_wins() {
     let cluster = start(&options());
@@ -151,6 +152,7 @@ fn a_workers_own_file_wins() {
     submit_blocked(&cluster, "show");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_missing_secret_is_named_before_other_refusals() {
     let worker = "declared_actions = { directories = ['/nonexistent'] }";
@@ -162,6 +164,7 @@ fn a_missing_secret_is_named_before_other_refusals() {
     assert_eq!(status.matches("`stint secret set db`").count(), 2, "job and schedule: {status}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_worker_outside_the_team_is_not_blamed() {
     let cluster = start(&options());
@@ -172,6 +175,7 @@ fn a_worker_outside_the_team_is_not_blamed() {
     assert!(status.contains("Start a worker that the team \"data\" admits"), "{status}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_warm_process_is_replaced_when_its_secret_changes() {
     let cluster = start(&options());
@@ -187,6 +191,7 @@ fn a_warm_process_is_replaced_when_its_secret_changes() {
     assert_shows(&cluster, &submit(&cluster, "warm"), "the-next-value");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_team_gets_only_its_own_secrets() {
     let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
@@ -236,6 +241,7 @@ fn a_team_gets_only_its_own_secrets() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_team_with_secrets_cannot_be_removed() {
     let cluster = start(&options());
@@ -249,6 +255,7 @@ fn a_team_with_secrets_cannot_be_removed() {
     cluster.try_apply("set = 'admin'", &["--prune", "--yes"]).assert_code(0);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_heartbeat_url_can_be_a_stored_secret() {
     let (cluster, receiver) = (start(&options()), Receiver::start(0));
@@ -257,6 +264,7 @@ fn the_heartbeat_url_can_be_a_stored_secret() {
     receiver.requests(1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn bad_secrets_are_refused_with_a_reason() {
     let cluster = start(&Options { requires_token: true, ..options() });

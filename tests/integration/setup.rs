@@ -56,6 +56,7 @@ fn work_continues_through_a_rotation() {
     assert!(audit.contains("RotateAuthority"), "{audit}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn each_step_of_a_setup_is_audited_and_logged_once() {
     let mut site = Site::on_loopback();
@@ -81,6 +82,7 @@ fn each_step_of_a_setup_is_audited_and_logged_once() {
     assert!(!Path::new(&site.path(0, "data/audit_unlogged")).exists());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_connected_worker_follows_many_quick_rotations() {
     let mut site = Site::on_loopback();
@@ -99,6 +101,7 @@ fn a_connected_worker_follows_many_quick_rotations() {
     site.run_job();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_authoritys_keys_stay_in_their_file() {
     let mut site = Site::on_loopback();
@@ -118,6 +121,7 @@ fn the_authoritys_keys_stay_in_their_file() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_removed_replica_cannot_sign_its_way_back() {
     let mut site = Site::on_loopback();
@@ -139,6 +143,7 @@ fn a_removed_replica_cannot_sign_its_way_back() {
     site.run_job();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn interrupted_commands_can_be_repeated() {
     let mut site = Site::on_loopback();
@@ -178,6 +183,7 @@ fn interrupted_commands_can_be_repeated() {
     site.set_up(1, &[&join[..], &["--if-needed"]].concat()).succeeds();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_restored_cluster_keeps_its_clients() {
     let mut site = Site::on_loopback();
@@ -194,6 +200,7 @@ fn a_restored_cluster_keeps_its_clients() {
     site.admin(&["job", "get", &job]).succeeds();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_certificate_of_an_old_authority_spans_under_398_days() {
     const DAY: u64 = 86_400;

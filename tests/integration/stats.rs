@@ -66,6 +66,7 @@ fn field<'a>(list: &'a Value, name: &str) -> Vec<&'a str> {
     list.as_array().expect("not a list").iter().map(|item| text(&item[name])).collect()
 }
 
+#[cfg(all_tests)]
 #[test]
 fn each_job_is_measured_on_its_own() {
     let cluster = cluster();
@@ -78,6 +79,7 @@ fn each_job_is_measured_on_its_own() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn child_processes_count_toward_their_job() {
     let cluster = cluster();
@@ -89,6 +91,7 @@ fn child_processes_count_toward_their_job() {
     assert!(shown.contains("cpu time") && shown.contains("peak memory"), "{shown}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn written_bytes_are_counted() {
     let cluster = cluster();
@@ -100,6 +103,7 @@ fn written_bytes_are_counted() {
     assert!((8 * MIB..16 * MIB).contains(&written), "{job}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn progress_is_shown_while_the_job_runs() {
     let cluster = cluster();
@@ -127,6 +131,7 @@ fn progress_is_shown_while_the_job_runs() {
     assert_eq!((&progress["percent"], &progress["message"]), (&Value::Null, &json!("done")));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_flood_of_progress_costs_few_log_entries() {
     let cluster = cluster();
@@ -140,6 +145,7 @@ fn a_flood_of_progress_costs_few_log_entries() {
     assert!(entries <= 15 + 2 * started.elapsed().as_secs(), "{entries} entries");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn summaries_accept_an_action_name_with_a_comma() {
     let cluster = cluster();
@@ -187,6 +193,7 @@ fn a_schedule_counts_for_itself_and_for_its_action() {
     assert!(metrics.contains(failures), "{metrics}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn statistics_survive_deletion_crashes_and_a_restore() {
     let mut cluster = cluster();
@@ -216,6 +223,7 @@ fn statistics_survive_deletion_crashes_and_a_restore() {
     assert_eq!(stats(&restored, "actions/sh/stats")["daysTotal"]["runs"], 2);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_timeline_lists_each_attempt_once() {
     let cluster = cluster();

@@ -202,6 +202,7 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
     terminal.stop();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     let cluster = Cluster::start(&Options { requires_token: true, ..Options::one_replica() });
@@ -239,6 +240,7 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     assert!(anonymous.err.contains("STINT_TOKEN"), "{anonymous:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn without_a_terminal_only_once_mode_works() {
     let cluster = Cluster::start(&Options::one_replica());

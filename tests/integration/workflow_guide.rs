@@ -1,5 +1,7 @@
 //! Runs the workflow guides: their files, their commands and the output that they show.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::process::{Command, Stdio};
 

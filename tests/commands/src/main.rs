@@ -3,7 +3,8 @@
 //! Start with `plan.rs`, which says what a seed enables, and then `generator.rs`. `cluster.rs` takes each command
 //! through the code that a real entry passes, `oracles.rs` checks its effects, and `work.rs` bounds its cost.
 //!
-//! `cargo test -p stint-commands` plays fixed seeds. With `-- --ignored --nocapture`, it plays new seeds, and needs
+//! `cargo test -p stint-commands` plays a few fixed seeds and logs, or all with `STINT_TESTS=all`. With
+//! `-- --ignored --nocapture`, it plays new seeds, and needs
 //! 1 GiB of memory for each of up to four cores. A failure prints the command that repeats it.
 //!
 //! | variable | effect |
@@ -43,30 +44,35 @@ use std::time::{Duration, Instant, SystemTime};
 
 use stint_checkers::transitions;
 use stint_core::{Level, Status};
+use stint_test_rng::is_thorough;
 
 use crate::plan::{Feature, Plan, Scale, usual_plans};
 use crate::search::search;
 
 #[test]
 fn the_state_matches_the_model() {
-    let found = search(usual_plans(Scale::Modeled).into_iter());
+    let found = search(sample(usual_plans(Scale::Modeled)));
     assert_eq!(
         found.coverage.surprises(),
         [""; 0],
         "refusals that were thought to be out of reach"
     );
-    assert_eq!(found.coverage.missing_paths(), [""; 0], "paths that no history took");
+    if is_thorough() {
+        assert_eq!(found.coverage.missing_paths(), [""; 0], "paths that no history took");
+    }
 }
 
 #[test]
 fn every_kind_of_command_keeps_the_promises() {
-    let found = search(usual_plans(Scale::Small).into_iter());
-    assert_eq!(found.coverage.missing_kinds(), [""; 0], "never generated, or always refused");
+    let found = search(sample(usual_plans(Scale::Small)));
+    if is_thorough() {
+        assert_eq!(found.coverage.missing_kinds(), [""; 0], "never generated, or always refused");
+    }
 }
 
 #[test]
 fn large_inputs_stay_within_all_limits() {
-    search(usual_plans(Scale::Large).into_iter());
+    search(sample(usual_plans(Scale::Large)));
 }
 
 #[test]
@@ -103,6 +109,11 @@ fn status_transitions_match_the_design() {
             assert_eq!(code, design, "{from} to {to}");
         }
     }
+}
+
+/// Returns every seed or log with `STINT_TESTS=all`, and otherwise a few.
+fn sample<T>(all: Vec<T>) -> impl Iterator<Item = T> {
+    all.into_iter().step_by(if is_thorough() { 1 } else { 25 })
 }
 
 fn from_env<T: FromStr>(name: &str) -> Option<T> {

@@ -284,7 +284,7 @@ fn draw_features(rng: &mut Rng, scale: Scale) -> Vec<Feature> {
     Feature::all().filter(|feature| chosen.contains(feature)).collect()
 }
 
-/// Returns the plans that `cargo test` plays.
+/// Returns the plans that `.ci/run` plays.
 pub(crate) fn usual_plans(scale: Scale) -> Vec<Plan> {
     let all = (0..).map(|seed| Plan::new(seed, Level::NEWEST)).filter(|plan| plan.scale == scale);
     match scale {

@@ -16,6 +16,7 @@ use zlib_rs::{DeflateConfig, InflateConfig, ReturnCode};
 
 use crate::cluster::Cluster;
 use crate::plan::Plan;
+use crate::sample;
 use crate::{generator, parse};
 
 /// The value with which zlib uses its largest window and the gzip format.
@@ -66,7 +67,7 @@ fn released_logs_replay_to_the_same_state() {
 }
 
 fn replay_released(level: u32) {
-    for path in logs_in(&format!("level-{level}")) {
+    for path in sample(logs_in(&format!("level-{level}"))) {
         let (plan, mut cluster) = replay_to_digest(&path);
         assert_eq!(plan.last_level.get(), level);
         cluster.finish();
@@ -89,7 +90,7 @@ pub(crate) fn replay_to_digest(path: &Path) -> (Plan, Cluster) {
 #[test]
 fn earlier_failures_stay_fixed() {
     let chosen = crate::from_env("STINT_COMMANDS_LOG");
-    for path in chosen.map_or_else(|| logs_in("failures"), |path| vec![path]) {
+    for path in sample(chosen.map_or_else(|| logs_in("failures"), |path| vec![path])) {
         let log = read(&path);
         let (plan, entries) = split_line(&log);
         let plan = Plan::parse(plan);
@@ -152,7 +153,8 @@ fn logs_in(directory: &str) -> Vec<PathBuf> {
     let files = fs::read_dir(&directory).into_iter().flatten();
     let mut paths: Vec<_> = files.map(|file| file.expect("I/O error").path()).collect();
     assert!(paths.len() >= 10, "{} has only {} logs", directory.display(), paths.len());
-    paths.sort();
+    // The first logs by name are the largest, and a sample starts with the first.
+    paths.sort_by(|one, other| other.cmp(one));
     paths
 }
 

@@ -1,6 +1,8 @@
 //! When the clocks of a majority jump together, cluster time follows them, and every tick is still accounted
 //! for. After they come back, an administrator can reset log time.
 
+#![cfg(all_tests)]
+
 use serde_json::{Value, json};
 
 use super::counters::{check_counters, ticks_of};

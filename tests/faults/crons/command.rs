@@ -22,6 +22,7 @@ fn run_on_terminal(args: &[&str], input: &str) -> (String, Option<i32>) {
     (String::from_utf8_lossy(&output).into_owned(), code)
 }
 
+#[cfg(all_tests)]
 #[test]
 fn changing_a_cron_prompts_only_on_a_terminal() {
     let cluster = Cluster::start(&Options::one_replica());
@@ -50,6 +51,7 @@ fn changing_a_cron_prompts_only_on_a_terminal() {
     assert!(script.err.contains("time zone: UTC becomes Asia/Tokyo"), "{script:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn crons_show_the_status_of_their_last_run() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::one_replica() });

@@ -1,5 +1,7 @@
 //! A backup taken under load restores to a new cluster with all its data.
 
+#![cfg(all_tests)]
+
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;

@@ -1,5 +1,7 @@
 //! `stint restore` validates the whole backup before it writes anything, and rejects unusable input.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::path::{Path, PathBuf};
 

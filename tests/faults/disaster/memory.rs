@@ -2,6 +2,8 @@
 //!
 //! The backup has 1 GiB, which needs 6 GiB of disk. `STINT_BACKUP_MIB=128` makes it smaller.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::process::{Child, Command, Stdio};
 use std::thread;

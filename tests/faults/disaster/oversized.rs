@@ -1,5 +1,7 @@
 //! Accepted input whose records are larger than usual stops no replica, and survives a backup.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use serde_json::json;

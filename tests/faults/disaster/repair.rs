@@ -95,6 +95,7 @@ fn lone_survivor_continues_only_after_a_repair() {
     cluster.wait_for_status(other, &job, "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn running_replica_cannot_be_repaired() {
     let cluster = Cluster::start(&options());
@@ -103,6 +104,7 @@ fn running_replica_cannot_be_repaired() {
     assert!(run.err.contains("in use by another process"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn repair_restarts_runs_under_fresh_leases() {
     let mut cluster = Cluster::start(&options());

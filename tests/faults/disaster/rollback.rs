@@ -41,6 +41,7 @@ fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
 }
 
 /// The log of such a copy names no peers.
+#[cfg(all_tests)]
 #[test]
 fn jobs_survive_a_rollback_to_the_join() {
     let options = Options { replicas: 2, tls: true, ..options() };
@@ -51,6 +52,7 @@ fn jobs_survive_a_rollback_to_the_join() {
 }
 
 /// Only a leader knows what a replica has acknowledged.
+#[cfg(all_tests)]
 #[test]
 fn a_rolled_back_replica_asks_a_leader_that_joined_later() {
     let options = Options { replicas: 1, ..options() };
@@ -119,11 +121,13 @@ fn assert_jobs_survive(mut cluster: Cluster, victim: usize, old_copy: &Path) {
     cluster.wait_until_healthy();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cloned_replica_exits_with_an_error() {
     assert_clone_exits(&options());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cloned_tls_replica_exits_with_an_error() {
     assert_clone_exits(&Options { tls: true, ..options() });

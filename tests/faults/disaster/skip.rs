@@ -137,6 +137,7 @@ fn cluster_with_applied_entry() -> (Cluster, u64) {
     (cluster, index)
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_entry_that_does_not_fail_is_not_skipped() {
     let (cluster, index) = cluster_with_applied_entry();
@@ -146,6 +147,7 @@ fn an_entry_that_does_not_fail_is_not_skipped() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_entry_that_fails_only_in_a_replay_needs_confirmation() {
     let (cluster, index) = cluster_with_applied_entry();
@@ -155,6 +157,7 @@ fn an_entry_that_fails_only_in_a_replay_needs_confirmation() {
     skip(&cluster, 0, index, &["--confirm", &index.to_string()]).assert_code(0);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_wrong_index_is_answered_with_the_failing_one() {
     let Stopped { cluster, index, .. } = stopped_cluster(false);
@@ -162,6 +165,7 @@ fn a_wrong_index_is_answered_with_the_failing_one() {
     assert!(refused.err.contains(&format!("fails on entry {index},")), "{refused:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn replicas_that_disagree_about_a_skip_stay_apart() {
     let mut stopped = stopped_cluster(true);

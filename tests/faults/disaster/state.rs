@@ -1,5 +1,7 @@
 //! One replica's state file is damaged while the others work. The command that its error suggests repairs it.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use super::options;

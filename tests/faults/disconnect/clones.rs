@@ -1,5 +1,7 @@
 //! A virtual machine is cloned with its memory, and the worker in the clone is restarted.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use rustix::process::Signal;

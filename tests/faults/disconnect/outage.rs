@@ -1,5 +1,7 @@
 //! The cluster is down while the workers stay up.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use serde_json::json;

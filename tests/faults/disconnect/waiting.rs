@@ -10,6 +10,7 @@ use crate::support::wait_for;
 
 const ONE_HOUR_TIMEOUT: &str = "disconnect_timeout = '1h'\n";
 
+#[cfg(all_tests)]
 #[test]
 fn a_dead_worker_keeps_its_runs_and_their_limits() {
     let cluster = cluster(1);
@@ -39,6 +40,7 @@ fn a_dead_worker_keeps_its_runs_and_their_limits() {
     assert!(!heartbeats.alive(&kept).is_empty());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn run_is_killed_and_reported_after_its_disconnect_timeout() {
     let mut cluster = cluster(3);
@@ -77,6 +79,7 @@ fn restarted_worker_releases_its_runs_immediately() {
     heartbeats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn revoked_worker_keeps_its_runs_until_confirmed_off() {
     let cluster = cluster(1);

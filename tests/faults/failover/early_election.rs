@@ -1,5 +1,7 @@
 //! A killed leader is replaced without an election timeout. The simulation covers the cases in which it must not be.
 
+#![cfg(all_tests)]
+
 use crate::support::{Cluster, Options};
 
 #[test]

@@ -1,6 +1,8 @@
 //! After a restart, a replica's event buffer starts at its last checkpoint. The other replicas still have
 //! older events.
 
+#![cfg(all_tests)]
+
 use stint_client::v0;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

@@ -1,5 +1,7 @@
 //! Following the output of a job whose worker dies.
 
+#![cfg(all_tests)]
+
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 

@@ -40,6 +40,7 @@ fn replica_fails_fast_while_the_majority_is_paused() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root, iproute2, nsenter, libfaketime and curl"]
 fn partitioned_replica_fails_fast() {

@@ -1,5 +1,7 @@
 //! Kills the leader with SIGKILL while jobs run.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeMap;
 
 use serde_json::Value;

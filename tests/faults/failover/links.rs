@@ -1,5 +1,7 @@
 //! A firewall blocks some of the connections between replicas. The simulation tries all combinations.
 
+#![cfg(all_tests)]
+
 use crate::support::{Cluster, Options, text, wait_for};
 
 #[test]

@@ -1,5 +1,7 @@
 //! Fencing when a disk hangs: the one that holds a worker's data and executables, or one that a job has mounted.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;

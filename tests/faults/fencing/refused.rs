@@ -27,11 +27,13 @@ fn cluster() -> Cluster {
     cluster
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_stopped_run_is_gone_on_an_old_kernel() {
     assert_stopped_runs_are_gone(&["new_calls", "cgroups,unshare,unlisted_calls"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "takes a minute"]
 fn a_stopped_run_is_gone_without_each_optional_feature() {
@@ -64,6 +66,7 @@ fn assert_stopped_runs_are_gone(refused: &[&str]) {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_worker_that_fails_the_fencing_test_gets_no_jobs() {
     for features in ["timer_create", "timer_settime"] {
@@ -78,6 +81,7 @@ fn a_worker_that_fails_the_fencing_test_gets_no_jobs() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_worker_that_cannot_kill_says_so() {
     let cluster = cluster();

@@ -82,6 +82,7 @@ fn killed_restarted_or_paused_worker_is_fenced() {
     assert_fenced(&[&[Killed], &[Restarted], &[Stopped]], false, &[]);
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root"]
 fn workers_are_fenced_without_each_optional_feature() {
@@ -90,6 +91,7 @@ fn workers_are_fenced_without_each_optional_feature() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root, network namespaces, cgroups and libfaketime"]
 fn partitioned_or_frozen_worker_is_fenced() {
@@ -106,6 +108,7 @@ fn partitioned_or_frozen_worker_is_fenced() {
     assert_fenced(cases, true, &[]);
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root, network namespaces and libfaketime"]
 fn partial_partition_or_clock_jump_keeps_the_job() {

@@ -1,5 +1,7 @@
 //! Repeats the fencing faults many times, on several clusters at once.
 
+#![cfg(all_tests)]
+
 use std::thread;
 
 use crate::support::{Cluster, Options};

@@ -1,5 +1,7 @@
 //! A worker that is paused for longer than its lease and then resumes.
 
+#![cfg(all_tests)]
+
 use std::time::Duration;
 
 use stint_client::{Client, WatchRange};

@@ -177,7 +177,7 @@ impl Operator {
         let programs: String =
             ["STINT_UNDER_TEST", "STINT_RELEASED"].into_iter().filter_map(variable).collect();
         format!(
-            "{report}to repeat it: {programs}STINT_OPERATIONS_SEEDS={} cargo test --workspace --test it -- \
+            "{report}to repeat it: {programs}STINT_TESTS=all STINT_OPERATIONS_SEEDS={} cargo test --workspace --test it -- \
              --ignored --nocapture random_operations::{}",
             self.seed, self.test
         )

@@ -63,6 +63,7 @@ fn helpers_outlive_their_job_and_its_worker() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn every_process_gets_the_whole_stop_timeout() {
     let cluster = cluster();
@@ -85,6 +86,7 @@ fn every_process_gets_the_whole_stop_timeout() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_stopped_job_leaves_no_helper() {
     let cluster = cluster();
@@ -102,6 +104,7 @@ fn a_stopped_job_leaves_no_helper() {
     fs::File::open(lock).unwrap().try_lock().unwrap();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn status_lists_helpers_that_block_a_schedule() {
     let cluster = cluster();

@@ -29,6 +29,7 @@ fn cluster() -> Cluster {
     Cluster::start(&Options { capacity, actions: ACTIONS, ..Options::one_replica() })
 }
 
+#[cfg(all_tests)]
 #[test]
 fn jobs_inherit_their_actions_defaults() {
     let cluster = cluster();
@@ -96,6 +97,7 @@ fn invalid_parameters_are_rejected_with_the_reason() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn parameters_cannot_inject_options_or_variables() {
     let cluster = cluster();
@@ -114,6 +116,7 @@ fn parameters_cannot_inject_options_or_variables() {
     assert!(lines.iter().any(|line| line.starts_with("STINT_PARAM_LD_PRELOAD=$(id);")));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn action_details_do_not_expose_the_command() {
     let cluster = cluster();
@@ -163,6 +166,7 @@ fn name(action: &Value) -> &str {
     action["name"].as_str().expect("invalid name")
 }
 
+#[cfg(all_tests)]
 #[test]
 fn action_check_works_without_a_cluster() {
     let cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });

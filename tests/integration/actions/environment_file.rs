@@ -1,5 +1,7 @@
 //! Variables from files on the worker.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use super::scripts::wait_for_finish;

@@ -1,5 +1,7 @@
 //! The variables of a workflow's steps, and the file that holds the gathered results of a `for_each` step.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use crate::support::remote::RemoteWorker;

@@ -1,6 +1,8 @@
 //! Checks that a job cannot run programs outside `directories`, use file descriptors that its worker
 //! inherited, or read the data directory.
 
+#![cfg(all_tests)]
+
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;

@@ -66,6 +66,7 @@ fn a_series_runs_in_order_one_job_at_a_time() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn jobs_behind_a_slow_one_use_no_attempt() {
     let cluster = cluster();
@@ -78,6 +79,7 @@ fn jobs_behind_a_slow_one_use_no_attempt() {
     assert_eq!(assert_ends(&cluster, &last, "done", 1)["attempts"][0]["lease"], 4);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_restart_costs_only_the_started_job_an_attempt() {
     let mut cluster = cluster();
@@ -96,6 +98,7 @@ fn a_restart_costs_only_the_started_job_an_attempt() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_edit_applies_to_the_unstarted_jobs_of_a_series() {
     let worker = "declared_actions = true";
@@ -124,6 +127,7 @@ fn an_edit_applies_to_the_unstarted_jobs_of_a_series() {
     assert_eq!(job["attempts"][0]["lease"], 4, "the job has given lease 2 back");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_drain_costs_only_the_started_job_an_attempt() {
     let cluster = cluster();
@@ -141,6 +145,7 @@ fn a_drain_costs_only_the_started_job_an_attempt() {
     assert_eq!(job["attempts"][0]["lease"], 4, "the job has given lease 2 back");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn prefetch_with_a_shared_rate_is_refused() {
     let text = format!("{JOBS_FILE}\nuses = ['db']\n[limits.db]\nrate = '5/s'");
@@ -153,6 +158,7 @@ fn prefetch_with_a_shared_rate_is_refused() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_submission_waits_for_its_job_or_its_time() {
     let cluster = cluster();
@@ -169,6 +175,7 @@ fn a_submission_waits_for_its_job_or_its_time() {
     assert_eq!(cluster.get_json(0, "/api/v0/jobs")["jobs"].as_array().unwrap().len(), 2);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_timeout_of_a_wait_includes_the_submission() {
     let cluster = cluster();

@@ -149,6 +149,7 @@ fn concurrent_jobs_share_only_the_import() {
     assert_eq!(app.notes("imports"), 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_fork_is_reused_without_the_first_jobs_parameters() {
     let app = App::new("preload = true\nreuse = 2", "");
@@ -161,6 +162,7 @@ fn a_fork_is_reused_without_the_first_jobs_parameters() {
     assert_eq!(app.notes("imports"), 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn forks_do_not_share_a_connection() {
     let connect = "server = socket.create_server(('127.0.0.1', 0))\n\
@@ -172,6 +174,7 @@ fn forks_do_not_share_a_connection() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn jobs_recover_from_a_broken_preload() {
     let app = App::new("preload = true", "import missing");
@@ -187,6 +190,7 @@ fn jobs_recover_from_a_broken_preload() {
     assert_eq!(app.notes("imports"), 4);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_program_that_cannot_preload_runs_its_job() {
     let app = App::new("preload = true", "");
@@ -194,6 +198,7 @@ fn a_program_that_cannot_preload_runs_its_job() {
     assert_eq!(app.assert_done(&app.submit("")).out, ["unaware"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn jobs_are_canceled_during_the_import() {
     let app = App::new("preload = true", "print(); until('end')");
@@ -210,6 +215,7 @@ fn jobs_are_canceled_during_the_import() {
     assert_eq!([app.notes("imports"), app.notes("ran")], [2, 1]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn short_jobs_wait_for_a_starting_process() {
     let app = App::new("reuse = 100", "while time.process_time() < 0.5: pass");
@@ -221,6 +227,7 @@ fn short_jobs_wait_for_a_starting_process() {
     assert_eq!(app.notes("imports"), 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn long_jobs_get_further_warm_processes() {
     let app = App::new("reuse = 100", "while time.process_time() < 0.08: pass");

@@ -80,6 +80,7 @@ fn reload_applies_changes_and_keeps_running_jobs() {
     assert_eq!(epochs_after, epochs, "no worker registered again");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn invalid_reload_is_ignored_and_reported() {
     let cluster = Cluster::start(&Options { actions: BEFORE, ..Options::one_replica() });

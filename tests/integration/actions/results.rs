@@ -20,6 +20,7 @@ fn cluster(worker: &'static str) -> Cluster {
     cluster
 }
 
+#[cfg(all_tests)]
 #[test]
 fn result_must_be_a_small_regular_file() {
     let cluster = cluster("");
@@ -55,6 +56,7 @@ fn large_or_binary_result_is_stored_as_a_file() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn any_user_can_open_its_output_by_name() {
     let action = if rustix::process::geteuid().is_root() { "other" } else { "own" };

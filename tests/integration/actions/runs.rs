@@ -65,6 +65,7 @@ fn shell_action_gets_parameters_as_literal_text() {
     assert_eq!(lines(&cluster, &id), [("stdout".to_owned(), format!("you: {name}"))]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn output_is_complete_and_killed_leftovers_are_reported() {
     let cluster = cluster();
@@ -100,6 +101,7 @@ fn output_is_complete_and_killed_leftovers_are_reported() {
     assert_eq!(actual, "bin\\x86\\Release\n");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_can_wait_for_its_background_processes() {
     let cluster = cluster();
@@ -119,6 +121,7 @@ fn a_job_can_wait_for_its_background_processes() {
     cluster.wait_for_status(0, &id, "cancel");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn scripts_get_their_user_and_attempt_number() {
     let cluster = cluster();
@@ -135,6 +138,7 @@ fn scripts_get_their_user_and_attempt_number() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn parameters_unfit_for_the_environment_are_rejected() {
     let cluster = cluster();

@@ -1,5 +1,7 @@
 //! Short jobs of an application: the series that they form by themselves, and their tokens.
 
+#![cfg(all_tests)]
+
 use serde_json::{Value, json};
 
 use crate::support::records::output_lines;

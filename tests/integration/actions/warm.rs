@@ -38,6 +38,7 @@ fn cluster(lease_ttl: &'static str) -> Cluster {
     cluster
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_reply_can_carry_the_result() {
     let cluster = cluster("1m");
@@ -103,6 +104,7 @@ fn warm_process_keeps_its_jobs_separate() {
     assert_eq!(run(&cluster, "unaware", "").job["status"], "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn warm_process_exits_on_reload_lease_loss_or_crash() {
     let mut cluster = cluster("4s");

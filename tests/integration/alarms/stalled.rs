@@ -1,5 +1,7 @@
 //! Schedules that do not run are reported without any alarm key.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use super::{declare, run, run_ok};

@@ -1,5 +1,7 @@
 //! `stint dev` with a custom actions file.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};

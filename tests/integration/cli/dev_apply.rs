@@ -113,6 +113,7 @@ fn only_valid_saves_replace_the_running_version() {
     dev.next(" bb done ");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_restart_prunes_only_the_files_declarations() {
     let temporary = tempfile::tempdir().expect("no temp dir");
@@ -131,6 +132,7 @@ fn a_restart_prunes_only_the_files_declarations() {
     assert!(!declared.contains("previous"), "{declared}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_directory_is_watched_with_its_calendar_files() {
     let temporary = tempfile::tempdir().expect("no temp dir");
@@ -148,6 +150,7 @@ fn a_directory_is_watched_with_its_calendar_files() {
     dev.next(" added done ");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn jobs_cannot_flood_or_control_the_terminal() {
     let temporary = tempfile::tempdir().expect("no temp dir");
@@ -175,6 +178,7 @@ fn jobs_cannot_flood_or_control_the_terminal() {
     assert!(counted > 0, "all jobs were printed");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_path_that_cannot_be_watched_is_a_usage_error() {
     for path in ["/nonexistent/jobs.toml", "-", "/dev/null"] {

@@ -1,5 +1,7 @@
 //! The grouped help, and completions in a real shell.
 
+#![cfg(all_tests)]
+
 use std::process::Command;
 
 use crate::integration::setup::site::{Site, finish};

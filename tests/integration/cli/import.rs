@@ -26,6 +26,7 @@ fn a_crontab_is_tied_to_this_host_by_default() {
     assert!(anywhere.err.contains("warning: backup: Runs as the worker's user"), "{anywhere:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn each_skipped_file_of_a_directory_is_named() {
     let dir = tempfile::tempdir().expect("I/O error");
@@ -47,6 +48,7 @@ fn each_skipped_file_of_a_directory_is_named() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn drop_in_directories_are_read() {
     let dir = tempfile::tempdir().expect("I/O error");
@@ -57,6 +59,7 @@ fn drop_in_directories_are_read() {
     assert!(imported.out.contains("command = [\"/opt/new\"]"), "{imported:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn apply_warns_of_an_earlier_import_of_the_same_job() {
     let cluster = Cluster::start(&Options::one_replica());

@@ -13,6 +13,7 @@ fn with_output() -> (Cluster, String) {
     (cluster, id)
 }
 
+#[cfg(all_tests)]
 #[test]
 fn lines_have_times_only_on_request() {
     let (cluster, id) = with_output();

@@ -90,6 +90,7 @@ fn workspace_lasts_from_the_first_step_to_the_deletion() {
     wait_for("the removal", || if Path::new(&dir).exists() { Err(&dir) } else { Ok(()) });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn remote_worker_keeps_and_removes_a_workspace() {
     let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
@@ -109,6 +110,7 @@ fn remote_worker_keeps_and_removes_a_workspace() {
     wait_for("the removal", || if Path::new(&dir).exists() { Err(&dir) } else { Ok(()) });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn lost_workspace_fails_the_next_step() {
     let cluster = start(Options::one_replica(), SHARED);
@@ -121,6 +123,7 @@ fn lost_workspace_fails_the_next_step() {
     run_until(&cluster, &format!("job retry --again {run}"), "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn step_waits_for_all_ticks_of_its_date() {
     let cluster = start(Options::one_replica(), &DAILY.replace("TICKS", "0 1,23 * * MON-FRI"));
@@ -141,6 +144,7 @@ fn step_waits_for_all_ticks_of_its_date() {
     cluster.wait_for_status(0, &thursday, "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn wait_outlasts_a_failure_and_a_restart() {
     let mut cluster = start(Options::one_replica(), &DAILY.replace("TICKS", "0 1 * * *"));
@@ -160,6 +164,7 @@ fn wait_outlasts_a_failure_and_a_restart() {
     cluster.wait_for_status(0, &run, "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn days_that_wait_for_yesterday_run_in_order() {
     let file = "[actions.load]\nschedules = [{ schedule = '@daily', paused = true }]\n\
@@ -175,6 +180,7 @@ fn days_that_wait_for_yesterday_run_in_order() {
     assert_eq!(days, "2020-01-01\n2020-01-02\n2020-01-03\n");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn repaired_day_leaves_the_list_of_failures() {
     let cluster = start(Options::one_replica(), &DAILY.replace("TICKS", "0 1 * * *"));
@@ -190,6 +196,7 @@ fn repaired_day_leaves_the_list_of_failures() {
     assert_eq!((&failed[0]["id"], &failed[1]), (&other["id"], &Value::Null));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn one_step_runs_alone() {
     let file = "[actions.load.steps]\nfirst.shell = 'false'\n\

@@ -1,5 +1,7 @@
 //! Forms of commands that scripts and units depend on.
 
+#![cfg(all_tests)]
+
 use std::process::Command;
 
 use crate::support::program::under_test;

@@ -1,5 +1,7 @@
 //! Text from jobs and clients cannot control a terminal or reorder the text around it.
 
+#![cfg(all_tests)]
+
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::Child;
 

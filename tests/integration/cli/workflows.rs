@@ -113,6 +113,7 @@ fn approval_decides_which_steps_run() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn steps_are_exported_and_removed_with_their_table() {
     let cluster = start();
@@ -129,6 +130,7 @@ fn steps_are_exported_and_removed_with_their_table() {
     assert_eq!(cluster.stint_ok(&["export", "--set", "etl"]).out, "set = \"etl\"\n");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cluster_reports_a_bad_step_with_its_line() {
     let cluster = start();
@@ -157,6 +159,7 @@ fn cluster_reports_a_bad_step_with_its_line() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_step_or_item_cannot_pass_on_a_secret() {
     let cluster = start();
@@ -181,6 +184,7 @@ fn a_step_or_item_cannot_pass_on_a_secret() {
     assert_step(&cluster, &run, "stars", &["succeeded"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn status_lists_approvals_but_fails_only_for_a_deadlock() {
     let cluster = start();
@@ -207,6 +211,7 @@ fn status_lists_approvals_but_fails_only_for_a_deadlock() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_items_of_an_older_fan_out_are_on_the_first_page() {
     let cluster = start();
@@ -238,6 +243,7 @@ fn the_items_of_an_older_fan_out_are_on_the_first_page() {
     assert_eq!(page["jobs"].as_array().map(Vec::len), Some(3), "{page}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_file_is_checked_without_a_cluster() {
     for (text, code, expected) in [

@@ -1,5 +1,7 @@
 //! A new cluster starts at the newest feature level that its running members support.
 
+#![cfg(all_tests)]
+
 use crate::support::{Cluster, Options};
 
 fn assert_accepts_batch(cluster: &Cluster, i: usize) {

@@ -1,5 +1,7 @@
 //! Crons, action configs and settings are replicated and durable.
 
+#![cfg(all_tests)]
+
 use std::time::{Duration, SystemTime};
 
 use serde_json::json;

@@ -1,5 +1,7 @@
 //! The gRPC health service on the client port.
 
+#![cfg(all_tests)]
+
 use crate::support::{Cluster, Options, runtime};
 
 #[test]

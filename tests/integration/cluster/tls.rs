@@ -54,6 +54,7 @@ fn tls_works_with_http_grpc_and_the_cli() {
 }
 
 /// The CLI must fail at once on errors that waiting cannot fix. The timeout is longer than any test may take.
+#[cfg(all_tests)]
 #[test]
 fn cli_explains_tls_misconfiguration() {
     let cluster = Cluster::start(&options(1));
@@ -80,6 +81,7 @@ fn cli_explains_tls_misconfiguration() {
     assert!(run.err.contains("http://"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cli_accepts_the_self_signed_certificate_that_ca_names() {
     let mut cluster = Cluster::prepare(&options(1));
@@ -103,6 +105,7 @@ fn cli_accepts_the_self_signed_certificate_that_ca_names() {
     assert!(run.err.contains("not signed by"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cli_accepts_ecdsa_with_sha_512() {
     let mut cluster = Cluster::prepare(&options(1));
@@ -121,6 +124,7 @@ fn cli_accepts_ecdsa_with_sha_512() {
 }
 
 /// Tries a bundle of an old CA and the signing CA, in the forms that `cat` and editors produce.
+#[cfg(all_tests)]
 #[test]
 fn concatenated_ca_bundles_are_read_completely() {
     let cluster = Cluster::prepare(&options(1));
@@ -150,6 +154,7 @@ fn concatenated_ca_bundles_are_read_completely() {
     assert!(run.code == Some(2) && run.err.contains("lacks its BEGIN or END"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn certificates_reload_unless_they_are_invalid() {
     let cluster = Cluster::start(&options(1));
@@ -182,6 +187,7 @@ fn certificates_reload_unless_they_are_invalid() {
     wait_for_new(&second);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn removing_a_ca_closes_its_connections() {
     let cluster = Cluster::start(&options(3));
@@ -242,6 +248,7 @@ fn removing_a_ca_closes_its_connections() {
     cluster.wait_until_healthy();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn expiring_certificate_is_reported_until_renewed() {
     let mut cluster = Cluster::prepare(&options(1));
@@ -270,6 +277,7 @@ fn expiring_certificate_is_reported_until_renewed() {
 }
 
 /// Replica 3 has a certificate from an unknown CA. It trusts either only that CA, or the cluster's CA too.
+#[cfg(all_tests)]
 #[test]
 fn peer_with_an_unknown_ca_is_rejected_with_a_reason() {
     for (trusts_cluster_ca, outsider_error, member_error) in [
@@ -300,6 +308,7 @@ fn start_third_last(cluster: &mut Cluster) {
     cluster.spawn(2);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn peer_without_a_certificate_is_rejected_with_a_reason() {
     let mut cluster = Cluster::prepare(&options(3));

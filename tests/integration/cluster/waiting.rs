@@ -1,5 +1,7 @@
 //! The client waits for jobs across the loss of its replica.
 
+#![cfg(all_tests)]
+
 use stint_client::Client;
 
 use crate::support::{Cluster, Options, runtime};

@@ -1,5 +1,7 @@
 //! Calendars from iCalendar files: event names in the differences, and the horizon of endless rules.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use jiff::tz::Offset;

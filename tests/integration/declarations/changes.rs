@@ -37,6 +37,7 @@ fn run(cluster: &Cluster, action: &str, status: &str) -> Value {
     cluster.wait_for_status(0, &cluster.submit(0, &json!({"action": action}).to_string()), status)
 }
 
+#[cfg(all_tests)]
 #[test]
 fn apply_names_what_still_differs() {
     let cluster = cluster_with(DUMP);
@@ -52,6 +53,7 @@ fn apply_names_what_still_differs() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_prune_says_what_it_forgets() {
     let planned = cluster_with_periods()
@@ -81,6 +83,7 @@ fn a_schedule_survives_a_rename_and_its_rollback() {
     assert_intact("dump", "");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_old_name_is_accepted_while_the_key_is_there() {
     let cluster = cluster_with(DUMP);
@@ -94,6 +97,7 @@ fn the_old_name_is_accepted_while_the_key_is_there() {
     assert_eq!(cluster.post(0, "/api/v0/jobs", r#"{"action":"dump"}"#).unwrap().status, 404);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_failed_run_is_resumed_under_its_new_name() {
     let steps =
@@ -106,6 +110,7 @@ fn a_failed_run_is_resumed_under_its_new_name() {
     assert_eq!(cluster.list(0, "action=load.a").unwrap().len(), 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_wait_accepts_a_success_from_before_the_rename() {
     let cluster = cluster_with("actions.dump.shell = 'true'");
@@ -118,6 +123,7 @@ fn a_wait_accepts_a_success_from_before_the_rename() {
     run_for_day("load");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_failure_can_be_traced_to_its_revision() {
     let mut cluster = cluster_with(DUMP);

@@ -1,5 +1,7 @@
 //! Name conflicts between declaration sets: `--take-over`, and `exclusive = false`.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use crate::support::program::CommandOutput;

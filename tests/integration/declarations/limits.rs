@@ -1,5 +1,7 @@
 //! Declarations that exceed a limit are rejected, even in a dry run, and cannot exhaust a replica's memory.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use serde_json::json;

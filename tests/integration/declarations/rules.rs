@@ -1,6 +1,8 @@
 //! Notifiers, limits and alarms in declaration files: across sets, in exports and during a confirmation
 //! prompt.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 

@@ -1,5 +1,7 @@
 //! The retry of a parent runs only those children whose work is undone.
 
+#![cfg(all_tests)]
+
 use super::Shop;
 
 /// `charge` fails for eve until the outage ends. `once` fails the second time that it runs.

@@ -1,5 +1,7 @@
 //! After `stint apply`, the cluster does what the file says, or the command has failed.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::Shop;

@@ -1,5 +1,7 @@
 //! Seeded sequences of operations, judged by a ledger that the jobs write.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeMap;
 use std::fs;
 

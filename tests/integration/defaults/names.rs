@@ -1,5 +1,7 @@
 //! A name that comes back brings none of the past of its earlier holder.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::Shop;

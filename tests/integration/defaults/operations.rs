@@ -1,5 +1,7 @@
 //! Planned operations repeat no job, and a broken cluster says so.
 
+#![cfg(all_tests)]
+
 use std::{fs, thread};
 
 use serde_json::json;

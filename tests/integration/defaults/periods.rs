@@ -1,5 +1,7 @@
 //! Each date of a schedule has one job, and a wait for a step sees all ticks.
 
+#![cfg(all_tests)]
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::Shop;

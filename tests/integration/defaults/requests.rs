@@ -37,6 +37,7 @@ fn an_option_that_would_be_ignored_is_refused() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_list_runs_again_unless_it_has_a_key() {
     let shop = Shop::open("actions.a.shell = 'echo a >> DIR/ledger'");

@@ -1,5 +1,7 @@
 //! Every retry runs only the work that is undone, in its original order.
 
+#![cfg(all_tests)]
+
 use super::Shop;
 
 const JOBS: &str = r#"

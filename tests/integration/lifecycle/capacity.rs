@@ -1,5 +1,7 @@
 //! Changing a worker's capacity while jobs use it.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::{attempt_outcomes, worker};

@@ -78,6 +78,7 @@ fn parent_waits_for_children_without_holding_capacity() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn failure_propagates_between_parent_and_children() {
     let options = Options {
@@ -103,6 +104,7 @@ fn failure_propagates_between_parent_and_children() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn canceling_a_parent_cancels_its_descendants_first() {
     let options = Options { capacity: "{ scan = 1 }", actions: actions(""), ..Options::default() };
@@ -119,6 +121,7 @@ fn canceling_a_parent_cancels_its_descendants_first() {
     cluster.assert_post(0, &format!("/api/v0/jobs/{id}/cancel"), "", 409);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn parent_and_children_survive_a_leader_kill() {
     let options = Options { capacity: "{ scan = 1 }", actions: actions(""), ..Options::default() };
@@ -135,6 +138,7 @@ fn parent_and_children_survive_a_leader_kill() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn next_attempt_reuses_the_existing_children() {
     let options = Options {

@@ -9,6 +9,7 @@ fn sleeper(seconds: &str) -> String {
     format!(r#"{{"action":"sleeper","parameters":{{"SECONDS":"{seconds}"}}}}"#)
 }
 
+#[cfg(all_tests)]
 #[test]
 fn drain_persists_across_a_worker_restart() {
     let mut cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
@@ -48,6 +49,7 @@ fn drain_persists_across_a_worker_restart() {
     assert_eq!(response.expect("request failed").status, 400);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });

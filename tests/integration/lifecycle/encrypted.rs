@@ -1,6 +1,8 @@
 //! Child jobs on a cluster with TLS and tokens. The CLI inside a job needs only the environment that the
 //! worker provides.
 
+#![cfg(all_tests)]
+
 use super::{attempt_outcomes, output_lines};
 use crate::support::program::STINT;
 use crate::support::{Cluster, Options};

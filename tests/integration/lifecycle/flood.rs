@@ -3,6 +3,8 @@
 //! Submissions must continue while the job prints 20,000 lines a second. `.ci/proof flood` runs this in a
 //! `dist` build, and needs an idle machine.
 
+#![cfg(all_tests)]
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};

@@ -34,6 +34,7 @@ fn a_failed_follow_up_does_not_rerun_its_submitter() {
     assert_eq!(only_job(&cluster, "noop")["parentID"], job["id"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_retry_finds_the_follow_up_of_the_failed_job() {
     let cluster = cluster("submits = ['noop']");
@@ -46,6 +47,7 @@ fn a_retry_finds_the_follow_up_of_the_failed_job() {
     assert_eq!(only_job(&cluster, "noop")["status"], "waiting");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn submits_grants_nothing_else() {
     let cluster = cluster("submits = ['noop']");
@@ -60,6 +62,7 @@ fn submits_grants_nothing_else() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_never_uses_a_saved_login() {
     let cluster = cluster("");
@@ -71,6 +74,7 @@ fn a_job_never_uses_a_saved_login() {
     assert_eq!(cluster.list(0, "action=noop"), Ok(Vec::new()));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn invalid_lists_are_rejected() {
     let cluster = cluster("");

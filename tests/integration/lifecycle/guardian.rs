@@ -1,5 +1,7 @@
 //! The guardian process of a real replica's runs.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use super::output_lines;

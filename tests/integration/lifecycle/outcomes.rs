@@ -56,6 +56,7 @@ fn each_end_is_recorded_with_its_cause() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cancel_is_idempotent_in_every_job_state() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
@@ -98,6 +99,7 @@ fn cancel_is_idempotent_in_every_job_state() {
     assert_eq!(super::output_lines(&cluster, 2, &id), Vec::<String>::new());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn accepted_cancel_survives_a_leader_kill() {
     let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });

@@ -1,5 +1,7 @@
 //! Races cancel and delete against the end of a job, and checks that the resulting record is valid.
 
+#![cfg(all_tests)]
+
 use std::thread;
 use std::time::Duration;
 

@@ -18,6 +18,7 @@ fn job(script: &str) -> Value {
     json!({"action": "script", "parameters": {"script": format!("exec > $STINT_RESULT; {script}")}})
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_can_fail_without_a_retry() {
     let cluster = declared(ACTIONS);
@@ -39,6 +40,7 @@ fn a_job_can_fail_without_a_retry() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn only_a_valid_directive_of_a_failure_counts() {
     let cluster = declared(ACTIONS);
@@ -48,6 +50,7 @@ fn only_a_valid_directive_of_a_failure_counts() {
     assert!(output(&cluster, &failed).contains("a duration such as 30s"), "{failed}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn finished_work_is_not_repeated_for_its_result() {
     let job = finished(&declared(ACTIONS), &job("seq 20000"));
@@ -66,6 +69,7 @@ fn a_job_names_the_delay_of_its_retry() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_snooze_uses_no_retry() {
     let script = "[ $STINT_ATTEMPT = 11 ] || { echo ::stint-snooze $((STINT_ATTEMPT % 2))0ms; echo why; exit 1; }";
@@ -77,6 +81,7 @@ fn a_snooze_uses_no_retry() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_snooze_survives_a_restart() {
     let mut cluster = declared(ACTIONS);

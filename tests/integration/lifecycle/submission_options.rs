@@ -1,5 +1,7 @@
 //! `delay`, `uniqueUntil` and the trace context of a submission.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::{declared, finished, ms_between, output};

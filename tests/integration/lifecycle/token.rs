@@ -82,6 +82,7 @@ fn run_token_is_limited_to_its_descendants() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn run_token_expires_with_its_run() {
     let dir = tempfile::tempdir().expect("no temp dir");
@@ -114,6 +115,7 @@ fn run_token_expires_with_its_run() {
     cluster.kill(frozen);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn run_token_reveals_nothing_about_other_jobs() {
     let dir = tempfile::tempdir().expect("no temp dir");

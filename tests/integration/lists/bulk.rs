@@ -20,6 +20,7 @@ fn ids_of(jobs: &[Value], name: &str) -> BTreeSet<String> {
     jobs.iter().map(|job| job[name].as_str().expect("no ID").to_owned()).collect()
 }
 
+#[cfg(all_tests)]
 #[test]
 fn bulk_operations_apply_once_across_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());

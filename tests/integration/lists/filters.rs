@@ -1,5 +1,7 @@
 //! Compares filtered lists with a naive scan of all jobs.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};

@@ -1,5 +1,7 @@
 //! When an invitation is valid and when it is rejected.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use crate::support::records::parse_time;

@@ -51,6 +51,7 @@ fn removed_replica_is_replaced_and_cannot_return() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn wiped_replica_stops_with_instructions() {
     let mut cluster = Cluster::start(&Options::default());

@@ -1,5 +1,7 @@
 //! A cluster grows and shrinks while jobs are submitted and run.
 
+#![cfg(all_tests)]
+
 use std::time::Duration;
 
 use crate::support::load::{Clients, Load};

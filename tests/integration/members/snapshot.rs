@@ -3,6 +3,8 @@
 //! The history has 2 GiB, which needs 10 GiB of disk. `STINT_SNAPSHOT_MIB=512` makes it smaller, and
 //! `STINT_SNAPSHOT_JOB_KIB=250` makes its jobs larger.
 
+#![cfg(all_tests)]
+
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;

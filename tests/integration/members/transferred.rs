@@ -1,5 +1,7 @@
 //! Transferring leadership to a named replica.
 
+#![cfg(all_tests)]
+
 use crate::support::program::stint;
 use crate::support::{Cluster, Options};
 

@@ -1,5 +1,7 @@
 //! Alarms that another worker or run must not hide, and compatibility with healthchecks.io clients.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::process::Command;
 

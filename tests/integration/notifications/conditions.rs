@@ -1,5 +1,7 @@
 //! `[cluster]`: alerts about replicas, workers, certificates and the quorum, and the heartbeat.
 
+#![cfg(all_tests)]
+
 use std::time::Duration;
 
 use super::servers::Receiver;

@@ -1,5 +1,7 @@
 //! Which delivery failures are retried, and on which worker.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;

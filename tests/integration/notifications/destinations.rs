@@ -1,5 +1,7 @@
 //! Destinations with rate limits and size limits, and those that report an error with status 200.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeSet;
 
 use super::servers::Receiver;

@@ -4,6 +4,8 @@
 //! only one replica sends, and it is never killed: when it leads, it first transfers leadership to the
 //! victim. With `STINT_SENDERS=all`, every replica sends and any may be killed.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};

@@ -1,6 +1,8 @@
 //! Mail to a real server is encrypted as configured or not sent at all, and is retried while the server is
 //! down.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::servers::{MailServer, PASSWORD};

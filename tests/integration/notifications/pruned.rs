@@ -46,6 +46,7 @@ fn prune_and_restart(cluster: &mut Cluster, text: &str) -> Vec<Value> {
     response["differences"].as_array().expect("differences").clone()
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_renamed_action_keeps_max_running() {
     let mut cluster = cluster(&[WORKER]);
@@ -87,6 +88,7 @@ fn a_renamed_action_still_counts_for_a_shared_limit() {
     assert!(peak <= 4, "{peak} ran at once");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn failures_of_a_pruned_set_are_reported() {
     let mut cluster = cluster(&[WORKER]);

@@ -22,6 +22,7 @@ fn open_incidents(pager: &Receiver) -> BTreeSet<String> {
     open
 }
 
+#[cfg(all_tests)]
 #[test]
 fn every_schedule_in_a_storm_opens_and_resolves_its_incident() {
     let cluster = cluster(&["declared_actions = true"]);

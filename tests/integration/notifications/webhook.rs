@@ -87,6 +87,7 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     assert_eq!(receiver.requests(4)[3].body["title"], "hang is slow");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn failed_run_is_reported_with_its_step_and_how_to_resume_it() {
     let cluster = cluster(&["declared_actions = true"]);
@@ -105,6 +106,7 @@ fn failed_run_is_reported_with_its_step_and_how_to_resume_it() {
     assert_eq!(message["retry"], format!("stint job resume {run}"));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn restricted_worker_sends_only_to_allowed_hosts() {
     let (allowed, other) = (Receiver::start(0), Receiver::start(0));
@@ -133,6 +135,7 @@ fn restricted_worker_sends_only_to_allowed_hosts() {
     assert!(other.requests(0).is_empty());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn processes_and_clients_get_reasons_in_words() {
     let cluster = cluster(&["declared_actions = true"]);

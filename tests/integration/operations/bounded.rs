@@ -1,5 +1,7 @@
 //! Memory and the log stay bounded while large entries keep coming.
 
+#![cfg(all_tests)]
+
 use crate::support::disk::Disk;
 use crate::support::memory::anonymous_kib;
 use crate::support::{Cluster, Options, wait_for};

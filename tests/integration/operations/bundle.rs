@@ -150,6 +150,7 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
     assert!(files["SUMMARY.txt"].contains("admin"), "{}", files["SUMMARY.txt"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn bundle_fails_with_advice_if_no_replica_responds() {
     let cluster = Cluster::prepare(&Options::one_replica());

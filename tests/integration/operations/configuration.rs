@@ -41,6 +41,7 @@ fn file_environment_and_flags_are_layered() {
     assert!(log.lines().count() > 0 && log.lines().all(|line| line.starts_with('{')), "{log}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn invalid_setting_is_reported_with_its_source() {
     let cluster = Cluster::prepare(&Options { replicas: 2, ..Options::default() });
@@ -57,6 +58,7 @@ fn invalid_setting_is_reported_with_its_source() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn check_rejects_unusable_actions_but_serve_starts() {
     let actions = "[actions.who]\ncommand = [\"/usr/bin/id\"]\nuser = \"nosuchuser\"\n";
@@ -78,6 +80,7 @@ fn check_rejects_unusable_actions_but_serve_starts() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn check_detects_what_would_fail_at_startup() {
     let cluster = Cluster::prepare(&Options { replicas: 2, tls: true, ..Options::default() });
@@ -111,6 +114,7 @@ fn check_detects_what_would_fail_at_startup() {
     assert!(err.contains("not-there.pem"), "{err}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn job_of_a_local_action_waits_until_the_worker_can_run_it() {
     let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();

@@ -1,6 +1,8 @@
 //! A replica or worker can start with each configuration in deploy/, given the environment that its
 //! deployment sets.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::process::{Command, Stdio};
 

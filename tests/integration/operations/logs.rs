@@ -1,5 +1,7 @@
 //! A replica's log in text and JSON format.
 
+#![cfg(all_tests)]
+
 use serde_json::Value;
 
 use crate::support::{Cluster, Options, wait_for};

@@ -79,6 +79,7 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     cluster.post_until(0, "/api/v0/jobs", small, 202);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_batch_is_accepted_if_its_defaults_fit_in_memory() {
     let mut cluster = Cluster::prepare(&Options::default());

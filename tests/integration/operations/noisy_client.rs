@@ -2,6 +2,8 @@
 //!
 //! `.ci/proof noisy-client` runs this in a `dist` build, and needs an idle machine.
 
+#![cfg(all_tests)]
+
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};

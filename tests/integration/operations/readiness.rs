@@ -1,5 +1,7 @@
 //! `/readyz` reports whether a replica can serve, and why not.
 
+#![cfg(all_tests)]
+
 use crate::support::program::stint;
 use crate::support::{Cluster, Options, wait_for};
 

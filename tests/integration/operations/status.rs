@@ -48,6 +48,7 @@ fn status_shows_each_replica_and_its_problems() {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn blocked_work_causes_warnings_on_both_protocols() {
     let options = Options {
@@ -94,6 +95,7 @@ fn blocked_work_causes_warnings_on_both_protocols() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn cron_without_a_worker_for_its_action_causes_a_warning() {
     let action = "[actions.report]\ncommand = [\"true\"]\n";

@@ -81,6 +81,7 @@ fn systemd_gets_ready_watchdog_and_stopping() {
     systemd.wait_for_message("STOPPING=1");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn watchdog_messages_stop_while_the_replica_hangs() {
     let cluster = Cluster::prepare(&Options::one_replica());

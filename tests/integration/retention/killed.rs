@@ -1,5 +1,7 @@
 //! Kills replicas in the middle of a compaction.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use crate::support::{Cluster, Options, wait_for};

@@ -1,5 +1,7 @@
 //! Removed jobs are gone on every replica, and kept jobs are intact.
 
+#![cfg(all_tests)]
+
 use crate::support::{Cluster, Options, wait_for};
 
 use super::{ACTIONS, agreed_jobs, compact, is_on_disk, settings};

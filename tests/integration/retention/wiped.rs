@@ -1,5 +1,7 @@
 //! A replica that joins with an empty disk after a compaction.
 
+#![cfg(all_tests)]
+
 use serde_json::Value;
 
 use crate::support::{Cluster, Options, wait_for};

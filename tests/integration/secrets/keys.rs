@@ -20,6 +20,7 @@ pub(super) fn wait_for_one_key(cluster: &Cluster, i: usize) -> String {
     })
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_key_outlives_the_replica_that_created_it() {
     let options = Options { tls: true, ..options() };
@@ -34,6 +35,7 @@ fn the_key_outlives_the_replica_that_created_it() {
     assert_shows(&cluster, &submit(&cluster, "show"), VALUE);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_replica_that_missed_a_rotation_gets_the_new_key() {
     let mut cluster = start(&Options { replicas: 3, ..options() });
@@ -49,6 +51,7 @@ fn a_replica_that_missed_a_rotation_gets_the_new_key() {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_lost_key_is_given_up_only_on_request() {
     let mut cluster = start(&options());
@@ -94,6 +97,7 @@ fn job_with_unreachable_key() -> (Cluster, String) {
     (cluster, id)
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_waits_for_the_replica_that_has_the_key() {
     let (mut cluster, job) = job_with_unreachable_key();
@@ -101,6 +105,7 @@ fn a_job_waits_for_the_replica_that_has_the_key() {
     assert_shows(&cluster, &job, VALUE);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_fails_once_the_last_holder_of_the_key_is_removed() {
     let (cluster, job) = job_with_unreachable_key();
@@ -108,6 +113,7 @@ fn a_job_fails_once_the_last_holder_of_the_key_is_removed() {
     super::wait_for_finish(&cluster, &job).assert_failed("no replica has the key");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_that_waits_for_the_key_can_be_canceled() {
     let (cluster, job) = job_with_unreachable_key();
@@ -145,6 +151,7 @@ fn prepare_restore(cluster: &mut Cluster) {
     cluster.replicas[0].data_dir = dir;
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_restore_with_the_recovery_key_keeps_the_values() {
     let mut cluster = backed_up();
@@ -167,6 +174,7 @@ fn a_restore_with_the_recovery_key_keeps_the_values() {
     assert_shows(&cluster, &submit(&cluster, "show"), VALUE);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_restore_without_the_key_lists_the_secrets() {
     let mut cluster = backed_up();

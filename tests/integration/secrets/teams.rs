@@ -1,5 +1,7 @@
 //! The secret commands on a cluster that teams share.
 
+#![cfg(all_tests)]
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 

@@ -37,6 +37,7 @@ fn workers_and_contexts_follow_a_rolling_change() {
     site.run_job();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn readdress_recovers_when_all_addresses_change() {
     let mut site = Site::on_loopback();
@@ -66,6 +67,7 @@ fn readdress_recovers_when_all_addresses_change() {
     site.run_job();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_repair_records_the_configured_address() {
     let mut site = Site::on_loopback();
@@ -97,6 +99,7 @@ fn a_repair_records_the_configured_address() {
     stint(&site, 0, &["job", "get", &job]).succeeds();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_certificate_still_covers_the_previous_host() {
     let mut site = Site::on_loopback();
@@ -111,6 +114,7 @@ fn the_certificate_still_covers_the_previous_host() {
     site.wait_until_ready(0);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn config_check_names_an_edit_that_has_no_effect() {
     let site = Site::on_loopback();
@@ -123,6 +127,7 @@ fn config_check_names_an_edit_that_has_no_effect() {
     assert!(check().contains(&note), "{}", check());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn only_one_copy_of_a_moved_replica_runs() {
     const COPY: usize = 4;
@@ -144,6 +149,7 @@ fn only_one_copy_of_a_moved_replica_runs() {
     site.wait_until_ready(2);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_blocked_peer_port_is_named() {
     let mut site = Site::on_loopback();
@@ -158,6 +164,7 @@ fn a_blocked_peer_port_is_named() {
     wait_for_issue(&site, &format!("cannot connect to its peer port {}:7500", site.ip(2)));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn readdress_changes_only_valid_addresses() {
     let site = Site::on_loopback();

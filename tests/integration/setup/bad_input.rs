@@ -1,5 +1,7 @@
 //! A setup command with bad input names the cause and the fix, and changes nothing.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::net::TcpListener;
 

@@ -28,6 +28,7 @@ pub(super) fn assert_fails(run: &CommandOutput, text: &str) {
     assert!(run.code != Some(0) && run.err.contains(text), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_context_replaces_the_cluster_options() {
     let mut site = Site::on_loopback();

@@ -3,6 +3,8 @@
 //! `STINT_CERTIFICATES_SECONDS` sets the duration (default 120). Only remote workers run jobs, because
 //! killing a replica ends the leases of its own worker.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, Instant};

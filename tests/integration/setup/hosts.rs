@@ -1,5 +1,7 @@
 //! Setup on separate hosts, each with its own network namespace and clock.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::time::Instant;

@@ -1,5 +1,7 @@
 //! The command line of a user who has not logged in.
 
+#![cfg(all_tests)]
+
 use std::time::Instant;
 
 use super::contexts::{LAPTOP, assert_fails, run};

@@ -1,5 +1,7 @@
 //! Replacing, removing and rolling back the replicas of a cluster with managed certificates.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::net::TcpListener;
 use std::process::Command;

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::site::{Site, finish};
 use crate::support::{text, wait_for};
 
+#[cfg(all_tests)]
 #[test]
 fn an_empty_replica_waits_until_it_is_safe() {
     let mut site = Site::on_loopback();
@@ -35,6 +36,7 @@ fn an_empty_replica_waits_until_it_is_safe() {
     site.admin(&["job", "get", &job]).succeeds();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_unlisted_replica_finishes_its_jobs() {
     let mut site = Site::on_loopback();
@@ -85,6 +87,7 @@ fn an_existing_cluster_adopts_a_list() {
     site.admin(&["job", "get", &job]).succeeds();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_new_admin_token_replaces_the_previous_one() {
     let mut site = Site::on_loopback();
@@ -98,6 +101,7 @@ fn a_new_admin_token_replaces_the_previous_one() {
     site.wait_for_one_token();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn only_the_backup_job_reaches_restore_from() {
     let mut site = Site::on_loopback();
@@ -114,6 +118,7 @@ fn only_the_backup_job_reaches_restore_from() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_outdated_file_revives_no_admin_token() {
     let mut site = Site::on_loopback();
@@ -140,6 +145,7 @@ fn an_outdated_file_revives_no_admin_token() {
     site.wait_for_one_token();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_token_that_was_revoked_by_hand_stays_revoked() {
     let mut site = Site::on_loopback();
@@ -177,6 +183,7 @@ fn a_token_that_was_revoked_by_hand_stays_revoked() {
     assert_ne!(site.admin(&["token", "list"]).code, Some(0));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_outdated_file_revives_no_recovery_key() {
     let mut site = Site::on_loopback();
@@ -197,6 +204,7 @@ fn an_outdated_file_revives_no_recovery_key() {
     site.wait_for_status(&format!("recovery_key_file on {}:7500 cannot unlock", site.ip(0)));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_outdated_file_revives_no_cluster_secret() {
     let mut site = Site::on_loopback();
@@ -215,6 +223,7 @@ fn an_outdated_file_revives_no_cluster_secret() {
     site.wait_for_log(1, "shares no line");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn join_if_needed_refuses_another_cluster() {
     let mut site = Site::on_loopback();

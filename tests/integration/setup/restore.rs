@@ -16,6 +16,7 @@ disconnect_timeout = "1h"
 shell = 'if [ -e PID ]; then ! kill -0 "$(cat PID)"; else echo $$ > PID.new; mv PID.new PID; exec sleep 600; fi'
 "#;
 
+#[cfg(all_tests)]
 #[test]
 fn workers_are_readmitted_after_their_runs_end() {
     let mut site = Site::on_loopback();
@@ -67,6 +68,7 @@ fn workers_are_readmitted_after_their_runs_end() {
     wait_for_status(&site, &late, "running");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_managed_cluster_restores_its_secrets() {
     let mut site = Site::on_loopback();
@@ -90,6 +92,7 @@ fn a_managed_cluster_restores_its_secrets() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_restore_on_a_new_address_advises_readdress() {
     let mut site = Site::on_loopback();
@@ -106,6 +109,7 @@ fn a_restore_on_a_new_address_advises_readdress() {
     assert!(!printed.contains("log in again"), "{printed}");
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root"]
 fn root_restores_its_own_file_for_the_service_user() {

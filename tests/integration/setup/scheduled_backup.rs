@@ -90,6 +90,7 @@ fn one_backup_with_its_key_replaces_all_hosts() {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_backup_tied_to_a_host_resumes_after_a_restore() {
     let mut site = Site::on_loopback();
@@ -108,6 +109,7 @@ fn a_backup_tied_to_a_host_resumes_after_a_restore() {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn following_a_waiting_backup_prints_the_reason() {
     let mut site = Site::on_loopback();
@@ -121,6 +123,7 @@ fn following_a_waiting_backup_prints_the_reason() {
     assert_eq!(followed.err.matches("\"cluster.backup\" is paused").count(), 1, "{followed:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn incomplete_options_are_usage_errors() {
     for options in [
@@ -136,6 +139,7 @@ fn incomplete_options_are_usage_errors() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn only_the_clusters_oldest_backups_are_removed() {
     let mut site = Site::on_loopback();
@@ -161,6 +165,7 @@ fn only_the_clusters_oldest_backups_are_removed() {
     );
 }
 
+#[cfg(all_tests)]
 #[test]
 fn each_backup_problem_is_a_cluster_alert() {
     let mut site = Site::on_loopback();
@@ -193,6 +198,7 @@ fn each_backup_problem_is_a_cluster_alert() {
     assert!(site.admin(&["status"]).out.contains("deleted"));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn only_the_declared_backup_may_download() {
     let mut site = Site::on_loopback();

@@ -10,6 +10,7 @@ use crate::support::{text, wait_for};
 
 const STANDBY: usize = 3;
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs root and iproute2; run by .ci/run"]
 fn a_standby_continues_after_the_loss_of_the_site() {
@@ -87,6 +88,7 @@ fn a_standby_that_has_just_joined_keeps_the_secrets() {
     site.admin(&["job", "submit", "use", "--wait"]).succeeds();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn new_hosts_join_instead_of_restoring_the_backup() {
     let mut site = Site::on_loopback();
@@ -105,6 +107,7 @@ fn new_hosts_join_instead_of_restoring_the_backup() {
     site.admin(&["job", "get", &job]).succeeds();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_replica_leaves_after_its_successor_has_the_output() {
     let mut site = Site::on_loopback();
@@ -128,6 +131,7 @@ fn a_replica_leaves_after_its_successor_has_the_output() {
     assert_eq!(summary["linesMissing"], 0, "{summary}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_hold_of_a_restore_is_listed_as_maintenance() {
     let mut site = Site::on_loopback();
@@ -162,6 +166,7 @@ fn the_hold_of_a_restore_is_listed_as_maintenance() {
     assert_eq!(list(), json!([before[1]]));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_automatic_restore_holds_the_old_jobs_until_they_are_dismissed() {
     let mut site = Site::on_loopback();

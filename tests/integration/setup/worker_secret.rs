@@ -1,5 +1,7 @@
 //! Workers that join with the worker secret, their readiness, and the other keys that the Helm chart uses.
 
+#![cfg(all_tests)]
+
 use std::net::{TcpListener, TcpStream};
 use std::{fs, io, thread};
 

@@ -12,6 +12,7 @@ fn from_recipe(heading: &str) -> Site {
     Site::start(1, &keys.join("\n"))
 }
 
+#[cfg(all_tests)]
 #[test]
 fn entra_id() {
     let site = from_recipe("Entra ID");
@@ -44,6 +45,7 @@ fn keycloak() {
     site.assert_outcome(merged(json!({"forged": true}), &answers(json!({}))), "ignored: Signature");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn ad_fs() {
     let site = from_recipe("AD FS");
@@ -62,6 +64,7 @@ fn ad_fs() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn zitadel() {
     let site = from_recipe("Zitadel");
@@ -77,6 +80,7 @@ fn zitadel() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn google() {
     let site = from_recipe("Google");

@@ -53,6 +53,7 @@ fn a_file_cannot_reach_beyond_its_team() {
     assert_eq!(cluster.stint_ok(&["export"]).out, before);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn commands_stay_within_the_users_of_their_team() {
     let cluster = cluster();
@@ -79,6 +80,7 @@ fn commands_stay_within_the_users_of_their_team() {
     assert_refused(&cluster.try_apply(&teams("users = ['other']"), &[]), "action task: `user`");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn history_stays_with_the_team_of_a_pruned_action() {
     let cluster = cluster();
@@ -99,6 +101,7 @@ fn history_stays_with_the_team_of_a_pruned_action() {
     assert_eq!(amber.get("/jobs").status, 403, "a new team of the same name has no tokens");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_cluster_administrator_moves_a_set_with_its_jobs() {
     let cluster = cluster();
@@ -116,6 +119,7 @@ fn a_cluster_administrator_moves_a_set_with_its_jobs() {
     assert_refused(&cluster.try_apply(&TASK.replace("mine", "other"), &[]), "--take-over");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_unknown_team_is_refused_with_an_audit_record() {
     let cluster = cluster();
@@ -134,6 +138,7 @@ fn an_unknown_team_is_refused_with_an_audit_record() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_move_warns_of_the_tokens_that_lose_an_action() {
     let cluster = cluster();
@@ -145,6 +150,7 @@ fn a_move_warns_of_the_tokens_that_lose_an_action() {
     assert_eq!(ci.post("/jobs", &json!({"action": "task"})).status, 403);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_teams_host_gets_no_backup_by_its_own_labels() {
     let cluster = cluster();

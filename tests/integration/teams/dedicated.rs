@@ -1,5 +1,7 @@
 //! The workers of a team, which run other jobs only if the action names them.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::{cluster, start_worker};

@@ -1,5 +1,7 @@
 //! An export of several sets keeps their teams, and can be applied again.
 
+#![cfg(all_tests)]
+
 use super::routes::jobs_file;
 use super::{User, assert_refused, cluster};
 use crate::support::{Cluster, Options};

@@ -1,5 +1,7 @@
 //! The jobs of teams on real workers: placement, children, notifications, keys and lists.
 
+#![cfg(all_tests)]
+
 use serde_json::{Value, json};
 
 use super::routes::jobs_file;

@@ -1,5 +1,7 @@
 //! Teams see and hold only their own work.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::routes::jobs_file;

@@ -24,6 +24,7 @@ fn run(cluster: &Cluster, action: &str, parameters: &Value) -> String {
     cluster.run_job(0, &json!({"action": action, "parameters": parameters}).to_string())
 }
 
+#[cfg(all_tests)]
 #[test]
 fn full_storage_stops_only_its_team_until_it_deletes() {
     let (mut cluster, _workers) = with_quotas("storage_bytes = '64KiB'");
@@ -82,6 +83,7 @@ fn status_shows_the_quota_that_a_refusal_names() {
     assert_refused(&admin.stint(&["team", "status", "amber"]), "no such team");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_busy_team_does_not_evict_the_history_of_another() {
     let (cluster, _workers) = with_quotas("");
@@ -108,6 +110,7 @@ fn a_busy_team_does_not_evict_the_history_of_another() {
     assert_eq!(kept("amber"), [""; 0]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_worker_receives_actions_when_their_team_admits_it() {
     let (cluster, [amber, cobalt]) = with_quotas("");
@@ -120,6 +123,7 @@ fn a_worker_receives_actions_when_their_team_admits_it() {
     assert_eq!(cluster.job(0, &run(&cluster, "cobalt", &json!({})))["workerID"], amber.id());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn full_storage_ends_retries() {
     let (cluster, _workers) = with_quotas("storage_bytes = '16KiB'");
@@ -137,6 +141,7 @@ fn full_storage_ends_retries() {
     });
 }
 
+#[cfg(all_tests)]
 #[test]
 fn full_storage_holds_a_started_workflow() {
     let (cluster, _workers) = with_quotas("storage_bytes = '1KiB'");
@@ -153,6 +158,7 @@ fn full_storage_holds_a_started_workflow() {
     cluster.wait_for_status(0, text(&held["id"]), "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn full_storage_holds_a_started_backfill() {
     let (cluster, _workers) = with_quotas("");
@@ -189,6 +195,7 @@ fn full_storage_holds_a_started_backfill() {
     wait_for_jobs(265);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_apply_retires_only_its_teams_warm_processes() {
     let cluster = cluster();
@@ -210,6 +217,7 @@ fn an_apply_retires_only_its_teams_warm_processes() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_audit_log_has_the_requests_of_teams() {
     let (cluster, _workers) = with_quotas("");
@@ -217,6 +225,7 @@ fn the_audit_log_has_the_requests_of_teams() {
     assert!(cluster.get(0, "/api/v0/audit?user=operator").unwrap().body.contains(&job));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_users_of_a_team_share_its_request_limit() {
     let mut cluster = cluster();

@@ -1,5 +1,7 @@
 //! A rename or a rollback gives no token more than it had.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::{User, assert_refused, cluster};

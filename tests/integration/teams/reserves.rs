@@ -1,5 +1,7 @@
 //! The reserves of two teams that share a worker, and their use in `stint team status`.
 
+#![cfg(all_tests)]
+
 mod disk;
 
 use std::fs;

@@ -1,5 +1,7 @@
 //! Tokens for actions and the tokens of jobs read only their own jobs, even within their team.
 
+#![cfg(all_tests)]
+
 use serde_json::{Value, json};
 
 use super::isolation::{Caller, fill};

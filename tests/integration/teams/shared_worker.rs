@@ -1,5 +1,7 @@
 //! The files that a worker creates for the jobs of teams. Only root can run these jobs.
 
+#![cfg(all_tests)]
+
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 

@@ -1,5 +1,7 @@
 //! Teams that share a worker and are bound to Unix users. Only root can run these jobs.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::{User, assert_refused, cluster, start_worker};

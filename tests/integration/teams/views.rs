@@ -1,5 +1,7 @@
 //! A team's statistics, attention list and filters do not depend on what another team has.
 
+#![cfg(all_tests)]
+
 use serde_json::{Value, json};
 
 use super::routes::jobs_file;

@@ -1,5 +1,7 @@
 //! The command line and the remote worker of the last release, with a cluster at the newest feature level.
 
+#![cfg(all_tests)]
+
 use std::path::Path;
 
 use super::last_release;

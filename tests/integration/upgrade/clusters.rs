@@ -1,6 +1,8 @@
 //! This version opens a killed cluster of each release, and its backup. Each has three replicas, a checkpoint with
 //! entries after it, and running jobs. The `record` script creates the fixtures.
 
+#![cfg(all_tests)]
+
 use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::PathBuf;

@@ -1,5 +1,7 @@
 //! Replicas and workers of the releases below the floor are refused, and their cluster moves with a full stop.
 
+#![cfg(all_tests)]
+
 use std::path::{Path, PathBuf};
 
 use stint_core::Level;

@@ -1,5 +1,7 @@
 //! Data from a later version is rejected with instructions, before anything is modified.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use crate::support::cluster::path;

@@ -1,5 +1,7 @@
 //! Idempotency keys on replicas that alternate between a released program and this one.
 
+#![cfg(all_tests)]
+
 use std::path::Path;
 
 use stint_core::Level;

@@ -62,6 +62,7 @@ fn assert_ends_as(cluster: &Cluster, id: &str, status: &str) -> FinishedJob {
     finished
 }
 
+#[cfg(all_tests)]
 #[test]
 fn prefetched_jobs_go_back_in_an_upgrade() {
     let installation = Installation::new();
@@ -76,6 +77,7 @@ fn prefetched_jobs_go_back_in_an_upgrade() {
     assert_ends_as(&cluster, &second, "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn background_processes_keep_their_terms_in_an_upgrade() {
     let installation = Installation::new();
@@ -107,6 +109,7 @@ fn background_processes_keep_their_terms_in_an_upgrade() {
     installation.wait_for("alive");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_result_from_a_reply_survives_an_upgrade() {
     let installation = Installation::new();
@@ -119,6 +122,7 @@ fn a_result_from_a_reply_survives_an_upgrade() {
     assert_eq!(assert_ends_as(&cluster, &id, "done").job["result"], "inline");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn batches_in_flight_survive_an_upgrade() {
     let installation = Installation::new();
@@ -221,6 +225,7 @@ fn a_replica_keeps_its_jobs() {
     assert_keeps_jobs(&cluster, &installation, cluster.pid(0));
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_worker_keeps_its_jobs() {
     let installation = Installation::new();
@@ -235,6 +240,7 @@ fn a_worker_keeps_its_jobs() {
     remote.stop();
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_adopted_run_keeps_its_disconnect_timeout() {
     let mut cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
@@ -254,6 +260,7 @@ fn an_adopted_run_keeps_its_disconnect_timeout() {
     assert_eq!(assert_ends_as(&cluster, &id, "done").out, ["a", "b"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn three_replicas_are_upgraded_one_after_another() {
     let cluster =
@@ -272,6 +279,7 @@ fn three_replicas_are_upgraded_one_after_another() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_bad_program_leaves_the_old_one_running() {
     let installation = Installation::new();
@@ -315,6 +323,7 @@ fn a_bad_program_leaves_the_old_one_running() {
     assert!(run.code == Some(1) && run.err.contains("does not accept upgrades"), "{run:?}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn an_upgrade_waits_for_a_webhook() {
     let installation = Installation::new();
@@ -354,6 +363,7 @@ fn wait_until_unlocked(installation: &Installation) {
     wait_for("the run to be killed", || lock.try_lock());
 }
 
+#[cfg(all_tests)]
 #[test]
 fn runs_are_fenced_if_the_new_program_hangs() {
     let installation = Installation::new();
@@ -364,6 +374,7 @@ fn runs_are_fenced_if_the_new_program_hangs() {
     assert_ne!(cluster.wait_for_status(0, &job, "done")["attempt"], 1);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn runs_are_killed_if_the_new_program_dies() {
     let installation = Installation::new();

@@ -1,6 +1,8 @@
 //! The feature level in a cluster that is upgraded from a released program: when it rises, and what the released
 //! program can no longer do afterwards.
 
+#![cfg(all_tests)]
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -25,6 +25,7 @@ fn data_and_configuration_of_each_release_open() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn backup_of_each_release_restores() {
     for release in fixtures("released") {
@@ -32,6 +33,7 @@ fn backup_of_each_release_restores() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 #[ignore = "needs libfaketime"]
 fn data_and_backups_keep_a_maintenance_until_it_ends() {

@@ -1,5 +1,7 @@
 //! Restarts all replicas one at a time under load.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::path::Path;
 use std::time::Duration;

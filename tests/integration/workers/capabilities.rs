@@ -58,6 +58,7 @@ fn output_of(cluster: &Cluster, action: &str) -> Vec<String> {
     wait_for_finish(cluster, text(&job["id"])).out
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_waits_until_its_worker_has_the_secret() {
     let cluster = small_cluster();
@@ -85,6 +86,7 @@ fn a_job_waits_until_its_worker_has_the_secret() {
     wait_for_list_text(&cluster, "dump,plain");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn wait_reason_distinguishes_rules_from_labels() {
     let cluster = small_cluster();
@@ -102,6 +104,7 @@ fn wait_reason_distinguishes_rules_from_labels() {
     submit_blocked(&cluster, "train", "has the label gpu");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn unprivileged_worker_does_not_claim_privileged_jobs() {
     let cluster = small_cluster();
@@ -119,6 +122,7 @@ fn unprivileged_worker_does_not_claim_privileged_jobs() {
     submit_blocked(&cluster, "contained", "cannot fence containers");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn pids_does_not_count_the_threads_of_the_worker() {
     let cluster = small_cluster();
@@ -127,6 +131,7 @@ fn pids_does_not_count_the_threads_of_the_worker() {
     assert_eq!(output_of(&cluster, "pipe"), ["forked"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn unprivileged_worker_ignores_cgroups_left_by_root() {
     let cluster = small_cluster();

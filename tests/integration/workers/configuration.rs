@@ -1,5 +1,7 @@
 //! A remote worker's configuration file and its systemd notifications.
 
+#![cfg(all_tests)]
+
 use std::os::unix::net::UnixDatagram;
 
 use rustix::process::Signal;

@@ -1,5 +1,7 @@
 //! A remote worker whose replica goes down.
 
+#![cfg(all_tests)]
+
 use serde_json::json;
 
 use super::submit_and_wait;

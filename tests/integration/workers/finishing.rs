@@ -1,5 +1,7 @@
 //! A planned stop or a drain repeats no work, and strands none.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use rustix::process::Signal;

@@ -4,6 +4,8 @@
 //! `STINT_FLEET_SECONDS` sets the duration (default 30) and `STINT_FLEET_SEED` the random seed. The test
 //! sends no requests during the faults, and does not depend on the cluster's speed.
 
+#![cfg(all_tests)]
+
 mod checks;
 
 use std::collections::BTreeMap;

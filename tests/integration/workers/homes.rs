@@ -45,6 +45,7 @@ fn a_home_follows_the_identity_and_not_the_name() {
     assert_eq!(visit("export", "sixth"), [""; 0], "another set has the name");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_running_job_cannot_reach_a_later_home() {
     for host in HOSTS {
@@ -64,6 +65,7 @@ fn a_running_job_cannot_reach_a_later_home() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_cannot_replace_the_path_to_its_home() {
     for host in HOSTS {
@@ -76,6 +78,7 @@ fn a_job_cannot_replace_the_path_to_its_home() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_changed_mode_above_a_home_stops_no_job() {
     let (cluster, _remote) = start(Host::Unprivileged);
@@ -84,6 +87,7 @@ fn a_changed_mode_above_a_home_stops_no_job() {
     assert_eq!(output(&cluster, "other", "cat ~/file"), ["kept"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_warm_process_survives_the_deletion_of_its_home() {
     let warm = r#"[actions.warm]
@@ -107,6 +111,7 @@ fn a_warm_process_survives_the_deletion_of_its_home() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_large_result_reaches_only_related_actions() {
     let actions = format!(

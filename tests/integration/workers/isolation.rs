@@ -79,6 +79,7 @@ fn a_job_cannot_reach_its_workers_files_or_memory() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_job_cannot_read_the_invitation_in_the_arguments() {
     let (cluster, remote) = start(Host::Unprivileged);
@@ -87,6 +88,7 @@ fn a_job_cannot_read_the_invitation_in_the_arguments() {
     assert!(arguments.contains("worker run") && !arguments.contains("invit"), "{arguments}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn standard_input_keeps_its_path_in_later_runs() {
     for host in HOSTS {
@@ -101,6 +103,7 @@ fn standard_input_keeps_its_path_in_later_runs() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_careless_script_cannot_destroy_a_worker() {
     for host in HOSTS {
@@ -119,6 +122,7 @@ fn a_careless_script_cannot_destroy_a_worker() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_replaced_file_is_hidden_from_later_jobs() {
     for host in HOSTS {
@@ -136,6 +140,7 @@ fn a_replaced_file_is_hidden_from_later_jobs() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn each_action_has_a_home_of_its_own() {
     for host in HOSTS {
@@ -147,6 +152,7 @@ fn each_action_has_a_home_of_its_own() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_warm_process_reaches_only_its_own_workspace() {
     let workflow = r#"
@@ -179,6 +185,7 @@ fn a_warm_process_reaches_only_its_own_workspace() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn replicas_on_one_host_hide_each_others_files() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, tls: true, ..Options::default() });
@@ -191,6 +198,7 @@ fn replicas_on_one_host_hide_each_others_files() {
     assert_eq!(output(&cluster, "sh", &format!("try {}", names.join(" "))), [""; 0]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn only_the_backup_job_reaches_the_backups() {
     let worker = "declared_actions = true";
@@ -215,6 +223,7 @@ fn only_the_backup_job_reaches_the_backups() {
     assert_eq!(output(&cluster, "sh", &format!("try {}", path(&file.unwrap().path()))), [""; 0]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_hidden_working_directory_is_explained() {
     let (cluster, remote) = start(Host::Unrestricted);
@@ -237,6 +246,7 @@ fn only_an_action_that_names_root_is_exempt() {
     assert_eq!(output(&cluster, "other", &script), ["read"]);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_worker_without_isolation_refuses_declared_actions() {
     let cluster = small_cluster();
@@ -252,6 +262,7 @@ fn a_worker_without_isolation_refuses_declared_actions() {
     cluster.wait_for_status(0, &id, "done");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn the_limits_of_landlock_are_a_note_not_a_problem() {
     let (cluster, _remote) = start(Host::WithoutNamespaces);

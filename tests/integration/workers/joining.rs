@@ -48,6 +48,7 @@ fn invited_worker_keeps_its_id_and_has_no_api_access() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn join_errors_appear_on_the_worker_and_in_the_list() {
     let cluster = small_cluster();
@@ -91,6 +92,7 @@ fn join_errors_appear_on_the_worker_and_in_the_list() {
     second.assert_rejected(&cluster, "identity.json: the file is damaged");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn copied_identity_cannot_displace_a_running_worker() {
     let cluster = small_cluster();
@@ -105,6 +107,7 @@ fn copied_identity_cannot_displace_a_running_worker() {
     assert_eq!(first.wait_for_status(&cluster, "running")["epoch"], epoch);
 }
 
+#[cfg(all_tests)]
 #[test]
 fn workers_ca_requires_a_client_certificate() {
     let cluster = Cluster::for_remote_workers(Options { tls: true, ..Options::one_replica() });

@@ -1,5 +1,7 @@
 //! Remote workers that are drained, stopped, revoked or forgotten.
 
+#![cfg(all_tests)]
+
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -1,5 +1,7 @@
 //! Host names for workers, and short ids for jobs.
 
+#![cfg(all_tests)]
+
 use serde_json::{Value, json};
 
 use super::{small_cluster, submit_and_wait};

@@ -13,6 +13,7 @@ fn labeled(cluster: &Cluster, labels: &str) -> RemoteWorker {
     RemoteWorker::with_args(&cluster.invite_workers(&["--labels", labels])).start(cluster)
 }
 
+#[cfg(all_tests)]
 #[test]
 fn job_runs_only_where_both_selectors_match() {
     let cluster = small_cluster();
@@ -35,6 +36,7 @@ fn job_runs_only_where_both_selectors_match() {
     assert!(listed.contains(&us_worker.id()) && !listed.contains(&eu_worker.id()), "{listed}");
 }
 
+#[cfg(all_tests)]
 #[test]
 fn prefer_spreads_packs_or_reuses_workers() {
     let cluster = small_cluster();

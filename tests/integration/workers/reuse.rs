@@ -1,5 +1,7 @@
 //! Consecutive runs under one guardian, which keeps their cgroups and mounts. These tests need root.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -1,9 +1,9 @@
-//! Runs the cluster simulation, with one process per seed.
+//! Runs the cluster simulation, with one process per seed: `cargo test --workspace --test seeds`.
 //!
 //! `STINT_SIM_SEEDS=1000` runs that many seeds. `STINT_SIM_SEED=17` runs one seed and prints its trace. With both, the
 //! seeds start at `STINT_SIM_SEED`, so that a long run can be done in parts.
 //!
-//! By default, two seeds run, in a minute of CPU time. In the `dist` build of `.ci/proof simulation`, a seed takes 3 s.
+//! By default, two seeds run, in a few minutes of CPU time. In the `dist` build of `.ci/proof simulation`, a seed takes 3 s.
 //! Add `-- --nocapture` to see a trace. The test `promises` checks all promises, and `peers_form` the starts, wipes
 //! and partitions of replicas with `cluster.peers`. Needs a C compiler.
 
@@ -212,7 +212,7 @@ fn explain(seed: u64, output: &str) -> String {
     let last: Vec<_> = last.into_iter().rev().collect();
     let last = last.join("\n");
     format!(
-        "{last}\nto reproduce with a trace: STINT_SIM_SEED={seed} cargo test -p stint-simulation \
+        "{last}\nto reproduce with a trace: STINT_SIM_SEED={seed} cargo test --workspace --test seeds \
          promises -- --nocapture\n"
     )
 }

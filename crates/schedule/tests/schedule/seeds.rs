@@ -8,7 +8,8 @@ const CASES: &str = "STINT_SCHEDULE_CASES";
 const SEED: &str = "STINT_SCHEDULE_SEED";
 
 pub(crate) fn cases(usual: u64) -> u64 {
-    env::var(CASES).map_or(usual, |cases| cases.parse().expect("a number of cases"))
+    env::var(CASES)
+        .map_or(stint_test_rng::seeds(usual), |cases| cases.parse().expect("a number of cases"))
 }
 
 pub(crate) fn seed() -> u64 {

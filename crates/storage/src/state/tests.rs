@@ -178,7 +178,7 @@ fn filters() -> Vec<Filter> {
 
 #[test]
 fn history_matches_a_simple_model() {
-    for seed in 1..=5 {
+    for seed in 1..=stint_test_rng::seeds(5) {
         let mut rng = Rng::xorshift(seed);
         let (temp, mut state) = fresh();
         let mut model = Model::default();

@@ -16,7 +16,7 @@ fn acknowledged_writes_survive_a_kill() {
     let dir = TempDir::new().unwrap();
     let mut acknowledged = Acknowledged::default();
     let mut rng = Rng::xorshift(1);
-    for round in 1..=rounds(25) {
+    for round in 1..=rounds(stint_test_rng::seeds(25).max(5)) {
         let mut child = ChildProcess::start("write", dir.path(), round);
         let mut lines = child.acknowledged_until(wanted(round), 1 + rng.below(80));
         lines.extend(child.kill_after(Duration::from_micros(rng.below(10_000))));

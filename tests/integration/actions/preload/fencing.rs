@@ -1,5 +1,7 @@
 //! Each forked job is killed, limited and fenced by itself.
 
+#![cfg(all_tests)]
+
 use rustix::process::Signal;
 use serde_json::json;
 

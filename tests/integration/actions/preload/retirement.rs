@@ -1,5 +1,7 @@
 //! The end of warm and preloaded processes.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use super::App;

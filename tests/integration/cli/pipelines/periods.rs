@@ -1,5 +1,7 @@
 //! Waits that follow the record of periods, holes, and ticks that expire or shift.
 
+#![cfg(all_tests)]
+
 use std::fs;
 
 use jiff::{SignedDuration, Timestamp};

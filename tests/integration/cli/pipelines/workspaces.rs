@@ -1,5 +1,7 @@
 //! Workspaces that are freed, emptied by a step, or lost.
 
+#![cfg(all_tests)]
+
 use std::fs;
 use std::path::Path;
 

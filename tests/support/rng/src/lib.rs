@@ -1,4 +1,4 @@
-//! The seeded random number generator of all tests.
+//! The seeded random number generator of all tests, and the number of seeds that they try.
 //!
 //! Golden files and reported seeds depend on its sequences, so they must never change. Libraries do not promise
 //! that across versions.
@@ -6,6 +6,24 @@
 use std::time::Duration;
 
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// Without `STINT_TESTS=all`, a slow random test tries one in this many of its seeds.
+const QUICK_SHARE: u64 = 8;
+
+/// Returns whether `STINT_TESTS=all` asks for every test and seed.
+pub fn is_thorough() -> bool {
+    let tests = std::env::var("STINT_TESTS").unwrap_or_default();
+    assert!(
+        ["", "all"].contains(&tests.as_str()),
+        "STINT_TESTS must be all or empty, not {tests:?}"
+    );
+    tests == "all"
+}
+
+/// Returns how many of a slow test's seeds or rounds this run tries.
+pub fn seeds(all: u64) -> u64 {
+    if is_thorough() { all } else { all.div_ceil(QUICK_SHARE) }
+}
 
 /// A generator and its state.
 #[derive(Debug, Clone)]

@@ -141,8 +141,8 @@ fn random_step(cluster: &mut Cluster, rng: &mut Rng) -> Vec<Event> {
 
 #[test]
 fn random_histories_respect_placement_and_never_starve() {
-    let mut claims = 0;
-    for seed in 0..40 {
+    let (seeds, mut claims) = (stint_test_rng::seeds(40), 0);
+    for seed in 0..seeds {
         let (mut cluster, mut rng) = (Cluster::fleet(&FLEET), Rng::new(seed));
         cluster.ok(put_everywhere(
             rng.weighted(&[Overlap::Allow, Overlap::Skip, Overlap::Replace].map(|one| (1, one))),
@@ -180,5 +180,5 @@ fn random_histories_respect_placement_and_never_starve() {
             assert!(could == would || has_limit, "seed {seed}, step {step}: {could}, {would}");
         }
     }
-    assert!(claims > 500, "{claims} claims");
+    assert!(claims > 500 * seeds / 40, "{claims} claims");
 }

@@ -33,7 +33,7 @@ struct Play {
 #[test]
 fn limits_hold_and_never_block_runnable_jobs() {
     let mut reasons = BTreeSet::new();
-    for seed in 0..SEEDS {
+    for seed in 0..stint_test_rng::seeds(SEEDS) {
         let mut cluster = Cluster::with_notifier(2);
         let pool = put(Rule::Pool("db".into(), Limit::default()));
         cluster.rule([pool, notify_rule(action(), by("ops", &[Occasion::Failure]))]);

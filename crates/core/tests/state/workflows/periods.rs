@@ -274,9 +274,9 @@ fn interfere(cluster: &mut Cluster, rng: &mut Rng, reruns: &mut Vec<ScheduledTim
 
 #[test]
 fn successful_runs_cover_every_moment_exactly_once() {
-    for seed in 0..300 {
+    for seed in 0..stint_test_rng::seeds(300) {
         let (mut cluster, mut rng, mut reruns) = (Cluster::scheduled(), Rng::new(seed), Vec::new());
-        cluster.is_checked = seed < 20;
+        cluster.is_checked = seed < stint_test_rng::seeds(20);
         cluster.notify_of(Occasion::Recovery, &[FLOW]);
         let mut alarm = AlarmModel::default();
         for _ in 0..100 {

@@ -183,7 +183,8 @@ fn run_until_cut(start: Files, rng: &mut Rng, seed: u64) -> Files {
 
 #[test]
 fn a_power_cut_keeps_every_acknowledged_change() {
-    let seeds = std::env::var("STINT_LOG_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("STINT_LOG_SEEDS")
+        .map_or(stint_test_rng::seeds(4), |seeds| seeds.parse().unwrap());
     for seed in 1..=seeds {
         let (mut rng, (temp, _)) = (Rng::xorshift(seed), fresh());
         (0..8).fold(files(&temp.file("log")), |left, _| run_until_cut(left, &mut rng, seed));

@@ -121,7 +121,7 @@ fn damage(path: &Path, kind: u64, rng: &mut Rng) {
 
 #[test]
 fn random_changes_and_crashes_match_the_model() {
-    for seed in 1..=3 {
+    for seed in 1..=stint_test_rng::seeds(3) {
         let (mut temp, mut output) = fresh();
         let mut model = Model::default();
         let mut rng = Rng::xorshift(seed);

@@ -70,7 +70,7 @@ fn run_changes(rng: &mut Rng, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expec
 fn a_power_cut_keeps_every_durable_change() {
     const SEEDS: u64 = 4;
     const CUTS: usize = 50;
-    for seed in 1..=SEEDS {
+    for seed in 1..=stint_test_rng::seeds(SEEDS) {
         let mut rng = Rng::xorshift(seed);
         let (recorder, expected) = run_changes(&mut rng, 60);
         for _ in 0..CUTS {

@@ -238,7 +238,7 @@ fn prune_all(cluster: &Cluster) -> Vec<DeclaredChange> {
 #[test]
 fn random_prunes_keep_the_invariants_and_leave_nothing() {
     let mut most_retained = 0;
-    for seed in 0..40 {
+    for seed in 0..stint_test_rng::seeds(40) {
         let (mut rng, mut cluster) = (Rng::new(seed), cluster(Level::NEWEST));
         for step in 0..200 {
             let name = rng.weighted(&[(1, "a"), (1, "b"), (1, "page")]);
