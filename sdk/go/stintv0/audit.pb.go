@@ -113,7 +113,7 @@ type ListAuditResponse struct {
 	sizeCache     protoimpl.SizeCache
 	unknownFields protoimpl.UnknownFields
 
-	// Newest first. The cluster keeps the latest 100,000.
+	// Newest first. The cluster keeps the latest 100,000 of each kind.
 	Records []*AuditRecord `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
 	// The `after` value for the next page. Empty on the last page.
 	Next string `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`

@@ -70,7 +70,7 @@ export const ListAuditRequestSchema: GenMessage<ListAuditRequest> = /*@__PURE__*
  */
 export type ListAuditResponse = Message<"stint.v0.ListAuditResponse"> & {
   /**
-   * Newest first. The cluster keeps the latest 100,000.
+   * Newest first. The cluster keeps the latest 100,000 of each kind.
    *
    * @generated from field: repeated stint.v0.AuditRecord records = 1;
    */
