@@ -132,3 +132,6 @@ pub(crate) const AUTHORITY_REFRESH_MAX: Duration = Duration::from_mins(10);
 
 /// The major and minor version of the first release that supports the lowest feature level at which a cluster serves.
 pub(crate) const WORKER_VERSION_MIN: (u32, u32) = (0, 3);
+
+/// The refused invitations that a replica logs in an hour. Anyone who has a used one can send it with any number of IDs.
+pub(crate) const REFUSED_INVITATIONS_PER_HOUR: usize = 60;

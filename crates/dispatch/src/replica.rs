@@ -48,6 +48,7 @@ struct Hub {
     changed: Notify,
     renewals: Renewals,
     refusals: Mutex<Refusals>,
+    refused_invitations: enrollment::RefusedInvitations,
     public_url: Mutex<Option<String>>,
     /// Limits the bytes of remote workers' output in flight to the log.
     output: Arc<Semaphore>,
@@ -65,6 +66,7 @@ impl Dispatcher {
             changed: Notify::new(),
             renewals: Renewals::start(replica.clone(), &mut tasks),
             refusals: Mutex::default(),
+            refused_invitations: enrollment::RefusedInvitations::default(),
             public_url: Mutex::default(),
             output: Arc::new(Semaphore::new(OUTPUT_BYTES_MAX)),
             addresses: watch::Sender::default(),

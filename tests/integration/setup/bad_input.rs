@@ -93,6 +93,14 @@ fn used_expired_and_revoked_invitations_are_refused() {
     let id = format!("replica.id={}", site.replica_id(1));
     let again = ["cluster", "join", &invitations.replicas[0], "--set", &id];
     assert_refused(&site, 2, &again, "has been used", "stint cluster invite");
+    let logged = || site.read(0, "log").matches("refused an invitation").count();
+    let before = logged();
+    for _ in 0..2 {
+        let other =
+            ["cluster", "join", &invitations.replicas[0], "--set", "replica.id=00000000abcd"];
+        assert_refused(&site, 2, &other, "has been used", "stint cluster invite");
+    }
+    assert_eq!(logged(), before + 1);
 
     let open = || {
         let listed = site.admin_json(&["cluster", "invitations"]).unwrap();

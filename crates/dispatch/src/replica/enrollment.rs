@@ -3,6 +3,9 @@
 //! Nothing here changes the cluster. A new replica uses its certificate to join on the peer port, where the
 //! invitation is redeemed. Until then, the certificate names no member and so authorizes nothing else.
 
+use std::collections::BTreeSet;
+
+use parking_lot::Mutex;
 use stint_consensus::Replica;
 use stint_core::{MembersRefusal, State, Timestamp, TokenHash, TokenId, WorkerId};
 use stint_proto::work::v1 as pb;
@@ -11,9 +14,30 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
-use super::admission;
-use crate::limits::{AUTHORITY_REFRESH_MAX, PROBE_RETRY_DELAY, PROBE_TIMEOUT};
+use super::{Hub, admission};
+use crate::limits::{
+    AUTHORITY_REFRESH_MAX, PROBE_RETRY_DELAY, PROBE_TIMEOUT, REFUSED_INVITATIONS_PER_HOUR,
+};
 use crate::wire;
+
+/// An hour since the Unix epoch, and the invitations that were refused during it, each with the replica that sent it.
+#[derive(Default)]
+pub(super) struct RefusedInvitations(Mutex<(u64, BTreeSet<(TokenId, WorkerId)>)>);
+
+impl RefusedInvitations {
+    /// Returns whether to log a refusal.
+    fn admit(&self, now: Timestamp, refused: (TokenId, WorkerId)) -> bool {
+        let (hour, mut logged) = (now.as_ms() / (60 * 60 * 1000), self.0.lock());
+        if logged.0 != hour {
+            *logged = (hour, BTreeSet::new());
+        }
+        let is_new = logged.1.len() < REFUSED_INVITATIONS_PER_HOUR && logged.1.insert(refused);
+        if is_new && logged.1.len() == REFUSED_INVITATIONS_PER_HOUR {
+            tracing::warn!("no more refused invitations are logged in this hour");
+        }
+        is_new
+    }
+}
 
 /// Returns the public certificates of the authorities that clients and workers trust.
 pub(super) fn authority(replica: &Replica) -> Result<pb::Authority, Status> {
@@ -30,7 +54,7 @@ pub(super) fn authority(replica: &Replica) -> Result<pb::Authority, Status> {
 
 /// Checks a new replica's invitation and addresses, and signs its key.
 pub(super) async fn enroll(
-    replica: &Replica,
+    Hub { replica, refused_invitations, .. }: &Hub,
     request: pb::EnrollRequest,
 ) -> Result<pb::EnrollResponse, Status> {
     let managed = managed(replica)?;
@@ -42,6 +66,7 @@ pub(super) async fn enroll(
     // Anyone can send an unknown invitation, and must not be able to fill the log.
     if let Err(status) = &checked
         && replica.with_state(|state| state.invitations().any(|one| one.hash == hash))
+        && refused_invitations.admit(now, (TokenId::of(hash), id))
     {
         let (invitation, reason) = (TokenId::of(hash), status.message());
         tracing::warn!(%invitation, replica = %id, reason, "refused an invitation");
@@ -136,4 +161,20 @@ pub async fn probe(address: &str) -> Result<(), String> {
 fn managed(replica: &Replica) -> Result<&Managed, Status> {
     let reason = "this cluster does not manage its own certificates";
     replica.managed_tls().map(AsRef::as_ref).ok_or_else(|| Status::failed_precondition(reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_invitations_are_limited_in_each_hour() {
+        let refused = RefusedInvitations::default();
+        for now in [7, 8].map(|hour| Timestamp::from_ms(hour * 60 * 60 * 1000)) {
+            let replicas = (1..1_000).filter_map(WorkerId::new);
+            let logged =
+                replicas.filter(|id| refused.admit(now, (TokenId::from_bytes([1; 16]), *id)));
+            assert_eq!(logged.count(), REFUSED_INVITATIONS_PER_HOUR);
+        }
+    }
 }

@@ -86,9 +86,7 @@ impl Work for Service {
         &self,
         request: Request<pb::EnrollRequest>,
     ) -> Result<Response<pb::EnrollResponse>, Status> {
-        enrollment::enroll(&self.dispatcher.hub.replica, request.into_inner())
-            .await
-            .map(Response::new)
+        enrollment::enroll(&self.dispatcher.hub, request.into_inner()).await.map(Response::new)
     }
 
     type AttachStream = BoxStream<'static, Result<pb::ToWorker, Status>>;
