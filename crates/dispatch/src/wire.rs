@@ -114,12 +114,13 @@ pub(crate) fn update(update: Update) -> Option<Kind> {
         }
         Update::Offered { max, is_exempt: false } => Kind::Offered(max),
         Update::Offered { max, is_exempt: true } => Kind::OfferedExempt(max),
-        Update::Claimed { job, is_notification, has_backlog, has_quick_calls } => {
+        Update::Claimed { job, is_notification, has_backlog, has_quick_calls, parents } => {
             Kind::Claimed(pb::Claimed {
                 job: encode_job(&job),
                 is_notification,
                 has_backlog,
                 has_quick_calls,
+                parents,
             })
         }
         Update::Canceled(lease) => Kind::Canceled(lease.0),
@@ -148,13 +149,20 @@ pub(crate) fn update_of(kind: Kind) -> Option<Update> {
         }),
         Kind::Offered(max) => Update::Offered { max, is_exempt: false },
         Kind::OfferedExempt(max) => Update::Offered { max, is_exempt: true },
-        Kind::Claimed(pb::Claimed { job, is_notification, has_backlog, has_quick_calls }) => {
+        Kind::Claimed(pb::Claimed {
+            job,
+            is_notification,
+            has_backlog,
+            has_quick_calls,
+            parents,
+        }) => {
             match decode_job(&job) {
                 Ok(job) => Update::Claimed {
                     job: Arc::new(job),
                     is_notification,
                     has_backlog,
                     has_quick_calls,
+                    parents,
                 },
                 // Stop the worker, which would otherwise hold the job forever without running it.
                 Err(reason) => Update::Stopped(Error::Refused(format!(
@@ -187,58 +195,25 @@ pub(crate) fn job_ids_of(pb::JobIds { ids }: pb::JobIds) -> Vec<JobId> {
     ids.into_iter().filter_map(|id| id.try_into().map(JobId::from_bytes).ok()).collect()
 }
 
-pub(crate) fn catalog(ActionCatalog { number, actions, has_more }: ActionCatalog) -> pb::Catalog {
-    let listed = |ActionCatalogEntry {
-                      name,
-                      definition,
-                      is_leaving,
-                      is_for_others,
-                      team,
-                      secrets,
-                      identity,
-                      set,
-                      workflows,
-                  }| {
-        pb::Listed {
-            name,
-            definition,
-            is_leaving,
-            is_for_others,
-            team,
-            secrets,
-            identity,
-            set,
-            workflows,
-        }
+/// Returns the conversion between the two types of a catalog's entry. It does not compile if either has another field.
+macro_rules! convert_entry {
+    ($($from:ident)::+ => $($to:ident)::+) => {
+        convert_entry!($($from)::+ => $($to)::+,
+            name definition is_leaving is_for_others team secrets identity set workflows)
     };
-    pb::Catalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
+    ($($from:ident)::+ => $($to:ident)::+, $($field:ident)+) => {
+        |$($from)::+ { $($field),+ }| $($to)::+ { $($field),+ }
+    };
+}
+
+pub(crate) fn catalog(ActionCatalog { number, actions, has_more }: ActionCatalog) -> pb::Catalog {
+    let actions = actions.into_iter().map(convert_entry!(ActionCatalogEntry => pb::Listed));
+    pb::Catalog { number, actions: actions.collect(), has_more }
 }
 
 pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog) -> ActionCatalog {
-    let listed = |pb::Listed {
-                      name,
-                      definition,
-                      is_leaving,
-                      is_for_others,
-                      team,
-                      secrets,
-                      identity,
-                      set,
-                      workflows,
-                  }| {
-        ActionCatalogEntry {
-            name,
-            definition,
-            is_leaving,
-            is_for_others,
-            team,
-            secrets,
-            identity,
-            set,
-            workflows,
-        }
-    };
-    ActionCatalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
+    let actions = actions.into_iter().map(convert_entry!(pb::Listed => ActionCatalogEntry));
+    ActionCatalog { number, actions: actions.collect(), has_more }
 }
 
 pub(crate) fn compacted(step: Compacted) -> pb::Compacted {

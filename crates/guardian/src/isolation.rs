@@ -16,6 +16,7 @@ use rustix::thread::{
 use crate::launch::{Isolation, Launch, Mechanism};
 
 pub(crate) mod covers;
+pub(crate) mod late;
 pub(crate) mod probe;
 pub(crate) mod rules;
 pub mod tree;

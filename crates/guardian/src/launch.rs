@@ -51,6 +51,8 @@ pub struct Isolation {
     pub tree: PathBuf,
     /// The symlinks that a mount namespace shows in hidden directories, with their targets.
     pub links: BTreeMap<PathBuf, PathBuf>,
+    /// The source name of its covers, by which the worker recognizes the namespace when more paths must be hidden.
+    pub label: String,
     /// A number that changes when one of the paths is replaced, so that the guardian prepares them again.
     pub version: u64,
 }
@@ -151,7 +153,7 @@ impl Launch {
         writer.number(u64::from(*may_keep_cgroup));
         writer.number(u64::from(*has_pid_namespace));
         writer.list(isolation, |writer, isolation| {
-            let Isolation { mechanism, hidden, revealed, readable, tree, links, version } =
+            let Isolation { mechanism, hidden, revealed, readable, tree, links, label, version } =
                 isolation;
             writer.text(mechanism.name());
             for paths in [hidden, revealed, readable] {
@@ -162,6 +164,7 @@ impl Launch {
                 writer.path(link);
                 writer.path(target);
             });
+            writer.text(label);
             writer.number(*version);
         });
         writer.number(u64::from(*leaves_background));
@@ -217,6 +220,7 @@ impl Launch {
                     readable: reader.list(Reader::path)?,
                     tree: reader.path()?,
                     links: reader.list(|reader| Some((reader.path()?, reader.path()?)))?,
+                    label: reader.text()?,
                     version: reader.number()?,
                 })
             })?,
@@ -359,6 +363,7 @@ mod tests {
                 readable: vec!["/data/results".into()],
                 tree: "/data/places".into(),
                 links: BTreeMap::from([("/data/.ssh".into(), "/data/home/.ssh".into())]),
+                label: "stint".to_owned(),
                 version: 7,
             }),
             leaves_background: true,

@@ -49,6 +49,7 @@ use rustix::process::Pid;
 
 pub use clock::Boottime;
 pub use isolation::covers::{SSH_INCLUDES_DIR, SSH_POLICY};
+pub use isolation::late::COVER;
 pub use isolation::probe::PROBE;
 pub use isolation::tree;
 pub use launch::{Account, Isolation, Launch, Limits, Mechanism};
@@ -76,6 +77,9 @@ fn run_if_guardian(is_dedicated: bool) -> Option<ExitCode> {
     }
     if name == STRAY {
         return Some(setup::stray::main());
+    }
+    if name == COVER {
+        return Some(isolation::late::main());
     }
     if name == PROBE {
         return Some(isolation::probe::main());

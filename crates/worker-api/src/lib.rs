@@ -18,7 +18,7 @@ pub use client::{
     ActionCatalog, ActionCatalogEntry, Call, ClusterClient, Compacted, Host, InputPage,
     NotificationContext, Removed, Want,
 };
-pub use update::{Update, WorkerState};
+pub use update::{Update, WorkerState, parent_key};
 
 /// A worker's handle to its cluster.
 pub type Cluster = Arc<dyn ClusterClient>;

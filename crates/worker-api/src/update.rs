@@ -38,6 +38,8 @@ pub enum Update {
         has_backlog: bool,
         /// Whether the cluster supports [`stint_core::Feature::QuickCalls`].
         has_quick_calls: bool,
+        /// The [`parent_key`] of each ancestor that has submitted children, outermost first.
+        parents: Vec<String>,
     },
     /// The run under this lease must be canceled.
     Canceled(LeaseId),
@@ -60,4 +62,9 @@ pub struct WorkerState {
     pub status: WorkerStatus,
     /// The remaining drain time. This is a duration because the worker's clock may be wrong.
     pub stops_in: Option<Duration>,
+}
+
+/// Returns the key under which the results of an action's children are kept. `set` is empty if no set declares the action.
+pub fn parent_key(identity: &str, set: &str, team: Option<&str>) -> String {
+    format!("{identity}\0{set}\0{}", team.unwrap_or_default())
 }

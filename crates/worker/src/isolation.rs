@@ -13,6 +13,7 @@ use stint_guardian::{Account, Isolation, Mechanism};
 use crate::config::Config;
 use crate::host::files::create_dir;
 use crate::host::guardian::Program;
+use crate::host::path::short_hash;
 
 mod hidden;
 mod homes;
@@ -20,8 +21,10 @@ pub(crate) mod places;
 pub(crate) mod results;
 mod self_test;
 mod view;
+mod watch;
 
 use hidden::{Hidden, version_of};
+use homes::Place;
 pub(crate) use homes::{FILES, HOME, Homes, Owner, Record};
 use places::{PLACES, Places};
 use view::{Sources, View};
@@ -36,6 +39,8 @@ pub(crate) struct Isolator {
     pub(crate) homes: Homes,
     /// The mechanism that has passed the self-test, or the reasons why none has.
     mechanism: Result<Mechanism, String>,
+    /// The labels of the covers for ordinary jobs and for the backup job.
+    labels: [String; 2],
     state: Mutex<State>,
     /// Held while a new view is taken, so that jobs that start together share it.
     taking_view: Mutex<()>,
@@ -76,10 +81,12 @@ impl Isolator {
         let has_processes = config.runner.is_none();
         let places =
             if has_processes { Places::locate(data_dir, is_idle) } else { Places::default() };
+        let hash = short_hash(data_dir.as_os_str().as_encoded_bytes());
         let mut isolator = Self {
             data_dir: data_dir.clone(),
             homes: Homes::new(data_dir, places),
             mechanism: Err("runs are simulated".to_owned()),
+            labels: ["jobs", "backups"].map(|kind| format!("stint-{kind}-{hash:016x}")),
             state: Mutex::default(),
             taking_view: Mutex::default(),
         };
@@ -142,28 +149,33 @@ impl Isolator {
         let place = is_own_user.then(|| self.homes.open(&process.owner.record)).transpose()?;
         let mut view = self.view();
         // The tree was deleted, and has just been created again.
-        if place.as_ref().is_some_and(|place| view.from_jobs.covering(place).is_none()) {
+        if place.as_ref().is_some_and(|place| view.from_jobs.covering(&place.dir).is_none()) {
             self.state.lock().view = None;
             view = self.view();
         }
         let mechanism =
             self.mechanism().filter(|_| self.is_needed(process.confinement, process.account));
         let isolation = mechanism.map(|it| self.isolation(it, process, place.as_deref(), &view));
-        Ok(Prepared { place, isolation, host_version: view.host_version })
+        Ok(Prepared {
+            place: place.map(|it| it.dir.clone()),
+            isolation,
+            host_version: view.host_version,
+        })
     }
 
     fn isolation(
         &self,
         mechanism: Mechanism,
         process: &JobProcess<'_>,
-        place: Option<&Path>,
+        place: Option<&Place>,
         view: &View,
     ) -> Isolation {
-        let own = place.into_iter().flat_map(|place| [HOME, FILES].map(|it| place.join(it)));
-        let mut revealed: Vec<_> = own.chain(process.workspace.map(Path::to_owned)).collect();
-        let mut hidden = &view.from_jobs;
+        let own = place.into_iter().flat_map(|place| [HOME, FILES].map(|it| place.dir.join(it)));
+        let mut revealed = Vec::from_iter(process.workspace.map(Path::to_owned));
+        let [for_jobs, for_backups] = &self.labels;
+        let (mut hidden, mut label) = (&view.from_jobs, for_jobs);
         if let Some(dir) = self.backup_dir(process.action_name) {
-            hidden = &view.from_backups;
+            (hidden, label) = (&view.from_backups, for_backups);
             // The backup reports a directory that it cannot create.
             if process.account.is_none() && !dir.exists() && create_dir(&dir).is_ok() {
                 self.state.lock().view = None;
@@ -176,9 +188,9 @@ impl Isolator {
         let results = |dir: &PathBuf| results::create(view.results.as_ref()?, dir).ok();
         revealed.extend(results(&process.owner.results));
         let readable: Vec<_> = process.owner.reads.iter().filter_map(results).collect();
-        let home = place.map(|place| place.join(HOME));
-        let mut links =
-            BTreeMap::from_iter(self.homes.old_path(&process.owner.record).zip(home.clone()));
+        let home = place.map(|place| place.dir.join(HOME));
+        let old_path = place.and_then(|place| place.old_path.clone());
+        let mut links = BTreeMap::from_iter(old_path.zip(home.clone()));
         let (tree, inside) = (self.homes.places.root.clone(), self.data_dir.join(PLACES));
         // Files can have a path from before the tree has moved.
         links.extend((tree != inside).then(|| (inside, tree.clone())));
@@ -199,8 +211,10 @@ impl Isolator {
         }
         let version =
             hidden.version ^ view.host_version ^ version_of(revealed.iter().chain(&readable));
-        let hidden = hidden.paths.clone();
-        Isolation { mechanism, hidden, revealed, readable, tree, links, version }
+        let version = version ^ place.map_or(0, |place| place.version);
+        revealed.extend(own);
+        let (hidden, label) = (hidden.paths.clone(), label.clone());
+        Isolation { mechanism, hidden, revealed, readable, tree, links, label, version }
     }
 
     fn backup_dir(&self, action_name: &str) -> Option<PathBuf> {

@@ -189,6 +189,9 @@ pub(crate) const FENCING_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the list of hidden paths is reused. A file that appears later stays visible to the jobs that start meanwhile.
 pub(crate) const HIDDEN_PATHS_LIFETIME: Duration = Duration::from_secs(1);
 
+/// The pause before a changed hidden path is also covered for the jobs that were just starting. It then doubles.
+pub(crate) const LATE_COVER_PAUSE_MIN: Duration = Duration::from_millis(10);
+
 /// The part of an action's name that the directory of its jobs shows. A file name has at most 255 bytes.
 pub(crate) const JOB_DIR_NAME_CHARS_MAX: usize = 64;
 

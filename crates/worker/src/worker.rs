@@ -119,12 +119,18 @@ impl Worker {
         );
         warn_about_limits(&config, &context.records.cgroups);
         let sweep = Arc::clone(&context.workspaces).sweep(Arc::clone(&context.cluster));
+        let (isolator, program) = (Arc::clone(&context.isolator), Arc::clone(&context.program));
         let has_processes = config.runner.is_none();
         let (shutdown, asked) = oneshot::channel();
         let (sender, configs) = watch::channel(config);
         let (failed, failure) = watch::channel(None);
         let mut agent = Agent::new(context, link.updates, configs, asked);
         let (prepared, handovers) = (prepare(&mut agent)?, agent.handover_requests());
+        isolator.watch(program).map_err(|source| Error::Io {
+            what: "start a thread that watches",
+            path: PathBuf::from("the host's mounts"),
+            source,
+        })?;
         let finishes = agent.finish_requests();
         let readiness = agent.readiness();
         let agent = tokio::spawn(async move {

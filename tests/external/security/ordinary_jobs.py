@@ -19,6 +19,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -53,8 +54,14 @@ class Kind:
 
 
 KINDS = {
-    "none": Kind("isolation test failed", refused="unshare,new_calls", setting="worker.require_isolation=false"),
-    "ownership": Kind("a mount namespace", is_root=True, setting=f"worker.default_user={USER}"),
+    "none": Kind(
+        "isolation test failed",
+        refused="unshare,new_calls",
+        setting="worker.require_isolation=false",
+    ),
+    "ownership": Kind(
+        "a mount namespace", is_root=True, setting=f"worker.default_user={USER}"
+    ),
     "mounts": Kind("a mount namespace", is_root=True),
     "user": Kind("a user namespace"),
     "packaged": Kind("a user namespace", is_packaged=True),
@@ -72,7 +79,11 @@ class Host:
     share: Path
 
     def submit(self, script: str, action: str = "sh") -> str:
-        return str(self.cluster.call("/jobs", {"action": action, "parameters": {"script": script}})["id"])
+        return str(
+            self.cluster.call(
+                "/jobs", {"action": action, "parameters": {"script": script}}
+            )["id"]
+        )
 
     def finished(self, job: str) -> Any:
         def check() -> Any:
@@ -82,7 +93,11 @@ class Host:
         return wait_until(f"the end of job {job}", check)
 
     def lines(self, job: str) -> list[str]:
-        return [line["data"] for line in self.cluster.call(f"/jobs/{job}/logs") or [] if line["source"] == "stdout"]
+        return [
+            line["data"]
+            for line in self.cluster.call(f"/jobs/{job}/logs") or []
+            if line["source"] == "stdout"
+        ]
 
     def output(self, script: str, action: str = "sh") -> str:
         job = self.submit(script, action)
@@ -93,7 +108,9 @@ class Host:
         """Returns the output of a script whose job has started before a change of the host."""
         signal = self.out / "changed"
         signal.unlink(missing_ok=True)
-        job = self.submit(f"echo started; until [ -e {signal} ]; do sleep 0.05; done; {script}")
+        job = self.submit(
+            f"echo started; until [ -e {signal} ]; do sleep 0.05; done; {script}"
+        )
         wait_until("the job's start", lambda: self.lines(job))
         change()
         signal.touch()
@@ -135,8 +152,13 @@ def replaced_names(host: Host) -> str:
 def replaced_ssh_include(host: Host) -> str:
     include = "/etc/ssh/ssh_config.d/site.conf"
     replace(include, "Port 2200\n")
-    during = host.across(lambda: replace(include, "Port 2200\nUser site\n"), "ssh -G db | grep '^port '")
-    wait_until("a new job to see the file", lambda: host.output("ssh -G db | grep '^user site'"))
+    during = host.across(
+        lambda: replace(include, "Port 2200\nUser site\n"), "ssh -G db | grep '^port '"
+    )
+    wait_until(
+        "a new job to see the file",
+        lambda: host.output("ssh -G db | grep '^user site'"),
+    )
     return during
 
 
@@ -166,8 +188,13 @@ def unpropagated_mount(host: Host) -> str:
 def renames(host: Host) -> str:
     others = [] if host.kind.is_packaged else [f"{host.out}/moved"]
     paths = ["$HOME/moved", "$STINT_WORKSPACE/moved", *others, "$STINT_RESULT"]
-    moves = [f'perl -e \'rename shift, shift or die $!\' "{a}" "{b}"' for a, b in pairwise(paths)]
-    job = host.finished(host.submit(f'echo moved > "{paths[0]}" && {" && ".join(moves)}', "flow"))
+    moves = [
+        f'perl -e \'rename shift, shift or die $!\' "{a}" "{b}"'
+        for a, b in pairwise(paths)
+    ]
+    job = host.finished(
+        host.submit(f'echo moved > "{paths[0]}" && {" && ".join(moves)}', "flow")
+    )
     return str(job["status"])
 
 
@@ -177,12 +204,16 @@ def ssh_git_and_rsync(host: Host) -> str:
     config = f"echo \"ProxyCommand sh -c 'echo configured >&2'\" > {home}/.ssh/config"
     programs = ["ssh db true", "git ls-remote db:shop", "rsync db:file ."]
     tries = "; ".join(f"{program} 2>&1 | grep -c configured" for program in programs)
-    return host.output(f"mkdir -p {home}/.ssh; {config}; {tries}; rm {home}/.ssh/config")
+    return host.output(
+        f"mkdir -p {home}/.ssh; {config}; {tries}; rm {home}/.ssh/config"
+    )
 
 
 def operators_ssh_keys(host: Host) -> str:
     directory = Path(shell(f"getent passwd {USER} | cut -d: -f6").strip()) / ".ssh"
-    shell(f"mkdir -p {directory}; echo User deploy > {directory}/config; chown -R {USER} {directory}")
+    shell(
+        f"mkdir -p {directory}; echo User deploy > {directory}/config; chown -R {USER} {directory}"
+    )
     try:
         return host.output(f"ssh -F {directory}/config -G db | grep '^user '")
     finally:
@@ -191,15 +222,21 @@ def operators_ssh_keys(host: Host) -> str:
 
 def tar_and_git(host: Host) -> str:
     commit = "git init -q . && git add . && git -c user.name=a -c user.email=a@example commit -qm first"
-    return host.output(f"cd $(mktemp -dp ~) && tar c -C /etc hostname | tar xo && {commit} && git ls-files")
+    return host.output(
+        f"cd $(mktemp -dp ~) && tar c -C /etc hostname | tar xo && {commit} && git ls-files"
+    )
 
 
 def owners_in_tar(host: Host) -> str:
-    return host.output("tar c -C /etc hostname | tar tv --numeric-owner | cut -d' ' -f2")
+    return host.output(
+        "tar c -C /etc hostname | tar tv --numeric-owner | cut -d' ' -f2"
+    )
 
 
 def pg_dump(host: Host) -> str:
-    return host.output(f"pg_dump -h {host.out.parent}/postgres -U shop postgres | grep -o 'dump complete'")
+    return host.output(
+        f"pg_dump -h {host.out.parent}/postgres -U shop postgres | grep -o 'dump complete'"
+    )
 
 
 def lock_file(host: Host) -> str:
@@ -219,23 +256,73 @@ def protected_paths(host: Host) -> str:
     home = Path(host.output("echo login > ~/file; realpath ~/file", "other"))
     with ExitStack() as stack:
         assert host.output("echo prepared") == "prepared"
-        for name, source in {"same disk": data, "parent": data.parent, "part": data / "log"}.items():
+        for name, source in {
+            "same disk": data,
+            "parent": data.parent,
+            "part": data / "log",
+        }.items():
             target = host.out / name
             target.mkdir(exist_ok=True)
             run(["mount", "--bind", str(source), str(target)])
             stack.callback(run, ["umount", "--lazy", str(target)])
         logs = [
             data / "log",
-            *(host.out / it for it in ("same disk/log", "parent/data/log", "part", "overlay/data/log")),
+            *(
+                host.out / it
+                for it in (
+                    "same disk/log",
+                    "parent/data/log",
+                    "part",
+                    "overlay/data/log",
+                )
+            ),
         ]
-        stack.enter_context(mounted(f"-t overlay -o lowerdir={data.parent}:{host.share} layers", host.out / "overlay"))
+        stack.enter_context(
+            mounted(
+                f"-t overlay -o lowerdir={data.parent}:{host.share} layers",
+                host.out / "overlay",
+            )
+        )
         files = [log / next(data.glob("log/*")).name for log in logs]
         if "default_user" not in host.kind.setting:
             files += [home, host.out / "parent" / home.relative_to(data.parent)]
         assert all(file.exists() for file in files), files
-        tries = "".join(f"head -c1 '{file}' > /dev/null && echo read; " for file in files)
-        tries += "".join(f"touch '{log}/new' && rm '{log}/new' && echo wrote; " for log in logs)
+        tries = "".join(
+            f"head -c1 '{file}' > /dev/null && echo read; " for file in files
+        )
+        tries += "".join(
+            f"touch '{log}/new' && rm '{log}/new' && echo wrote; " for log in logs
+        )
         return host.output(f"{tries} echo none")
+
+
+def mounts_of_protected_paths_during_a_job(host: Host) -> str:
+    """The job keeps its own directories. One that is beside the data directory also survives a mount above it."""
+    data = host.cluster.replicas[0].data_dir
+    home = Path(host.output("echo login > ~/file; realpath ~/file", "other"))
+    mounts = {host.out / "later": data, host.out / "above": data.parent}
+    if not host.kind.is_packaged:
+        mounts[data.parent] = data.parent
+    files = [
+        it / "format.toml" for it in (host.out / "later", host.out / "above/data", data)
+    ]
+    if "default_user" not in host.kind.setting:
+        files += [home, host.out / "above" / home.relative_to(data.parent)]
+    reads = f"cat {' '.join(map(str, files))} | grep -q ."
+    # Only a namespace can change while its job runs.
+    tries = 200 if "namespace" in host.kind.mechanism else 1
+    with ExitStack() as stack:
+
+        def change() -> None:
+            for target, source in mounts.items():
+                stack.enter_context(mounted(f"--bind {source}", target))
+            assert all(file.exists() for file in files), files
+
+        wait = f"for i in $(seq {tries}); do {reads} || break; sleep 0.05; done"
+        return host.across(
+            change,
+            f"{wait}; {reads} && echo read; rm $(mktemp -p ${{STINT_RESULT%/*}}) && echo none",
+        )
 
 
 LANDLOCK = {"landlock", "packaged-landlock"}
@@ -254,6 +341,7 @@ TABLE: list[tuple[Callable[[Host], str], str, set[str]]] = [
     (lock_file, "held free", set()),
     (file_above_stints_own, "created", LANDLOCK),
     (protected_paths, "none", {"none"}),
+    (mounts_of_protected_paths_during_a_job, "none", {"none", *LANDLOCK}),
     (unpropagated_mount, "mounted", set()),
 ]
 
@@ -263,24 +351,45 @@ def start_host(work: Path, name: str, kind: Kind) -> Iterator[Host]:
     directory = work / name
     directory.mkdir(exist_ok=True)
     data = directory / "replica-1/data"
-    homes = {"root": work / "root", "tester": data if kind.is_packaged else work / "tester"}
-    users = [line for line in Path("/etc/passwd").read_text().splitlines() if line.split(":")[0] not in homes]
-    own = [f"root:x:0:0::{homes['root']}:/bin/sh", f"tester:x:{USER}:{USER}::{homes['tester']}:/bin/sh"]
+    homes = {
+        "root": work / "root",
+        "tester": data if kind.is_packaged else work / "tester",
+    }
+    users = [
+        line
+        for line in Path("/etc/passwd").read_text().splitlines()
+        if line.split(":")[0] not in homes
+    ]
+    own = [
+        f"root:x:0:0::{homes['root']}:/bin/sh",
+        f"tester:x:{USER}:{USER}::{homes['tester']}:/bin/sh",
+    ]
     replace("/etc/passwd", "\n".join([*own, *users, ""]))
     shell("mount --make-rshared /")
     environment = {**ENVIRONMENT, "HOME": str(directory), "TMPDIR": str(work / "out")}
     cluster = Cluster(
-        str(work / "stint"), size=1, settings=[kind.setting], environment=environment, directory=directory
+        str(work / "stint"),
+        size=1,
+        settings=[kind.setting],
+        environment=environment,
+        directory=directory,
     )
     cluster.initialize()
     replica = cluster.replicas[0]
     if not kind.is_root:
         shell(f"chown -R {USER} {data if kind.is_packaged else directory}")
-        replica.command[:0] = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
+        replica.command[:0] = [
+            "setpriv",
+            f"--reuid={USER}",
+            f"--regid={USER}",
+            "--clear-groups",
+        ]
     if kind.refused:
         replica.command[:0] = [str(work / "refuse"), kind.refused]
     with cluster:
-        assert kind.mechanism in replica.log.read_text(), f"{name} does not use {kind.mechanism}"
+        assert kind.mechanism in replica.log.read_text(), (
+            f"{name} does not use {kind.mechanism}"
+        )
         cluster.apply(ACTIONS.replace("@SHARE", str(work / "share")))
         yield Host(kind, cluster, work / "out", work / "share")
     shell(f"rm -rf {work}/out/*")
@@ -305,7 +414,10 @@ def check_full_home(work: Path) -> None:
         f"exec > ~/new; rm ~/new; {slowly}; sleep 600",
     ]
     disk = work / "full"
-    with mounted("-t tmpfs -o size=400m,mode=755 small", disk), start_host(work, "full", KINDS["user"]) as host:
+    with (
+        mounted("-t tmpfs -o size=400m,mode=755 small", disk),
+        start_host(work, "full", KINDS["user"]) as host,
+    ):
         host.output("head -c 60M /dev/zero > ~/old")
 
         # Another program fills the disk, while a job replaces and changes its only copy of some data.
@@ -318,13 +430,34 @@ def check_full_home(work: Path) -> None:
         assert host.finished(job)["status"] == "done"
         (disk / "gone").unlink()
 
-        for writer in writers:
-            ended = host.finished(host.submit(writer))
+        for writer, is_adopted in [
+            *((it, False) for it in writers),
+            (writers[0], True),
+        ]:
+            (disk / "go").unlink(missing_ok=True)
+            job = host.submit(
+                f"echo ready; until [ -e {disk}/go ]; do sleep 0.05; done; {writer}"
+            )
+            wait_until("the job's start", partial(host.lines, job))
+            if is_adopted:
+                run(
+                    [
+                        host.cluster.program,
+                        "upgrade",
+                        f"--pid={host.cluster.replicas[0].pid}",
+                    ]
+                )
+            (disk / "go").touch()
+            ended = host.finished(job)
             assert "sleep" not in writer or "was filling" in json.dumps(ended), ended
-            wait_until("the log's space", lambda: shutil.disk_usage(disk).free > 80 << 20)
+            wait_until(
+                "the log's space", lambda: shutil.disk_usage(disk).free > 80 << 20
+            )
             shell(f"find {disk} -name new -delete")
             assert host.output("ls ~") == "old"
-        status = subprocess.run(host.cluster.command("status"), capture_output=True, text=True, check=False).stdout
+        status = subprocess.run(
+            host.cluster.command("status"), capture_output=True, text=True, check=False
+        ).stdout
         assert 'action "sh" has filled' in status, status
 
         # Each of these jobs is gone before a check can stop it.
@@ -341,17 +474,33 @@ def check_full_home(work: Path) -> None:
 
 def decided(host: Host, job: str) -> Any:
     found = host.cluster.call(f"/jobs/{job}")
-    return found if found["status"] in ("done", "error") or "has filled" in found.get("waitReason", "") else None
+    return (
+        found
+        if found["status"] in ("done", "error")
+        or "has filled" in found.get("waitReason", "")
+        else None
+    )
 
 
 def check_missing_cgroup(work: Path) -> None:
     with start_host(work, "cgroup", KINDS["mounts"]) as host:
-        locked = (it.resolve() for it in Path(f"/proc/{host.cluster.replicas[0].pid}/fd").iterdir())
-        limit = next(it / "cgroup.max.depth" for it in locked if (it / "cgroup.max.depth").exists())
+        locked = (
+            it.resolve()
+            for it in Path(f"/proc/{host.cluster.replicas[0].pid}/fd").iterdir()
+        )
+        limit = next(
+            it / "cgroup.max.depth"
+            for it in locked
+            if (it / "cgroup.max.depth").exists()
+        )
         limit.write_text("0")
         job = host.submit("echo ran")
         wait_until(
-            "a failed start", lambda: "cannot create a cgroup" in json.dumps(host.cluster.call(f"/jobs/{job}/logs"))
+            "a failed start",
+            lambda: (
+                "cannot create a cgroup"
+                in json.dumps(host.cluster.call(f"/jobs/{job}/logs"))
+            ),
         )
         limit.write_text("max")
         assert (host.finished(job)["status"], host.lines(job)) == ("done", ["ran"])
@@ -362,8 +511,19 @@ def check_dev(work: Path) -> None:
     shell(f"""cd {work}/out; printf '#!/bin/sh\\ntouch {work}/out/ran\\n' > tool; chmod +x tool
         echo 'actions.hello = {{ command = ["tool"], schedules = [{{ schedule = "@every 1s" }}] }}' > jobs.toml""")
     ports = [f"--client-port={free_port(3)}", f"--peer-port={free_port(3)}"]
-    command = [f"{work}/refuse", "unshare,new_calls", f"{work}/stint", "dev", f"--apply={work}/out/jobs.toml", *ports]
-    with Daemon(command, work / "dev", {**ENVIRONMENT, "PATH": f"{work}/out:{os.environ['PATH']}"}).running() as dev:
+    command = [
+        f"{work}/refuse",
+        "unshare,new_calls",
+        f"{work}/stint",
+        "dev",
+        f"--apply={work}/out/jobs.toml",
+        *ports,
+    ]
+    with Daemon(
+        command,
+        work / "dev",
+        {**ENVIRONMENT, "PATH": f"{work}/out:{os.environ['PATH']}"},
+    ).running() as dev:
         wait_until("the job", (work / "out/ran").exists)
         assert "jobs are not isolated" in dev.log.read_text()
 
@@ -371,8 +531,12 @@ def check_dev(work: Path) -> None:
 @contextmanager
 def postgres(directory: Path) -> Iterator[None]:
     programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
-    as_user = f"setpriv --reuid=nobody --regid=nogroup --clear-groups env -C / {programs}"
-    shell(f"install -d -o nobody {directory}; {as_user}/initdb -N -U shop -A trust {directory}/data")
+    as_user = (
+        f"setpriv --reuid=nobody --regid=nogroup --clear-groups env -C / {programs}"
+    )
+    shell(
+        f"install -d -o nobody {directory}; {as_user}/initdb -N -U shop -A trust {directory}/data"
+    )
     control = f"{as_user}/pg_ctl -D {directory}/data -l {directory}/log"
     shell(f"{control} -o '-k {directory} -c listen_addresses=' start")
     try:
@@ -392,8 +556,17 @@ def main(program: str, names: list[str]) -> None:
             mount -t overlay etc -o lowerdir=/etc,upperdir={work}/layers/etc,workdir={work}/layers/work /etc
             mkdir -p /etc/stint /etc/ssh/ssh_config.d; echo example > /etc/hostname""")
         stack.enter_context(postgres(work / "postgres"))
-        faults = [fault for name in KINDS if name in names or not names for fault in check_table(work, name)]
-        for name, check in {"full": check_full_home, "cgroup": check_missing_cgroup, "dev": check_dev}.items():
+        faults = [
+            fault
+            for name in KINDS
+            if name in names or not names
+            for fault in check_table(work, name)
+        ]
+        for name, check in {
+            "full": check_full_home,
+            "cgroup": check_missing_cgroup,
+            "dev": check_dev,
+        }.items():
             if name in names or not names:
                 check(work)
                 print(f"{name}: passed", flush=True)

@@ -1,8 +1,9 @@
 //! The directories of an action's jobs belong to its identity, and no other action reaches them.
 
 use std::fs;
+use std::os::unix::fs::{MetadataExt as _, chown};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::isolation::{HOSTS, Host, output, start};
 use crate::integration::actions::scripts::{run, start_job, wait_for_finish};
@@ -126,9 +127,84 @@ fn a_large_result_reaches_only_related_actions() {
         let file = text(&job["resultReference"]["location"]);
         let script = format!("head -1 {file}; ! rm {file} || echo removed");
         for (action, expected) in
-            [("sh", ""), ("next", "1"), ("caller", "1"), ("parent", "1"), ("export", "1removed")]
+            [("sh", ""), ("next", "1"), ("caller", "1"), ("parent", ""), ("export", "1removed")]
         {
             assert_eq!(output(&cluster, action, &script).concat(), expected, "{host:?}: {action}");
+        }
+    }
+}
+
+#[test]
+fn a_childs_large_result_reaches_only_its_ancestors() {
+    let actions = r#"
+        [actions]
+        top = { children = true, shell = '. @FILES/functions; submit middle; submit flow; try' }
+        middle = { children = true, shell = '. @FILES/functions; submit export; try' }
+        stranger = { children = true, shell = '. @FILES/functions; try' }
+        export.shell = 'seq 20000 > $STINT_RESULT'
+        flow.steps.first.shell = 'seq 20000 > $STINT_RESULT'
+        flow.steps.next.shell = '. @FILES/functions; try'"#;
+    let functions = r#"
+        submit() {
+            python3 -c 'import http.client, sys; _, address, token, action = sys.argv
+replica = http.client.HTTPConnection(address.split(",")[0].removeprefix("http://"))
+replica.request("POST", "/api/v0/jobs", "{\"action\": \"%s\"}" % action, {"Authorization": "Bearer " + token})
+print(replica.getresponse().read(), file=sys.stderr)' "$STINT_ADDRESS" "$STINT_TOKEN" "$1"
+        }
+        try() {
+            until [ -s @FILES/paths ]; do sleep 0.05; done
+            while read -r name file; do ! head -1 "$file" > /dev/null || echo "$name"; done < @FILES/paths
+        }"#;
+    for host in HOSTS {
+        let (cluster, remote) = start(host);
+        let with_dir = |text: &str| text.replace("@FILES", path(&remote.file("")));
+        remote.write("functions", &with_dir(functions));
+        remote.write("paths", "");
+        cluster.apply(&with_dir(actions));
+        let only_job = |action: &str| {
+            let find = || cluster.list(0, &format!("action={action}"))?.pop().ok_or(String::new());
+            wait_for_finish(&cluster, text(&wait_for(action, find)["id"]))
+        };
+        let location = |job: &Value| text(&job["resultReference"]["location"]).to_owned();
+
+        for action in ["top", "stranger"] {
+            cluster.submit(0, &json!({"action": action}).to_string());
+        }
+        let [child, step] = ["export", "flow.first"].map(|it| location(&only_job(it).job));
+        let unrelated = wait_for_finish(&cluster, &cluster.submit(0, r#"{"action": "export"}"#));
+        let unrelated = location(&unrelated.job);
+        remote.write("paths", &format!("child {child}\nstep {step}\nunrelated {unrelated}\n"));
+
+        for (action, expected) in
+            [("top", "child step"), ("middle", "child"), ("flow.next", "step"), ("stranger", "")]
+        {
+            assert_eq!(only_job(action).out.join(" "), expected, "{host:?}: {action}");
+        }
+    }
+}
+
+#[test]
+fn a_result_without_a_directory_is_hidden_among_other_files() {
+    for host in HOSTS {
+        let (cluster, mut remote) = start(host);
+        let job = text(&run(&cluster, "sh", "true").job["id"]).to_owned();
+        let names = ["7", "8@shop", "report.csv"].map(|end| format!("results/{job}-{end}"));
+        remote.stop();
+        let owner = fs::metadata(remote.file("results")).unwrap().uid();
+        for name in &names {
+            remote.write(name, &format!("{name}\n"));
+            chown(remote.file(name), Some(owner), None).unwrap();
+        }
+        remote.spawn(&cluster);
+
+        let dir = remote.file("");
+        let script = format!("cd {}; cat {}; true", path(&dir), names.join(" "));
+        wait_for("the results to be hidden", || {
+            let found = output(&cluster, "sh", &script);
+            if found == names[2..] { Ok(()) } else { Err((host, found)) }
+        });
+        for name in &names {
+            assert_eq!(remote.read(name).trim(), name, "{host:?}");
         }
     }
 }

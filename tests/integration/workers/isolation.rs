@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::capabilities::{ACCEPTS_ALL, UNPRIVILEGED, start_unprivileged, submit_blocked};
 use super::{small_cluster, wait_for_list_text};
-use crate::integration::actions::scripts::{run, wait_for_finish};
+use crate::integration::actions::scripts::{run, start_job, wait_for_finish};
 use crate::support::cluster::path;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, text};
@@ -141,6 +141,27 @@ fn a_replaced_file_is_hidden_from_later_jobs() {
 }
 
 #[cfg(all_tests)]
+#[test]
+fn a_replaced_file_is_hidden_from_a_running_job() {
+    for host in HOSTS {
+        let (cluster, remote) = start(host);
+        remote.write("replaced", "");
+        let dir = remote.file("");
+        let script = format!(
+            "cd {}; echo waiting; until [ -s replaced ]; do sleep 0.05; done
+            while cat worker.toml > /dev/null; do sleep 0.05; done; echo kept > ~/file && cat ~/file",
+            path(&dir)
+        );
+        let id = start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
+
+        fs::copy(remote.file("worker.toml"), remote.file("new")).unwrap();
+        fs::rename(remote.file("new"), remote.file("worker.toml")).unwrap();
+        remote.write("replaced", "yes");
+
+        assert_eq!(wait_for_finish(&cluster, &id).out, ["waiting", "kept"], "{host:?}");
+    }
+}
+
 #[test]
 fn each_action_has_a_home_of_its_own() {
     for host in HOSTS {

@@ -158,6 +158,11 @@ impl State {
         self.declared.get(name)
     }
 
+    /// Returns the declaration that the jobs of an action run, even if the action has been removed.
+    pub fn declared_or_leaving(&self, name: &str) -> Option<&Arc<DeclaredAction>> {
+        self.declared.for_jobs(name)
+    }
+
     /// Returns all declared actions, sorted by name.
     pub fn declared_actions(&self) -> impl ExactSizeIterator<Item = &Arc<DeclaredAction>> {
         self.declared.values()

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{Event, Feature, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
-use stint_worker_api::{Error, Update, Want, WorkerState};
+use stint_worker_api::{Error, Update, Want, WorkerState, parent_key};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -267,7 +267,26 @@ fn claimed(state: &State, job: &Arc<Job>) -> Update {
         is_notification: state.notification_of(job).is_some(),
         has_backlog: state.due_count_of(&job.spec.action) > 0,
         has_quick_calls: state.level().supports(Feature::QuickCalls),
+        parents: parents(state, job),
     }
+}
+
+fn parents(state: &State, job: &Arc<Job>) -> Vec<String> {
+    let parent = |job: &&Arc<Job>| state.job(job.extra().parent?);
+    // A workflow's run has no attempt.
+    let submitters = std::iter::successors(parent(&job), parent)
+        .filter(|it| it.extra().attempts.iter().any(|attempt| attempt.traits.has_children));
+    let key = |job: &Arc<Job>| {
+        let name = &job.spec.action;
+        let Some(action) = state.declared_or_leaving(name) else {
+            return parent_key(name, "", None);
+        };
+        let team = action.team.as_ref().map(String::from);
+        parent_key(&state.identities().of_action(name), &action.set, team.as_deref())
+    };
+    let mut keys: Vec<_> = submitters.map(key).collect();
+    keys.reverse();
+    keys
 }
 
 fn worker_state(worker: &Worker, time: Timestamp) -> Update {

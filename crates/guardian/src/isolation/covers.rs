@@ -21,6 +21,9 @@ use crate::launch::{Isolation, Mechanism};
 
 const INERT: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV).union(MountFlags::NOEXEC);
 
+/// The source name of the mounts that hide nothing.
+const SOURCE: &str = "stint";
+
 /// The files that the system's `ssh_config` includes on the common distributions.
 pub const SSH_INCLUDES_DIR: &str = "/etc/ssh/ssh_config.d";
 pub const SSH_POLICY: &str = "/etc/crypto-policies/back-ends/openssh.config";
@@ -35,7 +38,7 @@ pub(crate) fn enter_user_namespace() -> io::Result<()> {
 }
 
 /// A directory that stays reachable inside a hidden one.
-struct Opening<'a> {
+pub(super) struct Opening<'a> {
     dir: &'a Path,
     source: OwnedFd,
     is_writable: bool,
@@ -44,7 +47,7 @@ struct Opening<'a> {
 /// Covers the hidden paths in this process's own mount namespace. Returns the locks that keep the worker from giving the
 /// job's slots to another action, which must be held for as long as a process is in the namespace.
 pub(crate) fn apply(isolation: &Isolation) -> io::Result<Vec<File>> {
-    let Isolation { mechanism, hidden, revealed, readable, tree, links, .. } = isolation;
+    let Isolation { mechanism, hidden, revealed, readable, tree, links, label, .. } = isolation;
     // The covers must not propagate to the host.
     mount_change("/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)?;
     let routes = Routes::new(tree, revealed);
@@ -73,18 +76,19 @@ pub(crate) fn apply(isolation: &Isolation) -> io::Result<Vec<File>> {
             own_ssh_includes(scratch)?;
         }
     }
-    covered.try_for_each(|path| unless_missing(cover(path, &openings, links)))?;
-    routes.others().iter().try_for_each(|entry| mount_empty(entry, MountFlags::RDONLY))?;
+    covered.try_for_each(|path| unless_missing(cover(path, label, &openings, links)))?;
+    routes.others().iter().try_for_each(|entry| mount_empty(label, entry, MountFlags::RDONLY))?;
     Ok(locks)
 }
 
 /// Ignores the error for a path that was removed after the worker listed it.
-fn unless_missing(outcome: io::Result<()>) -> io::Result<()> {
+pub(super) fn unless_missing(outcome: io::Result<()>) -> io::Result<()> {
     outcome.or_else(|error| (error.kind() == io::ErrorKind::NotFound).then_some(()).ok_or(error))
 }
 
-fn cover(
+pub(super) fn cover(
     path: &Path,
+    label: &str,
     openings: &[Opening<'_>],
     links: &BTreeMap<PathBuf, PathBuf>,
 ) -> io::Result<()> {
@@ -93,7 +97,7 @@ fn cover(
         mount_bind("/dev/null", path)?;
         return make_read_only(path);
     }
-    mount_empty(path, MountFlags::empty())?;
+    mount_empty(label, path, MountFlags::empty())?;
     for (link, target) in links.iter().filter(|(link, _)| link.starts_with(path)) {
         link.parent().map_or(Ok(()), fs::create_dir_all)?;
         symlink(target, link)?;
@@ -130,7 +134,7 @@ fn pin(dir: &Path, scratch: &Path) -> io::Result<()> {
         return Ok(());
     }
     bind(parent, scratch)?;
-    mount_empty(&scratch.join(name), MountFlags::empty())
+    mount_empty(SOURCE, &scratch.join(name), MountFlags::empty())
 }
 
 /// Pins the directories that lead to the job's own, and those too. The worker would follow a symlink in their place.
@@ -152,18 +156,18 @@ fn own_ssh_includes(scratch: &Path) -> io::Result<()> {
         File::options().write(true).create_new(true).mode(0o400).open(file)?.write_all(text)
     };
     if let Ok(text) = fs::read(SSH_POLICY) {
-        mount_empty(scratch, MountFlags::empty())?;
+        mount_empty(SOURCE, scratch, MountFlags::empty())?;
         write(&scratch.join("copy"), &text)?;
         mount_bind(scratch.join("copy"), SSH_POLICY)?;
     }
     let Ok(entries) = fs::read_dir(SSH_INCLUDES_DIR) else { return Ok(()) };
     let files = entries.flatten().filter_map(|it| Some((it.path(), fs::read(it.path()).ok()?)));
     let files: Vec<_> = files.collect();
-    mount_empty(SSH_INCLUDES_DIR.as_ref(), MountFlags::empty())?;
+    mount_empty(SOURCE, SSH_INCLUDES_DIR.as_ref(), MountFlags::empty())?;
     files.iter().try_for_each(|(file, text)| write(file, text))?;
     make_read_only(SSH_INCLUDES_DIR.as_ref())
 }
 
-fn mount_empty(dir: &Path, flags: MountFlags) -> io::Result<()> {
-    Ok(mount("stint", dir, "tmpfs", INERT | flags, Some::<&CStr>(c"mode=755"))?)
+fn mount_empty(source: &str, dir: &Path, flags: MountFlags) -> io::Result<()> {
+    Ok(mount(source, dir, "tmpfs", INERT | flags, Some::<&CStr>(c"mode=755"))?)
 }

@@ -6,20 +6,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use stint_core::{ActionName, Exit, ExitCause, LeaseId};
+use stint_core::{ActionName, Exit, ExitCause, Job, LeaseId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Agent;
 use crate::host::disk_use::{DiskUse, deleted_files};
 use crate::host::files::remove_all;
+use crate::isolation::Owner;
 use crate::limits::disk::{
     BLAME_DIVISOR, CHECK_PAUSE_MAX, CHECK_PAUSE_MIN, FILE_TIME_LAG, FILL_BYTES_PER_MS_MAX,
     LOG_BYTES, MEASURE_DIVISOR, MEASURED_SPARE_BYTES, RESERVE_BYTES_MAX, RESERVE_BYTES_MIN,
     RESERVE_DIVISOR, WARNING_LIFETIME,
 };
+use crate::run::Context;
 use crate::run::disk_share::Space;
 
 #[derive(Debug, Default)]
@@ -76,19 +78,6 @@ impl DiskReserve {
         self.due.filter(|_| self.checks.is_empty())
     }
 
-    /// Watches a directory while a run uses it.
-    pub(super) fn begin(
-        &mut self,
-        lease: LeaseId,
-        action: &ActionName,
-        dir: PathBuf,
-        is_workspace: bool,
-    ) {
-        let user = self.users.entry(dir).or_insert(User { is_workspace, ..User::default() });
-        user.running.insert(lease, (action.clone(), SystemTime::now() - FILE_TIME_LAG));
-        self.due = self.due.map(|due| due.min(Instant::now() + self.pause()));
-    }
-
     /// Ends the watch of a run, and gives one that was killed its reason.
     pub(super) fn end(&mut self, lease: LeaseId, exit: Option<&mut Exit>) {
         for user in self.users.values_mut() {
@@ -117,6 +106,39 @@ impl DiskReserve {
 }
 
 impl Agent {
+    /// Watches the directories of a run that has started at `since`.
+    pub(super) fn watch_disk(
+        &mut self,
+        job: &Job,
+        lease: LeaseId,
+        owner: &Owner,
+        since: SystemTime,
+    ) {
+        let Context { isolator, workspaces, runner: None, .. } = &self.context else { return };
+        let workspace = job.workspace().map(|link| (workspaces.link_to(link), true));
+        for (dir, is_workspace) in
+            workspace.into_iter().chain([(isolator.homes.link_to(owner), false)])
+        {
+            let user =
+                self.disk.users.entry(dir).or_insert(User { is_workspace, ..User::default() });
+            user.running.insert(lease, (job.spec.action.clone(), since - FILE_TIME_LAG));
+        }
+        self.disk.due = self.disk.due.map(|due| due.min(Instant::now() + self.disk.pause()));
+    }
+
+    /// Watches a run from before an upgrade in place. The cluster sends its job again when the worker connects.
+    pub(super) fn watch_adopted(&mut self, job: &Job) {
+        if let Some(attempt) = job.running_attempt()
+            && attempt.lease <= self.series.adopted_up_to
+            && self.inventory.job(attempt.lease) == Some(job.id)
+            && let Some((action, _)) = self.find_action(&job.spec.action)
+        {
+            let owner = self.owner_of(&job.spec.action, &action);
+            let since = UNIX_EPOCH + Duration::from_millis(attempt.started_at.as_ms());
+            self.watch_disk(job, attempt.lease, &owner, since);
+        }
+    }
+
     pub(super) fn check_disk(&mut self, now: Instant) {
         if self.disk.due().is_some_and(|due| due <= now) {
             let (dir, users) = (self.config.data_dir.clone(), self.disk.users.clone());

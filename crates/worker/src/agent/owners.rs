@@ -7,13 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use stint_core::Job;
 use stint_declare::{Action, application_in};
-use stint_worker_api::ActionCatalogEntry;
+use stint_worker_api::{ActionCatalogEntry, parent_key};
 
 use super::Agent;
 use crate::host::path::short_hash;
+use crate::isolation::results::CHILDREN;
 use crate::isolation::{Owner, Record};
 use crate::limits::JOB_DIR_NAME_CHARS_MAX;
+use crate::limits::disk::PARENT_DIRS_MAX;
 
 /// The facts about the declared actions, including those that this worker refuses.
 #[derive(Debug, Default)]
@@ -21,6 +24,8 @@ pub(super) struct Owners {
     /// `None` until the catalog has arrived.
     declared: Option<BTreeMap<String, Arc<Facts>>>,
     known: BTreeMap<String, Arc<Owner>>,
+    /// The directories of other actions' children in which an owner's steps and parents have run, by its `results`.
+    nested_in: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
 }
 
 #[derive(Debug, Default)]
@@ -73,21 +78,53 @@ impl Agent {
         let facts = declared.map_or_else(|| Facts::local(name, action), Arc::clone);
         let (record, results) = (facts.record(), facts.results());
         let mut reads = self.config.results_dir.as_ref().map_or_default(|_| self.reads(&facts));
+        reads.insert(results.clone());
+        let parents = self.owners.nested_in.get(&results).into_iter().flatten();
+        let nested: Vec<_> = parents.flat_map(|dir| reads.iter().map(|it| dir.join(it))).collect();
+        reads.extend(nested);
         reads.remove(&results);
         let owner = Arc::new(Owner { record, results, reads });
         self.owners.known.insert(name.to_owned(), Arc::clone(&owner));
         owner
     }
 
-    /// Returns the results of the other steps in an owner's workflows, and of whatever its jobs may submit.
+    /// Returns the directory in which a job's `parents` find its result. If the job is a step or a parent itself, its owner
+    /// can read its part of that directory from now on, so that its warm processes fit all later jobs.
+    pub(super) fn parent_results(
+        &mut self,
+        job: &Job,
+        action: &Action,
+        parents: &[String],
+    ) -> PathBuf {
+        let dir: PathBuf = parents.iter().map(|key| children_dir(key)).collect();
+        let is_reader = job.step().is_some() || action.traits.has_children;
+        if is_reader && !parents.is_empty() && self.config.results_dir.is_some() {
+            let owner = self.owner_of(&job.spec.action, action);
+            let all = self.owners.nested_in.entry(owner.results.clone()).or_default();
+            if !all.contains(&dir) && !owner.reads.iter().any(|it| dir.starts_with(it)) {
+                if all.len() >= PARENT_DIRS_MAX {
+                    all.clear();
+                }
+                all.insert(dir.clone());
+                self.owners.invalidate();
+            }
+        }
+        dir
+    }
+
+    /// Returns the results of an owner's children, of the other steps in its workflows, and of the actions in its `submits`.
     fn reads(&self, own: &Facts) -> BTreeSet<PathBuf> {
         let all = self.all_facts();
-        let mut sources = BTreeSet::new();
+        let (mut sources, mut children) = (BTreeSet::new(), Vec::new());
         for member in all.iter().filter(|it| it.subject() == own.subject()) {
             sources.extend(member.workflows.iter().cloned());
             let Some((action, _)) = self.find_action(&member.name) else { continue };
             if action.traits.has_children {
-                return [own.team_dir()].into();
+                // The cluster names an action of the worker's configuration like a declared one that it overrides.
+                let declared = self.owners.declared.as_ref().and_then(|all| all.get(&member.name));
+                let Facts { identity, set, team, .. } = &**declared.unwrap_or(member);
+                let set = set.as_deref().unwrap_or_default();
+                children.push(children_dir(&parent_key(identity, set, team.as_deref())));
             }
             sources.extend(action.submits.iter().cloned());
         }
@@ -98,6 +135,7 @@ impl Agent {
         others
             .filter(|it| own.team.is_none() || own.team == it.team)
             .map(|it| it.results())
+            .chain(children)
             .collect()
     }
 
@@ -139,17 +177,24 @@ impl Facts {
         let (team, is_application) =
             (self.team.as_deref().unwrap_or_default(), self.application.is_some());
         let name = self.application.as_deref().unwrap_or(action);
-        let hash = short_hash(format!("{team}\0{is_application}\0{name}{suffix}").as_bytes());
-        let label = name.chars().take_while(|c| !c.is_control());
-        let label = label.filter(|c| c.is_ascii_alphanumeric() || "-_".contains(*c));
-        format!("{}-{hash:016x}", label.take(JOB_DIR_NAME_CHARS_MAX).collect::<String>())
-    }
-
-    fn team_dir(&self) -> PathBuf {
-        self.team.as_ref().map_or_default(|team| format!("@{team}").into())
+        labeled(name, &format!("{team}\0{is_application}\0{name}{suffix}"))
     }
 
     fn results(&self) -> PathBuf {
-        self.team_dir().join(self.key())
+        PathBuf::from(self.team.as_ref().map_or_default(|team| format!("@{team}"))).join(self.key())
     }
+}
+
+/// Returns the directory with the results of an action's descendants. It is not inside the action's own, because the
+/// worker would follow a symlink that a job has left there.
+fn children_dir(parent_key: &str) -> PathBuf {
+    format!("{}.{CHILDREN}", labeled(parent_key, parent_key)).into()
+}
+
+/// Returns a file name that starts like `name`, and differs for each `key`.
+fn labeled(name: &str, key: &str) -> String {
+    let label = name.chars().take_while(|c| !c.is_control());
+    let label = label.filter(|c| c.is_ascii_alphanumeric() || "-_".contains(*c));
+    let label: String = label.take(JOB_DIR_NAME_CHARS_MAX).collect();
+    format!("{label}-{:016x}", short_hash(key.as_bytes()))
 }

@@ -50,6 +50,7 @@ struct HeldJob {
     run_id: RunId,
     job: Arc<Job>,
     is_notification: bool,
+    parents: Vec<String>,
 }
 
 impl HeldSeries {
@@ -80,7 +81,12 @@ impl HeldSeries {
 
 impl Agent {
     /// Holds a claimed job if it is behind another in a series. Returns false if it should start now.
-    pub(super) fn hold(&mut self, job: &Arc<Job>, is_notification: bool) -> bool {
+    pub(super) fn hold(
+        &mut self,
+        job: &Arc<Job>,
+        is_notification: bool,
+        parents: &[String],
+    ) -> bool {
         let Some((SeriesPlace { first, .. }, lease)) = job.extra().series.zip(job.lease()) else {
             return false;
         };
@@ -102,7 +108,8 @@ impl Agent {
             ends_at: Instant::now() + hold,
             is_short,
         });
-        series.waiting.push_back(HeldJob { run_id, job: Arc::clone(job), is_notification });
+        let (job, parents) = (Arc::clone(job), parents.to_vec());
+        series.waiting.push_back(HeldJob { run_id, job, is_notification, parents });
         if series.waiting.len() == 1 && self.inventory.job(series.current).is_some() {
             self.context.report(series.current, |report| report.has_successor = true);
         }
@@ -132,7 +139,7 @@ impl Agent {
                 let previous = std::mem::replace(&mut series.current, next.run_id.lease);
                 self.series.continued.insert(previous);
                 let kept = self.series.kept.remove(&previous);
-                self.start_job(&next.job, next.is_notification, kept);
+                self.start_job(&next.job, next.is_notification, &next.parents, kept);
                 if !series.waiting.is_empty() && self.inventory.job(series.current).is_some() {
                     self.context.report(series.current, |report| report.has_successor = true);
                 }

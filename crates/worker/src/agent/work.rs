@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use stint_core::{COMPACTION_ACTION, Command, Epoch, Exit, ExitCause, Job, LeaseId, WorkerStatus};
 use stint_declare::{Action, OutputLimits};
@@ -24,7 +24,7 @@ use crate::output::pump::OutputSink;
 use crate::requirements::secret_names;
 use crate::run::kept::Kept;
 use crate::run::orders::Orders;
-use crate::run::{self, ClaimedJob};
+use crate::run::{self, ClaimedJob, Context};
 
 impl Agent {
     /// Reports the next batch of finished runs, and claims their successors if any are waiting.
@@ -78,17 +78,19 @@ impl Agent {
                 self.offered =
                     self.work_request.take().map(|_| Share { max, is_exempt }).or(self.offered);
             }
-            Update::Claimed { job, is_notification, has_backlog, has_quick_calls } => {
+            Update::Claimed { job, is_notification, has_backlog, has_quick_calls, parents } => {
                 self.context.has_quick_calls = has_quick_calls;
                 if self.accept_claimed(&job) {
-                    let is_held = self.hold(&job, is_notification);
+                    let is_held = self.hold(&job, is_notification, &parents);
                     let last = &mut self.in_flight.last_claim;
                     last.on_job(has_backlog, is_held);
                     let length = last.lengths.get(job.spec.action.as_str());
                     last.short += u32::from(length.is_some_and(|length| is_held || *length < 2));
                     if !is_held {
-                        self.start_job(&job, is_notification, None);
+                        self.start_job(&job, is_notification, &parents, None);
                     }
+                } else {
+                    self.watch_adopted(&job);
                 }
             }
             Update::Canceled(lease) => {
@@ -181,7 +183,13 @@ impl Agent {
         true
     }
 
-    pub(super) fn start_job(&mut self, job: &Arc<Job>, is_notification: bool, kept: Option<Kept>) {
+    pub(super) fn start_job(
+        &mut self,
+        job: &Arc<Job>,
+        is_notification: bool,
+        parents: &[String],
+        kept: Option<Kept>,
+    ) {
         let Some(attempt) = job.running_attempt() else { return };
         let run_id = RunId { lease: attempt.lease, job: job.id };
         if self.decline_if_expired(run_id) {
@@ -203,7 +211,9 @@ impl Agent {
         let has_process = action.is_some();
         let claimed = || ClaimedJob { job: Arc::clone(job), attempt: attempt.clone() };
         let task = if let Some((action, rule)) = action {
-            self.start_command(claimed(), action, rule, is_notification, kept, orders)
+            let mut context = self.context.configured(&self.config, rule);
+            context.parent_results = self.parent_results(job, &action, parents);
+            self.start_command(context, claimed(), action, is_notification, kept, orders)
         } else if let Some((parameter, _)) = job.inputs().next() {
             let reason =
                 format!("\"{name}\" has no command here to read the input \"{parameter}\"");
@@ -259,23 +269,19 @@ impl Agent {
 
     fn start_command(
         &mut self,
+        mut context: Context,
         claimed: ClaimedJob,
         action: Arc<Action>,
-        rule: Option<Rule>,
         is_notification: bool,
         kept: Option<Kept>,
         orders: watch::Receiver<Orders>,
     ) -> AbortHandle {
-        let mut context = self.context.configured(&self.config, rule);
         let ClaimedJob { job, attempt } = &claimed;
         context.owner = self.owner_of(&job.spec.action, &action);
-        if context.runner.is_none() {
-            let home = context.isolator.homes.link_to(&context.owner);
-            self.disk.begin(attempt.lease, &job.spec.action, home, false);
-            if let Some(files) = job.workspace().map(|link| context.workspaces.link_to(link)) {
-                self.disk.begin(attempt.lease, &job.spec.action, files, true);
-            }
-        }
+        // That process would not reach the results that this job may read.
+        let kept =
+            kept.filter(|it| it.previous().is_some_and(|it| it.context.owner == context.owner));
+        self.watch_disk(job, attempt.lease, &context.owner, SystemTime::now());
         if !self.actions.contains_key(claimed.job.spec.action.as_str()) {
             context.secrets.scope = self.declared.scopes().of(&claimed.job.spec.action);
             context.code = self.declared.applications.code_of(&claimed.job.spec.action);

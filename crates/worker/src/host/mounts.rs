@@ -8,10 +8,10 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{Mode, OFlags};
-use rustix::time::Timespec;
 
 /// The options that name the directories of an overlay.
 const LAYER_OPTIONS: [&str; 3] = ["lowerdir=", "lowerdir+=", "upperdir="];
@@ -36,13 +36,19 @@ pub(crate) struct Mount {
     pub(crate) point: PathBuf,
     /// Whether mounts on it also appear in copies of the namespace.
     is_shared: bool,
+    pub(crate) source: String,
     /// The directories that an overlay shows. Of one that was given as a relative path, only the end is known.
     layers: Vec<PathBuf>,
 }
 
 impl MountTable {
     pub(crate) fn read() -> Self {
-        let (mut file, mut text) = (File::open("/proc/self/mountinfo").ok(), Vec::new());
+        Self::of("/proc/self".as_ref())
+    }
+
+    /// Reads the mounts of the process that has this directory in `/proc`.
+    pub(crate) fn of(process: &Path) -> Self {
+        let (mut file, mut text) = (File::open(process.join("mountinfo")).ok(), Vec::new());
         file.as_mut().and_then(|file| file.read_to_end(&mut text).ok());
         let mounts = text.split(|byte| *byte == b'\n').filter_map(Mount::parse).collect();
         Self { mounts, file, has_changed: AtomicBool::new(false) }
@@ -50,9 +56,13 @@ impl MountTable {
 
     /// Returns whether nothing was mounted or unmounted since the table was read.
     pub(crate) fn is_current(&self) -> bool {
-        let has_event = self.file.as_ref().is_some_and(|file| {
-            poll(&mut [PollFd::new(file, PollFlags::PRI)], Some(&Timespec::default())) != Ok(0)
-        });
+        self.stays_current(Duration::ZERO)
+    }
+
+    /// Waits until something is mounted or unmounted. Returns true if the time is up first.
+    pub(crate) fn stays_current(&self, time: Duration) -> bool {
+        let file = self.file.iter().map(|file| PollFd::new(file, PollFlags::PRI));
+        let has_event = poll(&mut Vec::from_iter(file), time.try_into().ok().as_ref()) != Ok(0);
         !(self.has_changed.fetch_or(has_event, Ordering::Relaxed) || has_event)
     }
 
@@ -109,7 +119,9 @@ impl Mount {
         let (id, parent, device) = (text()?, text()?, text()?);
         let (root, point) = (unescape(fields.next()?), unescape(fields.next()?));
         let is_shared = fields.take_while(|it| *it != b"-").any(|it| it.starts_with(b"shared:"));
-        let options = line.rsplit(|byte| *byte == b' ').next()?.split(|byte| *byte == b',');
+        let mut last = line.rsplit(|byte| *byte == b' ');
+        let options = last.next()?.split(|byte| *byte == b',');
+        let source = String::from_utf8_lossy(last.next()?).into_owned();
         let lists = options.filter_map(|it| {
             LAYER_OPTIONS.iter().find_map(|name| it.strip_prefix(name.as_bytes()))
         });
@@ -117,7 +129,7 @@ impl Mount {
         let names =
             |layer: PathBuf| layer.iter().skip_while(|it| *it == "." || *it == "..").collect();
         let layers = layers.map(names).filter(|it: &PathBuf| !it.is_empty()).collect();
-        Some(Self { id, parent, device, root, point, is_shared, layers })
+        Some(Self { id, parent, device, root, point, is_shared, source, layers })
     }
 }
 

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use rustix::fs::{Access, access};
 
+use super::hidden::version_of;
 use super::places::{ELSEWHERE, JOBS, Places};
 use crate::host::files::{create_dir, entries, remove_all};
 use crate::limits::disk::{ORPHAN_SEARCH_INTERVAL, REMOVED_HOME_LIFETIME};
@@ -48,6 +49,16 @@ pub(crate) struct Record {
     pub(crate) definition: u64,
 }
 
+/// An owner's complete place.
+#[derive(Debug)]
+pub(crate) struct Place {
+    pub(crate) dir: PathBuf,
+    /// The path that its home had before it was migrated, if it was.
+    pub(super) old_path: Option<PathBuf>,
+    /// A number that changes when `home` or `files` is replaced.
+    pub(super) version: u64,
+}
+
 /// The records of all owners on one worker.
 #[derive(Debug, Default)]
 pub(crate) struct Homes {
@@ -55,6 +66,8 @@ pub(crate) struct Homes {
     pub(crate) places: Arc<Places>,
     /// Held while a record is completed or removed.
     changing: Mutex<()>,
+    /// The places of the records that have no mark, by key.
+    opened: Mutex<BTreeMap<String, Arc<Place>>>,
     swept: Mutex<Swept>,
 }
 
@@ -77,15 +90,15 @@ impl Homes {
     }
 
     /// Returns the owner's place, after creating whatever is missing. An operator can delete any part between two jobs.
-    pub(crate) fn open(&self, record: &Record) -> io::Result<PathBuf> {
+    pub(crate) fn open(&self, record: &Record) -> io::Result<Arc<Place>> {
         let dir = self.dir.join(&record.key);
-        let is_intact = || dir.join(HOME).is_symlink() && !self.mark_of(&record.key).exists();
+        // These paths lead through all links of the record.
+        let version = || version_of(&[dir.join(HOME), dir.join(ELSEWHERE).join(FILES)]);
+        let known = self.opened.lock().get(&record.key).cloned();
         // `access` ignores the worker's capabilities, which a job lacks.
-        let is_whole = |place: &PathBuf| {
-            access(place, Access::EXEC_OK).is_ok()
-                && [HOME, FILES].iter().all(|it| is_real_dir(&place.join(it)))
-        };
-        if let Some(place) = self.places.of(&dir).filter(|it| is_whole(it) && is_intact()) {
+        if let Some(place) =
+            known.filter(|it| it.version == version() && access(&it.dir, Access::EXEC_OK).is_ok())
+        {
             return Ok(place);
         }
         let _changing = self.changing.lock();
@@ -104,6 +117,7 @@ impl Homes {
         // Files in a home can have its old path, as a virtual environment does.
         let old = self.dir.join(&record.unmigrated).join(HOME);
         if is_real_dir(&old)
+            && !place.join(HOME).exists()
             && !self.mark_of(&record.unmigrated).exists()
             && fs::rename(&old, place.join(HOME)).is_ok()
         {
@@ -114,12 +128,10 @@ impl Homes {
             fs::remove_file(dir).ok();
             create_dir(dir)?;
         }
+        let old_path = fs::read_link(dir.join(OLD_PATH)).ok();
+        let place = Arc::new(Place { dir: place, old_path, version: version() });
+        self.opened.lock().insert(record.key.clone(), Arc::clone(&place));
         Ok(place)
-    }
-
-    /// Returns the path that the owner's home had before it was migrated, if it was.
-    pub(super) fn old_path(&self, record: &Record) -> Option<PathBuf> {
-        fs::read_link(self.dir.join(&record.key).join(OLD_PATH)).ok()
     }
 
     /// Lists the directories with the results and inputs of all actions.
@@ -158,6 +170,7 @@ impl Homes {
     /// Marks the record of a removed action, or deletes it if its mark is old. Returns whether it is gone.
     fn expire(&self, name: &str, definition: Option<&u64>, now: Duration) -> bool {
         let (_changing, dir) = (self.changing.lock(), self.dir.join(name));
+        self.opened.lock().remove(name);
         let is_old_path = fs::read_link(dir.join(HOME)).is_ok_and(|to| to.starts_with(".."));
         if is_old_path && dir.join(HOME).exists() {
             return false;
@@ -210,7 +223,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let homes = homes(dir.path());
         let all = ["kept", "back", "gone"];
-        let files = all.map(|it| homes.open(&record(it)).unwrap().join("home/file"));
+        let files = all.map(|it| homes.open(&record(it)).unwrap().dir.join("home/file"));
         files.iter().try_for_each(|file| fs::write(file, "")).unwrap();
         let sweep = |day: u64, live: &[&str]| {
             let live: Vec<_> = live.iter().copied().map(record).collect();
@@ -236,9 +249,12 @@ mod tests {
         for day in [1, 100] {
             homes.sweep(&both, UNIX_EPOCH + Duration::from_hours(24 * day));
         }
-        let has_cache = |it| homes.open(it).unwrap().join("home/cache").exists();
+        let has_cache = |it| homes.open(it).unwrap().dir.join("home/cache").exists();
         assert_eq!(both.each_ref().map(has_cache), [false, true]);
         assert!(old.join("cache").exists());
-        assert_eq!(both.each_ref().map(|it| homes.old_path(it)), [None, Some(old)]);
+        assert_eq!(
+            both.each_ref().map(|it| homes.open(it).unwrap().old_path.clone()),
+            [None, Some(old)]
+        );
     }
 }

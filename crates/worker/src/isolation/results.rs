@@ -4,7 +4,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::{Path, PathBuf};
 
 use stint_core::JobId;
@@ -12,6 +12,12 @@ use stint_core::JobId;
 use crate::config::private::RESULTS;
 use crate::host::files::entries;
 use crate::limits::disk::RESULTS_SAMPLED_MAX;
+
+/// The extension of the directory with the results of an action's descendants.
+pub(crate) const CHILDREN: &str = "children";
+
+/// The directory for the results whose action is unknown.
+const UNSORTED: &str = "earlier";
 
 /// Returns the canonical directory that has the directories of all actions, unless it cannot be created.
 pub(super) fn create_root(results_dir: &Path) -> Option<PathBuf> {
@@ -21,14 +27,40 @@ pub(super) fn create_root(results_dir: &Path) -> Option<PathBuf> {
 /// Returns the directory to hide. That is all of `results_dir` if it has results without a directory, and nothing else.
 pub(super) fn hidden_part(root: &Path) -> PathBuf {
     let results_dir = root.parent().unwrap_or(root);
-    let is_result = |path: PathBuf| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        name.match_indices('-')
-            .any(|(end, _)| name.get(..end).is_some_and(|it| it.parse::<JobId>().is_ok()))
-    };
     let others = entries(results_dir).filter(|it| it != root && !it.ends_with("lost+found"));
     let mut others = others.take(RESULTS_SAMPLED_MAX).peekable();
-    (if others.peek().is_some() && others.all(is_result) { results_dir } else { root }).to_owned()
+    (if others.peek().is_some() && others.all(|it| is_result(&it)) { results_dir } else { root })
+        .to_owned()
+}
+
+/// Moves the results that have no directory below the hidden one. A symlink keeps the path of each valid for clients.
+pub(super) fn move_unsorted(results_dir: &Path) {
+    let all = fs::read_dir(results_dir).into_iter().flatten().flatten();
+    let files = all.filter(|it| it.file_type().is_ok_and(|it| it.is_file())).map(|it| it.path());
+    let files = files.filter(|it| is_result(it));
+    let errors = files.filter_map(|file| move_one(results_dir, &file).err());
+    if let Some(error) = errors.reduce(|first, _| first) {
+        tracing::warn!(dir = %results_dir.display(), %error, "cannot hide a result of an earlier release");
+    }
+}
+
+fn move_one(results_dir: &Path, file: &Path) -> io::Result<()> {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let team = name.split_once('@').map_or_default(|(_, team)| format!("@{team}"));
+    let dir = Path::new(RESULTS).join(team).join(UNSORTED);
+    let moved = create(results_dir, &dir)?.join(&*name);
+    // Other workers may do the same, and a client must find the file at any time.
+    let link = moved.with_added_extension(getrandom::u64()?.to_string());
+    fs::hard_link(file, &moved).or_else(|error| moved.is_file().ok_or(error))?;
+    symlink(dir.join(&*name), &link)?;
+    fs::rename(&link, file).inspect_err(|_| drop(fs::remove_file(&link)))
+}
+
+/// Returns whether a file is named `JOB-LEASE` or `JOB-LEASE@TEAM`.
+fn is_result(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let run = name.split('@').next().and_then(|run| run.rsplit_once('-'));
+    run.is_some_and(|(job, lease)| job.parse::<JobId>().is_ok() && lease.parse::<u64>().is_ok())
 }
 
 /// Creates a directory below `start`, for the same clients and workers. The permissions of `start` decide who can enter.

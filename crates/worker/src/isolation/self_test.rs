@@ -82,6 +82,7 @@ fn test(program: &Program, mechanism: Mechanism, data_dir: &Path, view: &View) -
             readable: Vec::new(),
             tree: data_dir.to_owned(),
             links: BTreeMap::new(),
+            label: PROBE.to_owned(),
             version: 0,
         }),
         ..Launch::default()

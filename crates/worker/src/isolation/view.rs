@@ -30,7 +30,7 @@ pub(super) struct Sources {
 
 #[derive(Debug)]
 pub(super) struct View {
-    taken_at: Instant,
+    pub(super) expires_at: Instant,
     pub(super) mounts: MountTable,
     pub(super) from_jobs: Hidden,
     pub(super) from_backups: Hidden,
@@ -60,7 +60,7 @@ impl View {
         let from_jobs = Hidden::resolve(&paths, &mounts);
         let host_version = mechanism.map_or(0, |it| host_version(it, &mounts, &from_jobs));
         Self {
-            taken_at: Instant::now(),
+            expires_at: Instant::now() + HIDDEN_PATHS_LIFETIME,
             mounts,
             from_jobs,
             from_backups,
@@ -72,7 +72,7 @@ impl View {
 
     /// Returns whether another job can use this view. A new one takes a few hundred system calls.
     pub(super) fn is_fresh(&self) -> bool {
-        self.taken_at.elapsed() < HIDDEN_PATHS_LIFETIME && self.mounts.is_current()
+        Instant::now() < self.expires_at && self.mounts.is_current()
     }
 }
 

@@ -83,6 +83,8 @@ pub(crate) struct Context {
     pub(crate) isolator: Arc<Isolator>,
     /// The owner of the action's directories. Set when a run starts.
     pub(crate) owner: Arc<Owner>,
+    /// The directory in which the job's ancestors find its large result, relative to those of all actions.
+    pub(crate) parent_results: PathBuf,
     /// The run's workspace on the host.
     pub(crate) workspace: Option<PathBuf>,
     /// The CA certificate for jobs that may submit children.
@@ -143,6 +145,7 @@ impl Context {
             records,
             isolator,
             owner: Arc::default(),
+            parent_results: PathBuf::new(),
             start_faults: Arc::default(),
             workspace: None,
             program,

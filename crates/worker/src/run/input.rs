@@ -165,7 +165,7 @@ impl Reader {
             let Some(owner) = own else { return Ok(records) };
             let place = isolator.homes.open(&owner.record);
             place
-                .map(|it| it.join(FILES))
+                .map(|it| it.dir.join(FILES))
                 .map_err(|error| format!("cannot create the job's directories: {error}"))
         }
     }

@@ -137,7 +137,8 @@ impl ResultFile {
                 owner: self.other_user.as_ref().map(|(uid, _)| *uid).or_else(in_container),
             }
         });
-        self.kept_in = Path::new(RESULTS).join(&run.context.owner.results);
+        self.kept_in =
+            Path::new(RESULTS).join(&run.context.parent_results).join(&run.context.owner.results);
         self.no_retry_exit_codes = run.action.no_retry_exit_codes.iter().copied().collect();
         self.inline_bytes_max = job.result_bytes_max();
         self.is_read = job.step().is_some_and(|step| step.context.is_read);
@@ -317,8 +318,15 @@ fn results_of(dir: &Path, team: &str) -> Vec<PathBuf> {
 
 /// Lists the files and directories that have the stored results of teams, each with its team.
 pub(super) fn of_teams(dir: &Path) -> impl Iterator<Item = (String, PathBuf)> {
+    let (mut found, mut unlisted) = (Vec::new(), vec![dir.join(RESULTS)]);
+    while let Some(dir) = unlisted.pop() {
+        for path in entries(&dir) {
+            let has_more = path.extension().is_some_and(|it| it == results::CHILDREN);
+            if has_more { &mut unlisted } else { &mut found }.push(path);
+        }
+    }
     entries(dir)
-        .chain(entries(&dir.join(RESULTS)))
+        .chain(found)
         .filter_map(|path| Some((path.file_name()?.to_str()?.split_once('@')?.1.to_owned(), path)))
 }
 

@@ -147,7 +147,7 @@ impl Workspaces {
 
     /// Returns a path to the files of a workspace that only the worker can use. It may not exist yet.
     pub(crate) fn link_to(&self, link: WorkspaceLink) -> PathBuf {
-        self.record_of(link).join(ELSEWHERE).join(FILES)
+        self.record_of(link).join(FILES)
     }
 
     pub(super) fn record_of(&self, link: WorkspaceLink) -> PathBuf {
