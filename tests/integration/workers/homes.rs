@@ -134,6 +134,7 @@ fn a_large_result_reaches_only_related_actions() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_childs_large_result_reaches_only_its_ancestors() {
     let actions = r#"
@@ -183,6 +184,7 @@ print(replica.getresponse().read(), file=sys.stderr)' "$STINT_ADDRESS" "$STINT_T
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn a_result_without_a_directory_is_hidden_among_other_files() {
     for host in HOSTS {

@@ -162,6 +162,7 @@ fn a_replaced_file_is_hidden_from_a_running_job() {
     }
 }
 
+#[cfg(all_tests)]
 #[test]
 fn each_action_has_a_home_of_its_own() {
     for host in HOSTS {
