@@ -71,6 +71,8 @@ class Company:
         self.held: set[str] = set()
         # The actions whose finished jobs were deleted, each with the time.
         self.deleted: dict[str, float] = {}
+        # The files in the homes of removed actions, each with the time of the removal.
+        self.removed_homes: dict[str, float] = {}
         # The overdue work that has been judged, as (alarm, action), and those cases that failed.
         self.judged_alarms: set[tuple[str, str]] = set()
         self.silent_alarms: set[tuple[str, str]] = set()
@@ -84,7 +86,9 @@ class Company:
         stack.enter_context(self.client)
         # The archive's worker has the jobs that run for days, which no stop can wait for.
         self.cluster.add_remote_worker(WORKER_SETTINGS, labels=["role=archive"])
-        self.cluster.add_remote_worker(WORKER_SETTINGS, labels=["role=shop"])
+        self.cluster.add_remote_worker(
+            [*WORKER_SETTINGS, f"worker.results_dir={self.directory}/results"], labels=["role=shop"]
+        )
         self.apply()
         self.retain(RETENTION_DAYS)
 

@@ -18,7 +18,7 @@ def main() -> None:
     if "STINT_DESCRIBE" in os.environ:
         os.write(0, description().encode())
         return
-    known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, tick, step, alarm)
+    known = (work, flaky, doomed, querying, snoozing, long, held, released, parent, tick, step, alarm, visit)
     behaviors = {it.__name__: it for it in known}
     job = dict(os.environ)
     while True:
@@ -90,6 +90,23 @@ def parent(job: Variables) -> int:
         if "id" not in json.load(replica.getresponse()):
             return 1
     return 0
+
+
+def visit(job: Variables) -> int:
+    """Records the writers of its marker and of the given files that it can read. Leaves a marker and a result."""
+    piece, marker = job["STINT_PARAM_PIECE"], os.path.expanduser("~/marker")
+    for path in (marker, *job["STINT_PARAM_FILES"].split()):
+        if os.path.exists(path):
+            try:
+                with open(path) as file:
+                    record("saw", piece, file.readline().strip())
+            except PermissionError:
+                pass
+    for path in (marker, job["STINT_RESULT"]):
+        with open(path, "w") as file:
+            file.write(f"{piece}\n" * 10_000)
+    record("left", piece, marker)
+    return work(job)
 
 
 def description() -> str:

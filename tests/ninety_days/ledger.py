@@ -3,7 +3,7 @@
 import math
 from collections import Counter, defaultdict
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 
@@ -23,6 +23,9 @@ class Piece:
     job: str = ""
     starts: int = 0
     done_at: float = math.inf
+    # The pieces whose files its job has read, and the file that it has left in its home.
+    seen: list[str] = field(default_factory=list)
+    marker: str = ""
 
 
 class Ledger:
@@ -66,6 +69,10 @@ class Ledger:
                 self._enter_effect(self.pieces[name], job, float(at))
             case ["printed", _, job, _]:
                 self.earlier_lines[job] += 1
+            case ["saw", name, writer, _]:
+                self.pieces[name].seen.append(writer)
+            case ["left", name, marker, _]:
+                self.pieces[name].marker = marker
             case ["started", name, _, _]:
                 self.pieces[name].starts += 1
                 if self.pieces[name].starts > 1:

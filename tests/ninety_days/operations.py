@@ -16,6 +16,7 @@ from harness import REPLICA_CONFIG, run, wait_until
 from changes import rename_and_roll_back
 from company import Company
 from deployments import deploy
+from homes import flood_audit_log, judge_homes
 from host import SYNC_DELAY_MS
 from judges import judge_history
 from maintenance import maintain
@@ -135,6 +136,7 @@ OPERATIONS: list[Operation] = [
     lose_site,
     shorten_retention,
     delete_in_bulk,
+    flood_audit_log,
 ]
 
 
@@ -145,6 +147,7 @@ def close(company: Company) -> None:
         piece.ready = -math.inf
     company.settle()
     judge_history(company, company.client, 40)
+    judge_homes(company)
     if left := [name for pieces in company.ledger.open.values() for name in pieces]:
         company.report("ledger", f"{len(left)} pieces are left, such as {left[0]}")
 

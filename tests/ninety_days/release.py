@@ -1,13 +1,15 @@
 """Ages the cluster on the last release, and then upgrades it in place to the program under test."""
 
 from company import Company
+from homes import pass_name_on
 from judges import judge_history
 from outages import overlook_outage
 from rollout import upgrade_in_place
 from routines import ROUTINES, ninety_days, render_thumbnails
 
-# The last release also repeats successful jobs in a bulk retry, and forms no series without `prefetch`.
-NEW_ROUTINES = (overlook_outage, render_thumbnails)
+# The last release also repeats successful jobs in a bulk retry, forms no series without `prefetch`, and gives a
+# home to the next holder of its name.
+NEW_ROUTINES = (overlook_outage, render_thumbnails, pass_name_on)
 
 
 def age_on_release(company: Company) -> None:

@@ -8,6 +8,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 
 from company import DAYS, Company, as_datetime, batches
+from homes import pass_name_on
 from judges import judge_alarms, judge_history, judge_night
 from ledger import Piece
 from outages import overlook_outage
@@ -164,4 +165,5 @@ ROUTINES: dict[Routine, int | None] = {
     run_for_days: 3,
     forget_paused_queue: 2,
     forget_paused_schedule: 2,
+    pass_name_on: 2,
 }
