@@ -1,7 +1,8 @@
 //! Random sequences of routine operations, on clusters that manage their own certificates.
 //!
 //! A seed determines a sequence (`plan`), which an operator performs with the command line (`operator`, `steps`).
-//! Afterwards the cluster must be healthy and have every accepted job (`checks`). Apart from the sequence, the
+//! Afterwards the cluster must be healthy and have every accepted job (`checks`). Between the steps, an action
+//! is renamed and replaced, and must keep its files to itself (`homes`). Apart from that, the
 //! operator does only what the cluster's messages suggest (`advice`). `soak` and `loaded_upgrade` use the same
 //! operator on a busy cluster. Every fifth seed has a cluster with `cluster.peers` instead (`peers`,
 //! `takeover`).
@@ -19,6 +20,7 @@
 mod addresses;
 mod advice;
 mod checks;
+mod homes;
 mod loaded_upgrade;
 mod operator;
 mod peers;
@@ -36,6 +38,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::support::{lock, number, print};
+use homes::Homes;
 use operator::Operator;
 use plan::Plan;
 
@@ -102,11 +105,16 @@ fn run(seed: u64) {
     }
     let (plan, began) = (Plan::new(seed), Instant::now());
     let mut operator = Operator::new(seed, &plan.released);
+    homes::CONFIG.clone_into(&mut operator.config);
     operator.create_cluster(plan.has_retention());
+    let mut homes = Homes::new(seed, &operator);
     for step in &plan.steps {
         operator.perform(*step);
         operator.submit_job();
+        homes.follow(&mut operator, step.operation);
     }
     operator.check_everything();
+    operator.check_audit();
+    Homes::check(&mut operator);
     print(&format!("seed {seed}: {} steps passed in {:.0?}", plan.steps.len(), began.elapsed()));
 }

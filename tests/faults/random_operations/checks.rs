@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::operator::{Attempt, Operator, json, output};
 use crate::integration::setup::site::finish;
-use crate::support::text;
+use crate::support::{number, text};
 
 /// The longest validity of a server's certificate that Apple's clients accept.
 const CERTIFICATE_DAYS_MAX: i64 = 825;
@@ -46,6 +46,23 @@ impl Operator {
         for host in hosts {
             self.until("every accepted job to be done", |operator| operator.check_jobs(host));
             self.check_certificate(host);
+        }
+    }
+
+    /// Submits a flood of jobs, after which every member must have the record of the secret that was set before the sequence.
+    pub(super) fn check_audit(&mut self) {
+        let seconds = number("STINT_OPERATIONS_FLOOD_SECONDS", 1).to_string();
+        self.run(&["bench", "submit", "--seconds", &seconds]);
+        for host in self.running() {
+            for start in (0..).step_by(1_000).map(|start: u32| start.to_string()) {
+                let list = ["audit", "--limit=1000", "--output=json", "--start", &start];
+                let page = json(&self.until("the audit log", |it| it.call_on(&[host], &list)));
+                let mut records = page["records"].as_array().into_iter().flatten();
+                if records.any(|it| it["operation"] == "SetSecret") {
+                    break;
+                }
+                assert!(page["next"].is_string(), "host {host} has lost the record");
+            }
         }
     }
 

@@ -270,7 +270,7 @@ impl Operator {
         }
     }
 
-    fn set_clocks(&self) {
+    pub(super) fn set_clocks(&self) {
         self.set_clock(DESK, 0);
         for (host, member) in &self.members {
             self.set_clock(*host, member.skew);

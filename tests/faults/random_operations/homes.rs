@@ -1,0 +1,118 @@
+//! An action that is renamed and replaced between the steps of a sequence, and whose jobs look for other actions' files.
+//!
+//! Each *generation* is a new action. Its jobs leave their generation in their `HOME` and in a large result, and write what
+//! they can read to a ledger. The choices have their own generator, so a seed's steps do not depend on them.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use stint_test_rng::Rng;
+
+use super::operator::{DESK, Operator};
+use super::plan::{DAY, Operation};
+
+/// The end of the last table of a generated configuration, which is `[worker]`.
+pub(super) const CONFIG: &str = "results_dir = 'results'\n";
+
+/// Appends `GENERATION WORKER HOME OWN OTHERS...`. It finds the files of others through the earlier lines.
+const JOB: &str = r#"
+    homes=$(grep " $STINT_WORKER_ID " $LEDGER | cut -d' ' -f3)
+    others=$(for home in $homes; do
+        head -qn1 $home/marker ${home%%/data.jobs/*}/results/actions/$(basename $(dirname $home))/*
+    done | sort -u)
+    own=$(cat ~/marker || echo none)
+    yes $GENERATION | head -c 100000 > $STINT_RESULT
+    echo $GENERATION > ~/new-$STINT_JOB_ID && mv ~/new-$STINT_JOB_ID ~/marker
+    echo $GENERATION $STINT_WORKER_ID $HOME $own $others >> $LEDGER"#;
+
+pub(super) struct Homes {
+    rng: Rng,
+    /// The action's name, once it is declared.
+    name: Option<String>,
+    /// Its name before the last rename.
+    former: Option<String>,
+    generation: usize,
+}
+
+impl Homes {
+    pub(super) fn new(seed: u64, operator: &Operator) -> Self {
+        operator.write("homes", "");
+        operator.write("visit", JOB);
+        Self { rng: Rng::for_case(seed, 2), name: None, former: None, generation: 0 }
+    }
+
+    /// Follows an operation with a job, and sometimes with a change of the action.
+    pub(super) fn follow(&mut self, operator: &mut Operator, operation: Operation) {
+        // These return to an earlier state of the declarations, or of a worker's disk.
+        if matches!(operation, Operation::Restore { .. } | Operation::RollBack(_)) {
+            (self.name, self.former) = (None, None);
+        }
+        if !operator.has_majority() || !operator.released.is_empty() {
+            return;
+        }
+        if self.name.is_none() || self.rng.one_in(3) {
+            self.change(operator);
+        }
+        operator.run(&["job", "submit", self.name.as_deref().expect("no action")]);
+    }
+
+    /// Renames the action, or continues with a new one that has its former name.
+    fn change(&mut self, operator: &mut Operator) {
+        let unused = format!("home{}", operator.journal.len());
+        let (name, rest) = match (self.name.take(), self.former.take()) {
+            (Some(old), None) => (unused, format!("renamed_from = '{}'", self.former.insert(old))),
+            (current, former) => {
+                self.generation += 1;
+                // A file without the current name would undo the rename.
+                let kept =
+                    current.map(|it| format!("[actions.{it}]\n{}", action(self.generation - 1)));
+                (former.unwrap_or(unused), kept.unwrap_or_default())
+            }
+        };
+        operator.note(&format!("  {name} is generation {}", self.generation));
+        declare(operator, &format!("[actions.{name}]\n{}\n{rest}", action(self.generation)));
+        self.name = Some(name);
+    }
+
+    /// Judges the ledger. Then removes the action, and moves the clocks until the members have deleted all homes.
+    pub(super) fn check(operator: &mut Operator) {
+        declare(operator, "");
+        let ledger = operator.site.read(DESK, "homes");
+        let (mut visited, mut homes) = (BTreeSet::new(), BTreeSet::new());
+        for line in ledger.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
+            let words: Vec<_> = line.split_whitespace().collect();
+            let [generation, worker, home, own, others @ ..] = &words[..] else { panic!("{line}") };
+            let is_first = visited.insert((*generation, *worker));
+            assert!(own == generation || *own == "none" && is_first, "{line}in\n{ledger}");
+            assert!(others.iter().all(|it| it == generation), "{line}in\n{ledger}");
+            homes.insert(Path::new(*home));
+        }
+        assert!(!homes.is_empty(), "no job has run");
+        let hosts: Vec<_> = operator.members.keys().map(|it| operator.site.path(*it, "")).collect();
+        homes.retain(|home| hosts.iter().any(|host| home.starts_with(host)));
+        let mut round = 0;
+        operator.until("the homes to be deleted", |operator| {
+            let Some(home) = homes.iter().find(|home| fs::exists(home).expect("I/O error")) else {
+                return Ok(());
+            };
+            round += 1;
+            operator.passed += 4 * DAY;
+            operator.set_clocks();
+            // A worker inspects its disk when the declarations change.
+            declare(operator, &format!("actions.round{round}.shell = 'true'"));
+            Err(format!("{} exists", home.display()))
+        });
+    }
+}
+
+fn action(generation: usize) -> String {
+    let variables = format!("GENERATION = '{generation}', LEDGER = '$DESK/homes'");
+    format!("shell = '. $DESK/visit'\nenvironment = {{ {variables} }}")
+}
+
+fn declare(operator: &mut Operator, actions: &str) {
+    let jobs = format!("set = 'homes'\n{actions}").replace("$DESK/", &operator.site.path(DESK, ""));
+    let file = operator.write("homes.toml", &jobs);
+    operator.run(&["apply", "--yes", "--prune", &file]);
+}
