@@ -72,8 +72,8 @@ fn field(rng: &mut Rng, item: fn(&mut Rng) -> (String, Meaning)) -> (String, Vec
 #[test]
 fn relative_days_match_a_brute_force_search() {
     let seed = seed();
-    let mut ticks = 0;
-    for number in 0..cases(300) {
+    let (count, mut ticks) = (cases(300), 0);
+    for number in 0..count {
         let rng = &mut Rng::for_case(seed, number);
         let (days, mut meanings) = field(rng, day_of_month);
         let (weekdays, others) = field(rng, day_of_week);
@@ -104,5 +104,8 @@ fn relative_days_match_a_brute_force_search() {
         assert_eq!(found, expected, "{text} in {year}, seed {seed}, case {number}");
         ticks += found.len();
     }
-    assert!(ticks > 1_000, "only {ticks} days were compared");
+    assert!(
+        ticks > 1_000 * usize::try_from(count).unwrap() / 300,
+        "only {ticks} days were compared"
+    );
 }

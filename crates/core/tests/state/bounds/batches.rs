@@ -9,7 +9,7 @@ use super::fleet::placed;
 #[test]
 fn a_batch_equals_its_submissions_or_has_no_effect() {
     let mut refused = 0;
-    for seed in 0..stint_test_rng::seeds(300) {
+    for seed in 0..300 {
         let (mut cluster, mut rng) = (Cluster::fleet(&[]), Rng::new(seed));
         let mut draw = |_| {
             let n = rng.below(12);
