@@ -56,6 +56,7 @@ mod workflows;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use stint_consensus::{ClusterStatus, Replica};
 use stint_core::{Command, Refusal, Reply, State};
@@ -134,6 +135,7 @@ pub(crate) struct Api {
     calls: Arc<FairSlots>,
     pages: Arc<FairSlots>,
     stream_starts: Arc<FairSlots>,
+    slot_timeout: Duration,
     backups: Arc<Semaphore>,
     stopping: watch::Receiver<bool>,
 }
@@ -156,6 +158,7 @@ impl Api {
             earlier_children: children::EarlierChildren::default(),
             awaited: Arc::new(Quota::new(limits::AWAITED_JOBS_MAX, limits::AWAITED_JOBS_MAX / 2)),
             clients: Arc::new(Clients::new(config)),
+            slot_timeout: config.slot_timeout,
             calls: Arc::new(FairSlots::new(config.calls_at_once)),
             pages: Arc::new(FairSlots::with_one_reserved(config.pages_at_once)),
             stream_starts: Arc::new(FairSlots::with_one_reserved(config.pages_at_once)),
@@ -206,7 +209,7 @@ impl Api {
 
     /// Waits for a call slot, which a write or a single-record read needs.
     async fn acquire_call_slot(&self, caller: &Caller) -> Result<Slot, stint_consensus::Error> {
-        acquire_slot(&self.calls, caller).await
+        acquire_slot(&self.calls, caller, self.slot_timeout).await
     }
 
     /// Waits for a page slot, which CPU-heavy work such as building a list or parsing a large body needs.
@@ -214,12 +217,12 @@ impl Api {
         &self,
         caller: &Caller,
     ) -> Result<Slot, stint_consensus::Error> {
-        acquire_slot(&self.pages, caller).await
+        acquire_slot(&self.pages, caller, self.slot_timeout).await
     }
 
     /// Waits for a slot to start a watch. Its first batch costs as much as a page.
     async fn acquire_stream_slot(&self, caller: &Caller) -> Result<Slot, stint_consensus::Error> {
-        acquire_slot(&self.stream_starts, caller).await
+        acquire_slot(&self.stream_starts, caller, self.slot_timeout).await
     }
 
     /// Returns this replica's view of the cluster. Works without a leader.
@@ -324,15 +327,16 @@ impl Api {
     }
 }
 
-/// Waits for a slot, up to [`limits::SLOT_WAIT_MAX`].
+/// Waits for a slot, up to `timeout`.
 async fn acquire_slot(
     slots: &Arc<FairSlots>,
     caller: &Caller,
+    timeout: Duration,
 ) -> Result<Slot, stint_consensus::Error> {
     let client = caller.client();
-    let slot = tokio::time::timeout(limits::SLOT_WAIT_MAX, slots.take(&client)).await;
+    let slot = tokio::time::timeout(timeout, slots.take(&client)).await;
     slot.map_err(|_| {
-        let waited = limits::SLOT_WAIT_MAX.as_secs();
+        let waited = timeout.as_secs();
         stint_consensus::Error::Unavailable(format!(
             "{client}: this replica is overloaded and did not start the request within \
              {waited} s; retry, or use another replica"

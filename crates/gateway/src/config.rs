@@ -51,6 +51,8 @@ pub struct Config {
     pub calls_at_once: usize,
     /// The number of list pages that are built concurrently. Waiting clients are served round-robin.
     pub pages_at_once: usize,
+    /// The time that a request may wait for its turn among either of these.
+    pub slot_timeout: Duration,
     /// The rate limit per client, which is a token's user or else an address. Bursts may be twice as large.
     pub requests_per_second: NonZeroU32,
     /// The maximum number of concurrent requests per client.
@@ -88,6 +90,7 @@ impl Default for Config {
             connections_per_address: limits::CONNECTIONS_PER_ADDRESS,
             requests_max: limits::REQUESTS_MAX,
             followers_max: limits::FOLLOWERS_MAX,
+            slot_timeout: limits::SLOT_WAIT_MAX,
             calls_at_once: limits::CALLS_AT_ONCE,
             pages_at_once: limits::pages_at_once(),
             requests_per_second: limits::REQUESTS_PER_SECOND,

@@ -6,6 +6,7 @@ use std::io::Write as _;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use flate2::Compression;
@@ -44,6 +45,11 @@ const MESSAGES: u64 = 40;
 /// gRPC status codes.
 const INVALID_ARGUMENT: &str = "3";
 const UNAVAILABLE: &str = "14";
+
+/// A slow machine needs longer than the default timeout to serve all connections of a flood once.
+fn without_slot_timeout() -> Config {
+    Config { slot_timeout: Duration::MAX, ..Config::default() }
+}
 
 fn head(method: &str, path: &str, who: &Secret, length: usize) -> String {
     format!(
@@ -93,7 +99,7 @@ async fn responses_between(cluster: &TestCluster, flood: &str, asked: &str, stat
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn submission_flood_does_not_starve_others() {
-    let config = Config { calls_at_once: 4, ..Config::default() };
+    let config = Config { calls_at_once: 4, ..without_slot_timeout() };
     let (cluster, ann, bob) = with_two(config).await;
     let _worker = cluster.register_worker(&[]).await;
     let body = r#"{"action":"say"}"#;
@@ -105,7 +111,7 @@ async fn submission_flood_does_not_starve_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn list_flood_does_not_starve_others() {
-    let config = Config { pages_at_once: 2, ..Config::default() };
+    let config = Config { pages_at_once: 2, ..without_slot_timeout() };
     let (cluster, ann, bob) = with_two(config).await;
     let _worker = cluster.register_worker(&[]).await;
     for _ in 0..20 {
