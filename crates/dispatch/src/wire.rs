@@ -199,7 +199,7 @@ pub(crate) fn job_ids_of(pb::JobIds { ids }: pb::JobIds) -> Vec<JobId> {
 macro_rules! convert_entry {
     ($($from:ident)::+ => $($to:ident)::+) => {
         convert_entry!($($from)::+ => $($to)::+,
-            name definition is_leaving is_for_others team secrets identity set workflows)
+            name definition is_leaving is_for_others team secrets identity set callers)
     };
     ($($from:ident)::+ => $($to:ident)::+, $($field:ident)+) => {
         |$($from)::+ { $($field),+ }| $($to)::+ { $($field),+ }

@@ -125,8 +125,9 @@ pub struct ActionCatalogEntry {
     pub identity: String,
     /// The set that declares the action.
     pub set: String,
-    /// The workflows that have the action as a step, also through a nested workflow.
-    pub workflows: Vec<String>,
+    /// The other names whose submission runs the action: its workflows at any depth, and the aliases of these and of
+    /// itself. Each has the [`parent_key`](crate::parent_key) of what it names.
+    pub callers: BTreeMap<String, String>,
 }
 
 /// Extra data for a notification message, beyond the parameters of the notification job.

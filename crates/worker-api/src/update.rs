@@ -38,7 +38,7 @@ pub enum Update {
         has_backlog: bool,
         /// Whether the cluster supports [`stint_core::Feature::QuickCalls`].
         has_quick_calls: bool,
-        /// The [`parent_key`] of each ancestor that has submitted children, outermost first.
+        /// The [`parent_key`] of each ancestor that has submitted children, or is a workflow run and no step, outermost first.
         parents: Vec<String>,
     },
     /// The run under this lease must be canceled.

@@ -1,6 +1,6 @@
 //! Decides which paths are hidden from each job, and gives jobs directories of their own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -187,7 +187,13 @@ impl Isolator {
         // They must exist now, because a result may arrive while the process runs.
         let results = |dir: &PathBuf| results::create(view.results.as_ref()?, dir).ok();
         revealed.extend(results(&process.owner.results));
-        let readable: Vec<_> = process.owner.reads.iter().filter_map(results).collect();
+        let reads = &process.owner.reads;
+        // A job that is retried or resumed by hand has no parent, but keeps the children and steps that ran below one.
+        let is_read =
+            |dir: &&PathBuf| dir.file_name().is_some_and(|it| reads.contains(Path::new(it)));
+        let nested = view.nested_results.iter().filter(is_read).cloned();
+        let readable: BTreeSet<_> = reads.iter().filter_map(results).chain(nested).collect();
+        let readable = Vec::from_iter(readable);
         let home = place.map(|place| place.dir.join(HOME));
         let old_path = place.and_then(|place| place.old_path.clone());
         let mut links = BTreeMap::from_iter(old_path.zip(home.clone()));

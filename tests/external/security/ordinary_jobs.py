@@ -50,6 +50,7 @@ class Kind:
     is_root: bool = False
     refused: str = ""
     is_packaged: bool = False
+    program: str = "stint"
     setting: str = "worker.require_isolation=true"
 
 
@@ -59,11 +60,10 @@ KINDS = {
         refused="unshare,new_calls",
         setting="worker.require_isolation=false",
     ),
-    "ownership": Kind(
-        "a mount namespace", is_root=True, setting=f"worker.default_user={USER}"
-    ),
+    "ownership": Kind("a mount namespace", is_root=True, setting=f"worker.default_user={USER}"),
     "mounts": Kind("a mount namespace", is_root=True),
     "user": Kind("a user namespace"),
+    "own-guardian": Kind("a user namespace", program="alone/stint"),
     "packaged": Kind("a user namespace", is_packaged=True),
     "landlock": Kind("Landlock", refused="unshare"),
     "packaged-landlock": Kind("Landlock", refused="unshare", is_packaged=True),
@@ -79,11 +79,7 @@ class Host:
     share: Path
 
     def submit(self, script: str, action: str = "sh") -> str:
-        return str(
-            self.cluster.call(
-                "/jobs", {"action": action, "parameters": {"script": script}}
-            )["id"]
-        )
+        return str(self.cluster.call("/jobs", {"action": action, "parameters": {"script": script}})["id"])
 
     def finished(self, job: str) -> Any:
         def check() -> Any:
@@ -93,11 +89,7 @@ class Host:
         return wait_until(f"the end of job {job}", check)
 
     def lines(self, job: str) -> list[str]:
-        return [
-            line["data"]
-            for line in self.cluster.call(f"/jobs/{job}/logs") or []
-            if line["source"] == "stdout"
-        ]
+        return [line["data"] for line in self.cluster.call(f"/jobs/{job}/logs") or [] if line["source"] == "stdout"]
 
     def output(self, script: str, action: str = "sh") -> str:
         job = self.submit(script, action)
@@ -108,9 +100,7 @@ class Host:
         """Returns the output of a script whose job has started before a change of the host."""
         signal = self.out / "changed"
         signal.unlink(missing_ok=True)
-        job = self.submit(
-            f"echo started; until [ -e {signal} ]; do sleep 0.05; done; {script}"
-        )
+        job = self.submit(f"echo started; until [ -e {signal} ]; do sleep 0.05; done; {script}")
         wait_until("the job's start", lambda: self.lines(job))
         change()
         signal.touch()
@@ -152,9 +142,7 @@ def replaced_names(host: Host) -> str:
 def replaced_ssh_include(host: Host) -> str:
     include = "/etc/ssh/ssh_config.d/site.conf"
     replace(include, "Port 2200\n")
-    during = host.across(
-        lambda: replace(include, "Port 2200\nUser site\n"), "ssh -G db | grep '^port '"
-    )
+    during = host.across(lambda: replace(include, "Port 2200\nUser site\n"), "ssh -G db | grep '^port '")
     wait_until(
         "a new job to see the file",
         lambda: host.output("ssh -G db | grep '^user site'"),
@@ -188,13 +176,8 @@ def unpropagated_mount(host: Host) -> str:
 def renames(host: Host) -> str:
     others = [] if host.kind.is_packaged else [f"{host.out}/moved"]
     paths = ["$HOME/moved", "$STINT_WORKSPACE/moved", *others, "$STINT_RESULT"]
-    moves = [
-        f'perl -e \'rename shift, shift or die $!\' "{a}" "{b}"'
-        for a, b in pairwise(paths)
-    ]
-    job = host.finished(
-        host.submit(f'echo moved > "{paths[0]}" && {" && ".join(moves)}', "flow")
-    )
+    moves = [f'perl -e \'rename shift, shift or die $!\' "{a}" "{b}"' for a, b in pairwise(paths)]
+    job = host.finished(host.submit(f'echo moved > "{paths[0]}" && {" && ".join(moves)}', "flow"))
     return str(job["status"])
 
 
@@ -204,16 +187,12 @@ def ssh_git_and_rsync(host: Host) -> str:
     config = f"echo \"ProxyCommand sh -c 'echo configured >&2'\" > {home}/.ssh/config"
     programs = ["ssh db true", "git ls-remote db:shop", "rsync db:file ."]
     tries = "; ".join(f"{program} 2>&1 | grep -c configured" for program in programs)
-    return host.output(
-        f"mkdir -p {home}/.ssh; {config}; {tries}; rm {home}/.ssh/config"
-    )
+    return host.output(f"mkdir -p {home}/.ssh; {config}; {tries}; rm {home}/.ssh/config")
 
 
 def operators_ssh_keys(host: Host) -> str:
     directory = Path(shell(f"getent passwd {USER} | cut -d: -f6").strip()) / ".ssh"
-    shell(
-        f"mkdir -p {directory}; echo User deploy > {directory}/config; chown -R {USER} {directory}"
-    )
+    shell(f"mkdir -p {directory}; echo User deploy > {directory}/config; chown -R {USER} {directory}")
     try:
         return host.output(f"ssh -F {directory}/config -G db | grep '^user '")
     finally:
@@ -222,21 +201,15 @@ def operators_ssh_keys(host: Host) -> str:
 
 def tar_and_git(host: Host) -> str:
     commit = "git init -q . && git add . && git -c user.name=a -c user.email=a@example commit -qm first"
-    return host.output(
-        f"cd $(mktemp -dp ~) && tar c -C /etc hostname | tar xo && {commit} && git ls-files"
-    )
+    return host.output(f"cd $(mktemp -dp ~) && tar c -C /etc hostname | tar xo && {commit} && git ls-files")
 
 
 def owners_in_tar(host: Host) -> str:
-    return host.output(
-        "tar c -C /etc hostname | tar tv --numeric-owner | cut -d' ' -f2"
-    )
+    return host.output("tar c -C /etc hostname | tar tv --numeric-owner | cut -d' ' -f2")
 
 
 def pg_dump(host: Host) -> str:
-    return host.output(
-        f"pg_dump -h {host.out.parent}/postgres -U shop postgres | grep -o 'dump complete'"
-    )
+    return host.output(f"pg_dump -h {host.out.parent}/postgres -U shop postgres | grep -o 'dump complete'")
 
 
 def lock_file(host: Host) -> str:
@@ -287,12 +260,8 @@ def protected_paths(host: Host) -> str:
         if "default_user" not in host.kind.setting:
             files += [home, host.out / "parent" / home.relative_to(data.parent)]
         assert all(file.exists() for file in files), files
-        tries = "".join(
-            f"head -c1 '{file}' > /dev/null && echo read; " for file in files
-        )
-        tries += "".join(
-            f"touch '{log}/new' && rm '{log}/new' && echo wrote; " for log in logs
-        )
+        tries = "".join(f"head -c1 '{file}' > /dev/null && echo read; " for file in files)
+        tries += "".join(f"touch '{log}/new' && rm '{log}/new' && echo wrote; " for log in logs)
         return host.output(f"{tries} echo none")
 
 
@@ -303,9 +272,7 @@ def mounts_of_protected_paths_during_a_job(host: Host) -> str:
     mounts = {host.out / "later": data, host.out / "above": data.parent}
     if not host.kind.is_packaged:
         mounts[data.parent] = data.parent
-    files = [
-        it / "format.toml" for it in (host.out / "later", host.out / "above/data", data)
-    ]
+    files = [it / "format.toml" for it in (host.out / "later", host.out / "above/data", data)]
     if "default_user" not in host.kind.setting:
         files += [home, host.out / "above" / home.relative_to(data.parent)]
     reads = f"cat {' '.join(map(str, files))} | grep -q ."
@@ -325,6 +292,22 @@ def mounts_of_protected_paths_during_a_job(host: Host) -> str:
         )
 
 
+def reused_mount_point(host: Host) -> str:
+    """The mount point first shows stint's files, and the worker covers it."""
+    data = host.cluster.replicas[0].data_dir
+    find_cover = f"cat /proc/[0-9]*/mountinfo 2>&- | grep ' {host.share} .* stint-jobs' || true"
+    with ExitStack() as stack:
+
+        def change() -> None:
+            with mounted(f"--bind {data}", host.share):
+                if "namespace" in host.kind.mechanism and "default_user" not in host.kind.setting:
+                    wait_until("the cover", lambda: shell(find_cover))
+            mount_share(stack, host)
+
+        file = host.share / "file"
+        return host.across(change, f"for i in $(seq 200); do [ -e {file} ] && break; sleep 0.05; done; cat {file}")
+
+
 LANDLOCK = {"landlock", "packaged-landlock"}
 # Each row has its result, and the hosts on which it must have another. The last one changes the host for good.
 TABLE: list[tuple[Callable[[Host], str], str, set[str]]] = [
@@ -336,12 +319,13 @@ TABLE: list[tuple[Callable[[Host], str], str, set[str]]] = [
     (ssh_git_and_rsync, "1 1 1", {"packaged-landlock"}),
     (operators_ssh_keys, "user deploy", set()),
     (tar_and_git, "hostname", set()),
-    (owners_in_tar, "0/0", {"user", "packaged"}),
+    (owners_in_tar, "0/0", {"user", "own-guardian", "packaged"}),
     (pg_dump, "dump complete", set()),
     (lock_file, "held free", set()),
     (file_above_stints_own, "created", LANDLOCK),
     (protected_paths, "none", {"none"}),
     (mounts_of_protected_paths_during_a_job, "none", {"none", *LANDLOCK}),
+    (reused_mount_point, "mounted", LANDLOCK),
     (unpropagated_mount, "mounted", set()),
 ]
 
@@ -355,11 +339,7 @@ def start_host(work: Path, name: str, kind: Kind) -> Iterator[Host]:
         "root": work / "root",
         "tester": data if kind.is_packaged else work / "tester",
     }
-    users = [
-        line
-        for line in Path("/etc/passwd").read_text().splitlines()
-        if line.split(":")[0] not in homes
-    ]
+    users = [line for line in Path("/etc/passwd").read_text().splitlines() if line.split(":")[0] not in homes]
     own = [
         f"root:x:0:0::{homes['root']}:/bin/sh",
         f"tester:x:{USER}:{USER}::{homes['tester']}:/bin/sh",
@@ -368,7 +348,7 @@ def start_host(work: Path, name: str, kind: Kind) -> Iterator[Host]:
     shell("mount --make-rshared /")
     environment = {**ENVIRONMENT, "HOME": str(directory), "TMPDIR": str(work / "out")}
     cluster = Cluster(
-        str(work / "stint"),
+        str(work / kind.program),
         size=1,
         settings=[kind.setting],
         environment=environment,
@@ -387,9 +367,7 @@ def start_host(work: Path, name: str, kind: Kind) -> Iterator[Host]:
     if kind.refused:
         replica.command[:0] = [str(work / "refuse"), kind.refused]
     with cluster:
-        assert kind.mechanism in replica.log.read_text(), (
-            f"{name} does not use {kind.mechanism}"
-        )
+        assert kind.mechanism in replica.log.read_text(), f"{name} does not use {kind.mechanism}"
         cluster.apply(ACTIONS.replace("@SHARE", str(work / "share")))
         yield Host(kind, cluster, work / "out", work / "share")
     shell(f"rm -rf {work}/out/*")
@@ -435,9 +413,7 @@ def check_full_home(work: Path) -> None:
             (writers[0], True),
         ]:
             (disk / "go").unlink(missing_ok=True)
-            job = host.submit(
-                f"echo ready; until [ -e {disk}/go ]; do sleep 0.05; done; {writer}"
-            )
+            job = host.submit(f"echo ready; until [ -e {disk}/go ]; do sleep 0.05; done; {writer}")
             wait_until("the job's start", partial(host.lines, job))
             if is_adopted:
                 run(
@@ -450,14 +426,10 @@ def check_full_home(work: Path) -> None:
             (disk / "go").touch()
             ended = host.finished(job)
             assert "sleep" not in writer or "was filling" in json.dumps(ended), ended
-            wait_until(
-                "the log's space", lambda: shutil.disk_usage(disk).free > 80 << 20
-            )
+            wait_until("the log's space", lambda: shutil.disk_usage(disk).free > 80 << 20)
             shell(f"find {disk} -name new -delete")
             assert host.output("ls ~") == "old"
-        status = subprocess.run(
-            host.cluster.command("status"), capture_output=True, text=True, check=False
-        ).stdout
+        status = subprocess.run(host.cluster.command("status"), capture_output=True, text=True, check=False).stdout
         assert 'action "sh" has filled' in status, status
 
         # Each of these jobs is gone before a check can stop it.
@@ -474,33 +446,18 @@ def check_full_home(work: Path) -> None:
 
 def decided(host: Host, job: str) -> Any:
     found = host.cluster.call(f"/jobs/{job}")
-    return (
-        found
-        if found["status"] in ("done", "error")
-        or "has filled" in found.get("waitReason", "")
-        else None
-    )
+    return found if found["status"] in ("done", "error") or "has filled" in found.get("waitReason", "") else None
 
 
 def check_missing_cgroup(work: Path) -> None:
     with start_host(work, "cgroup", KINDS["mounts"]) as host:
-        locked = (
-            it.resolve()
-            for it in Path(f"/proc/{host.cluster.replicas[0].pid}/fd").iterdir()
-        )
-        limit = next(
-            it / "cgroup.max.depth"
-            for it in locked
-            if (it / "cgroup.max.depth").exists()
-        )
+        locked = (it.resolve() for it in Path(f"/proc/{host.cluster.replicas[0].pid}/fd").iterdir())
+        limit = next(it / "cgroup.max.depth" for it in locked if (it / "cgroup.max.depth").exists())
         limit.write_text("0")
         job = host.submit("echo ran")
         wait_until(
             "a failed start",
-            lambda: (
-                "cannot create a cgroup"
-                in json.dumps(host.cluster.call(f"/jobs/{job}/logs"))
-            ),
+            lambda: "cannot create a cgroup" in json.dumps(host.cluster.call(f"/jobs/{job}/logs")),
         )
         limit.write_text("max")
         assert (host.finished(job)["status"], host.lines(job)) == ("done", ["ran"])
@@ -531,12 +488,8 @@ def check_dev(work: Path) -> None:
 @contextmanager
 def postgres(directory: Path) -> Iterator[None]:
     programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
-    as_user = (
-        f"setpriv --reuid=nobody --regid=nogroup --clear-groups env -C / {programs}"
-    )
-    shell(
-        f"install -d -o nobody {directory}; {as_user}/initdb -N -U shop -A trust {directory}/data"
-    )
+    as_user = f"setpriv --reuid=nobody --regid=nogroup --clear-groups env -C / {programs}"
+    shell(f"install -d -o nobody {directory}; {as_user}/initdb -N -U shop -A trust {directory}/data")
     control = f"{as_user}/pg_ctl -D {directory}/data -l {directory}/log"
     shell(f"{control} -o '-k {directory} -c listen_addresses=' start")
     try:
@@ -551,17 +504,13 @@ def main(program: str, names: list[str]) -> None:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/var/tmp")))
         stack.enter_context(mounted("-t tmpfs layers", work / "layers"))
         shell(f"""install {program} {work}/stint; install {program}-guardian {work}/stint-guardian
+            mkdir {work}/alone; ln {work}/stint {work}/alone
             cd {work}; chmod 1777 .; cc -o refuse {ROOT}/tests/support/refuse.c
             mkdir -m 1777 out; mkdir root share layers/etc layers/work; install -d -o {USER} tester
             mount -t overlay etc -o lowerdir=/etc,upperdir={work}/layers/etc,workdir={work}/layers/work /etc
             mkdir -p /etc/stint /etc/ssh/ssh_config.d; echo example > /etc/hostname""")
         stack.enter_context(postgres(work / "postgres"))
-        faults = [
-            fault
-            for name in KINDS
-            if name in names or not names
-            for fault in check_table(work, name)
-        ]
+        faults = [fault for name in KINDS if name in names or not names for fault in check_table(work, name)]
         for name, check in {
             "full": check_full_home,
             "cgroup": check_missing_cgroup,

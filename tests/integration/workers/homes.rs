@@ -6,9 +6,9 @@ use std::os::unix::fs::{MetadataExt as _, chown};
 use serde_json::{Value, json};
 
 use super::isolation::{HOSTS, Host, output, start};
-use crate::integration::actions::scripts::{run, start_job, wait_for_finish};
+use crate::integration::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
 use crate::support::cluster::path;
-use crate::support::{text, wait_for};
+use crate::support::{Cluster, text, wait_for};
 
 const EVAL: &str = r#"shell = 'eval "$STINT_PARAM_SCRIPT"'"#;
 
@@ -116,7 +116,7 @@ fn a_warm_process_survives_the_deletion_of_its_home() {
 #[test]
 fn a_large_result_reaches_only_related_actions() {
     let actions = format!(
-        "[actions.export]\n{EVAL}\n[actions.next]\n{EVAL}\n[actions.caller]\nsubmits = ['outer']\n{EVAL}\n\
+        "[actions.export]\n{EVAL}\n[actions.next]\n{EVAL}\n[actions.caller]\nsubmits = ['export']\n{EVAL}\n\
          [actions.parent]\nchildren = true\n{EVAL}\n[actions.inner.steps.export]\naction = 'export'\n\
          [actions.outer.steps]\ninner.action = 'inner'\nnext.action = 'next'"
     );
@@ -127,24 +127,65 @@ fn a_large_result_reaches_only_related_actions() {
         let file = text(&job["resultReference"]["location"]);
         let script = format!("head -1 {file}; ! rm {file} || echo removed");
         for (action, expected) in
-            [("sh", ""), ("next", "1"), ("caller", "1"), ("parent", ""), ("export", "1removed")]
+            [("sh", ""), ("next", ""), ("caller", "1"), ("parent", ""), ("export", "1removed")]
         {
             assert_eq!(output(&cluster, action, &script).concat(), expected, "{host:?}: {action}");
         }
+
+        let renamed =
+            actions.replace("[actions.export]", "[actions.dump]\nrenamed_from = 'export'");
+        cluster.apply(&renamed.replace("action = 'export'", "action = 'dump'"));
+        let job = run(&cluster, "dump", "seq 20000 > $STINT_RESULT").job;
+        let script = format!("head -1 {}", text(&job["resultReference"]["location"]));
+        assert_eq!(output(&cluster, "caller", &script), ["1"], "{host:?}: `submits` has the alias");
     }
 }
 
 #[cfg(all_tests)]
 #[test]
+fn a_step_reads_its_run_after_an_edit() {
+    let actions = format!(
+        "[actions.export]\nshell = 'seq 20000 > $STINT_RESULT'\n[actions.caller]\nsubmits = ['flow']\n{EVAL}\n\
+         [actions.wait]\nshell = 'until [ -s @FILES/path ]; do sleep 0.05; done'\n\
+         [actions.last]\nshell = 'head -1 $(cat @FILES/path)'\n[actions.flow.steps]\nwait.action = 'wait'\n"
+    );
+    let steps = "first.action = 'export'\nlast = { action = 'last', after = ['first', 'wait'] }";
+    for host in HOSTS {
+        let (cluster, remote) = start(host);
+        let actions = actions.replace("@FILES", path(&remote.file("")));
+        remote.write("path", "");
+        cluster.apply(&format!("{actions}{steps}"));
+        cluster.submit(0, r#"{"action": "flow"}"#);
+        let first = only_job(&cluster, "export").job;
+        let file = text(&first["resultReference"]["location"]);
+
+        cluster.apply(&actions);
+        remote.write("path", file);
+
+        assert_eq!(only_job(&cluster, "last").out, ["1"], "{host:?}");
+        for (action, expected) in [("caller", "1"), ("sh", "")] {
+            let found = output(&cluster, action, &format!("head -1 {file}; true"));
+            assert_eq!(found.concat(), expected, "{host:?}: {action}");
+        }
+    }
+}
+
+fn only_job(cluster: &Cluster, action: &str) -> FinishedJob {
+    let find = || cluster.list(0, &format!("action={action}"))?.pop().ok_or(String::new());
+    wait_for_finish(cluster, text(&wait_for(action, find)["id"]))
+}
+
+#[cfg(all_tests)]
+#[test]
 fn a_childs_large_result_reaches_only_its_ancestors() {
-    let actions = r#"
+    let actions = r"
         [actions]
         top = { children = true, shell = '. @FILES/functions; submit middle; submit flow; try' }
         middle = { children = true, shell = '. @FILES/functions; submit export; try' }
         stranger = { children = true, shell = '. @FILES/functions; try' }
         export.shell = 'seq 20000 > $STINT_RESULT'
         flow.steps.first.shell = 'seq 20000 > $STINT_RESULT'
-        flow.steps.next.shell = '. @FILES/functions; try'"#;
+        flow.steps.next.shell = '. @FILES/functions; try'";
     let functions = r#"
         submit() {
             python3 -c 'import http.client, sys; _, address, token, action = sys.argv
@@ -157,15 +198,12 @@ print(replica.getresponse().read(), file=sys.stderr)' "$STINT_ADDRESS" "$STINT_T
             while read -r name file; do ! head -1 "$file" > /dev/null || echo "$name"; done < @FILES/paths
         }"#;
     for host in HOSTS {
-        let (cluster, remote) = start(host);
+        let (cluster, mut remote) = start(host);
         let with_dir = |text: &str| text.replace("@FILES", path(&remote.file("")));
         remote.write("functions", &with_dir(functions));
         remote.write("paths", "");
         cluster.apply(&with_dir(actions));
-        let only_job = |action: &str| {
-            let find = || cluster.list(0, &format!("action={action}"))?.pop().ok_or(String::new());
-            wait_for_finish(&cluster, text(&wait_for(action, find)["id"]))
-        };
+        let only_job = |action: &str| only_job(&cluster, action);
         let location = |job: &Value| text(&job["resultReference"]["location"]).to_owned();
 
         for action in ["top", "stranger"] {
@@ -181,6 +219,14 @@ print(replica.getresponse().read(), file=sys.stderr)' "$STINT_ADDRESS" "$STINT_T
         {
             assert_eq!(only_job(action).out.join(" "), expected, "{host:?}: {action}");
         }
+
+        // A run that is resumed by hand has no parent either.
+        remote.stop();
+        remote.spawn(&cluster);
+        let again = cluster.submit(0, r#"{"action": "flow"}"#);
+        wait_for_finish(&cluster, &again);
+        let steps = cluster.list(0, &format!("action=flow.next&parent={again}")).unwrap();
+        assert_eq!(wait_for_finish(&cluster, text(&steps[0]["id"])).out, ["step"], "{host:?}");
     }
 }
 

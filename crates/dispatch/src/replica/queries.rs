@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_consensus::Replica;
-use stint_core::{Job, JobId, LeaseId, State, Stream, Subject, WorkerId};
-use stint_worker_api::{ActionCatalog, ActionCatalogEntry, Error, InputPage, NotificationContext};
+use stint_core::{ActionName, Job, JobId, LeaseId, State, Stream, Subject, WorkerId};
+use stint_worker_api::{
+    ActionCatalog, ActionCatalogEntry, Error, InputPage, NotificationContext, parent_key,
+};
 
 use super::failed;
 use crate::limits::{BACKGROUND_LINE_CHARS_MAX, BACKGROUND_LINES_MAX, CATALOG_BYTES_MAX};
@@ -55,9 +57,10 @@ pub(super) fn catalog(
             let secrets = state.secrets_for_action(action);
             let secrets: Vec<_> = secrets.iter().map(|secret| secret.id.name.clone()).collect();
             let workflows = workflows.get(action.name.as_str()).into_iter().flatten();
-            let workflows: Vec<_> = workflows.map(ToString::to_string).collect();
+            let callers = callers(state, &action.name, workflows.copied());
             let identity = state.identities().of_action(&action.name).to_string();
-            bytes += secrets.iter().chain(&workflows).map(String::len).sum::<usize>();
+            bytes += secrets.iter().map(String::len).sum::<usize>();
+            bytes += callers.iter().map(|(name, key)| name.len() + key.len()).sum::<usize>();
             bytes += identity.len() + action.set.len();
             bytes += name.len() + definition.as_ref().map_or(0, String::len);
             let both = action.offer.placement.as_ref().zip(state.worker(worker));
@@ -71,21 +74,42 @@ pub(super) fn catalog(
                 secrets,
                 identity,
                 set: action.set.to_string(),
-                workflows,
+                callers,
             });
         }
         page
     })
 }
 
+/// Returns the key under which the results of an action's children or steps are kept.
+pub(super) fn results_key(state: &State, name: &ActionName) -> String {
+    let Some(action) = state.declared_or_leaving(name) else { return parent_key(name, "", None) };
+    let team = action.team.as_ref().map(String::from);
+    parent_key(&state.identities().of_action(name), &action.set, team.as_deref())
+}
+
+fn callers<'a>(
+    state: &State,
+    action: &'a ActionName,
+    workflows: impl Iterator<Item = &'a ActionName>,
+) -> BTreeMap<String, String> {
+    let mut all = BTreeMap::new();
+    for named in workflows.chain([action]) {
+        let aliases = state.former_names(named).filter(|it| state.action_with_alias(it).is_some());
+        let names = aliases.chain([named]).filter(|it| *it != action);
+        all.extend(names.map(|name| (name.to_string(), results_key(state, named))));
+    }
+    all
+}
+
 /// Returns the workflows that contain each action, at any depth.
-fn workflows_by_step(state: &State) -> BTreeMap<&str, BTreeSet<&str>> {
+fn workflows_by_step(state: &State) -> BTreeMap<&str, BTreeSet<&ActionName>> {
     let mut all = BTreeMap::<_, BTreeSet<_>>::new();
     for outer in state.declared_actions().chain(state.leaving_actions()) {
         let mut unvisited = Vec::from_iter(&outer.offer.workflow);
         while let Some(workflow) = unvisited.pop() {
             for step in workflow.steps() {
-                if all.entry(step.action.as_str()).or_default().insert(outer.name.as_str()) {
+                if all.entry(step.action.as_str()).or_default().insert(&outer.name) {
                     unvisited.extend(state.workflow(&step.action));
                 }
             }

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{Event, Feature, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
-use stint_worker_api::{Error, Update, Want, WorkerState, parent_key};
+use stint_worker_api::{Error, Update, Want, WorkerState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::offers::{OfferQueue, SessionId};
+use super::queries::results_key;
 use super::races::Races;
 use crate::limits::{SESSIONS_PER_WORKER_MAX, STANDING_SEARCH_MAX};
 
@@ -273,18 +274,12 @@ fn claimed(state: &State, job: &Arc<Job>) -> Update {
 
 fn parents(state: &State, job: &Arc<Job>) -> Vec<String> {
     let parent = |job: &&Arc<Job>| state.job(job.extra().parent?);
-    // A workflow's run has no attempt.
-    let submitters = std::iter::successors(parent(&job), parent)
-        .filter(|it| it.extra().attempts.iter().any(|attempt| attempt.traits.has_children));
-    let key = |job: &Arc<Job>| {
-        let name = &job.spec.action;
-        let Some(action) = state.declared_or_leaving(name) else {
-            return parent_key(name, "", None);
-        };
-        let team = action.team.as_ref().map(String::from);
-        parent_key(&state.identities().of_action(name), &action.set, team.as_deref())
+    let has_results = |job: &&Arc<Job>| match job.workflow_run() {
+        Some(_) => job.step().is_none(),
+        None => job.extra().attempts.iter().any(|attempt| attempt.traits.has_children),
     };
-    let mut keys: Vec<_> = submitters.map(key).collect();
+    let ancestors = std::iter::successors(parent(&job), parent).filter(has_results);
+    let mut keys: Vec<_> = ancestors.map(|it| results_key(state, &it.spec.action)).collect();
     keys.reverse();
     keys
 }

@@ -7,6 +7,7 @@ use std::io;
 use std::process::ExitCode;
 
 use nix::sched::{CloneFlags, setns};
+use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{chroot, fchdir};
 use rustix::stdio::{stderr, stdin, stdout};
 
@@ -15,8 +16,8 @@ use super::covers::{cover, unless_missing};
 /// The `argv[0]` with which the guardian executable is that process.
 pub const COVER: &str = "run-guardian-cover";
 
-/// Covers the paths that follow the label in its arguments. Its standard streams are the job's user namespace, mount
-/// namespace and root directory. The exit code is the number of an error.
+/// Covers the paths that follow the label in its arguments, and uncovers those after an empty one. Its standard streams are
+/// the job's user namespace, mount namespace and root directory. The exit code is the number of an error.
 pub(crate) fn main() -> ExitCode {
     let number = |error: io::Error| u8::try_from(error.raw_os_error()?).ok();
     cover_all().map_or_else(|error| number(error).unwrap_or(1), |()| 0).into()
@@ -30,8 +31,12 @@ fn cover_all() -> io::Result<()> {
     let mut arguments = std::env::args_os().skip(2);
     let label = arguments.next().unwrap_or_default();
     let (label, mut outcome) = (label.to_string_lossy(), Ok(()));
-    for path in arguments {
+    for path in arguments.by_ref().take_while(|path| !path.is_empty()) {
         outcome = unless_missing(cover(path.as_ref(), &label, &[], &BTreeMap::new())).and(outcome);
+    }
+    for path in arguments {
+        let removed = unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW);
+        outcome = unless_missing(removed.map_err(io::Error::from)).and(outcome);
     }
     outcome
 }

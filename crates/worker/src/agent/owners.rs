@@ -24,8 +24,8 @@ pub(super) struct Owners {
     /// `None` until the catalog has arrived.
     declared: Option<BTreeMap<String, Arc<Facts>>>,
     known: BTreeMap<String, Arc<Owner>>,
-    /// The directories of other actions' children in which an owner's steps and parents have run, by its `results`.
-    nested_in: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
+    /// The directories that an owner's recent jobs needed beyond those that the catalog shows, by its `results`.
+    granted: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
 }
 
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub(super) struct Facts {
     application: Option<String>,
     /// A hash of the definition.
     definition: u64,
-    workflows: Vec<String>,
+    callers: BTreeMap<String, String>,
 }
 
 impl Owners {
@@ -52,10 +52,10 @@ impl Owners {
                     .get(&entry.name)
                     .map_or_default(|it| (it.application.clone(), it.definition)),
             };
-            let ActionCatalogEntry { name, identity, set, team, workflows, .. } = entry.clone();
+            let ActionCatalogEntry { name, identity, set, team, callers, .. } = entry.clone();
             let identity = if identity.is_empty() { name.clone() } else { identity };
             let facts =
-                Facts { name, identity, set: Some(set), team, application, definition, workflows };
+                Facts { name, identity, set: Some(set), team, application, definition, callers };
             (entry.name.clone(), Arc::new(facts))
         });
         self.declared = Some(all.collect());
@@ -78,18 +78,14 @@ impl Agent {
         let facts = declared.map_or_else(|| Facts::local(name, action), Arc::clone);
         let (record, results) = (facts.record(), facts.results());
         let mut reads = self.config.results_dir.as_ref().map_or_default(|_| self.reads(&facts));
-        reads.insert(results.clone());
-        let parents = self.owners.nested_in.get(&results).into_iter().flatten();
-        let nested: Vec<_> = parents.flat_map(|dir| reads.iter().map(|it| dir.join(it))).collect();
-        reads.extend(nested);
+        reads.extend(self.owners.granted.get(&results).into_iter().flatten().cloned());
         reads.remove(&results);
         let owner = Arc::new(Owner { record, results, reads });
         self.owners.known.insert(name.to_owned(), Arc::clone(&owner));
         owner
     }
 
-    /// Returns the directory in which a job's `parents` find its result. If the job is a step or a parent itself, its owner
-    /// can read its part of that directory from now on, so that its warm processes fit all later jobs.
+    /// Returns the directory in which a job's `parents` find its result.
     pub(super) fn parent_results(
         &mut self,
         job: &Job,
@@ -97,46 +93,65 @@ impl Agent {
         parents: &[String],
     ) -> PathBuf {
         let dir: PathBuf = parents.iter().map(|key| children_dir(key)).collect();
-        let is_reader = job.step().is_some() || action.traits.has_children;
-        if is_reader && !parents.is_empty() && self.config.results_dir.is_some() {
-            let owner = self.owner_of(&job.spec.action, action);
-            let all = self.owners.nested_in.entry(owner.results.clone()).or_default();
-            if !all.contains(&dir) && !owner.reads.iter().any(|it| dir.starts_with(it)) {
-                if all.len() >= PARENT_DIRS_MAX {
-                    all.clear();
-                }
-                all.insert(dir.clone());
-                self.owners.invalidate();
-            }
+        if parents.is_empty() || self.config.results_dir.is_none() {
+            return dir;
+        }
+        // A run keeps its graph, so the catalog may not show that this action is a step.
+        if job.step().is_some() {
+            self.grant(&job.spec.action, action, dir.clone());
+        }
+        if action.traits.has_children {
+            let own = children_dir(&self.facts_in_cluster(&job.spec.action, action).parent_key());
+            self.grant(&job.spec.action, action, dir.join(own));
         }
         dir
     }
 
-    /// Returns the results of an owner's children, of the other steps in its workflows, and of the actions in its `submits`.
+    /// Lets an action read a directory from now on, so that its warm processes fit all later jobs.
+    fn grant(&mut self, name: &str, action: &Action, dir: PathBuf) {
+        let owner = self.owner_of(name, action);
+        if owner.reads.iter().any(|it| dir.starts_with(it)) {
+            return;
+        }
+        let all = self.owners.granted.entry(owner.results.clone()).or_default();
+        if all.len() >= PARENT_DIRS_MAX {
+            all.clear();
+        }
+        all.insert(dir);
+        self.owners.invalidate();
+    }
+
+    /// The cluster names an action of the worker's configuration like a declared one that it overrides.
+    fn facts_in_cluster(&self, name: &str, action: &Action) -> Arc<Facts> {
+        let declared = self.owners.declared.as_ref().and_then(|all| all.get(name));
+        declared.map_or_else(|| Facts::local(name, action), Arc::clone)
+    }
+
+    /// Returns the results of an owner's children and workflows, and of the actions and workflows in its `submits`.
     fn reads(&self, own: &Facts) -> BTreeSet<PathBuf> {
         let all = self.all_facts();
-        let (mut sources, mut children) = (BTreeSet::new(), Vec::new());
+        let (mut submits, mut reads) = (BTreeSet::new(), BTreeSet::new());
         for member in all.iter().filter(|it| it.subject() == own.subject()) {
-            sources.extend(member.workflows.iter().cloned());
+            let own_key = member.parent_key();
+            let workflows = member.callers.values().filter(|key| **key != own_key);
+            reads.extend(workflows.map(|key| children_dir(key)));
             let Some((action, _)) = self.find_action(&member.name) else { continue };
             if action.traits.has_children {
-                // The cluster names an action of the worker's configuration like a declared one that it overrides.
-                let declared = self.owners.declared.as_ref().and_then(|all| all.get(&member.name));
-                let Facts { identity, set, team, .. } = &**declared.unwrap_or(member);
-                let set = set.as_deref().unwrap_or_default();
-                children.push(children_dir(&parent_key(identity, set, team.as_deref())));
+                reads.insert(children_dir(
+                    &self.facts_in_cluster(&member.name, &action).parent_key(),
+                ));
             }
-            sources.extend(action.submits.iter().cloned());
+            submits.extend(action.submits.iter().cloned());
         }
-        let is_source = |it: &&Arc<Facts>| {
-            it.workflows.iter().chain([&it.name]).any(|name| sources.contains(name))
-        };
-        let others = all.iter().filter(is_source);
-        others
-            .filter(|it| own.team.is_none() || own.team == it.team)
-            .map(|it| it.results())
-            .chain(children)
-            .collect()
+        let others = all.iter().filter(|it| own.team.is_none() || own.team == it.team);
+        for other in others.filter(|_| !submits.is_empty()) {
+            let own_key = other.parent_key();
+            let names = other.callers.iter().chain([(&other.name, &own_key)]);
+            for (_, key) in names.filter(|(name, _)| submits.contains(*name)) {
+                reads.insert(if *key == own_key { other.results() } else { children_dir(key) });
+            }
+        }
+        reads
     }
 
     /// Returns the actions whose directories stay, or `None` while they are unknown.
@@ -169,6 +184,10 @@ impl Facts {
         (self.set.as_ref(), self.team.as_ref(), self.application.is_some(), name)
     }
 
+    fn parent_key(&self) -> String {
+        parent_key(&self.identity, self.set.as_deref().unwrap_or_default(), self.team.as_deref())
+    }
+
     fn key(&self) -> String {
         self.dir_name(&self.identity, &format!("\0{}", self.set.as_deref().unwrap_or("\0")))
     }
@@ -185,7 +204,7 @@ impl Facts {
     }
 }
 
-/// Returns the directory with the results of an action's descendants. It is not inside the action's own, because the
+/// Returns the directory with the results of an action's descendants or a workflow's steps. It is not inside the action's own, because the
 /// worker would follow a symlink that a job has left there.
 fn children_dir(parent_key: &str) -> PathBuf {
     format!("{}.{CHILDREN}", labeled(parent_key, parent_key)).into()

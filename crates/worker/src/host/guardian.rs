@@ -178,6 +178,8 @@ impl Program {
         // All of its memory is locked, so keep glibc from growing the heap in advance. Other C libraries
         // ignore this.
         command.env("GLIBC_TUNABLES", "glibc.malloc.top_pad=4096");
+        // If the guardian is `stint` itself, its allocator must start no thread, because that prevents entering namespaces.
+        command.env("_RJEM_MALLOC_CONF", "background_thread:false");
         command
     }
 }

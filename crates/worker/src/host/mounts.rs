@@ -70,6 +70,14 @@ impl MountTable {
         self.mounts.iter()
     }
 
+    /// Returns whether `other` also has the mount on which `mount` is.
+    pub(crate) fn has_parent_in(&self, mount: &Mount, other: &Self) -> bool {
+        let Some(parent) = self.all().find(|it| it.id == mount.parent) else { return false };
+        other.all().any(|it| {
+            (&it.device, &it.root, &it.point) == (&parent.device, &parent.root, &parent.point)
+        })
+    }
+
     /// Returns the mounts that a copy of the namespace has only if it was made after them.
     pub(crate) fn unpropagated(&self) -> impl Iterator<Item = &Mount> {
         let shared = self.all().filter(|it| it.is_shared).map(|it| &it.id);

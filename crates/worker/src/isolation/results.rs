@@ -24,13 +24,42 @@ pub(super) fn create_root(results_dir: &Path) -> Option<PathBuf> {
     create(results_dir, RESULTS.as_ref()).and_then(fs::canonicalize).ok()
 }
 
+/// Lists the directories of children below `root`, at any depth, and then the other entries of all these.
+pub(crate) fn list(root: &Path) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    let (mut children, mut others, mut unlisted) = (Vec::new(), Vec::new(), vec![root.to_owned()]);
+    while let Some(dir) = unlisted.pop() {
+        for path in entries(&dir) {
+            let has_more = path.extension().is_some_and(|it| it == CHILDREN);
+            if has_more { &mut unlisted } else { &mut others }.push(path);
+        }
+        children.extend((dir != root).then_some(dir));
+    }
+    (children, others)
+}
+
+/// Returns the directory for a result whose action is unknown, relative to `results_dir`.
+pub(crate) fn unsorted_dir(team: Option<&str>) -> PathBuf {
+    Path::new(RESULTS).join(team.map_or_default(|team| format!("@{team}"))).join(UNSORTED)
+}
+
 /// Returns the directory to hide. That is all of `results_dir` if it has results without a directory, and nothing else.
-pub(super) fn hidden_part(root: &Path) -> PathBuf {
+/// This reads only a few entries, so `other_file` is the last one that [`find_other_file`] has returned.
+pub(super) fn hidden_part(root: &Path, other_file: Option<&Path>) -> PathBuf {
     let results_dir = root.parent().unwrap_or(root);
-    let others = entries(results_dir).filter(|it| it != root && !it.ends_with("lost+found"));
-    let mut others = others.take(RESULTS_SAMPLED_MAX).peekable();
-    (if others.peek().is_some() && others.all(|it| is_result(&it)) { results_dir } else { root })
-        .to_owned()
+    let mut sample = beside_root(results_dir).take(RESULTS_SAMPLED_MAX).peekable();
+    let has_only_results = sample.peek().is_some()
+        && sample.all(|it| is_result(&it))
+        && !other_file.is_some_and(Path::exists);
+    (if has_only_results { results_dir } else { root }).to_owned()
+}
+
+/// Returns an entry of `results_dir` that is not stint's.
+pub(super) fn find_other_file(results_dir: &Path) -> Option<PathBuf> {
+    beside_root(results_dir).find(|it| !is_result(it))
+}
+
+fn beside_root(results_dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    entries(results_dir).filter(|it| !it.ends_with(RESULTS) && !it.ends_with("lost+found"))
 }
 
 /// Moves the results that have no directory below the hidden one. A symlink keeps the path of each valid for clients.
@@ -46,8 +75,7 @@ pub(super) fn move_unsorted(results_dir: &Path) {
 
 fn move_one(results_dir: &Path, file: &Path) -> io::Result<()> {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let team = name.split_once('@').map_or_default(|(_, team)| format!("@{team}"));
-    let dir = Path::new(RESULTS).join(team).join(UNSORTED);
+    let dir = unsorted_dir(name.split_once('@').map(|(_, team)| team));
     let moved = create(results_dir, &dir)?.join(&*name);
     // Other workers may do the same, and a client must find the file at any time.
     let link = moved.with_added_extension(getrandom::u64()?.to_string());

@@ -26,6 +26,8 @@ pub(super) struct Sources {
     /// The directories that `[cluster.backup]` has named. The last one is the current one, if the table still exists.
     pub(super) backup_dirs: Vec<PathBuf>,
     pub(super) results_dir: Option<PathBuf>,
+    /// An entry of that directory that is not stint's.
+    pub(super) other_file: Option<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -38,13 +40,15 @@ pub(super) struct View {
     pub(super) results: Option<PathBuf>,
     /// That directory, or the one above it.
     pub(super) hidden_results: Option<PathBuf>,
+    /// The directories of children that are inside those of other ancestors.
+    pub(super) nested_results: Vec<PathBuf>,
     /// A number that changes with the parts of the host that an isolated process would not notice.
     pub(super) host_version: u64,
 }
 
 impl View {
     pub(super) fn take(data_dir: &Path, sources: &Sources, mechanism: Option<Mechanism>) -> Self {
-        let Sources { private, backup_dirs, results_dir } = sources;
+        let Sources { private, backup_dirs, results_dir, other_file } = sources;
         let mounts = MountTable::read();
         let mut paths = private.of_host();
         paths.push(data_dir.to_owned());
@@ -52,7 +56,11 @@ impl View {
         paths.extend(paths.iter().map(|it| it.with_added_extension(JOBS)).collect::<Vec<_>>());
         paths.extend(MOVABLE_PARTS.map(|it| data_dir.join(it)));
         let results = results_dir.as_deref().and_then(results::create_root);
-        let hidden_results = results.as_deref().map(results::hidden_part);
+        let hidden_results =
+            results.as_deref().map(|root| results::hidden_part(root, other_file.as_deref()));
+        let mut children = results.as_deref().map_or_default(|root| results::list(root).0);
+        children.retain(|dir| dir.parent() != results.as_deref());
+        children.sort();
         paths.extend(hidden_results.clone());
         let from_backups = Hidden::resolve(&paths, &mounts);
         paths.extend([CONFIG_DIR, BACKUP_DIR].map(PathBuf::from));
@@ -66,6 +74,7 @@ impl View {
             from_backups,
             results,
             hidden_results,
+            nested_results: children,
             host_version,
         }
     }

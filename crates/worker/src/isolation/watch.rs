@@ -20,7 +20,7 @@ use stint_pause::RetryPause;
 use super::view::View;
 use super::{Isolator, results};
 use crate::host::guardian::Program;
-use crate::host::mounts::MountTable;
+use crate::host::mounts::{Mount, MountTable};
 use crate::host::proc::{self, Stat};
 use crate::limits::disk::UNSORTED_RESULTS_PAUSE;
 use crate::limits::{HIDDEN_PATHS_LIFETIME, LATE_COVER_PAUSE_MIN};
@@ -52,7 +52,7 @@ impl Isolator {
         }
     }
 
-    /// Covers the hidden paths that the namespace of a process's parent shows.
+    /// Covers the hidden paths that the namespace of a process's parent shows, and removes the covers that hide nothing.
     fn cover(&self, program: &Program, view: &View, child: &Stat) -> io::Result<()> {
         let dir = PathBuf::from(format!("/proc/{}", child.parent));
         let [user, namespace, root] =
@@ -70,11 +70,19 @@ impl Isolator {
         let root = root?;
         let all = all.chain(slots.map(|it| &it.point));
         let shown: Vec<_> = all.filter(|path| shows(&root, path)).collect();
-        if shown.is_empty() {
+        let is_needed = |point: &Path| {
+            hidden.paths.iter().any(|it| it.starts_with(point) || point.starts_with(it))
+        };
+        // A cover can keep a mount alive that the host has removed. It must go on hiding that.
+        let is_spent = |it: &&Mount| {
+            it.source == *label && !is_needed(&it.point) && mounts.has_parent_in(it, &view.mounts)
+        };
+        let spent: Vec<_> = mounts.all().filter(is_spent).map(|it| &it.point).collect();
+        if shown.is_empty() && spent.is_empty() {
             return Ok(());
         }
         let mut command = program.command();
-        command.arg0(COVER).arg(label).args(shown);
+        command.arg0(COVER).arg(label).args(shown).arg("").args(spent);
         match command.stdin(user?).stdout(namespace?).stderr(root).status()?.code() {
             Some(0) => Ok(()),
             code => {
@@ -87,6 +95,10 @@ impl Isolator {
 fn watch_results(isolator: &Weak<Isolator>) {
     while let Some(dir) = isolator.upgrade().map(|it| it.state.lock().sources.results_dir.clone()) {
         if let Some(dir) = dir {
+            let other_file = results::find_other_file(&dir);
+            if let Some(isolator) = isolator.upgrade() {
+                isolator.state.lock().sources.other_file = other_file;
+            }
             results::move_unsorted(&dir);
         }
         thread::sleep(UNSORTED_RESULTS_PAUSE);

@@ -257,8 +257,10 @@ impl ResultFile {
                 .map_err(|error| format!("cannot be stored: {error}"))?;
         }
         let unstored = |error| format!("cannot be stored in {}: {error}", dir.display());
-        let path =
-            results::create(dir, &self.kept_in).map_err(unstored)?.join(file_name(run_id, team));
+        // A run that was adopted from an earlier release has no directory.
+        let kept_in =
+            if self.kept_in.is_empty() { &results::unsorted_dir(team) } else { &self.kept_in };
+        let path = results::create(dir, kept_in).map_err(unstored)?.join(file_name(run_id, team));
         store(from_start().map_err(unreadable)?, dir, &path, self.private).map_err(|error| {
             fs::remove_file(&path).ok();
             unstored(error)
@@ -318,15 +320,8 @@ fn results_of(dir: &Path, team: &str) -> Vec<PathBuf> {
 
 /// Lists the files and directories that have the stored results of teams, each with its team.
 pub(super) fn of_teams(dir: &Path) -> impl Iterator<Item = (String, PathBuf)> {
-    let (mut found, mut unlisted) = (Vec::new(), vec![dir.join(RESULTS)]);
-    while let Some(dir) = unlisted.pop() {
-        for path in entries(&dir) {
-            let has_more = path.extension().is_some_and(|it| it == results::CHILDREN);
-            if has_more { &mut unlisted } else { &mut found }.push(path);
-        }
-    }
     entries(dir)
-        .chain(found)
+        .chain(results::list(&dir.join(RESULTS)).1)
         .filter_map(|path| Some((path.file_name()?.to_str()?.split_once('@')?.1.to_owned(), path)))
 }
 
