@@ -109,6 +109,7 @@ fn run(seed: u64) {
     operator.create_cluster(plan.has_retention());
     let mut homes = Homes::new(seed, &operator);
     for step in &plan.steps {
+        Homes::precede(&operator, step.operation);
         operator.perform(*step);
         operator.submit_job();
         homes.follow(&mut operator, step.operation);

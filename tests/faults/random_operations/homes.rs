@@ -3,8 +3,9 @@
 //! Each *generation* is a new action. Its jobs leave their generation in their `HOME` and in a large result, and write what
 //! they can read to a ledger. The choices have their own generator, so a seed's steps do not depend on them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::Write as _;
 use std::path::Path;
 
 use stint_test_rng::Rng;
@@ -26,6 +27,9 @@ const JOB: &str = r#"
     echo $GENERATION > ~/new-$STINT_JOB_ID && mv ~/new-$STINT_JOB_ID ~/marker
     echo $GENERATION $STINT_WORKER_ID $HOME $own $others >> $LEDGER"#;
 
+/// The start of the ledger's line for a rollback. The host's directory follows.
+const ROLLED_BACK: &str = "rolled-back:";
+
 pub(super) struct Homes {
     rng: Rng,
     /// The action's name, once it is declared.
@@ -40,6 +44,15 @@ impl Homes {
         operator.write("homes", "");
         operator.write("visit", JOB);
         Self { rng: Rng::for_case(seed, 2), name: None, former: None, generation: 0 }
+    }
+
+    /// Notes in the ledger that a stopped host is about to lose its newer homes. A job that is still waiting may run there.
+    pub(super) fn precede(operator: &Operator, operation: Operation) {
+        if let Operation::RollBack(host) = operation {
+            let ledger = fs::File::options().append(true).open(operator.site.path(DESK, "homes"));
+            let line = format!("{ROLLED_BACK}{}\n", operator.site.path(host, ""));
+            ledger.and_then(|mut file| file.write_all(line.as_bytes())).expect("I/O error");
+        }
     }
 
     /// Follows an operation with a job, and sometimes with a change of the action.
@@ -79,11 +92,15 @@ impl Homes {
     pub(super) fn check(operator: &mut Operator) {
         declare(operator, "");
         let ledger = operator.site.read(DESK, "homes");
-        let (mut visited, mut homes) = (BTreeSet::new(), BTreeSet::new());
+        let (mut visited, mut homes) = (BTreeMap::<_, &str>::new(), BTreeSet::new());
         for line in ledger.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
+            if let Some(host) = line.trim_end().strip_prefix(ROLLED_BACK) {
+                visited.retain(|_, home| !home.starts_with(host));
+                continue;
+            }
             let words: Vec<_> = line.split_whitespace().collect();
             let [generation, worker, home, own, others @ ..] = &words[..] else { panic!("{line}") };
-            let is_first = visited.insert((*generation, *worker));
+            let is_first = visited.insert((*generation, *worker), home).is_none();
             assert!(own == generation || *own == "none" && is_first, "{line}in\n{ledger}");
             assert!(others.iter().all(|it| it == generation), "{line}in\n{ledger}");
             homes.insert(Path::new(*home));
