@@ -35,7 +35,7 @@ pub(super) struct Homes {
     /// The action's name, once it is declared.
     name: Option<String>,
     /// Its name before the last rename.
-    former: Option<String>,
+    previous: Option<String>,
     generation: usize,
 }
 
@@ -43,7 +43,7 @@ impl Homes {
     pub(super) fn new(seed: u64, operator: &Operator) -> Self {
         operator.write("homes", "");
         operator.write("visit", JOB);
-        Self { rng: Rng::for_case(seed, 2), name: None, former: None, generation: 0 }
+        Self { rng: Rng::for_case(seed, 2), name: None, previous: None, generation: 0 }
     }
 
     /// Notes in the ledger that a stopped host is about to lose its newer homes. A job that is still waiting may run there.
@@ -59,7 +59,7 @@ impl Homes {
     pub(super) fn follow(&mut self, operator: &mut Operator, operation: Operation) {
         // These return to an earlier state of the declarations, or of a worker's disk.
         if matches!(operation, Operation::Restore { .. } | Operation::RollBack(_)) {
-            (self.name, self.former) = (None, None);
+            (self.name, self.previous) = (None, None);
         }
         if !operator.has_majority() || !operator.released.is_empty() {
             return;
@@ -70,17 +70,19 @@ impl Homes {
         operator.run(&["job", "submit", self.name.as_deref().expect("no action")]);
     }
 
-    /// Renames the action, or continues with a new one that has its former name.
+    /// Renames the action, or continues with a new one that has its previous name.
     fn change(&mut self, operator: &mut Operator) {
         let unused = format!("home{}", operator.journal.len());
-        let (name, rest) = match (self.name.take(), self.former.take()) {
-            (Some(old), None) => (unused, format!("renamed_from = '{}'", self.former.insert(old))),
-            (current, former) => {
+        let (name, rest) = match (self.name.take(), self.previous.take()) {
+            (Some(old), None) => {
+                (unused, format!("renamed_from = '{}'", self.previous.insert(old)))
+            }
+            (current, previous) => {
                 self.generation += 1;
                 // A file without the current name would undo the rename.
                 let kept =
                     current.map(|it| format!("[actions.{it}]\n{}", action(self.generation - 1)));
-                (former.unwrap_or(unused), kept.unwrap_or_default())
+                (previous.unwrap_or(unused), kept.unwrap_or_default())
             }
         };
         operator.note(&format!("  {name} is generation {}", self.generation));
