@@ -292,20 +292,24 @@ def mounts_of_protected_paths_during_a_job(host: Host) -> str:
         )
 
 
-def reused_mount_point(host: Host) -> str:
-    """The mount point first shows stint's files, and the worker covers it."""
-    data = host.cluster.replicas[0].data_dir
-    find_cover = f"cat /proc/[0-9]*/mountinfo 2>&- | grep ' {host.share} .* stint-jobs' || true"
+def reused_mount_point(host: Host, source: Path | None = None) -> str:
+    """The mount point first shows stint's files, and the worker covers them."""
+    source = source or host.cluster.replicas[0].data_dir
+    find_cover = f"cat /proc/[0-9]*/mountinfo 2>&- | grep ' {host.share}.* stint-jobs' || true"
     with ExitStack() as stack:
 
         def change() -> None:
-            with mounted(f"--bind {data}", host.share):
+            with mounted(f"--bind {source}", host.share):
                 if "namespace" in host.kind.mechanism and "default_user" not in host.kind.setting:
                     wait_until("the cover", lambda: shell(find_cover))
             mount_share(stack, host)
 
         file = host.share / "file"
         return host.across(change, f"for i in $(seq 200); do [ -e {file} ] && break; sleep 0.05; done; cat {file}")
+
+
+def reused_mount_point_of_a_parent(host: Host) -> str:
+    return reused_mount_point(host, host.cluster.replicas[0].data_dir.parent)
 
 
 LANDLOCK = {"landlock", "packaged-landlock"}
@@ -326,6 +330,7 @@ TABLE: list[tuple[Callable[[Host], str], str, set[str]]] = [
     (protected_paths, "none", {"none"}),
     (mounts_of_protected_paths_during_a_job, "none", {"none", *LANDLOCK}),
     (reused_mount_point, "mounted", LANDLOCK),
+    (reused_mount_point_of_a_parent, "mounted", LANDLOCK),
     (unpropagated_mount, "mounted", set()),
 ]
 

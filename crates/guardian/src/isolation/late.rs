@@ -7,6 +7,7 @@ use std::io;
 use std::process::ExitCode;
 
 use nix::sched::{CloneFlags, setns};
+use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{chroot, fchdir};
 use rustix::stdio::{stderr, stdin, stdout};
@@ -16,7 +17,7 @@ use super::covers::{cover, unless_missing};
 /// The `argv[0]` with which the guardian executable is that process.
 pub const COVER: &str = "run-guardian-cover";
 
-/// Covers the paths that follow the label in its arguments, and uncovers those after an empty one. Its standard streams are
+/// Covers the paths that follow the label in its arguments, and unmounts those after an empty one. Its standard streams are
 /// the job's user namespace, mount namespace and root directory. The exit code is the number of an error.
 pub(crate) fn main() -> ExitCode {
     let number = |error: io::Error| u8::try_from(error.raw_os_error()?).ok();
@@ -36,7 +37,10 @@ fn cover_all() -> io::Result<()> {
     }
     for path in arguments {
         let removed = unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW);
-        outcome = unless_missing(removed.map_err(io::Error::from)).and(outcome);
+        // A user namespace cannot remove a mount that it has inherited, unless the host's removal has reached it.
+        if removed != Err(Errno::INVAL) {
+            outcome = unless_missing(removed.map_err(io::Error::from)).and(outcome);
+        }
     }
     outcome
 }

@@ -70,12 +70,17 @@ impl MountTable {
         self.mounts.iter()
     }
 
-    /// Returns whether `other` also has the mount on which `mount` is.
-    pub(crate) fn has_parent_in(&self, mount: &Mount, other: &Self) -> bool {
-        let Some(parent) = self.all().find(|it| it.id == mount.parent) else { return false };
-        other.all().any(|it| {
-            (&it.device, &it.root, &it.point) == (&parent.device, &parent.root, &parent.point)
-        })
+    /// Returns the path to unmount so that `cover` is gone, without showing more than the `host` does.
+    ///
+    /// A cover keeps the mount below it alive when the host removes that. Then both must go at once.
+    pub(crate) fn to_detach<'a>(&'a self, cover: &'a Mount, host: &Self) -> Option<&'a Path> {
+        let below = self.all().find(|it| it.id == cover.parent)?;
+        let is_same = |it: &Mount| {
+            (&it.device, &it.root, &it.point) == (&below.device, &below.root, &below.point)
+        };
+        let target = if host.all().any(is_same) { cover } else { below };
+        let is_on_top = !self.all().any(|it| it.parent == target.id && it.point == target.point);
+        is_on_top.then_some(&target.point)
     }
 
     /// Returns the mounts that a copy of the namespace has only if it was made after them.

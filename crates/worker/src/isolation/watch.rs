@@ -20,7 +20,7 @@ use stint_pause::RetryPause;
 use super::view::View;
 use super::{Isolator, results};
 use crate::host::guardian::Program;
-use crate::host::mounts::{Mount, MountTable};
+use crate::host::mounts::MountTable;
 use crate::host::proc::{self, Stat};
 use crate::limits::disk::UNSORTED_RESULTS_PAUSE;
 use crate::limits::{HIDDEN_PATHS_LIFETIME, LATE_COVER_PAUSE_MIN};
@@ -73,11 +73,9 @@ impl Isolator {
         let is_needed = |point: &Path| {
             hidden.paths.iter().any(|it| it.starts_with(point) || point.starts_with(it))
         };
-        // A cover can keep a mount alive that the host has removed. It must go on hiding that.
-        let is_spent = |it: &&Mount| {
-            it.source == *label && !is_needed(&it.point) && mounts.has_parent_in(it, &view.mounts)
-        };
-        let spent: Vec<_> = mounts.all().filter(is_spent).map(|it| &it.point).collect();
+        let spent = mounts.all().filter(|it| it.source == *label && !is_needed(&it.point));
+        let spent: BTreeSet<_> =
+            spent.filter_map(|it| mounts.to_detach(it, &view.mounts)).collect();
         if shown.is_empty() && spent.is_empty() {
             return Ok(());
         }
