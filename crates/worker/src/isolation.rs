@@ -26,7 +26,7 @@ mod watch;
 use hidden::{Hidden, version_of};
 use homes::Place;
 pub(crate) use homes::{FILES, HOME, Homes, Owner, Record};
-use places::{PLACES, Places};
+use places::{JOBS, PLACES, Places};
 use view::{Sources, View};
 
 /// The directory in an account's home that `ssh` reads, whatever `HOME` says.
@@ -79,6 +79,12 @@ impl Isolator {
     pub(crate) fn new(config: &Config, program: &Program, is_idle: bool) -> Self {
         let data_dir = &config.data_dir.canonicalize().unwrap_or_else(|_| config.data_dir.clone());
         let has_processes = config.runner.is_none();
+        // Until now this worker, or one that it replaces, may have run a release whose results have no directory.
+        if let Some(dir) = config.results_dir.as_ref().filter(|_| !data_dir.join(PLACES).exists())
+            && (data_dir.join(JOBS).exists() || results::has_earlier(dir))
+        {
+            results::request_move(dir);
+        }
         let places =
             if has_processes { Places::locate(data_dir, is_idle) } else { Places::default() };
         let hash = short_hash(data_dir.as_os_str().as_encoded_bytes());

@@ -238,6 +238,7 @@ fn a_result_without_a_directory_is_hidden_among_other_files() {
         let job = text(&run(&cluster, "sh", "true").job["id"]).to_owned();
         let names = ["7", "8@shop", "report.csv"].map(|end| format!("results/{job}-{end}"));
         remote.stop();
+        fs::remove_dir_all(remote.file("results/actions")).unwrap();
         let owner = fs::metadata(remote.file("results")).unwrap().uid();
         for name in &names {
             remote.write(name, &format!("{name}\n"));
@@ -254,5 +255,25 @@ fn a_result_without_a_directory_is_hidden_among_other_files() {
         for name in &names {
             assert_eq!(remote.read(name).trim(), name, "{host:?}");
         }
+    }
+}
+
+#[cfg(all_tests)]
+#[test]
+fn a_jobs_file_that_is_named_like_a_result_stays() {
+    for host in HOSTS {
+        let (cluster, mut remote) = start(host);
+        let dir = remote.file("results");
+        let job = text(&run(&cluster, "sh", "true").job["id"]).to_owned();
+        let owner = fs::metadata(&dir).unwrap().uid();
+        let file = dir.join(format!("{job}-1"));
+        fs::write(&file, "own\n").unwrap();
+        chown(&file, Some(owner), None).unwrap();
+
+        remote.stop();
+        remote.spawn(&cluster);
+
+        assert_eq!(output(&cluster, "sh", &format!("cat {}", path(&file))), ["own"], "{host:?}");
+        assert!(!file.is_symlink(), "{host:?}");
     }
 }

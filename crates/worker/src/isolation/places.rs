@@ -120,7 +120,7 @@ impl Places {
             let orphans = entries(&node.join(SLOT)).filter(|place| self.is_orphan(place));
             for orphan in orphans.chain(entries(&node).filter(is_stray)) {
                 if let Err(error) = remove_all(&orphan) {
-                    tracing::warn!(path = %orphan.display(), %error, "cannot remove the files of former jobs");
+                    tracing::warn!(path = %orphan.display(), %error, "cannot remove the files of a removed action or run");
                 }
             }
             nodes.extend(

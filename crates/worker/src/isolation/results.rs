@@ -19,9 +19,28 @@ pub(crate) const CHILDREN: &str = "children";
 /// The directory for the results whose action is unknown.
 const UNSORTED: &str = "earlier";
 
+/// The file that exists while results without a directory have to be moved. At other times, a file with such a name is a job's.
+const PENDING: &str = ".unsorted";
+
 /// Returns the canonical directory that has the directories of all actions, unless it cannot be created.
 pub(super) fn create_root(results_dir: &Path) -> Option<PathBuf> {
+    if !results_dir.join(RESULTS).exists() {
+        request_move(results_dir);
+    }
     create(results_dir, RESULTS.as_ref()).and_then(fs::canonicalize).ok()
+}
+
+/// Returns whether an earlier release has stored results there.
+pub(super) fn has_earlier(results_dir: &Path) -> bool {
+    [PENDING, UNSORTED].iter().any(|name| results_dir.join(RESULTS).join(name).exists())
+}
+
+/// Makes [`move_unsorted`] move the files that are named like results, if there are any.
+pub(super) fn request_move(results_dir: &Path) {
+    if unsorted(results_dir).next().is_some() {
+        let root = create(results_dir, RESULTS.as_ref());
+        root.and_then(|root| File::create(root.join(PENDING))).ok();
+    }
 }
 
 /// Lists the directories of children below `root`, at any depth, and then the other entries of all these.
@@ -47,7 +66,8 @@ pub(crate) fn unsorted_dir(team: Option<&str>) -> PathBuf {
 pub(super) fn hidden_part(root: &Path, other_file: Option<&Path>) -> PathBuf {
     let results_dir = root.parent().unwrap_or(root);
     let mut sample = beside_root(results_dir).take(RESULTS_SAMPLED_MAX).peekable();
-    let has_only_results = sample.peek().is_some()
+    let has_only_results = has_earlier(results_dir)
+        && sample.peek().is_some()
         && sample.all(|it| is_result(&it))
         && !other_file.is_some_and(Path::exists);
     (if has_only_results { results_dir } else { root }).to_owned()
@@ -64,13 +84,24 @@ fn beside_root(results_dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 
 /// Moves the results that have no directory below the hidden one. A symlink keeps the path of each valid for clients.
 pub(super) fn move_unsorted(results_dir: &Path) {
-    let all = fs::read_dir(results_dir).into_iter().flatten().flatten();
-    let files = all.filter(|it| it.file_type().is_ok_and(|it| it.is_file())).map(|it| it.path());
-    let files = files.filter(|it| is_result(it));
-    let errors = files.filter_map(|file| move_one(results_dir, &file).err());
-    if let Some(error) = errors.reduce(|first, _| first) {
+    let pending = results_dir.join(RESULTS).join(PENDING);
+    if !pending.exists() {
+        return;
+    }
+    let errors = unsorted(results_dir).filter_map(|file| move_one(results_dir, &file).err());
+    let finish =
+        || create(results_dir, &unsorted_dir(None)).and_then(|_| fs::remove_file(&pending));
+    if let Some(error) = errors.reduce(|first, _| first).or_else(|| finish().err())
+        && pending.exists()
+    {
         tracing::warn!(dir = %results_dir.display(), %error, "cannot hide a result of an earlier release");
     }
+}
+
+fn unsorted(results_dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let all = fs::read_dir(results_dir).into_iter().flatten().flatten();
+    let files = all.filter(|it| it.file_type().is_ok_and(|it| it.is_file()));
+    files.map(|it| it.path()).filter(|it| is_result(it))
 }
 
 fn move_one(results_dir: &Path, file: &Path) -> io::Result<()> {

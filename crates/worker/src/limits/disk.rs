@@ -31,7 +31,7 @@ pub(crate) const LARGE_FILE_BYTES: u64 = 1 << 20;
 /// The number of entries that show whether `results_dir` has only results.
 pub(crate) const RESULTS_SAMPLED_MAX: usize = 200;
 
-/// The pause between two searches for results without a directory, which a worker of an earlier release may still write.
+/// The pause between two searches of `results_dir` for other files, and for results that have to be moved.
 pub(crate) const UNSORTED_RESULTS_PAUSE: Duration = Duration::from_mins(1);
 
 /// The chains of parents below which an action's process can read results at one time. Each costs mounts.
