@@ -13,6 +13,8 @@ from stint import Client
 ROOT = harness.ROOT
 IDS = [harness.replica_id(number) for number in (1, 2, 3)]
 TIMEOUT = 120
+# The time after which a test counts as hanging.
+ALARM = 2 * TIMEOUT
 
 raises = unittest.TestCase().assertRaisesRegex
 equal = unittest.TestCase().assertEqual

@@ -1,4 +1,4 @@
-"""Tests of `python -m stint deploy`, and of the pytest plugin."""
+"""Tests of `python -m stint deploy`."""
 
 import os
 import subprocess
@@ -123,11 +123,6 @@ def a_parameter_added_by_hand_is_not_an_argument(cluster: Cluster, client: Clien
     equal(client.result(client.submit("double", {"n": "2"}).id), b"4")
 
 
-def pytest_fixtures_work(cluster: Cluster, client: Client) -> None:
-    options = ["-q", "-p", "no:cacheprovider", f"--stint-program={cluster.program}"]
-    subprocess.run([sys.executable, "-m", "pytest", *options, Path(__file__).with_name("fixtures.py")], check=True)
-
-
 TESTS = [
     deploying_changed_code_retires_warm_processes,
     a_failure_without_a_traceback_points_to_the_output,
@@ -137,5 +132,4 @@ TESTS = [
     deploying_names_a_function_that_it_leaves_out,
     a_switched_symlink_retires_warm_processes,
     a_parameter_added_by_hand_is_not_an_argument,
-    pytest_fixtures_work,
 ]

@@ -119,6 +119,10 @@ def cluster(program: str | os.PathLike[str] = "stint") -> Iterator[Cluster]:
         stack.callback(replicas.close)
         stack.callback(process.wait)
         stack.callback(process.send_signal, signal.SIGINT)
+        # A process that is killed, as by a timeout, runs no callbacks. The end of this pipe then stops the cluster.
+        watch = ["/bin/sh", "-c", f"read -r _; kill {process.pid}"]
+        watcher = stack.enter_context(subprocess.Popen(watch, stdin=subprocess.PIPE))
+        stack.callback(watcher.kill)
         wait_until_ready(process, work / "log")
 
         variables = {"STINT_ADDRESS": address, "STINT_TOKEN": None, "STINT_CA": None, "STINT_CONTEXT": None}
