@@ -70,17 +70,34 @@ impl MountTable {
         self.mounts.iter()
     }
 
-    /// Returns the path to unmount so that `cover` is gone, without showing more than the `host` does.
+    /// Returns the path to unmount so that `cover` is gone, unless that would show one of the `host`'s `hidden` paths.
     ///
-    /// A cover keeps the mount below it alive when the host removes that. Then both must go at once.
-    pub(crate) fn to_detach<'a>(&'a self, cover: &'a Mount, host: &Self) -> Option<&'a Path> {
-        let below = self.all().find(|it| it.id == cover.parent)?;
-        let is_same = |it: &Mount| {
-            (&it.device, &it.root, &it.point) == (&below.device, &below.root, &below.point)
+    /// A cover keeps the mounts below it alive when the host removes them. Then all must go at once. This compares only
+    /// the two tables, because the host's paths may lead elsewhere by now. `host` must be the newer one.
+    pub(crate) fn to_detach<'a>(
+        &'a self,
+        cover: &'a Mount,
+        host: &Self,
+        hidden: &[PathBuf],
+    ) -> Option<&'a Path> {
+        let below =
+            |mount: &Mount| self.all().find(|it| it.id == mount.parent && it.id != mount.id);
+        let is_removed = |mount: &&Mount| {
+            let place = (&mount.device, &mount.root, &mount.point);
+            !host.all().any(|it| (&it.device, &it.root, &it.point) == place)
         };
-        let target = if host.all().any(is_same) { cover } else { below };
-        let is_on_top = !self.all().any(|it| it.parent == target.id && it.point == target.point);
-        is_on_top.then_some(&target.point)
+        let holder = below(cover)?;
+        let removed = std::iter::successors(Some(holder), |it| below(it)).take_while(is_removed);
+        let target = removed.last().unwrap_or(cover);
+        let covered = joined(&holder.root, cover.point.strip_prefix(&holder.point).ok()?);
+        let is_covered = |(source, part): (&Mount, PathBuf)| {
+            source.device == holder.device
+                && (part.starts_with(&covered) || covered.starts_with(&part))
+        };
+        let is_safe = target.point != cover.point
+            || holder.layers.is_empty()
+                && !hidden.iter().flat_map(|path| host.parts(path)).any(is_covered);
+        is_safe.then_some(&target.point)
     }
 
     /// Returns the mounts that a copy of the namespace has only if it was made after them.
@@ -90,14 +107,19 @@ impl MountTable {
         self.all().filter(move |it| !shared.contains(&it.parent))
     }
 
-    /// Returns every path at which a mount shows the canonical `path`, or a part of it.
-    pub(crate) fn aliases(&self, path: &Path) -> Vec<PathBuf> {
+    /// Returns the mounts that hold the canonical `path` or are inside it, each with the part of its file system.
+    fn parts<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = (&'a Mount, PathBuf)> {
         let holder = mount_id(path).and_then(|id| self.all().find(|it| it.id == id));
         let own =
             holder.and_then(|it| Some((it, joined(&it.root, path.strip_prefix(&it.point).ok()?))));
-        let inner = self.all().filter(|it| it.point.starts_with(path) && it.point != path);
+        let inner = self.all().filter(move |it| it.point.starts_with(path) && it.point != path);
+        own.into_iter().chain(inner.map(|it| (it, it.root.clone())))
+    }
+
+    /// Returns every path at which a mount shows the canonical `path`, or a part of it.
+    pub(crate) fn aliases(&self, path: &Path) -> Vec<PathBuf> {
         let mut found = Vec::new();
-        for (source, part) in own.into_iter().chain(inner.map(|it| (it, it.root.clone()))) {
+        for (source, part) in self.parts(path) {
             for other in self.all().filter(|it| it.device == source.device && it.id != source.id) {
                 let alias = match part.strip_prefix(&other.root) {
                     Ok(rest) => joined(&other.point, rest),
@@ -174,14 +196,41 @@ fn unescape(field: &[u8]) -> PathBuf {
 mod tests {
     use super::*;
 
+    fn table(text: &str) -> MountTable {
+        let mounts = text.lines().filter_map(|line| Mount::parse(line.trim().as_bytes())).collect();
+        MountTable { mounts, ..MountTable::default() }
+    }
+
+    #[test]
+    fn a_cover_goes_only_if_that_shows_nothing_hidden() {
+        let root = "1 0 8:1 / / rw - ext4 a rw\n9 1 8:9 / /none/data rw - ext4 b rw";
+        let (bind, disk) = ("2 1 8:9 / /m rw - ext4 b rw", "2 1 8:2 / /m rw - ext4 c rw");
+        let inner = format!("{disk}\n3 2 8:9 / /m/in rw - ext4 b rw");
+        let overlay = "2 1 0:7 / /m rw - overlay d lowerdir=/none";
+        for (in_job, on_host, cover, expected) in [
+            ("", "", "1 0:5 / /m", Some("/m")),
+            (disk, disk, "2 0:5 / /m", Some("/m")),
+            (bind, bind, "2 0:5 / /m/log", None),
+            (bind, "", "2 0:5 / /m/log", Some("/m")),
+            (bind, "", "2 0:5 / /m", None),
+            (&inner, "", "3 0:5 / /m/in/log", Some("/m")),
+            (&inner, disk, "3 0:5 / /m/in/log", Some("/m/in")),
+            (overlay, overlay, "2 0:5 / /m/data", None),
+        ] {
+            let job = table(&format!("{root}\n{in_job}\n7 {cover} rw - tmpfs cover rw"));
+            let host = table(&format!("{root}\n{on_host}"));
+            let found = job.to_detach(job.all().last().unwrap(), &host, &["/none".into()]);
+            assert_eq!(found, expected.map(Path::new), "{in_job}, {on_host}, {cover}");
+        }
+    }
+
     #[test]
     fn only_mounts_on_private_ones_are_unpropagated() {
         let text = "1 0 8:1 / / rw - ext4 a rw\n\
                     2 1 8:2 /x /big\\040disk rw shared:7 - ext4 b rw\n\
                     3 2 0:9 / /big\\040disk/share rw - nfs shared:c rw\n\
                     4 3 0:10 / /big\\040disk/share/inner rw - tmpfs d rw";
-        let mounts = text.lines().filter_map(|line| Mount::parse(line.as_bytes())).collect();
-        let table = MountTable { mounts, ..MountTable::default() };
+        let table = table(text);
         let points: Vec<_> = table.unpropagated().map(|it| it.point.to_str().unwrap()).collect();
         assert_eq!(points, ["/", "/big disk", "/big disk/share/inner"]);
     }

@@ -3,6 +3,7 @@
 //! It keeps no list of runs. It finds their mount namespaces among the worker's descendants, so it also reaches warm,
 //! adopted and background processes. The label of the existing covers says which paths a namespace must not show.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
@@ -74,8 +75,9 @@ impl Isolator {
             hidden.paths.iter().any(|it| it.starts_with(point) || point.starts_with(it))
         };
         let spent = mounts.all().filter(|it| it.source == *label && !is_needed(&it.point));
-        let spent: BTreeSet<_> =
-            spent.filter_map(|it| mounts.to_detach(it, &view.mounts)).collect();
+        let host = LazyCell::new(MountTable::read);
+        let spent = spent.filter_map(|it| mounts.to_detach(it, &host, &hidden.paths));
+        let spent: BTreeSet<_> = spent.collect();
         if shown.is_empty() && spent.is_empty() {
             return Ok(());
         }
