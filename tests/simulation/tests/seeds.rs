@@ -1,4 +1,4 @@
-//! Runs the cluster simulation, with one process per seed: `cargo test --workspace --test seeds`.
+//! Runs the cluster simulation, with one process per seed: `cargo test --workspace --test tidy --test seeds`.
 //!
 //! `STINT_SIM_SEEDS=1000` runs that many seeds. `STINT_SIM_SEED=17` runs one seed and prints its trace. With both, the
 //! seeds start at `STINT_SIM_SEED`, so that a long run can be done in parts.
@@ -212,7 +212,7 @@ fn explain(seed: u64, output: &str) -> String {
     let last: Vec<_> = last.into_iter().rev().collect();
     let last = last.join("\n");
     format!(
-        "{last}\nto reproduce with a trace: STINT_SIM_SEED={seed} cargo test --workspace --test seeds \
+        "{last}\nto reproduce with a trace: STINT_SIM_SEED={seed} cargo test --workspace --test tidy --test seeds \
          promises -- --nocapture\n"
     )
 }
