@@ -91,7 +91,7 @@ async fn prepare(
     let fetching = Box::pin(async {
         let (lease, names) = (attempt.lease, secret_names(&action));
         secrets::complete(&mut context.secrets, &context.cluster, job.id, lease, names).await?;
-        let mut fetched = input::fetch(&context, &job, lease, &action).await?;
+        let mut fetched = input::fetch(&mut context, &job, lease, &action).await?;
         access.extend(workspace::enter(&mut context, &mut action, &mut fetched).await?);
         if let Some(kept_ca) = kept_ca {
             access.retain(|(name, _)| name != CA_VARIABLE);

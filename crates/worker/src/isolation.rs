@@ -79,9 +79,9 @@ impl Isolator {
     pub(crate) fn new(config: &Config, program: &Program, is_idle: bool) -> Self {
         let data_dir = &config.data_dir.canonicalize().unwrap_or_else(|_| config.data_dir.clone());
         let has_processes = config.runner.is_none();
-        // Until now this worker, or one that it replaces, may have run a release whose results have no directory.
+        // Until now this worker has run a release whose results have no directory.
         if let Some(dir) = config.results_dir.as_ref().filter(|_| !data_dir.join(PLACES).exists())
-            && (data_dir.join(JOBS).exists() || results::has_earlier(dir))
+            && data_dir.join(JOBS).exists()
         {
             results::request_move(dir);
         }

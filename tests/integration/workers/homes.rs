@@ -271,9 +271,46 @@ fn a_jobs_file_that_is_named_like_a_result_stays() {
         chown(&file, Some(owner), None).unwrap();
 
         remote.stop();
+        // Like a new worker in a directory that an earlier release has used.
+        fs::create_dir(dir.join("actions/earlier")).unwrap();
+        fs::write(dir.join("notes"), "").unwrap();
+        fs::remove_file(remote.file("data/places")).unwrap();
+        fs::remove_dir_all(remote.file("data/jobs")).unwrap();
         remote.spawn(&cluster);
 
         assert_eq!(output(&cluster, "sh", &format!("cat {}", path(&file))), ["own"], "{host:?}");
         assert!(!file.is_symlink(), "{host:?}");
     }
+}
+
+#[cfg(all_tests)]
+#[test]
+fn a_resumed_run_reads_its_results_after_a_move_of_sets() {
+    let steps = r#"
+        [actions.flow.steps]
+        list.shell = 'echo [1] > $STINT_RESULT'
+        make = { for_each = '{result:list}', shell = 'seq 20000 > $STINT_RESULT' }
+        use.parameters.all = '{result:make}'
+        use.shell = 'test -e @FILES/go && head -1 $(grep -o "@FILES[^\"]*" $STINT_PARAM_ALL)'"#;
+    let (cluster, remote) = start(Host::Unrestricted);
+    let apply = |set: &str| {
+        let text = format!("set = '{set}'{}", steps.replace("@FILES", path(&remote.file(""))));
+        remote.write("flow.toml", &text);
+        cluster.stint_with_retry(&[
+            "apply",
+            "--yes",
+            "--take-over",
+            path(&remote.file("flow.toml")),
+        ]);
+    };
+    apply("a");
+    let failed = cluster.submit(0, r#"{"action": "flow"}"#);
+    assert_eq!(wait_for_finish(&cluster, &failed).job["status"], "error");
+
+    apply("b");
+    remote.write("go", "");
+    cluster.stint_with_retry(&["job", "resume", &failed]);
+
+    let done = || cluster.list(0, "action=flow.use&status=done")?.pop().ok_or(String::new());
+    assert_eq!(wait_for_finish(&cluster, text(&wait_for("the step", done)["id"])).out, ["1"]);
 }

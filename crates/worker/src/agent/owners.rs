@@ -13,7 +13,7 @@ use stint_worker_api::{ActionCatalogEntry, parent_key};
 
 use super::Agent;
 use crate::host::path::short_hash;
-use crate::isolation::results::CHILDREN;
+use crate::isolation::results::{self, CHILDREN};
 use crate::isolation::{Owner, Record};
 use crate::limits::JOB_DIR_NAME_CHARS_MAX;
 use crate::limits::disk::PARENT_DIRS_MAX;
@@ -93,12 +93,18 @@ impl Agent {
         parents: &[String],
     ) -> PathBuf {
         let dir: PathBuf = parents.iter().map(|key| children_dir(key)).collect();
-        if parents.is_empty() || self.config.results_dir.is_none() {
+        let (Some(parent), Some(results_dir)) = (parents.last(), &self.config.results_dir) else {
             return dir;
-        }
-        // A run keeps its graph, so the catalog may not show that this action is a step.
+        };
         if job.step().is_some() {
-            self.grant(&job.spec.action, action, dir.clone());
+            let values = job.spec.parameters.iter().flatten().map(|(_, value)| value);
+            let mut needed: BTreeSet<_> =
+                values.flat_map(|it| results::named_in(it, results_dir, &dir)).collect();
+            // A run keeps its graph, so the catalog may not show that this action is a step.
+            if self.facts_in_cluster(&job.spec.action, action).shares_results_with(parent) {
+                needed.insert(dir.clone());
+            }
+            needed.into_iter().for_each(|it| self.grant(&job.spec.action, action, it));
         }
         if action.traits.has_children {
             let own = children_dir(&self.facts_in_cluster(&job.spec.action, action).parent_key());
@@ -133,7 +139,10 @@ impl Agent {
         let (mut submits, mut reads) = (BTreeSet::new(), BTreeSet::new());
         for member in all.iter().filter(|it| it.subject() == own.subject()) {
             let own_key = member.parent_key();
-            let workflows = member.callers.values().filter(|key| **key != own_key);
+            let workflows = member
+                .callers
+                .values()
+                .filter(|key| **key != own_key && member.shares_results_with(key));
             reads.extend(workflows.map(|key| children_dir(key)));
             let Some((action, _)) = self.find_action(&member.name) else { continue };
             if action.traits.has_children {
@@ -184,6 +193,11 @@ impl Facts {
         (self.set.as_ref(), self.team.as_ref(), self.application.is_some(), name)
     }
 
+    /// Returns whether it may read all results of a workflow. A team's action reads another's only if it is passed them.
+    fn shares_results_with(&self, workflow_key: &str) -> bool {
+        self.team.as_deref().is_none_or(|team| workflow_key.rsplit('\0').next() == Some(team))
+    }
+
     fn parent_key(&self) -> String {
         parent_key(&self.identity, self.set.as_deref().unwrap_or_default(), self.team.as_deref())
     }
@@ -207,7 +221,10 @@ impl Facts {
 /// Returns the directory with the results of an action's descendants or a workflow's steps. It is not inside the action's own, because the
 /// worker would follow a symlink that a job has left there.
 fn children_dir(parent_key: &str) -> PathBuf {
-    format!("{}.{CHILDREN}", labeled(parent_key, parent_key)).into()
+    let (identity, team) = (parent_key.split('\0').next(), parent_key.rsplit('\0').next());
+    let without_set =
+        labeled(parent_key, &[identity, team].map(Option::unwrap_or_default).join("\0"));
+    format!("{without_set}-{:016x}.{CHILDREN}", short_hash(parent_key.as_bytes())).into()
 }
 
 /// Returns a file name that starts like `name`, and differs for each `key`.
@@ -216,4 +233,28 @@ fn labeled(name: &str, key: &str) -> String {
     let label = label.filter(|c| c.is_ascii_alphanumeric() || "-_".contains(*c));
     let label: String = label.take(JOB_DIR_NAME_CHARS_MAX).collect();
     format!("{label}-{:016x}", short_hash(key.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_teams_action_shares_only_its_teams_workflows() {
+        let action =
+            |team: Option<&str>| Facts { team: team.map(str::to_owned), ..Facts::default() };
+        for (own, of_workflow, expected) in [
+            (Some("red"), None, false),
+            (Some("red"), Some("blue"), false),
+            (Some("red"), Some("red"), true),
+            (None, None, true),
+        ] {
+            let key = parent_key("night", "set", of_workflow);
+            assert_eq!(
+                action(own).shares_results_with(&key),
+                expected,
+                "{own:?} in {of_workflow:?}"
+            );
+        }
+    }
 }

@@ -2,10 +2,11 @@
 //!
 //! They are all below one directory. `results_dir` itself may have the files of ordinary jobs too.
 
+use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use stint_core::JobId;
 
@@ -31,7 +32,7 @@ pub(super) fn create_root(results_dir: &Path) -> Option<PathBuf> {
 }
 
 /// Returns whether an earlier release has stored results there.
-pub(super) fn has_earlier(results_dir: &Path) -> bool {
+fn has_earlier(results_dir: &Path) -> bool {
     [PENDING, UNSORTED].iter().any(|name| results_dir.join(RESULTS).join(name).exists())
 }
 
@@ -54,6 +55,21 @@ pub(crate) fn list(root: &Path) -> (Vec<PathBuf>, Vec<PathBuf>) {
         children.extend((dir != root).then_some(dir));
     }
     (children, others)
+}
+
+/// Returns the directories of the results that a step's input names, relative to those of all actions. It leaves out those
+/// that are not from the workflow with the directory `own`, in whichever set that was when they were stored.
+pub(crate) fn named_in(input: &str, results_dir: &Path, own: &Path) -> Vec<PathBuf> {
+    let root = format!("{}/", results_dir.join(RESULTS).display());
+    let without_set = |name: &OsStr| Some(name.to_str()?.rsplit_once('-')?.0.to_owned());
+    let Some(workflow) = own.file_name().and_then(without_set) else { return Vec::new() };
+    let is_end = |c: char| !c.is_ascii_alphanumeric() && !"-_.@/".contains(c);
+    let paths = input.split(&root).skip(1).filter_map(|rest| rest.split(is_end).next());
+    let is_own = |dir: &&Path| {
+        dir.components().all(|it| matches!(it, Component::Normal(_)))
+            && dir.iter().filter_map(without_set).any(|name| name == workflow)
+    };
+    paths.filter_map(|it| Path::new(it).parent()).filter(is_own).map(Path::to_owned).collect()
 }
 
 /// Returns the directory for a result whose action is unknown, relative to `results_dir`.

@@ -14,7 +14,7 @@ use stint_core::{Job, JobId, LeaseId, encoding_of_list};
 use stint_declare::{Action, MountOptions, Volume};
 use stint_guardian::Account;
 use stint_pause::RetryPause;
-use stint_worker_api::{Cluster, Error, InputPage};
+use stint_worker_api::{Error, InputPage};
 
 use super::Context;
 use super::result::{LINK_EXTENSION, LOCAL_EXTENSION, create};
@@ -22,7 +22,7 @@ use crate::host::account;
 use crate::host::files::create_dir;
 use crate::host::path::short_hash;
 use crate::host::wait::{blocking, in_place};
-use crate::isolation::{FILES, Isolator};
+use crate::isolation::{FILES, Isolator, results};
 use crate::limits::{BACKOFF_MAX, BACKOFF_MIN};
 
 /// The directory of the input files inside a container.
@@ -48,9 +48,10 @@ enum Reader {
     Container,
 }
 
-/// Downloads the inputs of `job`, retrying while the cluster is unavailable. Cancel safe.
+/// Downloads the inputs of `job`, retrying while the cluster is unavailable, and lets it read the large results that they
+/// name. Cancel safe.
 pub(crate) async fn fetch(
-    context: &Context,
+    context: &mut Context,
     job: &Arc<Job>,
     lease: LeaseId,
     action: &Action,
@@ -66,7 +67,7 @@ pub(crate) async fn fetch(
                 .await
                 .map_err(failed)?;
         fetched.files.0.append(&mut created.0);
-        let encoding = download(&context.cluster, job.id, parameter, file).await.map_err(failed)?;
+        let encoding = download(context, job.id, parameter, file).await.map_err(failed)?;
         let mut path = path.to_string_lossy().into_owned();
         if action.container.is_some() {
             let target = format!("{CONTAINER_DIR}/{index}.json");
@@ -216,7 +217,7 @@ impl Reader {
 
 /// Writes an input to `file`, and returns the encoding of its content.
 async fn download(
-    cluster: &Cluster,
+    context: &mut Context,
     job: JobId,
     parameter: &str,
     mut file: File,
@@ -224,9 +225,10 @@ async fn download(
     let (mut position, mut items) = (Some(0), Vec::new());
     let mut backoff = RetryPause::new(BACKOFF_MIN, BACKOFF_MAX);
     while let Some(from) = position {
-        match cluster.input(job, parameter.to_owned(), from).await {
+        match context.cluster.input(job, parameter.to_owned(), from).await {
             Ok(InputPage { text, encodings, next }) => {
                 items.extend(encodings);
+                allow_named_results(context, &text);
                 let written = blocking(move || file.write_all(text.as_bytes()).map(|()| file));
                 file = written.await.map_err(|error| format!("cannot write the file: {error}"))?;
                 position = next;
@@ -245,6 +247,17 @@ async fn download(
             "the types of its items take more than {ENCODING_BYTES_MAX} bytes: return values of fewer shapes"
         )),
         encoding => Ok(encoding),
+    }
+}
+
+fn allow_named_results(context: &mut Context, input: &str) {
+    let Context { results_dir: Some(results_dir), parent_results, owner, .. } = context else {
+        return;
+    };
+    for dir in results::named_in(input, results_dir, parent_results) {
+        if !owner.reads.iter().any(|it| dir.starts_with(it)) {
+            Arc::make_mut(owner).reads.insert(dir);
+        }
     }
 }
 
