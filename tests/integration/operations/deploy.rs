@@ -104,6 +104,43 @@ fn kubernetes_workers_can_start() {
     }
 }
 
+/// The manifests are generated from the chart, whose names and labels differ. Kubernetes refuses an update that changes
+/// these fields, or leaves the old object behind.
+#[test]
+fn kubernetes_objects_keep_their_identity() {
+    let replicas = "{ app.kubernetes.io/name: stint }";
+    let (selector, matches) = (format!("selector: {replicas}"), format!("matchLabels: {replicas}"));
+    let of_workers = |name| format!("matchLabels: {{ app.kubernetes.io/name: {name} }}");
+    let set =
+        ["name: stint", "serviceName: stint-replicas", "podManagementPolicy: Parallel", &matches];
+    let services = ["name: stint", &selector, "name: stint-replicas", "clusterIP: None", &selector];
+    for (file, expected) in [
+        ("replicas/replicas", &set[..]),
+        ("replicas/services", &services),
+        ("replicas/disruption", &["name: stint", &matches]),
+        ("replicas/network", &["name: stint", &matches]),
+        ("workers/workers", &["name: stint-worker", &of_workers("stint-worker")]),
+        ("nodes/workers", &["name: stint-node", &of_workers("stint-node")]),
+    ] {
+        let manifest = read_repository_file(&format!("deploy/kubernetes/{file}.yaml"));
+        let keys = [
+            "  name: ",
+            "  serviceName: ",
+            "  podManagementPolicy: ",
+            "  clusterIP: ",
+            "  selector: ",
+            "    matchLabels: ",
+        ];
+        let lines = manifest.lines().filter(|line| keys.iter().any(|key| line.starts_with(key)));
+        assert_eq!(lines.map(str::trim).collect::<Vec<_>>(), expected, "{file}");
+    }
+    let manifest = read_repository_file("deploy/kubernetes/replicas/replicas.yaml");
+    let (_, claims) = manifest.split_once("volumeClaimTemplates:\n").expect("no claims");
+    let claims: Vec<_> = claims.lines().map(str::trim).filter(|it| !it.starts_with('#')).collect();
+    let spec = "accessModes: [ReadWriteOncePod] resources: requests: { storage: 20Gi }";
+    assert_eq!(claims.join(" "), format!("- metadata: name: data labels: {replicas} spec: {spec}"));
+}
+
 /// If a pod's limits exceed its requests, Kubernetes gives its processes nearly the same `oom_score_adj` as
 /// jobs. `tests/external/kubernetes/cluster` tests the effect.
 #[test]

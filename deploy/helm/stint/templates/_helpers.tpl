@@ -39,10 +39,13 @@
 
 {{/* The fields of every pod. */}}
 {{- define "stint.pod" -}}
+# Neither stint nor its jobs need the Kubernetes API.
 automountServiceAccountToken: false
 # Service links would add STINT_* variables that look like configuration.
 enableServiceLinks: false
-imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
 securityContext:
   runAsNonRoot: true
   {{- /* OpenShift assigns the ids. */}}

@@ -1,4 +1,4 @@
-{{/* Both templates take the root and a pool. */}}
+{{/* These templates take the root and a pool. */}}
 
 {{- define "stint.workerConfig" -}}
 {{- $pool := last . -}}
@@ -29,9 +29,7 @@ pass_environment = {{ toJson . }}
 {{- $pool := last . }}
 {{- $bin := empty $pool.image | ternary "/usr/local/bin" "/stint/bin" }}
 {{- $resources := dict "requests" $pool.resources "limits" $pool.resources | toJson -}}
-{{ include "stint.pod" $root }}
-# `finish_limit` and `drain_limit`, plus time to report results.
-terminationGracePeriodSeconds: {{ add (int $pool.finishLimitSeconds) 60 }}
+{{ include "stint.workerPodFields" . }}
 initContainers:
   # Only this container has the worker secret, and can write the programs.
   - name: join
@@ -70,16 +68,7 @@ containers:
       {{- end }}
       {{- include "stint.items" $pool.env | nindent 6 }}
     envFrom: {{ toJson $pool.envFrom }}
-    ports:
-      - { name: health, containerPort: 7400 }
-    livenessProbe:
-      httpGet: { path: /healthz, port: health }
-      timeoutSeconds: 5
-      failureThreshold: 6
-    readinessProbe:
-      httpGet: { path: /readyz, port: health }
-      periodSeconds: 2
-      timeoutSeconds: 5
+    {{- include "stint.workerProbes" . | nindent 4 }}
     resources: {{ $resources }}
     securityContext: {{ include "stint.confined" $pool.readOnlyRootFilesystem }}
     volumeMounts:
@@ -104,4 +93,24 @@ volumes:
   - { name: stint-join, emptyDir: {} }
   - { name: stint-tmp, emptyDir: {} }
   {{- include "stint.items" $pool.volumes | nindent 2 }}
+{{- end }}
+
+{{- define "stint.workerPodFields" -}}
+{{ include "stint.pod" (first .) }}
+# `finish_limit` and `drain_limit`, plus time to report results.
+terminationGracePeriodSeconds: {{ add (int (last .).finishLimitSeconds) 60 }}
+{{- end }}
+
+{{- define "stint.workerProbes" -}}
+ports:
+  - { name: health, containerPort: 7400 }
+livenessProbe:
+  httpGet: { path: /healthz, port: health }
+  timeoutSeconds: 5
+  failureThreshold: 6
+# A worker is ready once it has joined and holds a lease.
+readinessProbe:
+  httpGet: { path: /readyz, port: health }
+  periodSeconds: 2
+  timeoutSeconds: 5
 {{- end }}

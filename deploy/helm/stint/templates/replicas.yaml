@@ -29,13 +29,7 @@ metadata:
   namespace: {{ quote .Release.Namespace }}
   labels: {{ $labels }}
 spec:
-  serviceName: {{ $name }}-replicas
-  replicas: {{ $count }}
-  # Replicas need each other to become ready. Updates still replace them one at a time.
-  podManagementPolicy: Parallel
-  minReadySeconds: 10
-  selector:
-    matchLabels: {{ $labels }}
+  {{- include "stint.replicaSet" . | nindent 2 }}
   template:
     metadata:
       labels: {{ include "stint.strings" (list .Values.replicas.podLabels $labels) }}
@@ -56,14 +50,3 @@ spec:
           requests: { storage: {{ $values.storage }} }
     {{- end }}
     {{- end }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  namespace: {{ quote .Release.Namespace }}
-  labels: {{ $labels }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {{ $labels }}

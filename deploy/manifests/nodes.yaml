@@ -1,0 +1,1 @@
+{{ include "manifests.workers" (dict "root" . "kind" "DaemonSet" "name" "stint-node" "pool" "nodes") }}

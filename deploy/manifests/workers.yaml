@@ -1,0 +1,1 @@
+{{ include "manifests.workers" (dict "root" . "kind" "Deployment" "name" "stint-worker" "pool" "pods") }}
