@@ -3,6 +3,7 @@
 
 mod checks;
 mod stalled;
+mod views;
 
 use std::collections::BTreeSet;
 

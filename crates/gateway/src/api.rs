@@ -4,6 +4,7 @@ mod access;
 mod action_configs;
 mod actions;
 mod after;
+mod alerts;
 mod attention;
 mod audit;
 mod authorize;
@@ -21,6 +22,7 @@ mod failures;
 mod follow;
 mod follow_ups;
 mod foreign;
+mod gauges;
 pub(crate) mod health;
 mod idempotency;
 pub(crate) mod issues;
@@ -30,6 +32,7 @@ mod maintenance;
 mod members;
 mod names;
 mod notifiers;
+pub(crate) mod offers;
 mod overview;
 mod page_rights;
 mod patterns;
@@ -42,7 +45,6 @@ mod secrets;
 pub(crate) mod selection;
 mod settings;
 mod sign_in;
-mod stalled;
 mod statistics;
 mod submission;
 mod tags;
@@ -64,7 +66,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 pub(crate) use access::{Caller, CallerInfo, RequestContext};
 pub(crate) use actions::ActionView;
-pub(crate) use attention::health_message;
+pub use alerts::{AlertSearch, ClusterConditions};
 pub(crate) use audit::result;
 pub(crate) use authorize::{Call, Resource};
 pub(crate) use backup::BackupReader;
@@ -79,13 +81,12 @@ pub(crate) use logs::{LogQuery, LogReader, Page, source};
 pub(crate) use maintenance::hold;
 pub(crate) use members::Invited;
 pub(crate) use names::Hosts;
-pub use problems::{Problem, ProblemKind};
+pub(crate) use problems::health_message;
 pub(crate) use queues::Backlog;
 pub(crate) use run_stats::{Summary, Timeline};
 pub(crate) use selection::cursor_after;
 pub(crate) use settings::SettingsView;
 pub(crate) use sign_in::{SignIn, SignIns};
-pub use stalled::StalledSchedules;
 pub(crate) use submission::Submission;
 pub(crate) use teams::View;
 pub(crate) use wait::{Awaited, WaitReader, Waited, wait_time};
@@ -100,6 +101,8 @@ use crate::limits;
 use crate::metrics::Metrics;
 use follow::Hub;
 use jobs::expect_done;
+use offers::Offers;
+use problems::{KINDS, Reads, Scope, Search};
 use waiters::Waiters;
 
 /// The permits that a log stream, watch or wait holds: one for the replica and one for its connection.
@@ -108,13 +111,14 @@ type StreamPermits = (QuotaPermit, OwnedSemaphorePermit);
 /// The cluster as this replica sees it.
 pub(crate) struct ClusterView {
     pub(crate) status: ClusterStatus,
-    pub(crate) problems: Vec<Problem>,
+    pub(crate) warnings: issues::Warnings,
 }
 
 /// The implementation of all API operations on this replica.
 pub(crate) struct Api {
     replica: Replica,
     pub(crate) metrics: Metrics,
+    offers: Offers,
     /// The path that links begin with behind a proxy. Usually empty.
     pub(crate) prefix: String,
     /// `None` without single sign-on.
@@ -145,6 +149,7 @@ impl Api {
     pub(crate) fn new(replica: Replica, config: &Config, stopping: watch::Receiver<bool>) -> Self {
         let followers_each = config.followers_max / limits::FOLLOWERS_CLIENT_DIVISOR;
         Self {
+            offers: Offers::default(),
             metrics: Metrics::new(replica.clone(), Arc::new(Connections::new(config))),
             prefix: config.public_url.as_ref().map_or_default(|url| url.prefix().to_owned()),
             sign_ins: config.single_sign_on.clone().map(SignIns::new),
@@ -227,11 +232,14 @@ impl Api {
 
     /// Returns this replica's view of the cluster. Works without a leader.
     pub(crate) fn cluster_status(&self) -> ClusterView {
-        let status = self.replica.status();
-        ClusterView {
-            problems: problems::find(&self.replica, &status, &self.metrics.offers),
-            status,
-        }
+        let (status, now) = (self.replica.status(), self.replica.now());
+        let reads =
+            Reads { backups: backup::scheduled::problems(&self.replica), ..Reads::default() };
+        let warnings = self.replica.with_state(|state| {
+            let search = Search::new(state, &status, now, &self.offers, &reads, Scope::Cluster);
+            issues::warnings(&search, KINDS)
+        });
+        ClusterView { status, warnings }
     }
 
     /// Runs a linearizable read of many records in a page slot.

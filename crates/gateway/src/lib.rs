@@ -30,8 +30,7 @@ mod shape;
 mod stopping;
 
 pub use admission::raise_open_files;
-pub use api::StalledSchedules;
-pub use api::{Problem, ProblemKind};
+pub use api::{AlertSearch, ClusterConditions};
 pub use config::Config;
 pub use config::origin::{BadOrigin, Origin};
 pub use config::process_info::ProcessInfo;

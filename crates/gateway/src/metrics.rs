@@ -6,8 +6,6 @@
 
 mod health;
 mod jobs;
-pub(crate) mod offers;
-pub(crate) mod overdue;
 mod page;
 mod process;
 mod rates;
@@ -28,11 +26,12 @@ use tokio::time::MissedTickBehavior;
 use crate::admission::Connections;
 use crate::limits;
 use crate::stopping::stopped;
-use offers::Offers;
-pub(crate) use page::CONTENT_TYPE;
+pub(crate) use health::labels;
+pub(crate) use page::{CONTENT_TYPE, Labels};
 pub(crate) use rates::Throughput;
 pub(crate) use requests::{Code, Route};
 pub(crate) use samples::Sample;
+pub(crate) use scrape::Gauges;
 
 use jobs::Jobs;
 use rates::Rates;
@@ -44,7 +43,6 @@ pub(crate) struct Metrics {
     replica: Replica,
     pub(crate) requests: Requests,
     pub(crate) connections: Arc<Connections>,
-    pub(crate) offers: Offers,
     pub(crate) rates: Mutex<Rates>,
     /// Locked only by the event task and by scrapes.
     jobs: Mutex<Jobs>,
@@ -57,7 +55,6 @@ impl Metrics {
             replica,
             requests: Requests::default(),
             connections,
-            offers: Offers::default(),
             rates: Mutex::default(),
             jobs: Mutex::default(),
             samples: Mutex::default(),

@@ -113,6 +113,12 @@ impl State {
         own.into_iter().chain(schedules).filter_map(|subject| self.health(subject))
     }
 
+    /// Like [`Self::troubled`], but only for checks.
+    pub fn troubled_checks(&self) -> impl Iterator<Item = &Arc<Health>> {
+        let checks = Subject::Check(String::new())..Subject::Condition(String::new());
+        self.healths.index.troubled.range(checks).filter_map(|subject| self.health(subject))
+    }
+
     /// Returns the health of a subject if it is among [`Self::troubled`].
     pub fn troubled_health(&self, subject: &Subject) -> Option<&Arc<Health>> {
         self.health(subject).filter(|_| self.healths.index.troubled.contains(subject))

@@ -64,7 +64,7 @@ impl Api {
                 .to_owned(),
             log,
             log_lines_before,
-            metrics: truncate(&self.metrics.text().await, PAGE_TEXT_BYTES_MAX).to_owned(),
+            metrics: truncate(&self.metrics_text().await, PAGE_TEXT_BYTES_MAX).to_owned(),
             machine,
         })
     }

@@ -13,9 +13,9 @@ use stint_declare::{Destination, Sender};
 use stint_proto::v0;
 use uuid::Uuid;
 
+use super::offers;
 use super::{Api, ApiError, Caller, JobView, View, health_message, problems};
 use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
-use crate::metrics::offers;
 use crate::parse::truncate_action;
 
 impl Api {

@@ -1,156 +1,108 @@
-//! The one list of a cluster's problems.
+//! The one list of a cluster's problems, of its replicas and workers as well as of its jobs.
 //!
-//! The warnings of the cluster status (`issues.rs`), the items of `stint status` (`attention.rs`) and the cluster alerts
-//! are views of this list. Each selects by [`ProblemKind`], and none finds or words such a problem itself.
+//! [`KINDS`] has an entry for each kind: the function that finds it, and how each view shows it. The views are
+//! `stint status` and the web page (`attention.rs`), the warnings of the cluster status (`issues.rs`), the cluster alerts
+//! (`alerts.rs`) and the gauges (`gauges.rs`). None of them finds or words a problem itself.
+//!
+//! A view pays only for what it shows. It runs only the searches of its own kinds, and a problem is described on demand,
+//! because that can take a wait reason or a pass over all workers.
 
 pub(super) mod actions;
-mod forecasts;
+mod blocking;
+mod cluster;
+mod items;
+mod kinds;
+mod overdue;
 pub(super) mod replicas;
+mod runs;
+mod schedules;
+mod search;
 #[cfg(test)]
 pub(super) mod tests;
-pub(super) mod workers;
+mod workers;
 
-use stint_consensus::{ClusterStatus, Replica, WarningKind};
-use stint_core::{ActionName, State, Stuck, TeamName, WorkerId};
+use stint_consensus::WarningKind;
+use stint_core::{Subject, WorkerId};
+use stint_proto::v0::AttentionItem;
 
-use super::backup::scheduled;
-use super::{maintenance, notifiers, secrets};
-use crate::limits::SHAPES_SCANNED_MAX;
-use crate::metrics::offers::Offers;
+pub(super) use blocking::blocking_runs;
+pub(super) use items::in_title;
+pub(super) use kinds::{Alert, Gauge, KINDS, Kind, Section, Warn};
+pub(crate) use runs::health_message;
+pub(super) use search::{Reads, Scope, Search};
 
-/// A problem, with its description for the operator.
-#[derive(Debug)]
-pub struct Problem {
-    /// The type and the subject.
-    pub kind: ProblemKind,
-    /// The facts, and what to do.
-    pub text: String,
+type OnDemand<'a, T> = Box<dyn Fn() -> T + 'a>;
+
+/// One occurrence of a [`Kind`].
+pub(super) struct Problem<'a> {
+    pub(super) about: About,
+    /// The value of its gauge, such as the number of jobs.
+    pub(super) count: usize,
+    /// The title of its alert. That identifies the condition in the state and in incident keys, so it must not contain
+    /// values that change over time.
+    pub(super) title: Option<String>,
+    item: OnDemand<'a, AttentionItem>,
+    warning: Option<OnDemand<'a, String>>,
+    detail: Option<OnDemand<'a, String>>,
+    is_merged: Option<OnDemand<'a, bool>>,
 }
 
-/// The type and the subject of a [`Problem`].
-#[derive(Debug)]
-pub enum ProblemKind {
-    /// This replica knows no leader.
-    NoLeader,
-    /// The cluster has one voter, which may be deliberate.
-    SingleVoter,
-    /// Too few voters are reachable for another loss, or their number is even.
-    Voters,
-    /// A replica does not respond.
-    Unreachable(WorkerId),
-    /// A replica is far behind.
-    Lag,
-    /// The replicas differ in their versions or time zone rules.
-    Versions,
-    /// The clock of a replica is wrong.
-    Clock(WorkerId),
-    /// Log time is ahead of the clocks.
-    Standstill,
-    /// `cluster.peers` differs from the members.
-    PeerList,
-    /// The cluster has gone back to earlier data, and nobody has decided about the held work.
-    Restored,
-    /// A standby is far behind.
-    StandbyLag(WorkerId),
-    /// A replica warns about itself. The text does not name it.
-    OfReplica(WorkerId, WarningKind),
-    /// The disk of a replica will soon be full.
-    DiskForecast(WorkerId),
-    /// A worker has lost its lease, or has runs whose end is unknown.
-    DeadWorker(WorkerId),
-    /// A worker takes no new jobs.
-    DrainingWorker(WorkerId),
-    /// A worker warns about itself.
-    OfWorker(WorkerId),
-    /// The queue of an action is paused.
-    PausedQueue(ActionName),
-    /// No worker can run some jobs.
-    Stuck(Stuck),
-    /// No worker offers the action of a schedule.
-    Unoffered(ActionName),
-    /// A calendar or the cluster's alerts will not work as declared.
-    Declaration,
-    /// This calendar runs out before a schedule that needs it.
-    CalendarEnds(String),
-    /// Stored secrets are lost, or a backup could not restore them.
-    Secrets,
-    /// The scheduled backups do not protect the cluster. The title stays the same while that lasts.
-    Backup(&'static str),
-    /// A team is near a quota.
-    Quota(TeamName),
+/// The subject of a [`Problem`], as far as the views need it.
+pub(super) enum About {
+    Cluster,
+    /// A replica that warns about itself.
+    Replica(WorkerId, WarningKind),
+    Work(Subject),
 }
 
-impl ProblemKind {
-    pub(super) const fn with(self, text: String) -> Problem {
-        Problem { kind: self, text }
-    }
-}
-
-impl Problem {
-    /// Returns the problems of the cluster itself, which are all except those of single actions.
-    pub async fn of_cluster(replica: &Replica, status: &ClusterStatus) -> Vec<Self> {
-        let mut all = replica.with_state(|state| of_state(status, state, Vec::new()));
-        all.extend(scheduled::problems(replica));
-        all.extend(of_quotas(replica, |_| true).await);
-        all
+impl<'a> Problem<'a> {
+    fn new(about: About, item: impl Fn() -> AttentionItem + 'a) -> Self {
+        let item = Box::new(item);
+        Self { about, count: 1, title: None, item, warning: None, detail: None, is_merged: None }
     }
 
-    /// Returns the text with the names that the kind holds.
-    pub(crate) fn described(&self) -> String {
-        if let ProblemKind::OfReplica(id, _) = self.kind {
-            format!("replica {id}: {}", self.text)
-        } else if let ProblemKind::Backup(title) = self.kind {
-            format!("{title}: {}", self.text)
-        } else {
-            self.text.clone()
-        }
+    fn of_cluster(text: String) -> Self {
+        Self::new(About::Cluster, move || items::for_cluster(text.clone()))
     }
-}
 
-/// Returns the problems that need no read of the disk, most severe first.
-pub(super) fn find(replica: &Replica, status: &ClusterStatus, offers: &Offers) -> Vec<Problem> {
-    let mut all = replica.with_state(|state| of_state(status, state, of_actions(state, offers)));
-    all.extend(scheduled::problems(replica));
-    all
-}
+    fn of_action(action: &str, item: impl Fn() -> AttentionItem + 'a) -> Self {
+        Self::new(About::Work(Subject::Action(action.into())), item)
+    }
 
-pub(super) async fn of_quotas(
-    replica: &Replica,
-    is_selected: impl Fn(&TeamName) -> bool + Send,
-) -> Vec<Problem> {
-    let all = replica.quota_warnings(is_selected).await.into_iter();
-    all.map(|(team, text)| ProblemKind::Quota(team).with(text)).collect()
-}
+    fn titled(self, title: impl Into<Option<String>>) -> Self {
+        Self { title: title.into(), ..self }
+    }
 
-fn of_actions(state: &State, offers: &Offers) -> Vec<Problem> {
-    actions::find(state, state.paused(), state.stuck(SHAPES_SCANNED_MAX), offers.missing(state))
-}
+    fn with_warning(self, text: impl Fn() -> String + 'a) -> Self {
+        Self { warning: Some(Box::new(text)), ..self }
+    }
 
-fn of_state(status: &ClusterStatus, state: &State, of_actions: Vec<Problem>) -> Vec<Problem> {
-    let mut all = replicas::find(status);
-    all.extend(restored(state).map(|text| ProblemKind::Restored.with(text)));
-    all.extend(workers::find(status, state));
-    all.extend(of_actions);
-    let of_declarations = actions::calendars(state).chain(notifiers::outage_gap(state, status));
-    all.extend(of_declarations.map(|text| ProblemKind::Declaration.with(text)));
-    all.extend(actions::ending_calendars(state, state.crons()));
-    all.extend(secrets::warnings(state).map(|text| ProblemKind::Secrets.with(text)));
-    all.extend(forecasts::full_disks(status));
-    all
-}
+    fn with_detail(self, text: impl Fn() -> String + 'a) -> Self {
+        Self { detail: Some(Box::new(text)), ..self }
+    }
 
-fn restored(state: &State) -> Option<String> {
-    let restore = state.restore()?;
-    let time = |at: stint_core::Timestamp| {
-        stint_core::ScheduledTime::utc(stint_core::Timestamp::from_ms(at.as_ms() / 1_000 * 1_000))
-            .time()
-    };
-    Some(format!(
-        "a {} has lost what the cluster accepted from {} to {}, and holds {} that may have run then. To run that work: \
-         stint maintenance end restore. To cancel it, add --dismiss",
-        restore.request.reason,
-        time(restore.started_at),
-        time(restore.lost_until()),
-        stint_text::counted(maintenance::count_held_by_restore(state), "job"),
-    ))
+    fn merged_if(self, is_merged: impl Fn() -> bool + 'a) -> Self {
+        Self { is_merged: Some(Box::new(is_merged)), ..self }
+    }
+
+    /// Returns the description with its facts, but without the `kind`.
+    pub(super) fn item(&self) -> AttentionItem {
+        (self.item)()
+    }
+
+    /// Returns the text for the cluster status, which is the description unless the kind has another.
+    pub(super) fn warning(&self) -> String {
+        self.warning.as_ref().map_or_else(|| self.item().description, |text| text())
+    }
+
+    /// Returns the text that follows a title or the name of a replica, which is the description unless the kind has
+    /// another.
+    pub(super) fn detail(&self) -> String {
+        self.detail.as_ref().map_or_else(|| self.item().description, |text| text())
+    }
+
+    /// Returns whether the item of another problem covers this one, as that of a dead worker covers its replica.
+    pub(super) fn is_merged(&self) -> bool {
+        self.is_merged.as_ref().is_some_and(|is_merged| is_merged())
+    }
 }

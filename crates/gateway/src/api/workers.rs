@@ -11,8 +11,8 @@ use stint_core::{
 use stint_proto::v0;
 
 use super::jobs::{bytes_of, check_size};
-use super::{Api, ApiError, Caller, Invited, Problem, ProblemKind, names, problems};
-use crate::metrics::offers::DeclaredActions;
+use super::offers::DeclaredActions;
+use super::{Api, ApiError, Caller, Invited, names, problems};
 use crate::{limits, parse};
 
 /// A page of workers, with the facts about them that their records lack.
@@ -93,10 +93,9 @@ impl Api {
     /// Collects the rejection notices, without duplicates from a worker that tried several replicas.
     fn refused_workers(&self) -> Vec<String> {
         let status = self.replica.status();
-        let is_refusal =
-            |it: &Problem| matches!(it.kind, ProblemKind::OfReplica(_, WarningKind::RefusedWorker));
-        let refusals = problems::replicas::find(&status).into_iter().filter(is_refusal);
-        let mut refused: Vec<_> = refusals.map(|problem| problem.text).collect();
+        let warnings = problems::replicas::reported(&status).flat_map(|(_, own)| own);
+        let refusals = warnings.filter(|it| it.kind == WarningKind::RefusedWorker);
+        let mut refused: Vec<_> = refusals.map(|warning| warning.text.clone()).collect();
         refused.sort();
         refused.dedup();
         refused

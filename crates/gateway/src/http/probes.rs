@@ -95,7 +95,7 @@ pub(crate) fn is_scrape<B>(request: &Request<B>, token: Option<&SharedSecret>) -
 }
 
 pub(crate) async fn render_metrics(api: &Api) -> Response {
-    ([(header::CONTENT_TYPE, CONTENT_TYPE)], api.metrics.text().await).into_response()
+    ([(header::CONTENT_TYPE, CONTENT_TYPE)], api.metrics_text().await).into_response()
 }
 
 fn version() -> Response {

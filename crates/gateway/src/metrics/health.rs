@@ -6,18 +6,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{ActionName, Health, SENDER_PREFIX, State, Subject};
+use stint_core::{Health, SENDER_PREFIX, State, Subject};
 
 use super::page::{Labels, Page};
 use super::process::number;
 use crate::limits::METRICS_HEALTHY_MAX;
-use crate::metrics::overdue::{Group, Overdue};
 
 /// A copy of the health records, so that they can be rendered without the state lock.
 pub(super) struct HealthMetrics {
     shown: Vec<Arc<Health>>,
     left_out: usize,
-    overdue: Overdue,
 }
 
 impl HealthMetrics {
@@ -34,7 +32,7 @@ impl HealthMetrics {
                 omitted += 1;
             }
         }
-        Self { shown, left_out: omitted, overdue: Overdue::from_state(state) }
+        Self { shown, left_out: omitted }
     }
 
     pub(super) fn write(&self, page: &mut Page) {
@@ -47,20 +45,11 @@ impl HealthMetrics {
         let last_success = each(|one| Some(one.last_success?.as_ms() / 1_000));
         let failures = each(|one| Some(one.failing.map_or(0, |failing| failing.count)));
         let missing = each(|one| one.missing.raised().map(|_| 1).or(one.missing.due().map(|_| 0)));
-        let slow_checks = each(|one| one.slow.raised().map(|_| 1));
         page.each("stint_last_success_timestamp_seconds", last_success);
         page.each("stint_consecutive_failures", failures);
         page.each("stint_success_missing", missing);
-        page.each("stint_jobs_late", by_action(&self.overdue.late));
-        page.each("stint_jobs_slow", by_action(&self.overdue.slow).chain(slow_checks));
         page.one("stint_healthy_left_out", number(self.left_out));
     }
-}
-
-fn by_action(groups: &BTreeMap<ActionName, Group>) -> impl Iterator<Item = (Labels, f64)> {
-    groups
-        .iter()
-        .map(|(action, group)| (labels(&Subject::Action(action.clone())), number(group.count)))
 }
 
 fn kind(subject: &Subject) -> &'static str {
@@ -73,7 +62,7 @@ fn kind(subject: &Subject) -> &'static str {
     }
 }
 
-pub(super) fn labels(subject: &Subject) -> Labels {
+pub(crate) fn labels(subject: &Subject) -> Labels {
     let mut labels = vec![("kind", kind(subject).to_owned())];
     labels.extend(subject.action().map(|action| ("action", action.to_owned())));
     labels.extend(match subject {

@@ -20,7 +20,7 @@ struct Family {
     numbers: Values,
 }
 
-pub(super) type Labels = Vec<(&'static str, String)>;
+pub(crate) type Labels = Vec<(&'static str, String)>;
 
 #[derive(Debug)]
 enum Values {

@@ -8,39 +8,43 @@ use stint_core::{State, Timestamp};
 
 use super::health::HealthMetrics;
 use super::jobs::{ActionMetrics, Jobs};
-use super::page::Page;
+use super::page::{Labels, Page};
 use super::process::{Process, number};
 use super::recent::RecentRuns;
 use super::{Metrics, workers};
 use crate::VERSION;
 
+/// The samples that count problems, by family.
+pub(crate) type Gauges = BTreeMap<&'static str, Vec<(Labels, usize)>>;
+
 impl Metrics {
     /// Renders all metrics. The cost does not depend on the number of jobs.
-    pub(crate) async fn text(&self) -> String {
+    pub(crate) async fn text(&self, status: &ClusterStatus, problems: Gauges) -> String {
         let recent = RecentRuns::read(&self.replica).await;
-        self.render(&recent)
+        self.render(status, problems, &recent)
     }
 
-    fn render(&self, recent: &RecentRuns) -> String {
-        let status = self.replica.status();
+    fn render(&self, status: &ClusterStatus, problems: Gauges, recent: &RecentRuns) -> String {
         let now = self.replica.now();
         let own_id = self.replica.id();
         let measures = self.replica.stats();
         let mut page = Page::default();
-        raft(&mut page, &status, &measures);
-        log(&mut page, &status, &measures);
-        disk(&mut page, &status);
+        raft(&mut page, status, &measures);
+        log(&mut page, status, &measures);
+        disk(&mut page, status);
         let mut jobs = self.jobs.lock();
         self.replica.with_state(|state| {
             jobs.register_actions(state);
             cluster(&mut page, state, now, &mut jobs);
             workers::all(&mut page, state);
-            workers::unserved_actions(&mut page, state, &self.offers);
             workers::local_worker(&mut page, state, own_id, now);
         });
         counted(&mut page, &jobs);
         drop(jobs);
         self.replica.with_state(HealthMetrics::from_state).write(&mut page);
+        for (family, samples) in problems {
+            page.each(family, samples.into_iter().map(|(labels, count)| (labels, number(count))));
+        }
         recent.write(&mut page);
         self.requests(&mut page);
         process(&mut page);

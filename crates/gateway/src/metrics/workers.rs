@@ -8,8 +8,7 @@ use stint_core::{CapacityMap, State, Timestamp, Worker, WorkerId, WorkerStatus};
 use super::page::Page;
 use super::process::number;
 use super::scrape::seconds_between;
-use crate::limits::{METRICS_ACTIONS_MAX, METRICS_CAPACITIES_MAX, SHAPES_SCANNED_MAX};
-use crate::metrics::offers::Offers;
+use crate::limits::METRICS_CAPACITIES_MAX;
 
 /// Adds the totals over all workers.
 pub(super) fn all(page: &mut Page, state: &State) {
@@ -30,18 +29,6 @@ pub(super) fn all(page: &mut Page, state: &State) {
     );
     page.by("stint_capacity", "name", sums(live().map(|worker| worker.capacity())));
     page.by("stint_capacity_in_use", "name", sums(live().map(|worker| &worker.capacity_in_use)));
-}
-
-/// Adds the jobs and actions that no worker can run.
-pub(super) fn unserved_actions(page: &mut Page, state: &State, offers: &Offers) {
-    let stuck = state.stuck(SHAPES_SCANNED_MAX).into_iter().take(METRICS_ACTIONS_MAX);
-    let unoffered = offers.missing(state).into_iter().take(METRICS_ACTIONS_MAX);
-    page.by(
-        "stint_jobs_stuck",
-        "action",
-        stuck.map(|stuck| (stuck.action.into(), number(stuck.count))),
-    );
-    page.by("stint_action_unoffered", "action", unoffered.map(|action| (action.into(), 1.0)));
 }
 
 /// Adds the gauges of this replica's worker, if it is running.

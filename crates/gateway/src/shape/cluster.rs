@@ -6,15 +6,14 @@ use stint_proto::v0;
 use stint_tls::{Fingerprint, Keyring};
 
 use crate::VERSION;
-use crate::api::{ClusterView, health, issues};
+use crate::api::issues::Warnings;
+use crate::api::{ClusterView, health};
 use crate::parse::or_empty;
 
 pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
-    let ClusterView { status, problems } = view;
-    let (own, of_cluster) =
-        (issues::of_replica(&problems, status.id), issues::of_cluster(&problems));
+    let ClusterView { status, warnings: Warnings { own, of_cluster, issues } } = view;
     v0::GetClusterStatusResponse {
-        current_issues: issues::collect(&problems),
+        current_issues: issues,
         failures_tolerated: u32::try_from(status.failures_tolerated()).ok(),
         replica_health: health::by_replica(&status),
         replica: status.id.to_string(),

@@ -4,8 +4,8 @@ use stint_core::Worker;
 use stint_proto::v0;
 
 use super::{amounts, timestamp};
+use crate::api::offers::DeclaredActions;
 use crate::limits::WORKER_ACTIONS_LISTED_MAX;
-use crate::metrics::offers::DeclaredActions;
 
 pub(crate) fn worker(worker: &Worker) -> v0::Worker {
     let profile = worker.profile.as_deref();

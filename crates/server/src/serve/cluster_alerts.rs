@@ -13,7 +13,7 @@ use std::time::Duration;
 use stint_consensus::Replica;
 use stint_core::{ClusterAlerts, Command, State};
 use stint_declare::Sender;
-use stint_gateway::Problem;
+use stint_gateway::AlertSearch;
 use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
@@ -48,7 +48,7 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
     // seen.
     let mut changing = BTreeMap::<String, Instant>::new();
     let mut reported_at = Instant::now();
-    let mut schedules = schedules::Search::default();
+    let (search, mut schedules) = (AlertSearch::default(), schedules::Cache::default());
     loop {
         sleep(ALERTS_POLL_INTERVAL).await;
         let Some(alerts) =
@@ -63,13 +63,11 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
             changing.clear();
             continue;
         }
-        let problems = Problem::of_cluster(replica, &status).await;
-        let (open, mut seen) = replica.with_state(|state| {
-            let open: BTreeSet<_> = state.conditions().map(str::to_owned).collect();
-            let seen = conditions::observe(&status, state, problems, &open);
-            (open, seen)
-        });
-        seen.extend(schedules.conditions(replica, &open).await);
+        let found = search.of_cluster(replica, &status).await;
+        let open: BTreeSet<_> =
+            replica.with_state(|state| state.conditions().map(str::to_owned).collect());
+        let mut seen = conditions::observe(&status, found, &open);
+        seen.extend(schedules.conditions(&search, replica, &status, &open).await);
         let titles: BTreeSet<_> = seen.keys().cloned().collect();
         changing = titles
             .symmetric_difference(&open)

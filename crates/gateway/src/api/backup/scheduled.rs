@@ -5,12 +5,14 @@ use stint_core::{Cron, DeclaredAction, Job, Rule, Span, State, Subject, Timeout,
 use stint_declare::{Action, BACKUP_ACTION, File, REPLICA_LABEL, is_backup};
 use stint_schedule::Schedule;
 
-use crate::api::{Problem, ProblemKind};
 use crate::limits::BACKUP_OVERDUE_AFTER;
 use crate::parse::timestamp;
 
+/// A title, which stays the same while the problem lasts, and the detail.
+type Reason = (&'static str, String);
+
 /// Returns the reasons why the scheduled backups do not protect the cluster. One without `[cluster.backup]` has none.
-pub(in crate::api) fn problems(replica: &Replica) -> Vec<Problem> {
+pub(in crate::api) fn problems(replica: &Replica) -> Vec<Reason> {
     let now = replica.now();
     let of_runs = replica.with_state(|state| {
         declared(state).map(|action| failure(state).or_else(|| delay(state, action, now)))
@@ -54,7 +56,7 @@ pub(in crate::api) fn warnings(replica: &Replica, file: &File) -> Vec<String> {
         || replica
             .with_state(|state| state.cluster_alerts().is_some_and(|it| !it.notify.is_empty()));
     let unreported = "a failed or overdue backup sends no cluster alert until [cluster] or [defaults] has `notify`";
-    let of_key = missing_key(replica).map(|problem| problem.described());
+    let of_key = missing_key(replica).map(|(title, detail)| format!("{title}: {detail}"));
     of_key.into_iter().chain((!has_notifier).then(|| unreported.to_owned())).collect()
 }
 
@@ -68,16 +70,16 @@ fn last_success(state: &State) -> Option<Timestamp> {
     state.health(&Subject::Action(BACKUP_ACTION.into()))?.last_success
 }
 
-fn failure(state: &State) -> Option<Problem> {
+fn failure(state: &State) -> Option<Reason> {
     let failures = state.troubled_of(BACKUP_ACTION).filter_map(|health| health.failing);
     let last = failures.map(|failing| failing.last).max_by_key(|run| run.at)?;
     let job = last.job.filter(|_| Some(last.at) > last_success(state))?;
     let detail =
         format!("see `stint job logs {job}`, and try again with `stint cron run {BACKUP_ACTION}`");
-    Some(ProblemKind::Backup("the last backup failed").with(detail))
+    Some(("the last backup failed", detail))
 }
 
-fn delay(state: &State, action: &DeclaredAction, now: Timestamp) -> Option<Problem> {
+fn delay(state: &State, action: &DeclaredAction, now: Timestamp) -> Option<Reason> {
     let allowed =
         action.offer.defaults.deadline.as_ref().map_or(BACKUP_OVERDUE_AFTER, Timeout::span);
     let detail = match state.crons_of(BACKUP_ACTION).next() {
@@ -90,7 +92,7 @@ fn delay(state: &State, action: &DeclaredAction, now: Timestamp) -> Option<Probl
             format!("its schedule was deleted; apply the file of the set \"{}\" again", action.set)
         }
     };
-    Some(ProblemKind::Backup("a backup is overdue").with(detail))
+    Some(("a backup is overdue", detail))
 }
 
 /// Returns the first tick after the last success, once `allowed` or two more ticks have passed. It uses the expression
@@ -108,12 +110,12 @@ fn overdue_tick(
         .then_some(due)
 }
 
-fn missing_key(replica: &Replica) -> Option<Problem> {
+fn missing_key(replica: &Replica) -> Option<Reason> {
     let is_managed = replica.managed_tls().is_some();
     let is_missing = replica.with_state(|state| {
         (is_managed || state.secrets().next().is_some())
             && state.secret_key().is_none_or(|key| key.wrapped.is_none())
     });
-    is_missing.then(|| ProblemKind::Backup("backups have no recovery key").with("they cannot restore secrets or the certificate authority; create the key with `stint secret rotate-key`"
-            .to_owned()))
+    let detail = "they cannot restore secrets or the certificate authority; create the key with `stint secret rotate-key`";
+    is_missing.then(|| ("backups have no recovery key", detail.to_owned()))
 }

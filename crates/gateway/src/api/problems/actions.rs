@@ -1,35 +1,113 @@
-//! The problems of single actions and calendars.
+//! The problems of actions whose jobs do not start.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use stint_core::limits::CALENDAR_DAYS_MAX;
-use stint_core::{ActionName, Cron, CronPolicy, Day, QueuePause, Selector, State, Stuck};
+use stint_core::{Filter, Order, QueuePause, Selector, State, Status, Stuck, WaitReason};
+use stint_proto::v0::AttentionItem;
 use stint_text::counted;
 
-use super::{Problem, ProblemKind};
-use crate::limits::CALENDAR_WARNING_DAYS;
+use super::items::{for_action, number};
+use super::{Problem, Search};
+use crate::api::notifiers::{self, unrunnable_reason};
+use crate::api::offers;
+use crate::limits::{MESSAGE_DELAY_LISTED_AFTER, SHAPES_SCANNED_MAX};
+use crate::parse::timestamp;
 
-/// Returns the problems of paused queues, of jobs that no worker can run, and of schedules whose action none offers.
-pub(in crate::api) fn find<'a>(
-    state: &State,
-    queues: impl Iterator<Item = (&'a str, &'a QueuePause)>,
-    stuck: Vec<Stuck>,
-    missing: Vec<ActionName>,
-) -> Vec<Problem> {
-    let queues = queues
-        .map(|(action, pause)| ProblemKind::PausedQueue(action.into()).with(paused(action, pause)));
-    let stuck = stuck.into_iter().map(|stuck| {
-        let Stuck { action, count, reason } = &stuck;
-        let jobs = counted(*count, "job");
-        let text = format!("{jobs} of the action \"{action}\" cannot run on any worker: {reason}");
-        ProblemKind::Stuck(stuck).with(text)
+pub(super) fn paused_queues<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let state = search.state;
+    let queues: Vec<_> = match &search.actions {
+        Some(own) => own.iter().filter_map(|it| Some((it.as_str(), state.pause_of(it)?))).collect(),
+        None => state.paused().collect(),
+    };
+    let all = queues.into_iter().map(|(action, pause)| {
+        let item = move || AttentionItem {
+            subject: "queue".to_owned(),
+            description: paused(action, pause),
+            since: Some(timestamp(pause.at)),
+            count: number(state.queue_of(action).due),
+            action: action.to_owned(),
+            queue_paused: true,
+            ..AttentionItem::default()
+        };
+        Problem::of_action(action, item)
+            .merged_if(move || search.overdue().late.contains_key(action))
     });
-    let missing = missing.into_iter().map(|action| {
-        let text = unoffered(state, &action);
-        ProblemKind::Unoffered(action).with(text)
+    all.collect()
+}
+
+/// Finds the due jobs that no worker can run.
+pub(super) fn stuck<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let all = search.stuck().values().map(|stuck| {
+        let Stuck { action, count, reason } = stuck;
+        let problem = Problem::of_action(action, move || stuck_item(search, stuck));
+        let warning = move || {
+            let jobs = counted(*count, "job");
+            format!("{jobs} of the action \"{action}\" cannot run on any worker: {reason}")
+        };
+        Problem { count: *count, ..problem }
+            .with_warning(warning)
+            .with_detail(|| reason.to_string())
     });
-    queues.chain(stuck).chain(missing).collect()
+    all.collect()
+}
+
+fn stuck_item(search: &Search<'_>, stuck: &Stuck) -> AttentionItem {
+    let (state, Stuck { action, count, reason }) = (search.state, stuck);
+    // Only the wait reason knows why a worker refuses an action of its own file.
+    let is_own_refusal =
+        matches!(reason, WaitReason::Refused { .. }) && state.declared_action(action).is_none();
+    let of_action = if is_own_refusal { None } else { unrunnable_reason(state, action) };
+    let reason = of_action.unwrap_or_else(|| reason.to_string());
+    let late =
+        search.overdue().late.get(action).map_or_default(|it| format!(" ({} late)", it.count));
+    let description = format!("has {} that cannot run{late}: {reason}", counted(*count, "job"));
+    AttentionItem {
+        since: state.queue_of(action).oldest_due.map(timestamp),
+        count: number(*count),
+        ..for_action(state, action, &description)
+    }
+}
+
+/// Finds the actions of schedules whose next job would be stuck.
+pub(super) fn unoffered<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    search.unoffered().iter().map(|action| without_worker(search, action)).collect()
+}
+
+/// Finds the notifiers whose next message would be stuck.
+pub(super) fn unoffered_notifiers<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let mut senders = Vec::from_iter(notifiers::actions(search.state, search.scope.view()));
+    // Several notifiers can share an action, which can also have a schedule.
+    senders.sort();
+    senders.dedup();
+    senders.retain(|it| !offers::is_offered(search.state, it) && !search.unoffered().contains(*it));
+    senders.into_iter().map(|action| without_worker(search, action)).collect()
+}
+
+fn without_worker<'a>(search: &'a Search<'_>, action: &'a str) -> Problem<'a> {
+    let state = search.state;
+    let reason = move || unrunnable_reason(state, action).unwrap_or_default();
+    let item = move || for_action(state, action, &format!("cannot run: {}", reason()));
+    Problem::of_action(action, item)
+        .with_warning(move || unoffered_warning(state, action))
+        .with_detail(reason)
+        .merged_if(move || search.stuck().contains_key(action))
+}
+
+/// Finds the notifiers with a long delay, which cannot report it themselves.
+pub(super) fn delayed_messages<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let (state, since) = (search.state, Some(search.now.plus(MESSAGE_DELAY_LISTED_AFTER)));
+    let all = notifiers::actions(state, search.scope.view()).filter_map(|action| {
+        let statuses = [Status::Waiting].into();
+        let filter = Filter { action: Some(action.clone()), statuses, since, ..Filter::default() };
+        let job = state.scan(&filter, Order::OldestFirst, None, 1, SHAPES_SCANNED_MAX).jobs.pop()?;
+        let minutes = job.scheduled_at.since(search.now).as_ms() / 60_000;
+        let text = format!(
+            "could not send a message, and waits {minutes} more minutes, as its server or `backoff` demands"
+        );
+        Some(Problem::of_action(action, move || AttentionItem {
+            job_id: job.id.to_string(),
+            ..for_action(state, action, &text)
+        }))
+    });
+    all.collect()
 }
 
 pub(in crate::api) fn paused(action: &str, pause: &QueuePause) -> String {
@@ -54,7 +132,7 @@ pub(in crate::api) fn team_without_workers<'a>(state: &'a State, action: &str) -
     (!admits_one && state.workers().any(|worker| worker.is_ready())).then_some(name.as_str())
 }
 
-fn unoffered(state: &State, action: &str) -> String {
+fn unoffered_warning(state: &State, action: &str) -> String {
     let refusal = state.declared_action(action).and_then(|declared| {
         state
             .refusal_among(declared, state.workers().filter(|one| one.is_ready()).map(|one| &**one))
@@ -78,56 +156,4 @@ fn unoffered(state: &State, action: &str) -> String {
         "no live worker offers the action \"{action}\", so the jobs of its schedule cannot start. {advice}, \
          or delete the schedule"
     )
-}
-
-/// Returns a warning for each calendar that is full and ends within a year. A full calendar has most likely been
-/// cut from an endless rule, and schedules that name it would silently change their days.
-pub(super) fn calendars(state: &State) -> impl Iterator<Item = String> {
-    let today = i32::try_from(state.now().as_ms() / 86_400_000).unwrap_or(i32::MAX);
-    let full = state.calendars().filter(|calendar| calendar.days.len() >= CALENDAR_DAYS_MAX);
-    full.filter_map(move |calendar| {
-        let last = calendar.days.last().filter(|last| last.0 <= today.saturating_add(365))?;
-        Some(format!(
-            "calendar {} is full and ends on {}: apply the file of the set \"{}\" again to extend it",
-            calendar.name,
-            stint_schedule::date_of(*last)?,
-            calendar.set
-        ))
-    })
-}
-
-/// Returns a problem for each calendar whose last day is near or past, and that one of `crons` needs for longer.
-pub(in crate::api) fn ending_calendars<'a>(
-    state: &State,
-    crons: impl Iterator<Item = &'a Arc<Cron>>,
-) -> Vec<Problem> {
-    let soon = Day(Day::utc(state.now()).0.saturating_add(CALENDAR_WARNING_DAYS));
-    let last_day = |name: &String| state.calendar(name)?.days.last().copied();
-    // A single closure or freeze is meant to end.
-    let is_list = |name: &&String| {
-        let first = state.calendar(name).and_then(|calendar| calendar.days.first());
-        first
-            .zip(last_day(name))
-            .is_some_and(|(first, last)| last.0 - first.0 > CALENDAR_WARNING_DAYS)
-    };
-    let mut all = BTreeMap::new();
-    for cron in crons.filter(|cron| cron.next_run.is_some() && !cron.is_paused()) {
-        let CronPolicy { only, except, ends, .. } = &cron.policy;
-        let only = only.iter().max_by_key(|name| last_day(name)).map(|name| (name, "does not run"));
-        let except = except.iter().filter(is_list).map(|name| (name, "skips none of its days"));
-        for (name, effect) in only.into_iter().chain(except) {
-            // Dates sort like their texts.
-            let is_needed = |last: &Day| {
-                *last <= soon && ends.as_ref().is_none_or(|ends| *ends > last.to_string())
-            };
-            if let Some(last) = last_day(name).filter(is_needed) {
-                all.entry(name).or_insert_with(|| format!(
-                    "the last day of the calendar \"{name}\" is {last}, and after it the action \"{}\" {effect}. \
-                     Add days, or set `ends` on the schedule",
-                    cron.spec.action
-                ));
-            }
-        }
-    }
-    all.into_iter().map(|(name, text)| ProblemKind::CalendarEnds(name.clone()).with(text)).collect()
 }

@@ -4,83 +4,171 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use stint_consensus::{ClusterStatus, MemberStatus, Warning, WarningKind};
-use stint_text::in_one_unit;
+use stint_consensus::{ClusterStatus, Condition, MemberStatus, Warning, WarningKind};
+use stint_core::WorkerId;
+use stint_text::{counted, in_one_unit};
 
-use super::{Problem, ProblemKind};
+use super::items::for_cluster;
+use super::{About, Problem, Search, workers};
 use crate::api::health;
-use crate::limits::{LAG_WARNING_THRESHOLD, LEARNER_WARNING_DELAY, WARNINGS_PER_KIND_MAX};
+use crate::limits::{
+    DISK_FORECAST_DAYS, LAG_WARNING_THRESHOLD, LEARNER_WARNING_DELAY, WARNINGS_PER_KIND_MAX,
+};
 
-/// Returns the problems of the replicas, most severe first.
-pub(in crate::api) fn find(status: &ClusterStatus) -> Vec<Problem> {
-    let members = || status.members.iter();
-    let of_versions = versions(status).into_iter().chain(time_zones(status));
-    let of_versions = of_versions.chain(status.level_warnings.iter().cloned());
-    let mut all = Vec::from_iter(health::no_leader(status).map(|no_leader| {
-        ProblemKind::NoLeader.with(format!(
+pub(super) fn no_leader<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    of_cluster(health::no_leader(search.status).map(|no_leader| {
+        format!(
             "{no_leader}: this replica cannot serve reads or writes. If this persists, restart \
              replicas or repair the network until a majority of voters can reach each other. If all \
              their addresses have changed, use `stint cluster readdress`"
-        ))
-    }));
-    all.extend(margin(status));
-    all.extend(
-        members().filter_map(|it| Some(ProblemKind::Unreachable(it.id).with(silence(status, it)?))),
-    );
-    all.extend(members().filter_map(|it| {
-        Some(
-            if it.is_standby { ProblemKind::StandbyLag(it.id) } else { ProblemKind::Lag }
-                .with(slowness(it)?),
         )
-    }));
-    all.extend(of_versions.map(|text| ProblemKind::Versions.with(text)));
-    all.extend(members().filter_map(|it| Some(ProblemKind::Clock(it.id).with(clock(it)?))));
-    all.extend(status.standstill.map(|ahead| ProblemKind::Standstill.with(standstill(ahead))));
-    all.extend(voters(status).map(|text| ProblemKind::Voters.with(text)));
-    all.extend(reported(status));
-    all
+    }))
+}
+
+pub(super) fn single_voter<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let status = search.status;
+    let text = "the cluster has only one voter, so it tolerates no failure and its data has no copy; add two replicas";
+    let is_single = status.leader == Some(status.id) && voters(status).count() == 1;
+    of_cluster(is_single.then(|| text.to_owned()))
+}
+
+/// Warns if losing one more of several voters would lose the quorum.
+pub(super) fn bare_majority<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let (status, all) = (search.status, voters(search.status).count());
+    let reachable = voters(status).filter(|member| member.is_reachable == Some(true)).count();
+    let needed = all / 2 + 1;
+    of_cluster((status.leader == Some(status.id) && all != 1 && reachable <= needed).then(|| {
+        format!(
+            "only {reachable} of {all} voters are reachable and {needed} are needed: one more loss stops all \
+             writes"
+        )
+    }))
+}
+
+pub(super) fn even_voters<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    of_cluster(stint_consensus::even_voters_warning(voters(search.status).count()))
+}
+
+pub(super) fn unreachable<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let members = &search.status.members;
+    let all = members.iter().filter_map(|member| {
+        let (id, text) = (member.id, silence(search.status, member)?);
+        let is_running = members.iter().any(|it| it.cut_from.contains(&id));
+        let advice = if is_running { "" } else { ". Start it, or remove it from the cluster" };
+        let problem = Problem::of_cluster(text.clone())
+            .titled(format!("replica {id} is unreachable"))
+            .with_detail(move || format!("{text}{advice}"));
+        Some(problem.merged_if(move || workers::is_dead(search, id)))
+    });
+    all.collect()
+}
+
+pub(super) fn lagging<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let all = search.status.members.iter().filter_map(|it| {
+        let title = it.is_standby.then(|| format!("standby {} lags", it.id));
+        Some(Problem::of_cluster(slowness(it)?).titled(title))
+    });
+    all.collect()
+}
+
+/// Finds differences in the versions of stint and of the time zone rules.
+pub(super) fn versions<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let status = search.status;
+    let all = builds(status).into_iter().chain(time_zones(status));
+    of_cluster(all.chain(status.level_warnings.iter().cloned()))
+}
+
+pub(super) fn clocks<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let all = search.status.members.iter().filter_map(|it| {
+        Some(Problem::of_cluster(clock(it)?).titled(format!("replica {} has a wrong clock", it.id)))
+    });
+    all.collect()
+}
+
+/// Warns that cluster time is stalled because the wall clocks were set back.
+pub(super) fn standstill<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    of_cluster(search.status.standstill.map(|ahead| {
+        format!(
+            "the clocks of most replicas were set back: crons and scheduled jobs stand still for {}, until \
+             the clocks catch up; check their NTP setup. If the clocks are right now, return log time to them \
+             with: stint cluster reset-time",
+            in_one_unit(ahead)
+        )
+    }))
+}
+
+/// Finds differences between `cluster.peers` and the members.
+pub(super) fn peer_list<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let is_of_list = |warning: &&Warning| warning.kind == WarningKind::PeerList;
+    let all: Vec<_> = reported(search.status).collect();
+    let reporters: Vec<_> =
+        all.iter().filter(|(_, own)| own.iter().any(|it| is_of_list(&it))).collect();
+    // All replicas with the same list of peers find the same, so one of them speaks for the others.
+    let Some((id, own)) = reporters.first() else { return Vec::new() };
+    let by = if reporters.len() == all.len() { String::new() } else { format!("replica {id}: ") };
+    let problem = |warning: &Warning| {
+        Problem::of_cluster(format!("{by}{}", warning.text))
+            .titled("cluster.peers differs from the members".to_owned())
+    };
+    own.iter().filter(is_of_list).map(problem).collect()
+}
+
+pub(super) fn own_warnings<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let all = reported(search.status).flat_map(|(id, own)| own.iter().map(move |it| (id, it)));
+    let all = all.filter(|(_, it)| it.kind != WarningKind::PeerList).map(|(id, warning)| {
+        let item = move || for_cluster(format!("replica {id}: {}", warning.text));
+        Problem::new(About::Replica(id, warning.kind), item)
+            .titled(title_phrase(warning.kind).map(|phrase| format!("replica {id} {phrase}")))
+            .with_detail(|| warning.text.clone())
+    });
+    all.collect()
+}
+
+/// Finds the replicas whose disk will soon be full.
+pub(super) fn full_disks<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let all = search.status.members.iter().filter_map(|member| {
+        let Condition { disk, disk_growth_bytes_per_day: growth, .. } = member.condition.as_ref()?;
+        let (id, (free, _)) = (member.id, (*disk)?);
+        let days = free.checked_div(*growth).filter(|days| *days < DISK_FORECAST_DAYS)?;
+        let text = format!(
+            "the disk of replica {id} will be full within {} at the current rate: {} MiB are free, and it fills by \
+             {} MiB a day. Limit history with `stint settings set` (docs/operations/retention.md), or add space",
+            counted(usize::try_from(days + 1).ok()?, "day"),
+            free >> 20,
+            growth >> 20,
+        );
+        Some(Problem::of_cluster(text).titled(format!("replica {id} will soon have a full disk")))
+    });
+    all.collect()
 }
 
 /// Returns the warnings of this replica, and then those of the others that are reachable.
-fn reported(status: &ClusterStatus) -> Vec<Problem> {
+pub(in crate::api) fn reported(
+    status: &ClusterStatus,
+) -> impl Iterator<Item = (WorkerId, &Vec<Warning>)> {
     let others =
         status.members.iter().filter(|it| it.id != status.id && it.is_reachable == Some(true));
     let others = others.filter_map(|it| Some((it.id, &it.condition.as_ref()?.warnings)));
-    let all: Vec<_> = std::iter::once((status.id, &status.warnings)).chain(others).collect();
-    // All replicas with the same list of peers find the same, so one of them speaks for the others.
-    let is_of_list = |warning: &Warning| warning.kind == WarningKind::PeerList;
-    let reporters: Vec<_> = all.iter().filter(|(_, own)| own.iter().any(is_of_list)).collect();
-    let mut problems = Vec::new();
-    if let Some((id, own)) = reporters.first() {
-        let by =
-            if reporters.len() == all.len() { String::new() } else { format!("replica {id}: ") };
-        let texts = own.iter().filter(|it| is_of_list(it)).map(|it| format!("{by}{}", it.text));
-        problems.extend(texts.map(|text| ProblemKind::PeerList.with(text)));
-    }
-    for (id, own) in all {
-        let own = own.iter().filter(|it| !is_of_list(it));
-        problems.extend(own.map(|it| ProblemKind::OfReplica(id, it.kind).with(it.text.clone())));
-    }
-    problems
+    std::iter::once((status.id, &status.warnings)).chain(others)
 }
 
-/// Warns if losing one more voter would lose the quorum.
-fn margin(status: &ClusterStatus) -> Option<Problem> {
-    let voters: Vec<_> = status.members.iter().filter(|member| member.is_voter).collect();
-    let reachable = voters.iter().filter(|member| member.is_reachable == Some(true)).count();
-    let needed = voters.len() / 2 + 1;
-    if status.leader != Some(status.id) || reachable > needed {
-        return None;
-    }
-    if voters.len() == 1 {
-        let text = "the cluster has only one voter, so it tolerates no failure and its data has no copy; add two replicas";
-        return Some(ProblemKind::SingleVoter.with(text.to_owned()));
-    }
-    Some(ProblemKind::Voters.with(format!(
-        "only {reachable} of {} voters are reachable and {needed} are needed: one more loss stops all \
-         writes",
-        voters.len()
-    )))
+const fn title_phrase(kind: WarningKind) -> Option<&'static str> {
+    Some(match kind {
+        WarningKind::Disk => "has a disk problem",
+        WarningKind::Memory => "is low on memory",
+        WarningKind::Certificate => "has an expiring certificate",
+        WarningKind::PeerList | WarningKind::Other => "has a warning",
+        // An unauthenticated client can cause this.
+        WarningKind::RefusedWorker => return None,
+    })
+}
+
+fn of_cluster<'a>(texts: impl IntoIterator<Item = String>) -> Vec<Problem<'a>> {
+    texts.into_iter().map(Problem::of_cluster).collect()
+}
+
+fn voters(status: &ClusterStatus) -> impl Iterator<Item = &MemberStatus> {
+    status.members.iter().filter(|member| member.is_voter)
 }
 
 fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
@@ -118,7 +206,7 @@ fn slowness(member: &MemberStatus) -> Option<String> {
     }
 }
 
-fn versions(status: &ClusterStatus) -> Option<String> {
+fn builds(status: &ClusterStatus) -> Option<String> {
     let values =
         list_if_different(status, "runs", |member| Some(member.build.as_ref()?.version.as_str()))?;
     Some(format!("replicas run different versions: {values}; finish the upgrade"))
@@ -155,20 +243,4 @@ fn clock(member: &MemberStatus) -> Option<String> {
         "the clock of replica {} is {off} {direction} cluster time; check its NTP setup",
         member.id
     ))
-}
-
-/// Warns that cluster time is stalled because the wall clocks were set back.
-fn standstill(ahead: Duration) -> String {
-    format!(
-        "the clocks of most replicas were set back: crons and scheduled jobs stand still for {}, until \
-         the clocks catch up; check their NTP setup. If the clocks are right now, return log time to them \
-         with: stint cluster reset-time",
-        in_one_unit(ahead)
-    )
-}
-
-fn voters(status: &ClusterStatus) -> Option<String> {
-    stint_consensus::even_voters_warning(
-        status.members.iter().filter(|member| member.is_voter).count(),
-    )
 }

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use stint_consensus::{Build, Condition, Member, MemberStatus};
+use stint_consensus::{Build, ClusterStatus, Condition, Member, MemberStatus};
 use stint_core::{
-    ActionTraits, Command, Epoch, Incarnation, JobId, JobSpec, Level, NewJob, Policy, Registration,
-    Span, Timestamp, WorkerId,
+    ActionName, ActionTraits, Command, Epoch, Incarnation, JobId, JobSpec, Level, NewJob, Policy,
+    Registration, Span, State, Timestamp, WorkerId,
 };
 use stint_proto::v0::WarningDetail;
 
 use super::*;
-use crate::api::issues;
+use crate::api::offers::Offers;
+use crate::api::{alerts, issues};
 use crate::limits::WARNINGS_PER_KIND_MAX;
+
+mod views;
 
 const NO_WARNINGS: [&str; 0] = [];
 
@@ -64,12 +67,23 @@ pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
     }
 }
 
-fn collect(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<WarningDetail> {
-    issues::of_cluster(&of_state(status, state, of_actions(state, offers)))
+fn search<T>(status: &ClusterStatus, state: &State, view: impl FnOnce(&Search<'_>) -> T) -> T {
+    view(&Search::new(
+        state,
+        status,
+        state.now(),
+        &Offers::default(),
+        &Reads::default(),
+        Scope::Cluster,
+    ))
+}
+
+fn collect(status: &ClusterStatus, state: &State) -> Vec<WarningDetail> {
+    search(status, state, |search| issues::warnings(search, KINDS).of_cluster)
 }
 
 fn warnings_in(status: &ClusterStatus, state: &State) -> Vec<String> {
-    collect(status, state, &Offers::default()).into_iter().map(|warning| warning.text).collect()
+    collect(status, state).into_iter().map(|warning| warning.text).collect()
 }
 
 /// Returns the warnings for a cluster without workers or jobs.
@@ -191,13 +205,17 @@ fn warns_about_a_learner_after_a_minute() {
 
 /// Returns a state with worker 1, which offers the action `scan` and has one unit of `scan` capacity.
 fn state_with_worker() -> State {
+    state_with_actions(&["scan".into()])
+}
+
+fn state_with_actions(actions: &[ActionName]) -> State {
     let mut state = State::default();
     let registration = Registration {
         previous: stint_core::Previous::default(),
         worker: id(1),
         incarnation: Incarnation(1),
         capacity: [("scan".into(), 1)].into_iter().collect(),
-        actions: [("scan".into(), ActionTraits::default().into())].into(),
+        actions: actions.iter().map(|it| (it.clone(), ActionTraits::default().into())).collect(),
         ttl: Span::from_ms(10_000),
         profile: None,
     };
@@ -259,7 +277,7 @@ fn warns_only_about_jobs_no_worker_can_run() {
     apply(&mut state, pause("disk"));
     let expected = "the queue of the action \"scan\" is paused by ann (disk): no new jobs start";
     assert_eq!(warnings_in(&cluster(3), &state), [expected]);
-    let all = collect(&cluster(1), &state, &Offers::default());
+    let all = collect(&cluster(1), &state);
     assert_eq!(all.iter().map(|it| it.kind.as_str()).collect::<Vec<_>>(), ["cluster", "action"]);
 }
 
@@ -308,8 +326,13 @@ fn warns_about_different_time_zone_rules() {
 #[test]
 fn counts_of_action_warnings_add_up_to_all_found() {
     for found in [0, 1, WARNINGS_PER_KIND_MAX, WARNINGS_PER_KIND_MAX + 7] {
-        let paused = |_| ProblemKind::PausedQueue("a".into()).with(String::new());
-        let listed = issues::of_cluster(&(0..found).map(paused).collect::<Vec<_>>());
+        let actions: Vec<_> = (0..found).map(|number| format!("a{number}").into()).collect();
+        let mut state = state_with_actions(&actions);
+        for action in actions {
+            let (by, reason) = (String::new(), String::new());
+            apply(&mut state, Command::PauseQueue { action, by, reason });
+        }
+        let listed = collect(&cluster(3), &state);
         let total: u64 = listed.iter().map(|warning| warning.count).sum();
         assert_eq!(total, u64::try_from(found).unwrap());
         assert!(listed.len() <= WARNINGS_PER_KIND_MAX + 1, "{listed:?}");
@@ -325,7 +348,22 @@ fn a_missing_peer_is_one_problem_of_the_cluster() {
     assert_eq!(warnings_for(&cluster), ["replica 000000000003: d has not joined"]);
     cluster.members[1].condition = cluster.members[2].condition.clone();
     cluster.warnings = warnings;
-    let issues = issues::collect(&replicas::find(&cluster));
+    let issues = search(&cluster, &State::default(), |it| issues::warnings(it, KINDS).issues);
     assert_eq!(issues.iter().map(|it| &it.description).collect::<Vec<_>>(), ["d has not joined"]);
     assert!(crate::api::health::by_replica(&cluster).values().all(|health| health == "OK"));
+}
+
+#[test]
+fn the_kind_of_a_warning_selects_its_alert() {
+    for (kind, expected) in [
+        (WarningKind::Disk, Some("replica 000000000001 has a disk problem")),
+        (WarningKind::Memory, Some("replica 000000000001 is low on memory")),
+        (WarningKind::Certificate, Some("replica 000000000001 has an expiring certificate")),
+        (WarningKind::Other, Some("replica 000000000001 has a warning")),
+        (WarningKind::RefusedWorker, None),
+    ] {
+        let status = ClusterStatus { warnings: vec![kind.with(String::new())], ..cluster(3) };
+        let found = search(&status, &State::default(), |it| alerts::of_cluster(it, KINDS).cluster);
+        assert_eq!(found.first().map(|(title, _)| title.as_str()), expected);
+    }
 }

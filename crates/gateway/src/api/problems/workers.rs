@@ -2,37 +2,91 @@
 //!
 //! A worker that shut down cleanly is no problem: build runners come and go, and a replica need not run a worker.
 
+use std::sync::Arc;
+
 use stint_consensus::ClusterStatus;
 use stint_core::limits::RESTORE_COUNTER_GAP;
-use stint_core::{State, Worker, WorkerStatus};
+use stint_core::{State, Timestamp, Worker, WorkerId, WorkerStatus};
 use stint_text::counted;
 
-use super::{Problem, ProblemKind};
+use super::items::{for_worker, in_title};
+use super::{About, Problem, Search};
+use crate::limits::SATURATED_LISTED_AFTER;
 
-/// Returns the workers that are dead, then those that are draining, and then those that report warnings of their own.
-pub(super) fn find(status: &ClusterStatus, state: &State) -> Vec<Problem> {
-    let problem = |kind: fn(_) -> ProblemKind, worker: &Worker, description: String| {
-        kind(worker.id).with(format!("worker {} {description}", worker.name()))
-    };
-    let dead = state.workers().filter_map(|worker| {
+/// Finds the workers that have lost their lease, or have runs whose end is unknown.
+pub(super) fn dead<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let (state, status, view) = (search.state, search.status, search.scope.view());
+    let since = |it: &Worker| (it.status == WorkerStatus::Dead).then_some(it.heartbeat_expiration);
+    if !view.is_all() {
+        // The advice is for administrators.
+        let missed = view.workers(state).into_iter().filter(|it| is_missed(status, it));
+        let item = |it: Arc<Worker>| move || for_worker(&it, "is dead", since(&it));
+        return missed.map(|it| Problem::new(About::Cluster, item(it))).collect();
+    }
+    let all = state.workers().filter_map(|worker| {
         let missed = || is_missed(status, worker).then(|| dead_advice(status, worker));
-        Some(problem(ProblemKind::DeadWorker, worker, disconnected(state, worker).or_else(missed)?))
+        let message = disconnected(state, worker).or_else(missed)?;
+        Some(problem(worker, message, since(worker)).titled(dead_title(worker)))
     });
-    let running = || state.workers().filter(|worker| worker.status == WorkerStatus::Running);
-    let draining = running().filter(|worker| worker.draining.is_some()).map(|worker| {
-        let (name, remaining) = (worker.argument(), worker.runs.len());
-        let description = format!(
+    all.collect()
+}
+
+/// Returns whether [`dead`] finds this worker.
+pub(super) fn is_dead(search: &Search<'_>, id: WorkerId) -> bool {
+    search.state.worker(id).is_some_and(|worker| {
+        is_missed(search.status, worker) || disconnected(search.state, worker).is_some()
+    })
+}
+
+pub(super) fn draining<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let all = running(search.state).filter_map(|worker| {
+        let (since, name, remaining) = (worker.draining?.since, worker.argument(), worker.runs.len());
+        let message = format!(
             "is draining and takes no jobs; it has {remaining} left. To undo, run `stint worker resume {name}`"
         );
-        problem(ProblemKind::DrainingWorker, worker, description)
+        Some(problem(worker, message, Some(since)))
     });
-    let complaining =
-        running().filter_map(|it| Some(problem(ProblemKind::OfWorker, it, complaint(it)?)));
-    dead.chain(draining).chain(complaining).collect()
+    all.collect()
+}
+
+pub(super) fn own_warnings<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    running(search.state).filter_map(|it| Some(problem(it, complaint(it)?, None))).collect()
+}
+
+pub(super) fn saturated<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let state = search.state;
+    let all = state.workers().filter_map(|worker| {
+        let saturated = worker.saturated_at(state.now())?;
+        let is_listed = saturated.since.plus(SATURATED_LISTED_AFTER) <= state.now()
+            && (!saturated.report.oversized.is_empty() || state.has_work_for(worker.id));
+        let bottleneck = saturated.report.bottleneck;
+        let message = format!("is saturated ({bottleneck}) and holds back new jobs");
+        is_listed.then(|| problem(worker, message, Some(saturated.since)))
+    });
+    all.collect()
+}
+
+fn running(state: &State) -> impl Iterator<Item = &Arc<Worker>> {
+    state.workers().filter(|worker| worker.status == WorkerStatus::Running)
+}
+
+fn problem(worker: &Worker, message: String, since: Option<Timestamp>) -> Problem<'_> {
+    Problem::new(About::Cluster, move || for_worker(worker, &message, since))
+}
+
+/// Returns the title for a dead worker. That of a replica has none, because the replica has one.
+fn dead_title(worker: &Worker) -> Option<String> {
+    if worker.remote.is_none() || worker.is_revoked() || worker.status != WorkerStatus::Dead {
+        return None;
+    }
+    Some(match worker.host() {
+        Some(host) => format!("worker {} ({}) is dead", in_title(host), worker.id),
+        None => format!("worker {} is dead", worker.id),
+    })
 }
 
 /// Returns whether a worker is dead and expected to return. The worker of a removed replica is not.
-pub(in crate::api) fn is_missed(status: &ClusterStatus, worker: &Worker) -> bool {
+fn is_missed(status: &ClusterStatus, worker: &Worker) -> bool {
     worker.status == WorkerStatus::Dead
         && (worker.remote.is_some() || status.members.iter().any(|member| member.id == worker.id))
 }

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_consensus::Replica;
+use stint_consensus::{ClusterStatus, Replica};
 use stint_core::limits::CONDITION_DETAIL_BYTES_MAX;
-use stint_gateway::StalledSchedules;
+use stint_gateway::AlertSearch;
 use tokio::time::Instant;
 
 use super::conditions::truncate;
@@ -12,23 +12,24 @@ use crate::limits::{ALERTS_SCHEDULES_INTERVAL, ALERTS_SCHEDULES_MAX};
 
 /// The result of the last search, which is too expensive for every poll.
 #[derive(Default)]
-pub(super) struct Search {
-    schedules: StalledSchedules,
+pub(super) struct Cache {
     found: BTreeMap<String, String>,
     /// `None` if the next poll has to search, because the grace period of a condition is running.
     valid_until: Option<Instant>,
 }
 
-impl Search {
+impl Cache {
     /// Returns the title and description of each condition. `open` has the titles that were already reported.
     pub(super) async fn conditions(
         &mut self,
+        search: &AlertSearch,
         replica: &Replica,
+        status: &ClusterStatus,
         open: &BTreeSet<String>,
     ) -> BTreeMap<String, String> {
         let now = Instant::now();
         if self.valid_until.is_none_or(|until| until <= now) {
-            match self.schedules.find(replica, open).await {
+            match search.of_schedules(replica, status, open).await {
                 Ok(all) => self.found = limited(all, open),
                 Err(error) => tracing::warn!(%error, "cannot search for stalled schedules"),
             }

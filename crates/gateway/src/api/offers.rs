@@ -4,7 +4,7 @@
 //! action for each of a thousand hosts, a full search would compare a million pairs, so the worker that
 //! matched last time is tried first.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -20,17 +20,13 @@ use crate::limits::OFFERS_COMPARED_MAX;
 pub(crate) struct Offers(Mutex<HashMap<ActionName, WorkerId>>);
 
 impl Offers {
-    /// Returns the actions with an active cron that no live worker can run, up to a limit.
-    pub(crate) fn missing(&self, state: &State) -> Vec<ActionName> {
-        self.missing_among(state, state.crons())
-    }
-
-    /// Like [`Self::missing`], but only for these crons, which are sorted by action.
-    pub(crate) fn missing_among<'a>(
+    /// Returns the actions of the active `crons` that no live worker can run, up to a limit. The crons are sorted by
+    /// action.
+    pub(crate) fn missing<'a>(
         &self,
         state: &State,
         crons: impl Iterator<Item = &'a Arc<Cron>>,
-    ) -> Vec<ActionName> {
+    ) -> BTreeSet<ActionName> {
         let crons = crons.filter(|cron| cron.due().is_some());
         let mut actions: Vec<_> = crons.map(|cron| &cron.spec.action).collect();
         actions.dedup();

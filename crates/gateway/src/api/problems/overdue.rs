@@ -1,34 +1,76 @@
-//! Counts late and slow jobs by action, for the attention list and the metrics.
+//! The problems of jobs that have exceeded `late` or `slow`, counted by action.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{ActionName, Filter, Job, Order, State, Status, Timestamp};
+use stint_core::{ActionName, Filter, Job, Order, State, Status, Timestamp, WaitReason};
+use stint_proto::v0::AttentionItem;
+use stint_text::counted;
 
+use super::items::{for_job, number};
+use super::{Problem, Search, actions};
 use crate::limits::{OVERDUE_SCANNED_MAX, SHAPES_SCANNED_MAX};
+use crate::parse::timestamp;
+
+pub(super) fn late<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let state = search.state;
+    let all = search.overdue().late.iter().map(|(action, group)| {
+        let what = move || {
+            // This item covers that of a paused queue, so it has to say who paused it, and why.
+            let paused = state.pause_of(action).map(|pause| actions::paused(action, pause));
+            let waits = || state.why_waiting(&group.first).filter(|it| *it != WaitReason::Soon);
+            let reason = paused.or_else(|| Some(waits()?.to_string()));
+            format!("that should have started{}", reason.map_or_default(|it| format!(": {it}")))
+        };
+        problem(search, group, what).merged_if(move || search.stuck().contains_key(action))
+    });
+    all.collect()
+}
+
+pub(super) fn slow<'a>(search: &'a Search<'_>) -> Vec<Problem<'a>> {
+    let groups = search.overdue().slow.values();
+    groups.map(|it| problem(search, it, || "running longer than expected".to_owned())).collect()
+}
+
+fn problem<'a>(
+    search: &'a Search<'_>,
+    group: &'a Group,
+    what: impl Fn() -> String + 'a,
+) -> Problem<'a> {
+    let item = move || {
+        let at_least = if search.overdue().is_cut { "at least " } else { "" };
+        let description = format!("has {at_least}{} {}", counted(group.count, "job"), what());
+        AttentionItem {
+            since: Some(timestamp(group.since)),
+            count: number(group.count),
+            ..for_job(search.state, &group.first, &description)
+        }
+    };
+    Problem { count: group.count, ..Problem::of_action(&group.first.spec.action, item) }
+}
 
 /// The late and slow jobs, by action.
 #[derive(Debug, Default)]
-pub(crate) struct Overdue {
-    pub(crate) late: BTreeMap<ActionName, Group>,
-    pub(crate) slow: BTreeMap<ActionName, Group>,
+pub(super) struct Overdue {
+    pub(super) late: BTreeMap<ActionName, Group>,
+    slow: BTreeMap<ActionName, Group>,
     /// Whether the scan hit its limit, so that the counts are lower bounds.
-    pub(crate) is_cut: bool,
+    is_cut: bool,
 }
 
 /// The late or slow jobs of one action.
 #[derive(Debug)]
-pub(crate) struct Group {
-    pub(crate) count: usize,
+pub(super) struct Group {
+    pub(super) count: usize,
     /// The job that has been overdue the longest.
-    pub(crate) first: Arc<Job>,
+    first: Arc<Job>,
     /// When that job became overdue.
-    pub(crate) since: Timestamp,
+    since: Timestamp,
 }
 
 impl Overdue {
     /// Counts the overdue jobs. The cost does not depend on the queue length.
-    pub(crate) fn from_state(state: &State) -> Self {
+    pub(super) fn from_state(state: &State) -> Self {
         let (mut all, mut jobs) = (Self::default(), state.overdue());
         for job in jobs.by_ref().take(OVERDUE_SCANNED_MAX) {
             all.add(job);
@@ -43,7 +85,7 @@ impl Overdue {
 
     /// Counts the overdue jobs of these actions. It scans the cluster's overdue jobs or the actions' live jobs,
     /// whichever are fewer.
-    pub(crate) fn of_actions(state: &State, actions: &Arc<BTreeSet<ActionName>>) -> Self {
+    pub(super) fn of_actions(state: &State, actions: &Arc<BTreeSet<ActionName>>) -> Self {
         let mut all = Self::default();
         let counts = actions.iter().flat_map(|action| state.count_by_status_of(action));
         let live: usize = counts.map(|(_, count)| count).sum();
