@@ -1,10 +1,12 @@
 //! An outage: its failed work stays visible, is grouped by cause, and runs once however it is retried.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 use std::{fs, thread};
 
 use serde_json::{Value, json};
 
+use crate::support::http::post_with_key;
 use crate::support::program::CommandOutput;
 use crate::support::{Cluster, Options, text, wait_for};
 
@@ -120,6 +122,34 @@ fn simultaneous_retries_run_each_piece_once() {
     assert_eq!(shop.ledger(), "0 1 2 3 4 5 6 7");
     let again = shop.run("job retry --status error").assert_code(0);
     assert!(again.err.contains("skipped 16 jobs: already retried"), "{again:?}");
+}
+
+#[cfg(all_tests)]
+#[test]
+fn copies_of_a_retry_all_get_its_job() {
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
+    cluster.apply(
+        "[actions.fail]\nshell = 'exit 1'\nretries = 0\nschedules = [{ schedule = '@yearly' }]",
+    );
+    let address = &cluster.replicas[0].address;
+    let mut id =
+        text(&cluster.assert_post(0, "/api/v0/crons/fail/run", "", 202).json()["id"]).to_owned();
+    for round in 0..30 {
+        cluster.wait_for_finish(0, &id);
+        let (path, key) = (format!("/api/v0/jobs/{id}/retry?failed=true"), format!("key-{round}"));
+        let send = || {
+            let response = post_with_key(address, &path, &key, "").unwrap();
+            assert_eq!(response.status, 202, "round {round}: {}", response.body);
+            text(&response.json()["id"]).to_owned()
+        };
+        let ids: BTreeSet<_> = thread::scope(|scope| {
+            let copies: Vec<_> = (0..24).map(|_| scope.spawn(send)).collect();
+            copies.into_iter().map(|copy| copy.join().unwrap()).collect()
+        });
+        assert_eq!(ids.len(), 1, "{ids:?}");
+        id = ids.into_iter().next().unwrap();
+    }
 }
 
 #[cfg(all_tests)]

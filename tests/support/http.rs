@@ -190,7 +190,17 @@ pub(crate) fn get(address: &str, path: &str) -> Result<Response, String> {
 
 /// Submits a job with an `Idempotency-Key` header.
 pub(crate) fn submit_with_key(address: &str, key: &str, body: &str) -> Result<Response, String> {
-    let request = agent().post(format!("http://{address}/api/v0/jobs"));
+    post_with_key(address, "/api/v0/jobs", key, body)
+}
+
+/// Sends a POST request with an `Idempotency-Key` header.
+pub(crate) fn post_with_key(
+    address: &str,
+    path: &str,
+    key: &str,
+    body: &str,
+) -> Result<Response, String> {
+    let request = agent().post(format!("http://{address}{path}"));
     let request = request.header("Content-Type", "application/json");
     let response = request.header("Idempotency-Key", key).send(body);
     read(response.map_err(|error| error.to_string())?)

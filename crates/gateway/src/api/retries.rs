@@ -75,6 +75,12 @@ impl Api {
         let how = how.or(is_taken.then_some("has left its period to a later job of its schedule"));
         let is_repeated = how.is_none() && self.is_repeated_by_parent(&job).await?;
         if let Some(how) = how.or(is_repeated.then_some("is left to the retry of its parent")) {
+            // The state is newer than the record, so the reason may be that a copy of this call has just taken effect.
+            if let Some(retry) = self.stored(Some(id)).await?.filter(|it| it.id != asked)
+                && retry.retry_from == job.id
+            {
+                return Ok(self.view(caller, retry));
+            }
             let advice = if job.is_finished() {
                 ". To repeat it anyway, add --again (again in the API)"
             } else {
