@@ -54,7 +54,7 @@ fn commands() -> [(&'static str, Command); 3] {
         .collect();
     [
         ("submit", submit),
-        ("claim", Command::Claim { worker, epoch: Epoch(1), max: 64 }),
+        ("claim", Command::claim(worker, Epoch(1), 64)),
         ("finish of 64", Command::Finish { worker, epoch: Epoch(1), runs }),
     ]
 }

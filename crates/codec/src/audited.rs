@@ -138,10 +138,7 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         Command::Heartbeat { worker, .. } => ("Heartbeat", worker.to_string()),
         Command::Renew(_) => ("Renew", String::new()),
         Command::ReportSaturation { worker, .. } => ("ReportSaturation", worker.to_string()),
-        Command::Claim { worker, .. } | Command::ClaimSeries { worker, .. } => {
-            ("Claim", worker.to_string())
-        }
-        Command::ClaimExempt { worker, .. } => ("ClaimExempt", worker.to_string()),
+        Command::Claim { worker, .. } => ("Claim", worker.to_string()),
         Command::AppendLines { job, .. } => ("AppendLines", job.to_string()),
         Command::Finish { worker, .. } => ("Finish", worker.to_string()),
         Command::Leave { worker, .. } => ("Leave", worker.to_string()),

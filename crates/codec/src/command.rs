@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use stint_core::{Command, Feature, Level, Parent, Timestamp};
+use stint_core::{ClaimScope, Command, Feature, Level, Parent, Timestamp};
 use stint_proto::log::v1 as pb;
+use stint_proto::log::v1::proposal::Command as Case;
 
 use crate::audited::Origin;
 use crate::convert::{Convert, Format, from_wire, required};
@@ -129,9 +130,6 @@ oneof! {
         Heartbeat { worker, epoch } => Heartbeat(WorkerRef),
         Renew(workers) => Renew(Renew),
         ReportSaturation { worker, epoch, report } => ReportSaturation(ReportSaturation),
-        Claim { worker, epoch, max } => Claim(Claim),
-        ClaimSeries { worker, epoch, max, lengths } => ClaimSeries(ClaimSeries),
-        ClaimExempt { worker, epoch, exemption } => ClaimExempt(ClaimExempt),
         AppendLines { worker, epoch, job, lease, first, lines: (lines, chunk) } => AppendLines(AppendLines),
         ReportProgress { worker, epoch, job, lease, progress } => ReportProgress(ReportProgress),
         GiveToken { worker, epoch, job, lease, hash, submits } => GiveToken(GiveToken),
@@ -168,6 +166,37 @@ oneof! {
         RemoteWorkers(change) => Machines,
         RaiseLevel { to with TARGET } => RaiseLevel(RaiseLevel),
     }
+    encode {
+        Self::Claim { worker, epoch, scope } => encode_claim(worker.get(), epoch.0, scope),
+    }
+    decode {
+        Case::Claim(pb::Claim { worker, epoch, max }) => decode_claim(worker, epoch, ClaimScope::up_to(max)),
+        Case::ClaimSeries(pb::ClaimSeries { worker, epoch, max, lengths }) => {
+            decode_claim(worker, epoch, ClaimScope::Any { max, lengths })
+        }
+        Case::ClaimExempt(pb::ClaimExempt { worker, epoch, exemption }) => {
+            decode_claim(worker, epoch, ClaimScope::Exempt(from_wire(exemption)?))
+        }
+    }
+}
+
+/// Chooses among the three messages that store a claim.
+fn encode_claim(worker: u64, epoch: u64, scope: &ClaimScope) -> Case {
+    match scope.clone() {
+        ClaimScope::Any { max, lengths } if lengths.is_empty() => {
+            Case::Claim(pb::Claim { worker, epoch, max })
+        }
+        ClaimScope::Any { max, lengths } => {
+            Case::ClaimSeries(pb::ClaimSeries { worker, epoch, max, lengths })
+        }
+        ClaimScope::Exempt(exemption) => {
+            Case::ClaimExempt(pb::ClaimExempt { worker, epoch, exemption: exemption.to_wire() })
+        }
+    }
+}
+
+fn decode_claim(worker: u64, epoch: u64, scope: ClaimScope) -> Decoded<Command> {
+    Ok(Command::Claim { worker: from_wire(worker)?, epoch: from_wire(epoch)?, scope })
 }
 
 const RUN: Format<Parent, Option<pb::Parent>> =

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use stint_core::{
-    Command, CronKey, CronPolicy, Day, Fencing, Level, NewCron, NewJob, RetryChain, Timestamp,
+    ClaimScope, Command, CronKey, CronPolicy, Day, Epoch, Exemption, Fencing, Level, NewCron,
+    NewJob, RetryChain, Timestamp, WorkerId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -224,6 +225,23 @@ fn failures_match_the_golden_file() {
 fn series_match_the_golden_file() {
     let (commands, parts) = (samples::series::commands(), samples::series::parts());
     assert_golden(SERIES, &of_level(Level::new(7), commands, &parts));
+}
+
+#[test]
+fn each_scope_of_a_claim_has_its_own_message() {
+    let (at, worker) = (Timestamp::from_ms(1), WorkerId::new(5).unwrap());
+    let series = ClaimScope::Any { max: 2, lengths: [("a".to_owned(), 9)].into() };
+    let exempt = ClaimScope::Exempt(Exemption { max: 2, first_runs_max: 1 });
+    for (scope, expected) in [
+        (ClaimScope::up_to(2), "08015206080510031802"),
+        (series, "0801e2580d08051003180222050a01611009d80a09"),
+        (exempt, "0801ca3b0a080510031a0408021001"),
+    ] {
+        let claim = Command::Claim { worker, epoch: Epoch(3), scope };
+        let bytes = stamp(at, &encode_command(&claim));
+        assert_eq!(hex::encode(&bytes), expected);
+        assert_eq!(decode_proposal(&bytes), Ok((at, claim)));
+    }
 }
 
 #[test]

@@ -158,8 +158,6 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Confirm { .. } => "confirm",
         Command::Heartbeat { .. } => "heartbeat",
         Command::Claim { .. } => "claim",
-        Command::ClaimSeries { .. } => "claim_series",
-        Command::ClaimExempt { .. } => "claim_exempt",
         Command::AppendLines { .. } => "append_lines",
         Command::Finish { .. } => "finish",
         Command::Leave { .. } => "leave",
@@ -337,7 +335,7 @@ fn job_commands() -> Vec<Command> {
         })),
         Command::Confirm { worker, epoch },
         Command::Heartbeat { worker, epoch },
-        Command::Claim { worker, epoch, max: 16 },
+        Command::claim(worker, epoch, 16),
         Command::AppendLines {
             worker,
             epoch,

@@ -45,11 +45,12 @@ macro_rules! numbered {
 }
 
 /// Converts an enum to a message with a `oneof`. `Cancel { job } => Cancel(JobRef)` stores a variant's table in
-/// the named message, and `Submit(new) => Submit` converts a variant's only field as a whole.
+/// the named message, and `Submit(new) => Submit` converts a variant's only field as a whole. `encode` and
+/// `decode` hold match arms for the variants that a table cannot describe.
 macro_rules! oneof {
     ($core:ty => $outer:ident . $field:ident : $module:ident :: $cases:ident, $what:literal {
         $($variant:ident $table:tt => $case:ident $(($message:ident))?,)*
-    }) => {
+    } $(encode { $($encode:tt)* } decode { $($decode:tt)* })?) => {
         convert! {
             $core => pb::$outer {
                 |value| {
@@ -58,7 +59,7 @@ macro_rules! oneof {
                         shape!([Self::$variant] $table) => {
                             pb::$module::$cases::$case(encode_fields!($table $(, $message)?))
                         }
-                    )*});
+                    )* $($($encode)*)?});
                     wire
                 },
                 |wire| match wire.$field.ok_or_else(|| $crate::missing($what))? {$(
@@ -66,7 +67,7 @@ macro_rules! oneof {
                         decode_fields!(case, $table $(, $message)?);
                         Ok(shape!([Self::$variant] $table))
                     }
-                )*}
+                )* $($($decode)*)?}
             }
         }
     };

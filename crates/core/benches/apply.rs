@@ -125,7 +125,7 @@ impl Bench {
     }
 
     fn claim(&mut self, max: u32) -> Vec<Finished> {
-        let command = Command::Claim { worker: self.worker, epoch: EPOCH, max };
+        let command = Command::claim(self.worker, EPOCH, max);
         let finished = |event: &Event| {
             let Event::Claimed(job) = event else { return None };
             let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };

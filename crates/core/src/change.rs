@@ -135,14 +135,8 @@ impl State {
             Command::Confirm { worker, epoch } => lease::confirm(self, events, worker, epoch),
             Command::Heartbeat { worker, epoch } => lease::heartbeat(self, worker, epoch),
             Command::Renew(workers) => lease::renew(self, workers),
-            Command::Claim { worker, epoch, max } => {
-                claim::claim(self, events, worker, epoch, max, &[].into())
-            }
-            Command::ClaimSeries { worker, epoch, max, lengths } => {
-                claim::claim(self, events, worker, epoch, max, &lengths)
-            }
-            Command::ClaimExempt { worker, epoch, exemption } => {
-                claim::exempt(self, events, worker, epoch, exemption)
+            Command::Claim { worker, epoch, scope } => {
+                claim::claim(self, events, worker, epoch, &scope)
             }
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
                 let new = crate::record::NewLines { first, lines };

@@ -68,7 +68,7 @@ impl Bench {
             start: None,
             extra: None,
         }));
-        let claim = Command::Claim { worker: self.worker, epoch: EPOCH, max: 1 };
+        let claim = Command::claim(self.worker, EPOCH, 1);
         let claimed = self
             .apply(claim)
             .into_iter()

@@ -3,8 +3,8 @@
 //! A new variant does not compile until it is listed here, and then fails that test until it has a move.
 
 use stint_core::{
-    BackfillChange, Bulk, Command, DeclaredChange, Disconnect, ExitCause, JobResult, MembersChange,
-    RemoteWorkersChange, Report, Rule, RuleKey, SecretsChange, Start,
+    BackfillChange, Bulk, ClaimScope, Command, DeclaredChange, Disconnect, ExitCause, JobResult,
+    MembersChange, RemoteWorkersChange, Report, Rule, RuleKey, SecretsChange, Start,
 };
 
 /// Defines `KINDS`, and for each enum a function that returns the kind of a value.
@@ -30,7 +30,7 @@ kinds! {
         PutCron DeleteCron Fire PauseCron ResumeCron RunCron Backfill
         PutActionConfig DeleteActionConfig Declare Report ReportConditions SetCheckSecret TestNotifier
         PutSettings Compact Close ResetAdmin ResetAfterRecovery CreateToken RevokeToken Secrets
-        Members RemoteWorkers RaiseLevel ResetTime RedateJobs ClaimExempt ClaimSeries NumberChildren
+        Members RemoteWorkers RaiseLevel ResetTime RedateJobs NumberChildren
     }
     backfill: BackfillChange { Start Extend Cancel Forget Dismiss }
     bulk: Bulk { Cancel Delete Retry Dismiss }
@@ -38,6 +38,7 @@ kinds! {
         PutAction RemoveAction PutCron DeleteCron PutActionConfig DeleteActionConfig
         PutCalendar RemoveCalendar PutRule RemoveRule Rename AddRevision
     }
+    claim: ClaimScope { Any Exempt }
     disconnect: Disconnect { Reconnect Expire ConfirmOff }
     exit: ExitCause { Own AskedToWait Canceled Deadline Shutdown LeaseLost CouldNotStart NoRetry RetryAfter Snooze BadResult Unstarted }
     members: MembersChange { Invite Join Remove Lead RevokeInvitation RotateAuthority }
@@ -56,6 +57,7 @@ pub(crate) fn kinds_of(value: &Command) -> Vec<&'static str> {
     match value {
         Command::Backfill(inner) => kinds.push(backfill(inner)),
         Command::Bulk(inner) => kinds.push(bulk(inner)),
+        Command::Claim { scope, .. } => kinds.push(claim(scope)),
         Command::Disconnect(inner) => kinds.push(disconnect(inner)),
         Command::Members(inner) => kinds.push(members(inner)),
         Command::RemoteWorkers(inner) => kinds.push(remote_workers(inner)),

@@ -90,8 +90,6 @@ impl SpaceClass {
             | Command::Renew(_)
             | Command::ReportSaturation { .. }
             | Command::Claim { .. }
-            | Command::ClaimExempt { .. }
-            | Command::ClaimSeries { .. }
             | Command::GiveToken { .. }
             | Command::NumberChildren { .. }
             | Command::Finish { .. }

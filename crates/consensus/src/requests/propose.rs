@@ -41,8 +41,6 @@ fn is_idempotent(command: &Command) -> bool {
     match command {
         Command::Secrets(change) => matches!(**change, SecretsChange::Put { .. }),
         Command::Claim { .. }
-        | Command::ClaimExempt { .. }
-        | Command::ClaimSeries { .. }
         | Command::DeleteCron { .. }
         | Command::DeleteActionConfig { .. }
         | Command::CreateToken(_)

@@ -31,7 +31,7 @@ async fn done(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<JobId> {
     let ids: Vec<_> = submissions.buffer_unordered(50).collect().await;
     let (worker, epoch) = (fake.id, fake.epoch);
     loop {
-        propose(replica, Command::Claim { worker, epoch, max: 100 }).await;
+        propose(replica, Command::claim(worker, epoch, 100)).await;
         let runs: Vec<_> = replica.with_state(|state| {
             ids.iter().filter_map(|id| Some(exited(*id, state.job(*id)?.lease()?, 0))).collect()
         });

@@ -45,7 +45,7 @@ async fn start(replica: &Replica, byte: u8, resumed: Option<JobId>) -> JobId {
 /// Runs all jobs that are due, in reverse order. `result` gets the index of each item.
 async fn work(replica: &Replica, fake: FakeWorker, code: i32, result: fn(usize) -> String) {
     let FakeWorker { id: worker, epoch } = fake;
-    propose(replica, Command::Claim { worker, epoch, max: 100 }).await;
+    propose(replica, Command::claim(worker, epoch, 100)).await;
     let mut jobs: Vec<_> = replica.with_state(|state| state.jobs().cloned().collect());
     jobs.sort_by_key(|job| std::cmp::Reverse(job.sequence));
     for job in jobs {

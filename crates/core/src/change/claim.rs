@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::change::{consequence, disconnect, ending, tick_expiry, workflow};
 use crate::record::{
-    Alarm, Answer, Attempt, Epoch, Event, Events, Exemption, Job, JobId, LeaseId, OldRule, Refusal,
-    Reply, SeriesPlace, Status, Worker, WorkerId, limits,
+    Alarm, Answer, Attempt, ClaimScope, Epoch, Event, Events, Job, JobId, LeaseId, OldRule,
+    Refusal, Reply, SeriesPlace, Status, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -17,40 +17,15 @@ pub(crate) fn claim(
     events: &mut Events,
     id: WorkerId,
     epoch: Epoch,
-    max: u32,
-    lengths: &BTreeMap<String, u32>,
-) -> Answer {
-    let max = usize::try_from(max.min(limits::CLAIM_MAX)).unwrap_or(usize::MAX);
-    lease(state, events, id, epoch, lengths, &|state, worker| state.pick(worker, max))
-}
-
-/// Like [`claim`], but leases only the jobs that a busy worker does not hold back.
-pub(crate) fn exempt(
-    state: &mut State,
-    events: &mut Events,
-    id: WorkerId,
-    epoch: Epoch,
-    exemption: Exemption,
-) -> Answer {
-    lease(state, events, id, epoch, &[].into(), &|state, worker| {
-        state.pick_exempt(worker, exemption)
-    })
-}
-
-fn lease(
-    state: &mut State,
-    events: &mut Events,
-    id: WorkerId,
-    epoch: Epoch,
-    lengths: &BTreeMap<String, u32>,
-    pick: &dyn Fn(&State, &Worker) -> Vec<JobId>,
+    scope: &ClaimScope,
 ) -> Answer {
     state.check_not_removed(id)?;
     let worker = state.live_worker(id, epoch)?;
     if !worker.is_confirmed {
         return Err(Refusal::NotConfirmed(id));
     }
-    let picked: Vec<_> = pick(state, worker)
+    let picked: Vec<_> = state
+        .pick(worker, scope)
         .into_iter()
         .filter_map(|job| state.jobs.get(&job))
         .map(|record| {
@@ -86,7 +61,7 @@ fn lease(
         };
         firsts.extend(grant(state, events, *job, attempt, None));
     }
-    prefetch(state, events, id, &firsts, lengths);
+    prefetch(state, events, id, &firsts, scope.lengths());
     Ok(Reply::Claimed {
         count: u32::try_from(held(state).saturating_sub(before)).unwrap_or(u32::MAX),
     })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, ChildSubmission,
-    Compaction, CronKey, Decision, Declare, DeclaredOffer, Disconnect, Epoch, Exemption, Firing,
+    ClaimScope, Compaction, CronKey, Decision, Declare, DeclaredOffer, Disconnect, Epoch, Firing,
     Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, LineBatch, MaintenanceId,
     MembersChange, NewCron, NewJobExtra, NewLines, NewMaintenance, NewToken, Origin, Parameters,
     Parent, Policy, Previous, Profile, Progress, RemoteWorkersChange, Report, RetryChain,
@@ -78,16 +78,7 @@ pub enum Command {
     /// Renews the leases of several workers. A refused renewal does not affect the others.
     Renew(Vec<(WorkerId, Epoch)>),
     /// Requests jobs for a worker.
-    Claim {
-        worker: WorkerId,
-        epoch: Epoch,
-        /// The most jobs to claim, capped at [`crate::limits::CLAIM_MAX`]. Zero claims only notifications.
-        max: u32,
-    },
-    /// Requests the jobs that a busy worker does not hold back.
-    ClaimExempt { worker: WorkerId, epoch: Epoch, exemption: Exemption },
-    /// Like `Claim`, with a series of up to this many jobs in each slot of the actions whose jobs are short.
-    ClaimSeries { worker: WorkerId, epoch: Epoch, max: u32, lengths: BTreeMap<String, u32> },
+    Claim { worker: WorkerId, epoch: Epoch, scope: ClaimScope },
     /// Appends output to a running job.
     AppendLines {
         worker: WorkerId,

@@ -16,8 +16,6 @@ pub(super) fn check(me: WorkerId, command: &Command) -> Result<(), String> {
         | Command::Heartbeat { worker, .. }
         | Command::Disconnect(Disconnect::Reconnect { worker, .. })
         | Command::Claim { worker, .. }
-        | Command::ClaimExempt { worker, .. }
-        | Command::ClaimSeries { worker, .. }
         | Command::ReportSaturation { worker, .. }
         | Command::ReportProgress { worker, .. }
         | Command::AppendLines { worker, .. }

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use stint_core::{Command, Exemption};
+use stint_core::{ClaimScope, Command, Exemption};
 use stint_failpoint::failpoint;
 use stint_worker_api::Want;
 use tokio::time::Instant;
@@ -111,7 +111,7 @@ impl Agent {
         (in_flight.is_claim, in_flight.is_standing, in_flight.stood_at) = (true, true, Some(now));
         in_flight.last_claim = LastClaim { share: 1, max: 1, ..LastClaim::default() };
         self.work_request = Some(Want::Jobs);
-        self.propose_standing(epoch, Command::Claim { worker: self.me, epoch, max: 1 });
+        self.propose_standing(epoch, Command::claim(self.me, epoch, 1));
         true
     }
 
@@ -188,11 +188,8 @@ impl Agent {
         };
         // An offer that is on its way would be for the same jobs.
         self.work_request = None;
-        let command = match exemption {
-            Some(exemption) => Command::ClaimExempt { worker: self.me, epoch, exemption },
-            None if lengths.is_empty() => Command::Claim { worker: self.me, epoch, max },
-            None => Command::ClaimSeries { worker: self.me, epoch, max, lengths },
-        };
+        let scope = exemption.map_or(ClaimScope::Any { max, lengths }, ClaimScope::Exempt);
+        let command = Command::Claim { worker: self.me, epoch, scope };
         Some(self.proposing(failpoint!("worker::work::claim"), Proposal::Claim, command))
     }
 

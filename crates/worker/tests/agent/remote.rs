@@ -124,7 +124,7 @@ async fn ask_until_offered(link: &mut Link) {
 async fn a_standing_claim_enters_the_log_only_behind_a_job_for_its_worker() {
     let remote = RemoteCluster::new().await;
     let (replica, _link) = (&remote.cluster.replica, remote.passive_worker(11).await);
-    let claim = Command::Claim { worker: id(11), epoch: Epoch(1), max: 1 };
+    let claim = Command::claim(id(11), Epoch(1), 1);
     for (action, expected) in [("dump", None), ("noop", Some(Ok(Reply::Claimed { count: 1 })))] {
         let (submitted, ended) = tokio::sync::oneshot::channel::<()>();
         let standing = replica.propose_standing(id(11), &claim, |action| action == "noop", async {
@@ -142,7 +142,7 @@ async fn a_standing_claim_enters_the_log_only_behind_a_job_for_its_worker() {
 async fn an_unused_standing_claim_ends() {
     let remote = RemoteCluster::new().await;
     let (replica, link) = (&remote.cluster.replica, remote.passive_worker(11).await);
-    let claim = Command::Claim { worker: id(11), epoch: Epoch(1), max: 1 };
+    let claim = Command::claim(id(11), Epoch(1), 1);
     assert_eq!(link.cluster.stand(claim).await, Ok(Ok(Reply::Ok)));
     let job = submit(replica, spec("noop"), 0).await;
     assert_eq!(replica.with_state(|state| state.job(job).unwrap().status), Status::Waiting);
@@ -385,7 +385,7 @@ async fn only_the_lease_holder_gets_the_named_secrets() {
         replica.set_secret(&Origin::default(), &secret, "made-up").await.unwrap().unwrap();
     }
     let (job, worker, epoch) = (submit(replica, spec("dump"), 0).await, id(11), Epoch(1));
-    holder.cluster.propose(Command::Claim { worker, epoch, max: 1 }).await.unwrap().unwrap();
+    holder.cluster.propose(Command::claim(worker, epoch, 1)).await.unwrap().unwrap();
     let lease = replica.with_state(|state| state.job(job)?.lease()).unwrap();
     let ask = async |link: &Link, lease| {
         let found = link.cluster.secrets(job, lease, vec!["db".into(), "unrelated".into()]).await;

@@ -126,8 +126,7 @@ impl Scenario {
 
     /// Claims the next due job for a worker and starts its run.
     fn start_run(&mut self, worker_number: u64) -> Job {
-        let events =
-            self.apply(Command::Claim { worker: worker(worker_number), epoch: Epoch(1), max: 1 });
+        let events = self.apply(Command::claim(worker(worker_number), Epoch(1), 1));
         let claimed = events.iter().find_map(|event| match event {
             Event::Claimed(job) => Some(Job::clone(job)),
             _ => None,

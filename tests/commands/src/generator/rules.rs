@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{
-    ActionLimits, ActionName, Alerts, ClusterAlerts, Command, DeclaredChange, Job, KeyPart, Level,
-    Limit, NewJob, Notifier, Notify, Occasion, PerKey, Quota, Rate, Report, Role, Rule, RuleKey,
-    SENDER_PREFIX, SeriesPlace, Slow, Span, Subject, TEAM_MEMBERS_MAX, Team, limits,
+    ActionLimits, ActionName, Alerts, ClaimScope, ClusterAlerts, Command, DeclaredChange, Job,
+    KeyPart, Level, Limit, NewJob, Notifier, Notify, Occasion, PerKey, Quota, Rate, Report, Role,
+    Rule, RuleKey, SENDER_PREFIX, SeriesPlace, Slow, Span, Subject, TEAM_MEMBERS_MAX, Team, limits,
 };
 
 use super::Generator;
@@ -80,7 +80,7 @@ impl Generator<'_> {
         if is_asked {
             let ((worker, epoch), max) = (self.caller(), self.one_of(&[1, 2, u32::MAX]));
             let lengths = [(spec.action.to_string(), self.one_of(&[0, 2, 9, u32::MAX]))].into();
-            self.propose(Command::ClaimSeries { worker, epoch, max, lengths });
+            self.propose(Command::Claim { worker, epoch, scope: ClaimScope::Any { max, lengths } });
         } else {
             self.claim();
         }

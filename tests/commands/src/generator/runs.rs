@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Bottleneck, ChildSubmission, Command, Compaction, Epoch, Exemption, Exit, ExitCause, Finished,
-    Job, JobId, JobResult, LeaseId, Level, Line, LineBatch, NewJob, NewLines, OutputChunk, Parent,
-    Progress, SATURATED_ACTIONS_MAX, Saturation, Status, Stream, Usage, WorkerId, limits,
+    Bottleneck, ChildSubmission, ClaimScope, Command, Compaction, Epoch, Exemption, Exit,
+    ExitCause, Finished, Job, JobId, JobResult, LeaseId, Level, Line, LineBatch, NewJob, NewLines,
+    OutputChunk, Parent, Progress, SATURATED_ACTIONS_MAX, Saturation, Status, Stream, Usage,
+    WorkerId, limits,
 };
 
 use super::Generator;
@@ -44,16 +45,20 @@ impl Generator<'_> {
         let max = self.one_of(&[0, 1, 1, 2, 2, 10, 10, 10, u32::MAX]);
         if self.uses(Feature::Overruns, 3) {
             let exemption = Exemption { max, first_runs_max: self.one_of(&[0, 1, u32::MAX]) };
-            return self.propose(Command::ClaimExempt { worker, epoch, exemption });
+            return self.propose(Command::Claim {
+                worker,
+                epoch,
+                scope: ClaimScope::Exempt(exemption),
+            });
         }
-        self.propose(Command::Claim { worker, epoch, max });
+        self.propose(Command::claim(worker, epoch, max));
     }
 
     /// Lets a worker claim all that it can and finish its runs, several times.
     pub(super) fn work(&mut self, rounds: usize) {
         for _ in 0..rounds {
             let (worker, epoch) = self.caller();
-            self.propose(Command::Claim { worker, epoch, max: u32::MAX });
+            self.propose(Command::claim(worker, epoch, u32::MAX));
             self.finish_all(worker);
         }
     }

@@ -58,7 +58,7 @@ impl Generator<'_> {
         for (worker, epoch) in workers.map(|worker| (worker.id, worker.epoch)).collect::<Vec<_>>() {
             self.confirm(worker);
             if self.plan.scale != Scale::Large {
-                self.propose(Command::Claim { worker, epoch, max: u32::MAX });
+                self.propose(Command::claim(worker, epoch, u32::MAX));
             }
             self.finish_all(worker);
             if self.state().worker(worker).is_some_and(|worker| !worker.runs.is_empty()) {

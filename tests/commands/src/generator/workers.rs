@@ -206,7 +206,7 @@ impl Generator<'_> {
     /// A worker restarts with running jobs. Anything may happen before it confirms.
     pub(super) fn return_worker(&mut self) {
         let (worker, epoch) = self.caller();
-        self.propose(Command::Claim { worker, epoch, max: 3 });
+        self.propose(Command::claim(worker, epoch, 3));
         if self.one_in(2) {
             self.end_epoch(worker, epoch);
         }
@@ -232,7 +232,7 @@ impl Generator<'_> {
             ));
             self.confirm(worker);
             let Some(epoch) = self.state().worker(worker).map(|worker| worker.epoch) else { break };
-            self.propose(Command::Claim { worker, epoch, max: 10 });
+            self.propose(Command::claim(worker, epoch, 10));
             if is_graceful {
                 self.propose(Command::Leave { worker, epoch });
             }
@@ -251,7 +251,7 @@ impl Generator<'_> {
         for (worker, epoch) in live {
             self.register(worker);
             self.confirm(worker);
-            self.propose(Command::Claim { worker, epoch: Epoch(epoch.0 + 1), max: u32::MAX });
+            self.propose(Command::claim(worker, Epoch(epoch.0 + 1), u32::MAX));
             self.accept_declarations(worker);
         }
     }
@@ -264,7 +264,7 @@ impl Generator<'_> {
         }
         (0..self.index(6)).for_each(|_| self.submit());
         let (worker, epoch) = self.caller();
-        self.propose(Command::Claim { worker, epoch, max: u32::MAX });
+        self.propose(Command::claim(worker, epoch, u32::MAX));
         if self.has(Feature::Families) {
             (0..4).for_each(|_| self.submit_child());
         }

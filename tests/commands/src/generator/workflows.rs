@@ -81,7 +81,7 @@ impl Generator<'_> {
         for _ in 0..4 {
             self.propose(Command::Tick);
             let (worker, epoch) = self.caller();
-            self.propose(Command::Claim { worker, epoch, max: 10 });
+            self.propose(Command::claim(worker, epoch, 10));
             self.stretch = 7;
             self.finish_all(worker);
         }

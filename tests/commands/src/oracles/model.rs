@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use stint_checkers::transitions;
 use stint_core::{
-    ActionName, CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId,
-    JobSpec, LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
-    RetryChain, Status, Timestamp, Worker, limits,
+    ActionName, CapacityMap, ClaimScope, Command, DefaultedField, DefaultedFields, Ending, Event,
+    Job, JobId, JobSpec, LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause,
+    Refusal, Reply, RetryChain, Status, Timestamp, Worker, limits,
 };
 
 use self::configuration::Configuration;
@@ -120,8 +120,6 @@ impl Model {
             | Command::SetCheckSecret { .. }
             | Command::ResetTime(_)
             | Command::RedateJobs(_)
-            | Command::ClaimExempt { .. }
-            | Command::ClaimSeries { .. }
             | Command::Backfill(_)
             | Command::Secrets(_)
             | Command::TestNotifier { .. } => {
@@ -143,7 +141,12 @@ impl Model {
             Command::Offer(new) => self.offer(new),
             Command::Confirm { worker, epoch } => self.confirm(*worker, *epoch),
             Command::Heartbeat { worker, epoch } => self.heartbeat(*worker, *epoch),
-            Command::Claim { worker, epoch, max } => self.claim(*worker, *epoch, *max),
+            Command::Claim { worker, epoch, scope } => match scope {
+                ClaimScope::Any { max, lengths } if lengths.is_empty() => {
+                    self.claim(*worker, *epoch, *max)
+                }
+                _ => unreachable!("series and exemptions are not modeled"),
+            },
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
                 self.append(*worker, *epoch, *job, *lease, *first, lines)
             }

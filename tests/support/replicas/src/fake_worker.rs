@@ -44,13 +44,13 @@ impl FakeWorker {
 
     /// Claims the next job, which must be `job`.
     pub async fn claim(self, replica: &Replica, job: JobId) -> LeaseId {
-        propose(replica, Command::Claim { worker: self.id, epoch: self.epoch, max: 1 }).await;
+        propose(replica, Command::claim(self.id, self.epoch, 1)).await;
         lease_of(replica, job)
     }
 
     /// Claims all available jobs, which must include `job`.
     pub async fn claim_all(self, replica: &Replica, job: JobId) -> LeaseId {
-        propose(replica, Command::Claim { worker: self.id, epoch: self.epoch, max: 100 }).await;
+        propose(replica, Command::claim(self.id, self.epoch, 100)).await;
         lease_of(replica, job)
     }
 

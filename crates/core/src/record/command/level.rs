@@ -16,7 +16,7 @@ impl Command {
             Some(Feature::SharedSets)
         } else if matches!(self, Self::NumberChildren { .. }) {
             Some(Feature::NumberedChildren)
-        } else if matches!(self, Self::ClaimSeries { .. }) {
+        } else if matches!(self, Self::Claim { scope, .. } if !scope.lengths().is_empty()) {
             Some(Feature::QuickCalls)
         } else if self.has_encodings() {
             Some(Feature::Encodings)

@@ -7,7 +7,7 @@ use super::reservation::Taken;
 use super::turns::Turns;
 use super::{QueuedJob, WaitingLine, WaitingLines};
 use crate::record::{
-    ActionName, CapacityMap, Exemption, JobId, SENDER_PREFIX, Worker, WorkerId, limits,
+    ActionName, CapacityMap, ClaimScope, Exemption, JobId, SENDER_PREFIX, Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
 use crate::state::run_slots::Selected;
@@ -15,17 +15,17 @@ use crate::state::shares::ClaimShares;
 use crate::state::{Shape, State};
 
 impl State {
-    /// Selects up to `max` jobs for a worker. With `max` of zero it selects only notifications, so that
-    /// alerts still go out when all workers are busy.
-    pub(crate) fn pick(&self, worker: &Worker, max: usize) -> Vec<JobId> {
-        self.pick_with(worker, max, None).0
-    }
-
-    /// Selects the jobs that a busy worker does not hold back.
-    pub(crate) fn pick_exempt(&self, worker: &Worker, exemption: Exemption) -> Vec<JobId> {
-        let max = usize::try_from(exemption.max.min(limits::CLAIM_MAX)).unwrap_or(usize::MAX);
-        self.pick_with(worker, max, Some(ExemptSlots::new(self, worker, exemption.first_runs_max)))
-            .0
+    /// Selects the jobs for a claim. With a `max` of zero it selects only notifications, so that alerts still go out when
+    /// all workers are busy.
+    pub(crate) fn pick(&self, worker: &Worker, scope: &ClaimScope) -> Vec<JobId> {
+        let (max, exempt) = match *scope {
+            ClaimScope::Any { max, .. } => (max, None),
+            ClaimScope::Exempt(Exemption { max, first_runs_max }) => {
+                (max, Some(ExemptSlots::new(self, worker, first_runs_max)))
+            }
+        };
+        let max = usize::try_from(max.min(limits::CLAIM_MAX)).unwrap_or(usize::MAX);
+        self.pick_with(worker, max, exempt).0
     }
 
     /// Returns the selected jobs, and those that have reserved capacity or limits.
@@ -164,13 +164,13 @@ impl State {
     /// Returns the jobs that a claim for `max` jobs would get now.
     pub fn would_get(&self, worker: WorkerId, max: usize) -> Vec<JobId> {
         let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
-        worker.map_or_default(|worker| self.pick(worker, max))
+        worker.map_or_default(|worker| self.pick_with(worker, max, None).0)
     }
 
     /// Returns the jobs that a busy worker's claim would get now.
     pub fn would_get_exempt(&self, worker: WorkerId, exemption: Exemption) -> Vec<JobId> {
         let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
-        worker.map_or_default(|worker| self.pick_exempt(worker, exemption))
+        worker.map_or_default(|worker| self.pick(worker, &ClaimScope::Exempt(exemption)))
     }
 }
 

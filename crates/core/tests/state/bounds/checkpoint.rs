@@ -75,7 +75,7 @@ fn next(number: u64, state: &State) -> Command {
     let running = state.jobs().find(|job| job.status.is_running()).cloned();
     match (number % 6, running) {
         (0, _) => Command::Submit(new_job(FLOOD + number)),
-        (1, _) => Command::Claim { worker, epoch, max: 2 },
+        (1, _) => Command::claim(worker, epoch, 2),
         (2, Some(run)) => {
             let lease = run.lease().expect("the job is running");
             let runs = vec![stint_core::Finished {

@@ -187,7 +187,7 @@ impl Cluster {
 
     /// Claims at most `max` jobs for worker 1.
     pub(crate) fn claim(&mut self, max: u32) -> Vec<Arc<Job>> {
-        let (_, events) = self.ok(Command::Claim { worker: worker(1), epoch: Epoch(1), max });
+        let (_, events) = self.ok(Command::claim(worker(1), Epoch(1), max));
         let claimed = |event| if let Event::Claimed(job) = event { Some(job) } else { None };
         events.into_iter().filter_map(claimed).collect()
     }

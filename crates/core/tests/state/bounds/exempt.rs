@@ -1,6 +1,8 @@
 //! The claims of a busy worker.
 
-use stint_core::{ActionOffer, Command, Epoch, Event, Exemption, JobSpec, NewJob, Registration};
+use stint_core::{
+    ActionOffer, ClaimScope, Command, Epoch, Event, Exemption, JobSpec, NewJob, Registration,
+};
 
 use super::cluster::{Cluster, exit, new_job, registration, worker};
 
@@ -18,8 +20,11 @@ fn with_queue(letters: &str) -> Cluster {
 
 fn claim_exempt(cluster: &mut Cluster, first_runs_max: u32) -> String {
     let exemption = Exemption { max: 100, first_runs_max };
-    let (_, events) =
-        cluster.ok(Command::ClaimExempt { worker: worker(1), epoch: Epoch(1), exemption });
+    let (_, events) = cluster.ok(Command::Claim {
+        worker: worker(1),
+        epoch: Epoch(1),
+        scope: ClaimScope::Exempt(exemption),
+    });
     cluster.check();
     events.iter().filter_map(Event::job).map(|job| job.spec.action.as_str()).collect()
 }

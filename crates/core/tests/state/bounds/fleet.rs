@@ -95,8 +95,7 @@ impl Cluster {
     }
 
     pub(super) fn claim_for(&mut self, number: u64, max: u32) -> Vec<JobId> {
-        let (_, events) =
-            self.ok(Command::Claim { worker: worker(number), epoch: self.epoch(number), max });
+        let (_, events) = self.ok(Command::claim(worker(number), self.epoch(number), max));
         self.check();
         let claimed = events.iter().filter(|event| matches!(event, Event::Claimed(_)));
         claimed.filter_map(|event| Some(event.job()?.id)).collect()

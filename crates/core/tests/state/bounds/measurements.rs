@@ -127,7 +127,7 @@ fn a_new_attempt_starts_without_progress() {
     cluster.ok(Command::Leave { worker: worker(1), epoch: Epoch(1) });
     cluster.ok(Command::Register(registration(2)));
     cluster.ok(Command::Confirm { worker: worker(2), epoch: Epoch(1) });
-    cluster.ok(Command::Claim { worker: worker(2), epoch: Epoch(1), max: 1 });
+    cluster.ok(Command::claim(worker(2), Epoch(1), 1));
     let late = cluster.apply(report(&first, 50, 1)).reply;
     assert!(
         matches!(late, Err(Refusal::StaleEpoch { .. } | Refusal::StaleLease { .. })),

@@ -134,7 +134,7 @@ fn random_step(cluster: &mut Cluster, rng: &mut Rng) -> Vec<Event> {
             cluster.place_action(selector, prefer);
             Command::Tick
         }
-        _ => Command::Claim { worker: worker(by), epoch: cluster.epoch(by), max: 2 },
+        _ => Command::claim(worker(by), cluster.epoch(by), 2),
     };
     cluster.apply(command).events
 }

@@ -63,7 +63,7 @@ fn a_revoked_worker_keeps_jobs_until_its_lease_expires() {
     assert_eq!(cluster.ok(renew).0, Reply::Renewed(vec![Err(no.clone()), Ok(())]));
     let all = [
         cluster.ending(job(1), 0),
-        Command::Claim { worker: worker(1), epoch: Epoch(1), max: 1 },
+        Command::claim(worker(1), Epoch(1), 1),
         Command::Register(cluster.registration_of(1, "", 1)),
         admit(OPEN, 1, 0),
     ];

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionLimits, Command, Epoch, Exit, ExitCause, Incarnation, Job, Level, Limit, PerKey, Profile,
-    Registration, Rule, Status, Timestamp, UniqueUntil,
+    ActionLimits, ClaimScope, Command, Epoch, Exit, ExitCause, Incarnation, Job, Level, Limit,
+    PerKey, Profile, Registration, Rule, Status, Timestamp, UniqueUntil,
 };
 
 use super::cluster::{ACTION, Cluster, amounts, exit, job, needing, registration, worker};
@@ -63,11 +63,10 @@ fn a_worker_gets_the_series_that_it_asks_for_from_a_long_queue() {
             ActionLimits { prefetch: prefetch.map(nonzero), ..limits(8) },
         ))]);
         let lengths = [(ACTION.to_owned(), asked)].into();
-        let (reply, _) = cluster.ok(Command::ClaimSeries {
+        let (reply, _) = cluster.ok(Command::Claim {
             worker: worker(1),
             epoch: Epoch(1),
-            max: 1,
-            lengths,
+            scope: ClaimScope::Any { max: 1, lengths },
         });
         assert_eq!(
             reply,
@@ -138,7 +137,7 @@ fn the_jobs_of_a_lost_series_are_fenced_then_run_alone() {
     );
     cluster.ok(Command::Confirm { worker: worker(1), epoch: Epoch(2) });
     cluster.ok(Command::Cancel { job: job(1) });
-    cluster.ok(Command::Claim { worker: worker(1), epoch: Epoch(2), max: 8 });
+    cluster.ok(Command::claim(worker(1), Epoch(2), 8));
     assert!(cluster.state.jobs().map(summary).eq([(Status::Running, 1), (Status::Waiting, 0)]));
 }
 

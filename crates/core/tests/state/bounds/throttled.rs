@@ -144,7 +144,7 @@ impl Play {
             )
         };
         let (epoch, expected, may_be_held) = first(self);
-        let events = self.apply(Command::Claim { worker, epoch, max });
+        let events = self.apply(Command::claim(worker, epoch, max));
         let claimed: Vec<_> = events.iter().filter_map(Event::job).map(|job| job.id).collect();
         assert!(may_be_held || claimed.first().copied() == expected, "seed {}", self.seed);
         let has_enough = number(claimed.len()) == u64::from(max);

@@ -443,7 +443,7 @@ fn of_worker(
         "claim" => {
             let max = words.named_number("max", 1)?;
             let max = u32::try_from(max).map_err(|error| error.to_string())?;
-            Command::Claim { worker, epoch, max }
+            Command::claim(worker, epoch, max)
         }
         "give-token" => {
             let (job, lease) = run(words, state, names)?;

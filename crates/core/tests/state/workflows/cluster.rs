@@ -321,7 +321,7 @@ impl Cluster {
     /// Claims as many jobs as one claim can, and returns them.
     pub(crate) fn claim(&mut self) -> Vec<Arc<Job>> {
         let known = self.events.len();
-        self.ok(Command::Claim { worker: worker(), epoch: self.epoch, max: u32::MAX });
+        self.ok(Command::claim(worker(), self.epoch, u32::MAX));
         let claimed = |event: &Event| {
             if let Event::Claimed(job) = event { Some(Arc::clone(job)) } else { None }
         };

@@ -12,7 +12,7 @@ fn no_item_starts_after_too_many_failures() {
         let mut cluster = Cluster::with(vec![each]);
         let run = cluster.start(FLOW);
         for code in 0..=max_failures + 1 {
-            cluster.ok(Command::Claim { worker: worker(), epoch: cluster.epoch, max: 1 });
+            cluster.ok(Command::claim(worker(), cluster.epoch, 1));
             let item = cluster.state.jobs().find(|job| job.lease().is_some()).unwrap().id;
             cluster.exit(item, code.try_into().unwrap(), "");
         }

@@ -57,7 +57,7 @@ fn the_first_claim_takes_the_whole_run() {
     let [first, second] = [2, 3].map(|number| add_worker(&mut cluster, number, "other"));
     cluster.start(FLOW);
     for ((worker, epoch), max, count) in [(first, 1, 1), (second, 9, 0), (first, 9, 2)] {
-        assert_eq!(cluster.ok(Command::Claim { worker, epoch, max }), Reply::Claimed { count });
+        assert_eq!(cluster.ok(Command::claim(worker, epoch, max)), Reply::Claimed { count });
     }
 }
 
@@ -70,14 +70,14 @@ fn a_draining_worker_takes_only_steps_in_its_workspaces() {
         declare(&mut cluster, vec![step("a", &[]), step("b", &[])]);
         let (worker, epoch) = add_worker(&mut cluster, 2, "unused");
         let run = cluster.start(FLOW);
-        cluster.ok(Command::Claim { worker, epoch, max: 1 });
+        cluster.ok(Command::claim(worker, epoch, 1));
         cluster.start(FLOW);
         cluster.start("other");
 
         cluster.ok(Command::Drain { worker, limit: Some(Span::from_ms(1_000)) });
         cluster.wait(waited_ms);
 
-        assert_eq!(cluster.ok(Command::Claim { worker, epoch, max: 9 }), Reply::Claimed { count });
+        assert_eq!(cluster.ok(Command::claim(worker, epoch, 9)), Reply::Claimed { count });
         let in_use: Vec<_> =
             cluster.state.workspaces_in_use().map(|(on, run)| (on, run.id)).collect();
         assert_eq!(in_use, [(worker, run)]);

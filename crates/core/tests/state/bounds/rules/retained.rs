@@ -253,7 +253,7 @@ fn random_prunes_keep_the_invariants_and_leave_nothing() {
                     id_sequence: 0,
                     options: None,
                 },
-                24..30 => Command::Claim { worker: worker(1), epoch: Epoch(1), max: 2 },
+                24..30 => Command::claim(worker(1), Epoch(1), 2),
                 _ => {
                     running.map(|job| cluster.finish(&job, exit(rng.one_in(2).into())));
                     cluster.check();

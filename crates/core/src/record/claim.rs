@@ -1,0 +1,41 @@
+//! The jobs that a claim asks for.
+
+use std::collections::BTreeMap;
+
+use crate::record::{Command, Epoch, Exemption, WorkerId};
+
+/// The jobs that a claim asks for, besides notifications.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClaimScope {
+    /// Any jobs that the worker can run.
+    Any {
+        /// The most slots to fill, capped at [`crate::limits::CLAIM_MAX`].
+        max: u32,
+        /// The actions whose jobs are short, each with the longest series to put into one slot.
+        lengths: BTreeMap<String, u32>,
+    },
+    /// Only the jobs that a busy worker does not hold back.
+    Exempt(Exemption),
+}
+
+impl ClaimScope {
+    /// Creates the scope of up to `max` jobs, without asking for series.
+    pub const fn up_to(max: u32) -> Self {
+        Self::Any { max, lengths: BTreeMap::new() }
+    }
+
+    /// Returns the length of the series that it asks for, by action.
+    pub const fn lengths(&self) -> &BTreeMap<String, u32> {
+        match self {
+            Self::Any { lengths, .. } => lengths,
+            Self::Exempt(_) => const { &BTreeMap::new() },
+        }
+    }
+}
+
+impl Command {
+    /// Creates a claim for up to `max` jobs.
+    pub const fn claim(worker: WorkerId, epoch: Epoch, max: u32) -> Self {
+        Self::Claim { worker, epoch, scope: ClaimScope::up_to(max) }
+    }
+}
