@@ -24,6 +24,7 @@ use crate::run::Context;
 
 mod applications;
 mod claim_count;
+mod claim_tracker;
 mod claims;
 mod declared;
 mod disconnect;
@@ -44,7 +45,8 @@ mod short_actions;
 mod stopping;
 mod work;
 
-use claims::{LastClaim, Share};
+use claim_tracker::ClaimTracker;
+use claims::Share;
 use declared::{Declared, Refreshed};
 use disconnect::Disconnects;
 use disk_reserve::{DiskReserve, Reading};
@@ -131,17 +133,13 @@ pub(crate) struct Agent {
 
 /// The unanswered proposals of this epoch.
 #[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "one for each kind of proposal")]
 struct InFlight {
     /// A `Register`, `Confirm` or `Leave` command.
     is_epoch_change: bool,
     renewals: usize,
-    is_claim: bool,
-    /// Whether that claim waits with the leader.
-    is_standing: bool,
+    claim: ClaimTracker,
     /// When the last standing claim was left.
     stood_at: Option<Instant>,
-    last_claim: LastClaim,
     /// Until this time, a claim may accompany results.
     streak_ends_at: Option<Instant>,
     /// Until this time, queued results wait for those of other short runs.

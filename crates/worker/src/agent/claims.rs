@@ -11,14 +11,13 @@
 //!
 //! An idle worker leaves a *standing* claim with the leader, which shares the commit of the next submission.
 
-use std::collections::BTreeMap;
-
 use stint_core::{ClaimScope, Command, Exemption};
 use stint_failpoint::failpoint;
 use stint_worker_api::Want;
 use tokio::time::Instant;
 
 use super::Agent;
+use super::claim_tracker::{ClaimHints, ClaimState, ReceivedWork};
 use super::phase::Phase;
 use super::proposals::{Proposal, ProposalResult};
 use crate::limits::{CLAIM_STREAK_MAX, RESULT_DELAY_MAX, SERIES_RESULT_DELAY_MAX, STANDING_PAUSE};
@@ -29,47 +28,6 @@ pub(super) struct Share {
     pub(super) max: u32,
     /// Whether it consists of the jobs that a busy worker does not hold back.
     pub(super) is_exempt: bool,
-}
-
-/// The progress of the latest claim, and the signs of more work.
-#[derive(Debug, Default)]
-pub(super) struct LastClaim {
-    /// The share that the latest offer named.
-    share: u32,
-    /// The number of jobs that the claim asked for.
-    max: u32,
-    /// The number of jobs in the reply, which can overtake the updates that carry them.
-    granted: u32,
-    received: u32,
-    /// The number of received jobs that need no slot of their own.
-    prefetched: u32,
-    /// The number of received jobs of the actions in `lengths`, except those for which the cluster has refused a series.
-    pub(super) short: u32,
-    /// Whether jobs of the same action were still waiting after the claim.
-    has_backlog: bool,
-    /// Whether that was so after the claim before it.
-    had_backlog: bool,
-    /// Whether the claim asked for exempt jobs.
-    pub(super) is_exempt: bool,
-    /// The series that the claim asked for.
-    pub(super) lengths: BTreeMap<String, u32>,
-}
-
-impl LastClaim {
-    pub(super) fn on_reply(&mut self, granted: u32) {
-        self.granted = granted;
-    }
-
-    pub(super) fn on_job(&mut self, has_backlog: bool, is_prefetched: bool) {
-        self.prefetched += u32::from(is_prefetched);
-        self.received = self.received.saturating_add(1);
-        self.has_backlog |= has_backlog;
-    }
-
-    /// Falls back to offers, because the claim's jobs cannot be counted: its reply or some updates were lost.
-    pub(super) fn forget(&mut self) {
-        *self = Self { received: u32::MAX, ..Self::default() };
-    }
 }
 
 impl Agent {
@@ -98,18 +56,18 @@ impl Agent {
     /// Leaves a standing claim if the worker is idle, and returns whether it did. A remote worker does that once after each
     /// job, so that a thousand idle ones cause no traffic.
     fn stand(&mut self, now: Instant) -> bool {
-        let has_worked = self.in_flight.last_claim.received > 0;
+        let hints = &self.in_flight.claim.hints;
+        let has_worked = hints.work != ReceivedWork::Nothing;
         // A claim that has ended early was ended by an offer, which is on its way.
         let has_expired = self.in_flight.stood_at.is_none_or(|at| now >= at + STANDING_PAUSE);
         let is_useful = self.cluster().host().map_or(has_worked, |host| {
             (has_worked || has_expired) && host.is_leader() && host.disk_hangs_for().is_none()
         });
-        let last = &self.in_flight.last_claim;
-        let is_idle = self.inventory.is_idle() && !last.has_backlog && !self.expects_jobs();
+        let is_idle = self.inventory.is_idle() && !hints.has_backlog && !self.expects_jobs();
         let Some(epoch) = self.phase.epoch().filter(|_| is_useful && is_idle) else { return false };
-        let in_flight = &mut self.in_flight;
-        (in_flight.is_claim, in_flight.is_standing, in_flight.stood_at) = (true, true, Some(now));
-        in_flight.last_claim = LastClaim { share: 1, max: 1, ..LastClaim::default() };
+        let hints = ClaimHints { share: Some(1), unfilled: 1, ..ClaimHints::default() };
+        self.in_flight.claim.begin(ClaimScope::up_to(1), hints, true, now);
+        self.in_flight.stood_at = Some(now);
         self.work_request = Some(Want::Jobs);
         self.propose_standing(epoch, Command::claim(self.me, epoch, 1));
         true
@@ -117,19 +75,23 @@ impl Agent {
 
     /// Returns whether results should wait for the current claim, so that the next claim can accompany them.
     pub(super) fn awaits_claim(&self) -> bool {
-        self.in_flight.last_claim.had_backlog && self.expects_jobs()
+        self.in_flight.claim.hints.had_backlog && self.expects_jobs()
     }
 
     /// Returns whether the last claim may still deliver jobs.
     pub(super) fn expects_jobs(&self) -> bool {
-        let last = &self.in_flight.last_claim;
-        self.in_flight.is_claim || last.received < last.granted
+        self.in_flight.claim.state != ClaimState::Settled
+    }
+
+    /// Stops waiting for the jobs of the last claim, because its reply or some updates were lost.
+    pub(super) fn stop_counting_jobs(&mut self, now: Instant) {
+        self.in_flight.claim.stop_counting(now + self.config.ttl);
     }
 
     /// Returns whether results should wait for other short runs, and records when that wait ends.
     pub(super) fn delays_results(&mut self, now: Instant) -> bool {
-        let last = &self.in_flight.last_claim;
-        let is_limited = last.has_backlog && last.received - last.prefetched < last.max;
+        let hints = &self.in_flight.claim.hints;
+        let is_limited = hints.has_backlog && hints.unfilled > 0;
         let is_within_series = self.is_within_series(now);
         let latest =
             now + if is_within_series { SERIES_RESULT_DELAY_MAX } else { RESULT_DELAY_MAX };
@@ -157,38 +119,35 @@ impl Agent {
         follows_results: bool,
     ) -> Option<impl Future<Output = ProposalResult> + use<>> {
         // An offer can overtake the end of the standing claim.
-        if self.in_flight.is_standing {
+        if let ClaimState::Sent { is_standing: true, .. } = self.in_flight.claim.state {
             return None;
         }
         let offered = self.offered.take();
-        let last = &self.in_flight.last_claim;
         // The free slots are only known once the jobs of the last claim have arrived.
-        if last.received < last.granted {
+        if self.expects_jobs() {
             return None;
         }
-        let share = offered
-            .map(|share| share.max)
-            .or((follows_results && last.has_backlog).then_some(last.share))?;
+        let ClaimHints { share, has_backlog, .. } = self.in_flight.claim.hints;
+        let share = offered.map(|it| it.max).or(share.filter(|_| follows_results && has_backlog))?;
         let max = share.min(self.claimable(now)?);
         if offered.is_none() && max == 0 {
             return None;
         }
-        let (epoch, had_backlog) = (self.phase.epoch()?, last.has_backlog);
-        let exemption = offered.filter(|it| it.is_exempt).and_then(|_| self.exemption(now, share));
-        let is_exempt = exemption.is_some();
-        let lengths = if is_exempt { BTreeMap::new() } else { self.short_actions.lengths(now) };
-        self.in_flight.is_claim = true;
-        self.in_flight.last_claim = LastClaim {
-            share,
-            max,
-            had_backlog,
-            is_exempt,
-            lengths: lengths.clone(),
-            ..LastClaim::default()
+        let epoch = self.phase.epoch()?;
+        let scope = match offered.filter(|it| it.is_exempt).and_then(|_| self.exemption(now, share))
+        {
+            Some(exemption) => ClaimScope::Exempt(exemption),
+            None => ClaimScope::Any { max, lengths: self.short_actions.lengths(now) },
         };
+        let hints = ClaimHints {
+            share: Some(share),
+            unfilled: max,
+            had_backlog: has_backlog,
+            ..ClaimHints::default()
+        };
+        self.in_flight.claim.begin(scope.clone(), hints, false, now);
         // An offer that is on its way would be for the same jobs.
         self.work_request = None;
-        let scope = exemption.map_or(ClaimScope::Any { max, lengths }, ClaimScope::Exempt);
         let command = Command::Claim { worker: self.me, epoch, scope };
         Some(self.proposing(failpoint!("worker::work::claim"), Proposal::Claim, command))
     }
@@ -203,7 +162,7 @@ impl Agent {
     /// Returns the number of free slots, or `None` if the worker may not claim now.
     fn claimable(&self, now: Instant) -> Option<u32> {
         let is_blocked = !matches!(self.phase, Phase::Active(_))
-            || self.in_flight.is_claim
+            || self.in_flight.claim.is_sent()
             || self.paused_until.is_some()
             || self.is_leaving();
         if is_blocked || !self.upgrade.may_claim() || !self.context.lease.is_valid() {
@@ -219,11 +178,11 @@ impl Agent {
 
     /// Returns how many series the cores can take, unless claims are working off other jobs.
     fn series_max(&self, now: Instant) -> Option<u32> {
-        let last = &self.in_flight.last_claim;
+        let hints = &self.in_flight.claim.hints;
         let per_core = self
             .short_actions
             .series_per_core(now)
-            .filter(|_| last.short > 0 || !last.has_backlog)?;
+            .filter(|_| hints.work == ReceivedWork::ShortJobs || !hints.has_backlog)?;
         Some(per_core.saturating_mul(u32::try_from(self.load.admission.cores).ok()?))
     }
 }

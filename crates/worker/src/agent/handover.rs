@@ -173,7 +173,7 @@ impl Agent {
             && self.inventory.is_reported()
             && self.disconnects.is_reported()
             && (outgoing.exits_due.is_none() || self.context.retiring.is_empty())
-            && !self.in_flight.is_claim;
+            && !self.in_flight.claim.is_sent();
         if is_ready && outgoing.ready_at.is_none() {
             outgoing.ready_at = Some(self.context.lease.now());
             self.renewal.at = now;

@@ -28,9 +28,9 @@ pub(super) enum Proposal {
 /// The result of a proposal.
 pub(super) struct ProposalResult {
     /// The epoch in which it was proposed.
-    epoch: Option<Epoch>,
-    proposal: Proposal,
-    result: Result<Result<Reply, Refusal>, Error>,
+    pub(super) epoch: Option<Epoch>,
+    pub(super) proposal: Proposal,
+    pub(super) result: Result<Result<Reply, Refusal>, Error>,
 }
 
 impl Agent {
@@ -105,7 +105,9 @@ impl Agent {
             }
             Proposal::Renew { .. } | Proposal::Reconnect { .. } => self.in_flight.renewals -= 1,
             Proposal::Claim => {
-                (self.in_flight.is_claim, self.in_flight.is_standing) = (false, false);
+                let granted =
+                    if let Ok(Ok(Reply::Claimed { count })) = answer.result { count } else { 0 };
+                self.in_flight.claim.on_answer(granted);
             }
             Proposal::Finish(_) => self.in_flight.is_finish = false,
             Proposal::Offer => {}
@@ -151,11 +153,7 @@ impl Agent {
                 }
             }
             // The claimed jobs arrive as updates.
-            Proposal::Claim => {
-                if let Reply::Claimed { count } = reply {
-                    self.in_flight.last_claim.on_reply(*count);
-                }
-            }
+            Proposal::Claim => {}
             Proposal::Finish(runs) => {
                 self.inventory.forget(&runs);
                 self.disconnects.forget(&runs);
@@ -217,7 +215,7 @@ impl Agent {
             }
             Proposal::Finish(runs) => self.inventory.requeue(runs),
             Proposal::Offer => self.pending_offer.on_result(false),
-            Proposal::Claim => self.in_flight.last_claim.forget(),
+            Proposal::Claim => self.stop_counting_jobs(now),
             Proposal::Register | Proposal::Confirm | Proposal::Leave => {}
         }
         self.paused_until = now.checked_add(self.backoff.take());

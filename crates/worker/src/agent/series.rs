@@ -99,7 +99,7 @@ impl Agent {
             return true;
         }
         let action = self.find_action(&job.spec.action).map(|(action, _)| action);
-        let is_short = self.in_flight.last_claim.lengths.contains_key(job.spec.action.as_str());
+        let is_short = self.in_flight.claim.has_asked_for_series(&job.spec.action);
         let hold = if is_short { SERIES_HOLD_MAX } else { Duration::from(SeriesPlace::HOLD_MAX) };
         let series = self.series.all.entry(first).or_insert_with(|| Series {
             current: first,

@@ -65,7 +65,7 @@ impl Agent {
         let may_propose = !self.in_flight.is_epoch_change && self.paused_until.is_none();
         let is_settled = self.inventory.is_reported()
             && self.runs_to_sweep.is_empty()
-            && !self.in_flight.is_claim;
+            && !self.in_flight.claim.is_sent();
         let Some(stopping) = &mut self.stopping else { return };
         if !is_idle {
             if stopping.runs_end_by <= now {

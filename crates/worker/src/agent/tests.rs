@@ -3,19 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_core::{Epoch, Exit, ExitCause, JobId};
+use stint_core::{Epoch, Exit, ExitCause, JobId, Refusal, Reply, SeriesPlace};
 use stint_guardian::Boottime;
 use stint_guardian::wire::Order;
 use tempfile::TempDir;
 use tokio::sync::watch;
 
+use super::proposals::Proposal;
 use super::*;
 use crate::host::guardian::Program;
 use crate::host::orphans::RunRecords;
-use crate::limits::{DRAIN_GRACE, LEAVE_TIMEOUT, RESULT_DELAY_MAX, SHORT_RUN_MAX};
+use crate::limits::{DRAIN_GRACE, LEAVE_TIMEOUT, RESULT_DELAY_MAX, SERIES_HOLD_MAX, SHORT_RUN_MAX};
 use crate::run::lease::Lease;
 use crate::run::orders::Orders;
-use crate::testing::{link, received_orders, replica};
+use crate::testing::{job, link, received_orders, replica};
 
 const RUN_ID: RunId = RunId { lease: LeaseId(7), job: JobId::from_bytes([7; 16]) };
 const LONG: Duration = Duration::from_mins(10);
@@ -60,15 +61,14 @@ fn end_first_of_two(agent: &mut Agent, took: Duration, has_backlog: bool) -> (In
     let start = Instant::now();
     agent.renewed(Boottime::now());
     agent.load.admission.started_built_in(true, start); // earns a third and a fourth slot
-    agent.offered = Some(Share { max: 4, is_exempt: false });
-    drop(agent.begin_claim(start, false).unwrap());
-    agent.in_flight.is_claim = false;
+    claim(agent, start);
+    agent.in_flight.claim.on_answer(2);
     let [first, second] = [7, 8].map(|lease| {
         let (run_id, task) = (
             RunId { lease: LeaseId(lease), ..RUN_ID },
             agent.runs.spawn(std::future::pending()).id(),
         );
-        agent.in_flight.last_claim.on_job(has_backlog, false);
+        agent.in_flight.claim.on_job("step", has_backlog, false);
         agent.inventory.begin(run_id, watch::channel(Orders::default()).0, task, true, start);
         task
     });
@@ -80,6 +80,50 @@ fn end_run(agent: &mut Agent, task: Id, now: Instant) {
     let run_id = agent.inventory.end(task, now).unwrap().run_id;
     agent.inventory.report(run_id, Exit { cause: ExitCause::Own, code: 0, signal: None });
     agent.report(now);
+}
+
+/// Begins a claim for four jobs, as after an offer.
+fn claim(agent: &mut Agent, now: Instant) {
+    agent.offered = Some(Share { max: 4, is_exempt: false });
+    drop(agent.begin_claim(now, false).unwrap());
+}
+
+fn answer_claim(agent: &mut Agent, result: Result<Result<Reply, Refusal>, Error>) {
+    let epoch = agent.phase.epoch();
+    agent.on_proposal_result(ProposalResult { epoch, proposal: Proposal::Claim, result });
+}
+
+fn lose_reply(agent: &mut Agent) {
+    answer_claim(agent, Err(Error::Unavailable("the leader stopped".to_owned())));
+    agent.paused_until = None;
+}
+
+fn resync(agent: &mut Agent) {
+    agent.on_update(Update::Resync { epoch: Epoch(1), leases: BTreeSet::new() });
+}
+
+/// Delivers a job of the series that starts with lease 1.
+fn deliver(agent: &mut Agent, lease: u64) {
+    let mut job = job("sleep", &[]);
+    let (extra, is_first) = (Arc::make_mut(&mut job).extra_mut(), lease == 1);
+    extra.attempts[0].lease = LeaseId(lease);
+    extra.series =
+        Some(SeriesPlace { first: LeaseId(1), has_slot: is_first, is_prefetched: !is_first });
+    agent.on_update(Update::Claimed {
+        job,
+        is_notification: false,
+        has_backlog: true,
+        has_quick_calls: true,
+        parents: Vec::new(),
+    });
+}
+
+/// Delivers a series whose first job is slow, and returns whether the second one goes back after a short wait.
+fn holds_briefly(agent: &mut Agent) -> bool {
+    deliver(agent, 1);
+    deliver(agent, 2);
+    agent.advance_series(Instant::now() + SERIES_HOLD_MAX);
+    agent.inventory.ended().eq([LeaseId(2)])
 }
 
 async fn handle_run_end(agent: &mut Agent) {
@@ -142,6 +186,71 @@ async fn only_short_runs_of_a_backlog_are_delayed() {
         let Fixture { agent, .. } = &mut fixture().await;
         end_first_of_two(agent, took, has_backlog);
         assert!(agent.in_flight.is_finish, "{took:?}, backlog: {has_backlog}");
+    }
+}
+
+#[tokio::test]
+async fn an_automatic_series_is_always_held_briefly() {
+    let mut held_long = Vec::new();
+    for case in ["reply", "lost reply", "resync", "lost reply, next claim"] {
+        let Fixture { agent, .. } = &mut fixture().await;
+        let now = Instant::now();
+        agent.renewed(Boottime::now());
+        agent.short_actions.record(&"sleep".into(), Duration::from_millis(1), None, now);
+        claim(agent, now);
+        match case {
+            "reply" => answer_claim(agent, Ok(Ok(Reply::Claimed { count: 2 }))),
+            "resync" => resync(agent),
+            _ => lose_reply(agent),
+        }
+        if case.ends_with("next claim") {
+            agent.short_actions = ShortActions::default();
+            claim(agent, now);
+        }
+        if !holds_briefly(agent) {
+            held_long.push(case);
+        }
+    }
+    assert_eq!(held_long, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_series_of_prefetch_is_held_longer() {
+    let Fixture { agent, .. } = &mut fixture().await;
+    agent.renewed(Boottime::now());
+    claim(agent, Instant::now());
+    lose_reply(agent);
+    assert!(!holds_briefly(agent));
+}
+
+#[tokio::test]
+async fn a_claim_ends_when_its_last_job_arrives() {
+    let Fixture { agent, .. } = &mut fixture().await;
+    agent.renewed(Boottime::now());
+    claim(agent, Instant::now());
+    deliver(agent, 1);
+    answer_claim(agent, Ok(Ok(Reply::Claimed { count: 3 })));
+    deliver(agent, 2);
+    assert!(agent.expects_jobs());
+    deliver(agent, 3);
+    assert!(!agent.expects_jobs());
+}
+
+#[tokio::test]
+async fn a_resync_ends_the_wait_for_granted_jobs() {
+    for is_before_reply in [true, false] {
+        let Fixture { agent, .. } = &mut fixture().await;
+        agent.renewed(Boottime::now());
+        claim(agent, Instant::now());
+        if is_before_reply {
+            resync(agent);
+            assert!(agent.expects_jobs(), "the claim may still be committed");
+        }
+        answer_claim(agent, Ok(Ok(Reply::Claimed { count: 3 })));
+        if !is_before_reply {
+            resync(agent);
+        }
+        assert!(!agent.expects_jobs(), "before the reply: {is_before_reply}");
     }
 }
 

@@ -82,10 +82,7 @@ impl Agent {
                 self.context.has_quick_calls = has_quick_calls;
                 if self.accept_claimed(&job) {
                     let is_held = self.hold(&job, is_notification, &parents);
-                    let last = &mut self.in_flight.last_claim;
-                    last.on_job(has_backlog, is_held);
-                    let length = last.lengths.get(job.spec.action.as_str());
-                    last.short += u32::from(length.is_some_and(|length| is_held || *length < 2));
+                    self.in_flight.claim.on_job(&job.spec.action, has_backlog, is_held);
                     if !is_held {
                         self.start_job(&job, is_notification, &parents, None);
                     }
@@ -112,7 +109,7 @@ impl Agent {
     /// Resynchronizes after missed updates. Runs whose lease is not in `granted` are killed.
     fn reconcile(&mut self, epoch: Epoch, granted: &BTreeSet<LeaseId>) {
         (self.work_request, self.offered) = (None, None);
-        self.in_flight.last_claim.forget();
+        self.stop_counting_jobs(Instant::now());
         self.series.end_all(Instant::now());
         self.declared.invalidate();
         if self.phase.epoch() != Some(epoch) {
@@ -249,7 +246,7 @@ impl Agent {
         };
         if has_process {
             self.load.admission.started(run_id.lease, name, Instant::now());
-            if self.in_flight.last_claim.is_exempt {
+            if self.in_flight.claim.is_exempt() {
                 self.load.admission.exempt(run_id.lease);
             }
         } else {
