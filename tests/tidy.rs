@@ -197,7 +197,8 @@ const LIMITED_DEPENDENCIES: &[(&str, &[&str])] = &[
 
 /// The allowed dependencies of `core`. It has no runtime, clock, randomness or files, and no time zone rules,
 /// which differ between machines. `serde_json` only splits the results of steps into fields and items.
-const CORE_DEPENDENCIES: &[&str] = &["derive_more", "hex", "serde_json", "thiserror", "uuid"];
+const CORE_DEPENDENCIES: &[&str] =
+    &["derive_more", "get-size2", "hex", "serde_json", "thiserror", "uuid"];
 
 /// The layered modules of a crate, from the top. Each may import those below it. Unlisted modules only
 /// have to be free of cycles, as in every crate.

@@ -4,7 +4,6 @@ pub(crate) mod applied;
 pub(crate) mod audit_lines;
 pub(crate) mod caller_team;
 pub(crate) mod disk_growth;
-pub(crate) mod event_size;
 pub(crate) mod events;
 pub(crate) mod failed_entry;
 pub(crate) mod missing_output;

@@ -49,6 +49,9 @@
 //! Each module imports only those listed after it. Start with [`Command`], then [`State::apply`] in
 //! `change.rs`, then `change/claim.rs`, `lease.rs`, `finish.rs` and `consequence.rs`.
 
+#[macro_use]
+extern crate get_size2;
+
 mod change;
 mod record;
 mod state;

@@ -38,6 +38,7 @@ pub mod limits;
 mod lines;
 mod maintenance;
 mod members;
+mod memory;
 mod name;
 mod notification;
 mod options;

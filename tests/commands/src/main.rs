@@ -28,6 +28,7 @@
 mod cluster;
 mod coverage;
 mod disk;
+mod event_size;
 mod generator;
 mod kinds;
 #[cfg(debug_assertions)]

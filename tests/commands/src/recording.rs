@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use stint_core::{Budget, Command, Level};
+use stint_core::{Budget, Command, Level, Timestamp};
 use zlib_rs::{DeflateConfig, InflateConfig, ReturnCode};
 
 use crate::cluster::Cluster;
@@ -120,35 +120,64 @@ fn replay_failure(recorded: &Plan, entries: &[u8], level: Level) {
 
 /// Passes each entry of a log to `apply`, and returns the digest that the log expects.
 fn replay(
-    mut log: &[u8],
+    log: &[u8],
     cluster: &mut Cluster,
     apply: impl Fn(&mut Cluster, Command, Budget),
 ) -> Option<String> {
-    while !log.is_empty() {
-        let (line, rest) = split_line(log);
+    for line in lines_of(log) {
+        match line {
+            Line::Entry(at, command, budget) => {
+                cluster.clock = at.as_ms();
+                apply(cluster, command, budget);
+            }
+            Line::Checkpoint => cluster.checkpoint(),
+            Line::Query(seed) => cluster.query(seed),
+            Line::Digest(digest) => return Some(digest.to_owned()),
+        }
+    }
+    None
+}
+
+enum Line<'a> {
+    Entry(Timestamp, Command, Budget),
+    Checkpoint,
+    Query(u64),
+    Digest(&'a str),
+}
+
+/// Returns the entries of a recorded log.
+pub(crate) fn entries_of(path: &Path) -> Vec<(Timestamp, Command, Budget)> {
+    let entry = |line: Line<'_>| match line {
+        Line::Entry(at, command, budget) => Some((at, command, budget)),
+        _ => None,
+    };
+    lines_of(split_line(&read(path)).1).filter_map(entry).collect()
+}
+
+fn lines_of(mut log: &[u8]) -> impl Iterator<Item = Line<'_>> {
+    std::iter::from_fn(move || {
+        let (line, rest) = (!log.is_empty()).then(|| split_line(log))?;
         log = rest;
-        match line.split(' ').collect::<Vec<_>>()[..] {
+        Some(match line.split(' ').collect::<Vec<_>>()[..] {
             ["entry", jobs, bytes, length] => {
                 let (entry, rest) = log.split_at(parse(length));
                 log = rest;
                 let (at, command, _) = stint_codec::decode_audited(entry).expect("a valid entry");
-                cluster.clock = at.as_ms();
-                apply(cluster, command, Budget { jobs: parse(jobs), bytes: parse(bytes) });
+                Line::Entry(at, command, Budget { jobs: parse(jobs), bytes: parse(bytes) })
             }
-            ["checkpoint"] => cluster.checkpoint(),
-            ["query", seed] => cluster.query(parse(seed)),
-            ["digest", digest] => return Some(digest.to_owned()),
+            ["checkpoint"] => Line::Checkpoint,
+            ["query", seed] => Line::Query(parse(seed)),
+            ["digest", digest] => Line::Digest(digest),
             _ => panic!("unknown line: {line}"),
-        }
-    }
-    None
+        })
+    })
 }
 
 pub(crate) fn path_of(directory: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("logs").join(directory)
 }
 
-fn logs_in(directory: &str) -> Vec<PathBuf> {
+pub(crate) fn logs_in(directory: &str) -> Vec<PathBuf> {
     let directory = path_of(directory);
     let files = fs::read_dir(&directory).into_iter().flatten();
     let mut paths: Vec<_> = files.map(|file| file.expect("I/O error").path()).collect();

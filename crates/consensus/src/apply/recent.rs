@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use stint_core::{Event, TeamName, Timestamp, Topic};
 
-use crate::apply::event_size;
 use crate::limits::{
     APPLY_BATCH_MAX, EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_RETAINED_MIN,
 };
@@ -194,7 +193,7 @@ impl Ring {
 
     fn push(&mut self, entry: EntryEvents) {
         let own = size_of::<(EntryEvents, usize)>();
-        let bytes = own + event_size::of_all(&entry.events);
+        let bytes = own + Event::memory_bytes(&entry.events);
         self.bytes += bytes;
         self.entries.push_back((entry, bytes));
         // Always keep the newest entry, or subscribers could never receive a very large batch.

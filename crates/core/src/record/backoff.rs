@@ -4,7 +4,7 @@ use crate::record::limits::BACKOFF_MAX;
 use crate::record::{JobId, Span};
 
 /// The retry delay policy of an action.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct Backoff {
     /// The delay before the first retry.
     pub first: Span,

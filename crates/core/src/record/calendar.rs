@@ -9,7 +9,7 @@ use crate::record::{SetName, Timestamp};
 /// A civil date without a time zone, as the number of days since 1970-01-01.
 ///
 /// This crate knows no time zones. The proposer of a firing supplies its local date ([`crate::Firing::day`]).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, GetSize)]
 pub struct Day(pub i32);
 
 impl Day {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 /// holds while running.
 ///
 /// Clones share their storage, because most jobs of an action have the same map. `None` is the empty map.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, GetSize)]
 pub struct CapacityMap(Option<Arc<BTreeMap<String, u64>>>);
 
 impl CapacityMap {

@@ -56,7 +56,7 @@ pub struct NewCron {
 }
 
 /// A cron in the replicated state.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Cron {
     pub id: CronId,
     /// A cluster-wide sequence number. A cron that replaces another gets a higher one.
@@ -92,7 +92,7 @@ pub struct Cron {
 }
 
 /// A period during which a cron was paused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct Pause {
     /// When it was paused, in log time.
     pub from: Timestamp,

@@ -10,7 +10,7 @@ use crate::record::{Parameters, limits};
 /// The state machine enforces every rule except `pattern`, because replicas of different versions may
 /// interpret a regular expression differently. The gateway checks the pattern before it proposes a job, and
 /// the worker before it starts one.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Declaration {
     /// The operator's description of the parameter.
     pub description: String,
@@ -133,9 +133,10 @@ pub struct Mismatch {
 }
 
 /// The parameter declarations of an action.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Declarations {
     /// The declarations by parameter name.
+    #[get_size(size_fn = super::memory::map_bytes)]
     pub parameters: std::collections::BTreeMap<String, Declaration>,
     /// Whether undeclared parameters are refused.
     pub is_closed: bool,

@@ -116,7 +116,7 @@ impl DeclaredChange {
 }
 
 /// The declared actions that a worker accepts.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct DeclaredOffer {
     /// The revision up to which the worker has seen the declared actions.
     pub number: u64,

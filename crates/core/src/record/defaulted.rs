@@ -28,7 +28,7 @@ impl DefaultedField {
 }
 
 /// A set of defaulted fields, stored in one byte per job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub struct DefaultedFields(u8);
 
 impl DefaultedFields {

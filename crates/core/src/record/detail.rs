@@ -23,7 +23,7 @@ const MARKER: char = '\0';
 const TRUNCATED: u64 = 0;
 
 /// A stored description: a phrase, or text from a command or an earlier feature level. `Display` words it.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Detail(String);
 
 /// A description that is being built. `wording.rs` has its constructors.

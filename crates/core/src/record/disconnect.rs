@@ -42,7 +42,7 @@ pub struct Previous {
 }
 
 /// The claims of a remote worker in its current epoch, to compare with [`Previous::recorded_claims`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub struct Claims {
     /// How many were applied.
     pub applied: u64,

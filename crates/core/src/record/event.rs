@@ -8,7 +8,7 @@ use crate::record::{
 };
 
 /// A change to the state. An event carries the record as it is after the change.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub enum Event {
     /// A job was created.
     Submitted(Arc<Job>),

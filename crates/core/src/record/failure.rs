@@ -12,12 +12,12 @@ use crate::record::{
 };
 
 /// A hash of an error line without its numbers and ids, written as 12 hexadecimal digits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Display, GetSize)]
 #[display("{_0:012x}")]
 pub struct CauseId(pub u64);
 
 /// The latest error of a job. A retry has that of the job before it, until it fails or succeeds itself.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct LastError {
     pub cause: CauseId,
     /// The last error line or, without one, the way in which the job ended.

@@ -29,7 +29,7 @@ pub struct NumberedChild {
 
 /// The child counts of a job, over all its attempts. A child's retry replaces the child and is not counted
 /// again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub struct Children {
     /// The number of children submitted.
     pub total: u32,
@@ -40,7 +40,7 @@ pub struct Children {
 }
 
 /// The pending outcome of a job that is waiting for its children.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub enum Ending {
     /// The process exited with 0. The job becomes `done` if all its children do, and `error` otherwise.
     Success,

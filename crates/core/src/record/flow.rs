@@ -26,7 +26,7 @@ pub use wait::{AwaitedDay, DayWait};
 pub use workspace::{Workspace, WorkspaceLink};
 
 /// The workflow and dependency fields of a job. An independent job has none.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Flow {
     pub role: JobRole,
     /// Its place in a run, if it is a step or an item.
@@ -48,7 +48,7 @@ pub struct Flow {
 }
 
 /// The kind of work that a job represents.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub enum JobRole {
     /// A worker runs its action.
     #[default]
@@ -64,7 +64,7 @@ pub enum JobRole {
 }
 
 /// The place of a job in a run. A retry inherits it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct StepLink {
     /// The nearest run.
     pub run: JobId,
@@ -81,9 +81,10 @@ pub struct StepLink {
 }
 
 /// The progress of a workflow run.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct WorkflowRun {
-    /// The graph at the time of the submission.
+    /// The graph at the time of the submission. Its runs share it, so it does not count as their memory.
+    #[get_size(ignore)]
     pub workflow: Arc<Workflow>,
     /// One record for each step of `workflow`.
     pub steps: Vec<StepRecord>,
@@ -107,7 +108,7 @@ pub struct WorkflowRun {
 }
 
 /// The state of one step of a run.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct StepRecord {
     /// A released step is stored as `Waiting` until it ends. [`crate::State::steps_of`] adds its progress.
     pub state: StepState,
@@ -130,7 +131,7 @@ pub struct StepRecord {
 }
 
 /// The progress of a `for_each` step.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct FanOut {
     /// The items in input order. Before the release it holds only what a resumed run adopts.
     pub items: Items,
@@ -143,7 +144,7 @@ pub struct FanOut {
 }
 
 /// One item of a fan-out.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub struct Item {
     /// Its job or the latest retry, once it has one.
     pub job: Option<JobId>,
@@ -151,7 +152,7 @@ pub struct Item {
 }
 
 /// The number of items of a fan-out, and of those that have finished.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub struct ItemCounts {
     pub total: u32,
     pub succeeded: u32,
@@ -160,7 +161,7 @@ pub struct ItemCounts {
 }
 
 /// The state of an approval step.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Approval {
     pub message: String,
     /// Set at the release, if the step has a timeout.
@@ -169,7 +170,7 @@ pub struct Approval {
 }
 
 /// A person's answer to an approval step.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Decision {
     pub is_approved: bool,
     /// The user's name, or empty if the caller is anonymous.
@@ -189,7 +190,7 @@ pub enum Start {
 }
 
 /// The jobs that a job waits for.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct After {
     /// At most [`limits::PREDECESSORS_MAX`].
     pub jobs: Vec<Predecessor>,
@@ -197,7 +198,7 @@ pub struct After {
 }
 
 /// A job that another one waits for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct Predecessor {
     /// The job, or its latest retry.
     pub job: JobId,
@@ -369,18 +370,6 @@ impl Flow {
     /// Checks whether a job with these fields belongs in a queue while it waits.
     pub(crate) fn is_queued(&self) -> bool {
         !self.is_blocked && matches!(self.role, JobRole::Process | JobRole::WorkflowRun(_))
-    }
-
-    /// Returns the approximate size of its lists in memory, without the workflow that runs share.
-    pub fn bytes(&self) -> usize {
-        let after = self.after.as_ref().map_or(0, |after| size_of_val(after.jobs.as_slice()));
-        let role = match &self.role {
-            JobRole::Process | JobRole::Wait(_) => 0,
-            JobRole::WorkflowRun(run) => size_of_val(run.steps.as_slice()) + run.result_bytes(),
-            JobRole::FanOut(own) => own.bytes(),
-            JobRole::Approval(own) => own.message.len(),
-        };
-        size_of::<Self>() + after + role
     }
 }
 

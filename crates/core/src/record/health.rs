@@ -70,7 +70,7 @@ pub struct Failing {
 }
 
 /// A deadline that triggers a notification when it passes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub enum Alarm {
     /// No deadline is set.
     #[default]

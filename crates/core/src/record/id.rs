@@ -12,9 +12,9 @@ use crate::record::{Timestamp, TokenHash};
 macro_rules! uuids {
     ($($(#[$about:meta])* $name:ident,)*) => {$(
         $(#[$about])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, derive_more::Debug)]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, derive_more::Debug, GetSize)]
         #[debug("{_0}")]
-        pub struct $name(Uuid);
+        pub struct $name(#[get_size(ignore)] Uuid);
 
         impl $name {
             pub const fn from_bytes(bytes: [u8; 16]) -> Self {
@@ -107,7 +107,9 @@ impl FromStr for TokenId {
 }
 
 /// The id of a remote worker, or of a replica and its worker: 48 bits, written as 12 lowercase hex digits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, derive_more::Debug)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, derive_more::Debug, GetSize,
+)]
 #[display("{_0:012x}")]
 #[debug("{_0:012x}")]
 pub struct WorkerId(u64);
@@ -150,12 +152,12 @@ pub enum ParseIdError {
 }
 
 /// One period of a worker from registration to death or shutdown. Later epochs have higher numbers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display, GetSize)]
 pub struct Epoch(pub u64);
 
 /// A cron's sequence number, from a cluster-wide counter. It distinguishes a replaced or recreated cron from
 /// its predecessor.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display, GetSize)]
 pub struct Generation(pub u64);
 
 impl Generation {
@@ -166,14 +168,14 @@ impl Generation {
 
 /// A random number that a worker generates for each registration, so that a duplicate proposal can be
 /// recognized.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, GetSize)]
 pub struct Incarnation(pub u64);
 
 /// The fencing token for one attempt of a job.
 ///
 /// Lease ids come from a cluster-wide counter, so a later lease always has a higher number (Kleppmann, "How
 /// to do distributed locking", 2016).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display, GetSize)]
 pub struct LeaseId(pub u64);
 
 #[cfg(test)]

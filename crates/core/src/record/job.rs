@@ -13,7 +13,7 @@ use crate::record::{
 };
 
 /// The submitter's description of the work to run.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct JobSpec {
     /// The name of the action.
     pub action: ActionName,
@@ -39,7 +39,7 @@ impl JobSpec {
 ///
 /// Every replica may hold hundreds of thousands of queued jobs. Fields that most of them do not use are in
 /// [`JobExtra`], which is allocated on demand.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Job {
     pub id: JobId,
     /// The job that this one retries, or its own id if it is not a retry.
@@ -71,7 +71,7 @@ pub struct Job {
 }
 
 /// The fields that a plain queued job does not need.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct JobExtra {
     /// The current or last worker. `None` before the first claim.
@@ -140,7 +140,7 @@ pub struct JobExtra {
 }
 
 /// A summary of the earlier jobs in a retry chain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct RetryChain {
     /// The first job of the chain.
     pub first: JobId,
@@ -188,7 +188,7 @@ impl JobExtra {
 }
 
 /// A [`JobExtra`] that is allocated on the first write.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, GetSize)]
 pub struct LazyExtra(Option<Box<JobExtra>>);
 
 impl LazyExtra {
@@ -220,7 +220,7 @@ impl Borrow<JobExtra> for LazyExtra {
 }
 
 /// The cron and tick that created a job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct CronLink {
     /// The cron, which may have been replaced or deleted since.
     pub id: CronId,
@@ -229,7 +229,7 @@ pub struct CronLink {
 }
 
 /// One run of a job under one lease.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Attempt {
     /// The attempt number, from 1.
     pub number: u32,
@@ -250,7 +250,7 @@ pub struct Attempt {
 }
 
 /// The outcome of an attempt.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub enum AttemptEnd {
     /// The process exited with this code.
     Exited(i32),

@@ -73,7 +73,7 @@ impl Feature {
 }
 
 /// A feature level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Display, GetSize)]
 pub struct Level(u32);
 
 impl Level {

@@ -1,7 +1,7 @@
 //! A line of output.
 
 /// The source of an output line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub enum Stream {
     /// Standard output.
     Out,
@@ -12,7 +12,7 @@ pub enum Stream {
 }
 
 /// One line of output, without its line terminator.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Line {
     pub stream: Stream,
     /// The text. The worker has escaped any invalid UTF-8.
@@ -32,7 +32,7 @@ pub struct NewLines {
 }
 
 /// Lines that are appended together.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub enum LineBatch {
     Plain(Vec<Line>),
     Compressed(OutputChunk),
@@ -40,7 +40,7 @@ pub enum LineBatch {
 
 /// Lines that a worker has compressed. Applying an entry never reads `data`, so a corrupt chunk affects only the
 /// readers of its own lines.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct OutputChunk {
     pub line_count: u32,
     /// The total length of the lines' text.

@@ -11,7 +11,7 @@ use derive_more::{AsRef, Deref, Display, From, Into};
 macro_rules! names {
     ($($(#[$about:meta])* $name:ident,)*) => {$(
         $(#[$about])*
-        #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, GetSize)]
         #[derive(AsRef, derive_more::Debug, Deref, Display, From, Into)]
         #[as_ref(str)]
         #[debug("{_0:?}")]

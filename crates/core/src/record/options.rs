@@ -4,7 +4,7 @@ use crate::record::{ActionName, CapacityMap, JobSpec, Parameters, Timeout};
 
 /// The options of a job. One that a submission or schedule leaves unset comes from the action's
 /// [`defaults`](crate::ActionOffer::defaults).
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct JobOptions {
     /// The worker capacity that the job needs.
     pub capacity_map: Option<CapacityMap>,

@@ -8,7 +8,7 @@ use crate::record::bounds::count;
 use crate::record::limits;
 
 /// A job's parameters, sorted by name. A value can have an *encoding*, in which a client library says how to read it.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Parameters(Box<[Entry]>);
 
 impl Parameters {
@@ -99,7 +99,7 @@ impl Parameters {
 }
 
 /// One of the [`Parameters`].
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct Entry {
     name: Box<str>,
     value: Box<str>,
@@ -158,7 +158,7 @@ impl fmt::Debug for Parameters {
 }
 
 /// A sorted set of names.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Names(Box<[Box<str>]>);
 
 impl Names {

@@ -9,7 +9,7 @@ use crate::record::{Selector, Worker, WorkerId};
 
 /// The placement constraints of an action or job. A worker must match both selectors, and the job's
 /// preference overrides the action's.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, GetSize)]
 pub struct Placement {
     /// The `where` condition on worker labels.
     pub selector: Option<Selector>,
@@ -51,7 +51,7 @@ impl Placement {
 named_enum! {
     /// A strategy for choosing among eligible workers. It applies for [`crate::limits::RESERVATION_TIME`] after a job
     /// is due.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, GetSize)]
     pub enum Prefer {
         /// Prefer the worker with the fewest runs.
         Spread = "spread",

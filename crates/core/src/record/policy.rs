@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::record::{Job, Placement, Span, Status, Timestamp, WorkerId, limits};
 
 /// The queueing options of a job. Its retries inherit them.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Policy {
     pub priority: Priority,
     /// At most one live job of the action may hold this key.
@@ -25,7 +25,7 @@ impl Policy {
 }
 
 /// The moment at which a job releases its unique key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub enum UniqueUntil {
     /// The end of its last retry.
     #[default]
@@ -52,7 +52,7 @@ impl Job {
 ///
 /// A job's position is therefore fixed when it is created. Starvation is impossible, because a job can only
 /// be overtaken by jobs that are due at most [`limits::PRIORITY_SPAN`] later.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct Priority(u8);
 
 impl Priority {

@@ -140,7 +140,7 @@ named_enum! {
 }
 
 /// A team's use of a reserve on one worker.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct ReserveUse {
     pub team: TeamName,
     /// The name of a [`TeamReserve`]. It is text so that a newer worker can report others.

@@ -5,7 +5,7 @@ use thiserror::Error;
 use crate::record::{Labels, Timestamp, TokenHash, WorkerId, limits};
 
 /// The identity of a remote worker.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct RemoteIdentity {
     /// The hash of its secret, which authorizes only this worker's own requests.
     pub token: TokenHash,

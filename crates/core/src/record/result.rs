@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// The result of a run. For a failed run, an inline result is the error message.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub enum JobResult {
     /// The result itself, at most [`crate::limits::RESULT_BYTES_MAX`].
     Inline(Arc<str>),

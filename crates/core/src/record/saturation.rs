@@ -16,7 +16,7 @@ pub const SATURATION_TTL: Span = Span::from_ms(15_000);
 pub const SATURATED_ACTIONS_MAX: usize = 64;
 
 /// The reason why a worker takes no more jobs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display, GetSize)]
 pub enum Bottleneck {
     /// Its runs or other processes keep the CPUs busy.
     #[display("busy CPUs")]
@@ -33,7 +33,7 @@ pub enum Bottleneck {
 }
 
 /// A saturated worker's report.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Saturation {
     pub bottleneck: Bottleneck,
     /// Actions whose runs need more memory than the worker has left. Its claims skip them, so that
@@ -42,7 +42,7 @@ pub struct Saturation {
 }
 
 /// A report in the replicated state.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Saturated {
     /// The latest report.
     pub report: Saturation,

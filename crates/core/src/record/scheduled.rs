@@ -10,7 +10,7 @@ mod format;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The moment that a job runs for. Retries, children and steps inherit it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct ScheduledTime {
     /// The tick, without jitter.
     pub at: Timestamp,

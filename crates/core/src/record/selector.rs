@@ -16,12 +16,12 @@ pub use parse::ParseSelectorError;
 /// A condition on worker labels. It is displayed and compared by its source text.
 ///
 /// `gpu` matches if the label exists, with any value. `zone != us` also matches if there is no `zone` label.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Display, derive_more::Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Display, derive_more::Debug, GetSize)]
 #[display("{}", self.text())]
 #[debug("{:?}", self.text())]
 pub struct Selector(Arc<(Box<str>, Condition)>);
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 enum Condition {
     Has(String),
     Is(String, String),

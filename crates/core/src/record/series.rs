@@ -3,7 +3,7 @@
 use crate::record::{CapacityMap, Job, LeaseId, Span};
 
 /// A leased job's place in its series.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct SeriesPlace {
     /// The lease of the first job, which identifies the series.
     pub first: LeaseId,

@@ -3,7 +3,7 @@
 use crate::record::{NewCron, Span, Timeout, limits};
 
 /// The settings of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Settings {
     pub job_history_compaction_enabled: bool,
     /// The most jobs to keep in history. `None` means no limit.

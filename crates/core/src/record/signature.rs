@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::record::Job;
 
 /// The parameters that a worker's code accepts for one action of an application.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Signature {
     pub required: BTreeSet<String>,
     pub optional: BTreeSet<String>,

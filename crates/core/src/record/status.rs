@@ -2,7 +2,7 @@
 
 named_enum! {
     /// The lifecycle stage of a job. [`Status::name`] gives its name in the v0 API.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, GetSize)]
     pub enum Status {
         /// Unclaimed, waiting to be picked up by a worker.
         Waiting = "waiting",

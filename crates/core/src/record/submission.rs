@@ -20,7 +20,7 @@ pub struct NewJobExtra {
 }
 
 /// The W3C trace context that a job's process continues.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct TraceContext {
     /// The value of `traceparent`.
     pub parent: String,

@@ -51,7 +51,7 @@ impl Worker {
 }
 
 /// The rights of a token beyond its role in the whole cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Grants {
     /// Its role in each team.
     pub teams: BTreeMap<TeamName, Role>,

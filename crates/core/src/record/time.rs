@@ -10,7 +10,7 @@ use thiserror::Error;
 /// A point in log time, in milliseconds since the Unix epoch.
 ///
 /// The leader stamps it on each entry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, GetSize)]
 pub struct Timestamp(u64);
 
 impl Timestamp {
@@ -43,7 +43,7 @@ impl Timestamp {
 }
 
 /// A length of time in milliseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, GetSize)]
 pub struct Span(u64);
 
 impl Span {
@@ -96,11 +96,11 @@ impl fmt::Display for Span {
 /// The text is kept because the v0 API returns it verbatim. Days and weeks are converted to hours, because
 /// clients parse the text with Go's grammar, which has no larger unit. Clones share their storage, since many
 /// jobs get the same value from their action.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Display)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Display, GetSize)]
 #[display("{}", self.text())]
 pub struct Timeout(Arc<Written>);
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 struct Written {
     text: Box<str>,
     span: Span,

@@ -13,7 +13,7 @@ pub const RUN_TOKEN_PREFIX: &str = "stint_job_";
 
 named_enum! {
     /// The permissions of a token. Each role includes those before it.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, GetSize)]
     pub enum Role {
         /// Has read-only access.
         Viewer = "viewer",
@@ -28,7 +28,7 @@ named_enum! {
 /// would add nothing.
 ///
 /// `Debug` omits the hash, to keep it out of logs.
-#[derive(Clone, Copy, PartialEq, Eq, derive_more::Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, derive_more::Debug, GetSize)]
 #[debug("TokenHash")]
 pub struct TokenHash(pub [u8; 32]);
 
@@ -50,7 +50,7 @@ pub struct NewToken {
 }
 
 /// A token in the replicated state. The secret itself is not stored.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Token {
     pub id: TokenId,
     pub user: String,

@@ -3,7 +3,7 @@
 use crate::record::Timestamp;
 
 /// The resources that the processes of one attempt used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub struct Usage {
     /// User and system CPU time, in microseconds.
     pub cpu_us: u64,
@@ -15,7 +15,7 @@ pub struct Usage {
 }
 
 /// A job's own report of its progress.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Progress {
     /// From 0 to 100, or `None` if the job reported only a message.
     pub percent: Option<u32>,
@@ -26,7 +26,7 @@ pub struct Progress {
 }
 
 /// A progress report and the time at which it was committed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct ReportedProgress {
     pub progress: Progress,
     pub at: Timestamp,

@@ -11,7 +11,7 @@ use crate::record::{
 
 named_enum! {
     /// The liveness of a worker.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
     pub enum WorkerStatus {
         /// It renews its lease.
         Running = "running",
@@ -24,7 +24,7 @@ named_enum! {
 
 named_enum! {
     /// The result of the test with which a starting worker proves that it can kill a job's stray process.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
     pub enum Fencing {
         /// The worker has reported none.
         #[default]
@@ -38,7 +38,7 @@ named_enum! {
 }
 
 /// A worker in the replicated state.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Worker {
     /// The id of its replica, or the id that it joined with as a remote worker.
     pub id: WorkerId,
@@ -52,6 +52,7 @@ pub struct Worker {
     pub is_confirmed: bool,
     /// The actions that it offers. Shared, because they make up most of the record and each event holds a
     /// copy.
+    #[get_size(size_fn = super::memory::map_bytes)]
     pub actions: Arc<BTreeMap<ActionName, ActionOffer>>,
     /// The declared actions that it accepts, or `None` if it accepts none.
     pub declared: Option<DeclaredOffer>,
@@ -87,7 +88,7 @@ pub struct Worker {
 }
 
 /// The information that a worker reports in addition to its actions and capacity.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Profile {
     /// The labels from its own configuration.
     pub labels: Labels,
@@ -112,7 +113,7 @@ pub struct Profile {
 }
 
 /// The drain state of a worker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct Draining {
     pub since: Timestamp,
     /// The time at which its remaining runs are stopped. `None` lets them finish.

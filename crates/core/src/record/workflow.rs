@@ -26,7 +26,7 @@ pub use template::Template;
 pub(crate) use template::{BoundTemplate, Scope};
 
 /// A valid graph of steps.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct Workflow {
     steps: Vec<Step>,
     /// The edges of each step, derived from `steps`.
@@ -35,7 +35,7 @@ pub struct Workflow {
     frees_workspace: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, GetSize)]
 struct Links {
     predecessors: Vec<usize>,
     /// Whether a template reads the step's result.
@@ -47,7 +47,7 @@ struct Links {
 }
 
 /// One step of a workflow.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct Step {
     pub name: String,
     pub kind: StepKind,
@@ -65,7 +65,7 @@ pub struct Step {
 }
 
 /// The work that a step does.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub enum StepKind {
     /// It runs another action, which may be a workflow.
     Action,
@@ -91,7 +91,7 @@ pub enum StepKind {
 
 named_enum! {
     /// The condition on its predecessors under which a job runs.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, GetSize)]
     pub enum When {
         /// All of them succeeded.
         #[default]
@@ -106,7 +106,7 @@ named_enum! {
 }
 
 /// The ticks of the other action that a `wait_for` step needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, GetSize)]
 pub enum WaitBy {
     /// Those on the run's date.
     #[default]
@@ -116,7 +116,7 @@ pub enum WaitBy {
 }
 
 /// The settings of a step that runs one job for each item of a list.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct ForEach {
     /// The list, which must expand to a JSON array.
     pub items: Template,

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use stint_core::{ActionName, Event, State, TEAMS_MAX, TeamName};
 
 use super::{EntryEvents, Position, public};
-use crate::apply::event_size;
 use crate::limits::TEAM_EVENTS_BYTES;
 
 /// An eviction frees one in this many of a team's bytes, so that few entries have to search for the largest team.
@@ -61,7 +60,7 @@ impl TeamPart {
                 let empty = Self { position, events: Vec::new(), bytes: size_of::<Self>() };
                 let part = all.entry(team.clone()).or_insert(empty);
                 part.bytes +=
-                    *bytes.get_or_insert_with(|| event_size::of_all(std::slice::from_ref(event)));
+                    *bytes.get_or_insert_with(|| Event::memory_bytes(std::slice::from_ref(event)));
                 part.events.push((number, event.clone()));
             }
         }

@@ -173,7 +173,7 @@ fn a_workers_event_size_grows_with_its_registration() {
         };
         let at = Timestamp::from_ms(1_000);
         let outcome = State::default().apply(at, Command::Register(registration));
-        event_size::of_all(&outcome.events)
+        Event::memory_bytes(&outcome.events)
     };
     assert!(bytes(50) >= bytes(0) + 50 * "capacity 0".len());
 }

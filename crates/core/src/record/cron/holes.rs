@@ -5,14 +5,14 @@
 use crate::record::{Timestamp, limits};
 
 /// The time after `after`, up to and including `until`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct TimeRange {
     pub after: Timestamp,
     pub until: Timestamp,
 }
 
 /// The holes of one cron. Empty below feature level 8.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Holes {
     /// At most [`limits::HOLES_MAX`] separate ranges, oldest first. After an overflow, the oldest includes covered time.
     pub all: Vec<TimeRange>,

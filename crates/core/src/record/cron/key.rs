@@ -9,7 +9,7 @@ use crate::record::{ActionName, ScheduleName, limits};
 ///
 /// An action can have one unnamed cron, which is the only one that clients without name support see. It sorts
 /// before the named ones.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, GetSize)]
 pub struct CronKey {
     pub action: ActionName,
     /// `None` for the unnamed cron.

@@ -10,7 +10,7 @@ use crate::record::{
 };
 
 /// The periods of one cron. Empty below feature level 7.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Periods {
     /// At most [`limits::PERIODS_MAX`] periods that do not overlap, oldest first.
     pub all: Vec<TickPeriod>,
@@ -22,7 +22,7 @@ pub struct Periods {
 }
 
 /// The time that one job covered, or several consecutive ones that succeeded or are unfinished.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct TickPeriod {
     /// The last millisecond before the period.
     pub after: Timestamp,
@@ -39,7 +39,7 @@ pub struct TickPeriod {
 
 /// The outcome of the latest job for a period. A full record drops the earlier variants first, because repeating such a
 /// period does less harm.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub enum PeriodOutcome {
     Canceled,
     Failed,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::record::{Feature, Level, Span, Timeout, Timestamp, limits};
 
 /// The time that a cron's jobs have to cover. The leader derives it from the declarations, and states it with each firing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub enum CronKind {
     /// One job stands for all time that is not covered yet.
     Latest,
@@ -18,7 +18,7 @@ pub enum CronKind {
 named_enum! {
     /// The policy for missed ticks. A tick is missed if it could not be processed within its window, or if the
     /// cron was paused. Ticks within the window always fire.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, GetSize)]
     pub enum Missed {
         /// Skip all missed ticks.
         Skip = "skip",
@@ -34,7 +34,7 @@ named_enum! {
 
 named_enum! {
     /// The policy for a tick while an earlier job of the cron is unfinished.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, GetSize)]
     pub enum Overlap {
         /// Create the job anyway.
         Allow = "allow",
@@ -52,7 +52,7 @@ named_enum! {
 
 named_enum! {
     /// The direction in which a tick moves if the calendars exclude its day.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
     pub enum Shift {
         Next = "next",
         Previous = "previous",
@@ -60,7 +60,7 @@ named_enum! {
 }
 
 /// The options of a cron, other than its job and schedule.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct CronPolicy {
     pub missed: Missed,
     /// How late a tick may be before it is missed. `None` means [`limits::WINDOW_DEFAULT`].

@@ -9,7 +9,7 @@ use crate::record::{
 };
 
 /// The outcome of one tick, or of consecutive ticks that were skipped for the same reason.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct TickRecord {
     /// The first tick.
     pub first: Timestamp,
@@ -24,7 +24,7 @@ pub struct TickRecord {
 }
 
 /// The outcome of a tick.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub enum TickOutcome {
     /// The tick created this job.
     Fired(JobId),
@@ -39,7 +39,7 @@ impl TickOutcome {
 }
 
 /// The details of a skipped tick.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct Skip {
     pub reason: SkipReason,
     /// The unfinished job that blocked the tick, or the tick's own job that has expired.
@@ -48,7 +48,7 @@ pub struct Skip {
 
 named_enum! {
     /// The reason why a tick created no job.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, GetSize)]
     pub enum SkipReason {
         /// The tick was not processed within its window, and the `missed` policy does not catch up on it.
         Missed = "missed",
@@ -160,7 +160,7 @@ impl fmt::Display for Skip {
 }
 
 /// The number of ticks by outcome since the cron was created.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct TickCounts {
     pub fired: u64,
     pub skipped: BTreeMap<SkipReason, u64>,
@@ -179,7 +179,7 @@ impl TickCounts {
 }
 
 /// The processed ticks of one cron.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct TickHistory {
     /// The latest [`limits::TICK_RECORDS_KEPT`] records, oldest first.
     pub records: VecDeque<TickRecord>,
@@ -240,7 +240,7 @@ impl TickHistory {
 }
 
 /// The payload of the event that reports fired or skipped ticks.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct Ticked {
     /// The id of the cron.
     pub id: CronId,

@@ -10,7 +10,7 @@ use crate::record::{
 };
 
 /// The part of a [`crate::StepLink`] that is empty below feature level 7.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct StepContext {
     /// The [`Job::first_run`] of its run, unless that is the run itself.
     pub first_run: Option<JobId>,
@@ -24,7 +24,7 @@ pub struct StepContext {
 }
 
 /// The declarations that the parameters of a step belong to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct StepVersion {
     /// The [`crate::DeclaredAction::number`] of its action.
     pub action: u64,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::record::Item;
 
 /// The items of a fan-out, in input order.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Items {
     /// The items up to the last one that differs from the default.
     known: Vec<Item>,
@@ -61,7 +61,7 @@ impl FromIterator<Item> for Items {
 }
 
 /// The index and JSON text of each item that has no job yet.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, GetSize)]
 pub struct PendingItems {
     texts: Arc<str>,
     entries: Arc<[Entry]>,
@@ -69,7 +69,7 @@ pub struct PendingItems {
     removed: usize,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, GetSize)]
 struct Entry {
     index: u32,
     /// The start of its text, which ends where the next one starts.

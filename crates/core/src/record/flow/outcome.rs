@@ -3,7 +3,7 @@
 use crate::record::{Detail, Job, JobId, Level, OldRule, Status, StepRecord, When};
 
 /// The outcome of a finished job, as its dependants see it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub enum Conclusion {
     Succeeded,
     /// It failed or was canceled, or it did not run because of an earlier failure.
@@ -14,7 +14,7 @@ pub enum Conclusion {
 
 named_enum! {
     /// The stage of a step.
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
     pub enum StepState {
         /// It waits for its predecessors.
         Blocked = "blocked",
@@ -31,7 +31,7 @@ named_enum! {
 }
 
 /// The reason why a job ended, where its status and attempts do not say.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct EndReason {
     pub kind: EndKind,
     /// A description for people, such as `step "load" failed: exit code 3`.
@@ -40,7 +40,7 @@ pub struct EndReason {
 
 named_enum! {
     /// The kind of an [`EndReason`].
-    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
     pub enum EndKind {
         /// It did not run, because a predecessor failed.
         UpstreamFailed = "upstream_failed",
@@ -69,7 +69,7 @@ named_enum! {
 }
 
 /// The failure that a run or fan-out reports.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct StepFailure {
     /// The path of the step, such as `load`, `inner/load` or `export[17]`.
     pub step: String,

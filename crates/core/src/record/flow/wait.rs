@@ -3,7 +3,7 @@
 use crate::record::{ActionName, Day, Job, JobRole, ScheduledTime, Status, TimeRange, Timestamp};
 
 /// The state of a `wait_for` step.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, GetSize)]
 pub struct DayWait {
     pub awaited: AwaitedDay,
     /// Set at the release.
@@ -11,7 +11,7 @@ pub struct DayWait {
 }
 
 /// The work that a `wait_for` step needs.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct AwaitedDay {
     pub action: ActionName,
     /// The scheduled date.

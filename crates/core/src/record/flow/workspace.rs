@@ -3,7 +3,7 @@
 use crate::record::{Job, JobId, WorkerId};
 
 /// The workspace of a run. A resumed run takes it over.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, GetSize)]
 pub struct Workspace {
     /// The worker that claimed the first step.
     pub worker: Option<WorkerId>,
@@ -14,7 +14,7 @@ pub struct Workspace {
 }
 
 /// The reference from a step to its workspace.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
 pub struct WorkspaceLink {
     /// The outermost run around the step that has a [`Workspace`].
     pub owner: JobId,

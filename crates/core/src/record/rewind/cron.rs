@@ -23,7 +23,7 @@ pub struct CronReset {
 }
 
 /// All ticks from `first` to `last`, inclusive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct TickRange {
     pub first: Timestamp,
     pub last: Timestamp,

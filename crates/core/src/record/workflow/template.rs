@@ -10,13 +10,13 @@ use crate::record::{Level, OldRule, Parameters, Phrase, ScheduledTime, WorkflowR
 /// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
 /// `{scheduled:time}`, and `{NAME}` for a parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so
 /// JSON needs no escaping. A result may end with `|default=TEXT`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 pub struct Template {
     text: String,
     parts: Vec<Part>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, GetSize)]
 enum Part {
     Text(String),
     Parameter(String),
