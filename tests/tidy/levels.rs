@@ -1,6 +1,6 @@
 //! Checks that the feature levels up to the floor matter only where old entries are replayed.
 
-use stint_core::{Feature, Level};
+use stint_core::Level;
 
 use crate::{CRATES, read, source_dir, sources};
 
@@ -37,6 +37,18 @@ fn every_feature_is_above_the_floor() {
     let code = read(&source_dir("core").join("record/level.rs"));
     let levels = code.split("=> Level(").skip(1).filter_map(|rest| rest.split_once(')'));
     let levels: Vec<_> = levels.map(|(number, _)| Level::new(number.parse().unwrap())).collect();
-    assert!(levels.contains(&Feature::DedicatedWorkers.level()), "the levels were not found");
+    assert_eq!(levels.contains(&Level::NEWEST), Level::NEWEST > Level::FLOOR, "{levels:?}");
     assert!(levels.iter().all(|level| *level > Level::FLOOR), "make it an `OldRule`, or delete it");
+}
+
+#[test]
+fn only_replay_describes_the_earlier_levels() {
+    for (name, code) in product_files().filter(|(name, _)| !name.starts_with("core/record/replay"))
+    {
+        let phrases = ["below level ", "below feature level ", "before feature level "];
+        let code = code.to_lowercase();
+        let mut rests = phrases.iter().flat_map(|phrase| code.split(phrase).skip(1));
+        let has_number = rests.any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+        assert!(!has_number, "{name}: describe it at its `OldRule` in core/record/replay.rs");
+    }
 }

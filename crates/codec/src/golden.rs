@@ -234,7 +234,7 @@ fn each_scope_of_a_claim_has_its_own_message() {
     let exempt = ClaimScope::Exempt(Exemption { max: 2, first_runs_max: 1 });
     for (scope, expected) in [
         (ClaimScope::up_to(2), "08015206080510031802"),
-        (series, "0801e2580d08051003180222050a01611009d80a09"),
+        (series, "0801e2580d08051003180222050a01611009"),
         (exempt, "0801ca3b0a080510031a0408021001"),
     ] {
         let claim = Command::Claim { worker, epoch: Epoch(3), scope };

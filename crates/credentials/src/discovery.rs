@@ -73,7 +73,7 @@ pub struct Application {
 pub struct Enrolled {
     /// The new replica's certificate, in PEM. `None` if it has already used the invitation.
     pub certificate: Option<String>,
-    /// The authorities between replicas, in PEM. Older releases send them only with a certificate.
+    /// The authorities between replicas, in PEM.
     pub authorities: String,
     /// The ID and peer address of each member.
     pub peers: Vec<(u64, String)>,

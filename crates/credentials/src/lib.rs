@@ -15,7 +15,7 @@ pub use discovery::{
     Application, Discovered, Enrolled, Error, cause, discover, discover_by_secret, reason,
 };
 pub use invitation::Invitation;
-pub use limits::{DISCOVERY_TIMEOUT, SIGN_IN_TIMEOUT};
+pub use limits::SIGN_IN_TIMEOUT;
 pub use proof::{is_challenge, prove_authorities};
 pub use report::{MatchedRule, ReportedClaims, SignInReport};
 pub use terminal::{SIGN_IN_METHODS_PATH, TerminalKey};

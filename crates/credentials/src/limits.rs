@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The timeout for fetching the authorities from one replica, which takes up to two handshakes.
-pub const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout for a new replica's enrollment, which includes a read barrier and the test connections to it.
 pub(crate) const ENROLL_TIMEOUT: Duration = Duration::from_secs(20);

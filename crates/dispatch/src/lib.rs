@@ -12,7 +12,7 @@ mod replica;
 mod wire;
 
 pub use proofs::{SecretFiles, ticket};
-pub use remote::{Credential, Route, Tls, connect, join, join_with, refresh_authorities};
+pub use remote::{Credential, Route, Tls, connect, join, join_with};
 pub use replica::Dispatcher;
 pub use replica::enrollment::probe;
 pub use wire::Identity;

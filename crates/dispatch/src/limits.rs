@@ -125,13 +125,11 @@ pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two connection attempts to that address.
 pub(crate) const PROBE_RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// The bounds of a worker's pause between two refreshes of the authorities. Each costs a handshake. Unless its
-/// replica announces changes, a worker trusts a replaced authority until the next one.
-pub(crate) const AUTHORITY_REFRESH_MIN: Duration = Duration::from_secs(10);
+/// The longest pause between two requests of a worker of 0.4.0 for the authorities. Each costs a handshake.
 pub(crate) const AUTHORITY_REFRESH_MAX: Duration = Duration::from_mins(10);
 
 /// The major and minor version of the first release that supports the lowest feature level at which a cluster serves.
-pub(crate) const WORKER_VERSION_MIN: (u32, u32) = (0, 3);
+pub(crate) const WORKER_VERSION_MIN: (u32, u32) = (0, 4);
 
 /// The refused invitations that a replica logs in an hour. Anyone who has a used one can send it with any number of IDs.
 pub(crate) const REFUSED_INVITATIONS_PER_HOUR: usize = 60;

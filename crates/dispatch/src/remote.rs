@@ -24,7 +24,7 @@ use crate::limits::{
 };
 use crate::wire::{self, Identity};
 
-pub use route::{Route, Tls, refresh_authorities};
+pub use route::{Route, Tls};
 use stream::{Connection, PendingCall};
 
 /// A worker's right to join.
@@ -70,7 +70,8 @@ pub async fn join_with(
         },
     );
     let (_, answer) = joining.await?;
-    Ok(answer.into_inner().cluster.try_into().unwrap_or(identity.cluster))
+    let cluster = answer.into_inner().cluster.try_into();
+    cluster.map_err(|_| Error::Unavailable("the replica sent an invalid cluster id".to_owned()))
 }
 
 /// Connects a remote worker that has joined. The link finds a replica, and fails over to another until it is

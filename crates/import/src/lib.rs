@@ -14,7 +14,6 @@
 //!
 //! This crate does no I/O. The entry point is [`import`].
 
-mod duplicates;
 mod error;
 #[cfg(test)]
 mod fuzz;
@@ -27,7 +26,6 @@ mod selector;
 mod shell;
 mod write;
 
-pub use duplicates::duplicates;
 pub use error::Error;
 pub use options::{Cron, Form, InputFile, Options, Tool};
 pub use readers::directory::skip_reason;

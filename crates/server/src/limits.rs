@@ -152,8 +152,5 @@ pub(crate) const CERTIFICATE_LIFETIME_MIN: Duration = Duration::from_mins(1);
 /// The longest lifetime. Apple's systems reject server certificates that last more than 825 days.
 pub(crate) const CERTIFICATE_LIFETIME_MAX: Duration = Duration::from_hours(366 * 24);
 
-/// The pause before a worker asks for the cluster's CA certificates again when no replica has answered.
-pub(crate) const AUTHORITY_RETRY_DELAY: Duration = Duration::from_secs(30);
-
 /// How often a replica reads `cluster.peers` and the files of its secrets again.
 pub(crate) const PEERS_POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -196,7 +196,7 @@ async fn join_and_run(
             switch = upgrades.next(None, Some(&worker)) => return Ok(NextStep::Upgrade(switch, stop_requests)),
             never = Requester::answer(requester) => match never {},
             never = reload.run(sighups) => match never {},
-            never = Box::pin(authority::refresh(config, route, &cluster)) => match never {},
+            never = Box::pin(authority::refresh(config, &route)) => match never {},
             never = Box::pin(secret::follow_authority(config, worker.readiness())) => match never {},
             never = routing::save_new_addresses(&cluster, dir, &mut saved) => match never {},
         };

@@ -68,6 +68,7 @@ pub fn check_upgrade(layers: &Layers) -> anyhow::Result<()> {
     let config = Config::load(layers)?;
     logging::filter(&config.log)?;
     check_initialized(&config, layers)?;
+    upgrade::check_floor(&config)?;
     Certificates::load(&config)?;
     first_token::hash(&config)?;
     ClientSecrets::load(&config)?;

@@ -23,7 +23,7 @@ mod check;
 mod listener;
 mod switch;
 
-pub(crate) use check::{ImmutableSettings, accept, check_isolation};
+pub(crate) use check::{ImmutableSettings, accept, check_floor, check_isolation};
 pub(crate) use listener::UpgradeListener;
 pub use switch::program;
 pub(crate) use switch::{InheritedState, NextStep, Requester};

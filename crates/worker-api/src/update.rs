@@ -25,7 +25,7 @@ pub enum Update {
     Offered {
         /// The worker's share of the waiting jobs.
         max: u32,
-        /// Whether the offer is for exempt jobs, which shows that the cluster supports such a claim.
+        /// Whether the offer is for exempt jobs.
         is_exempt: bool,
     },
     /// The worker holds a lease on this job.
@@ -36,8 +36,6 @@ pub enum Update {
         is_notification: bool,
         /// Whether more jobs of its action are due. This is only a hint.
         has_backlog: bool,
-        /// Whether the cluster supports [`stint_core::Feature::QuickCalls`].
-        has_quick_calls: bool,
         /// The [`parent_key`] of each ancestor that has submitted children, or is a workflow run and no step, outermost first.
         parents: Vec<String>,
     },

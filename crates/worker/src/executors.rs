@@ -60,7 +60,7 @@ pub(crate) async fn command(
         Err(reason) => return Some(could_not_start(reason)),
     };
     let (access, gate) = (token.variables(context.ca.as_deref()), Arc::new(Semaphore::new(1)));
-    if is_declared || !context.has_quick_calls {
+    if is_declared {
         return match orders::unless_stopped(token.register(), &mut orders).await {
             Ok(true) => prepare(context, claimed, action, access, kept, orders).await,
             Ok(false) => None,

@@ -18,6 +18,7 @@ use crate::coverage::{Coverage, variant_name};
 use crate::disk::Disk;
 use crate::oracles::Oracles;
 use crate::plan::Plan;
+use crate::previous_level::is_supported;
 use crate::recording::Recording;
 use crate::work::{self, Costliest, Input};
 
@@ -104,7 +105,7 @@ impl Cluster {
     pub(crate) fn propose_within(&mut self, command: &Command, budget: Budget) {
         // Choosing a command may have scanned the state.
         self.load += 8 * self.records();
-        if command.newer_feature().is_none_or(|it| self.state.level().supports(it)) {
+        if is_supported(command, self.state.level()) {
             let fits = self.state.level() < Level::new(7)
                 || self.state.memory_for_defaults(command) <= DEFAULTS_BYTES_MAX;
             // Time also passes while a replica rejects a submission.

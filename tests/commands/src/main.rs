@@ -14,7 +14,7 @@
 //! | `STINT_COMMANDS_SEEDS=100` | plays that many, starting at that seed |
 //! | `STINT_COMMANDS_FEATURES=Crowds,Prefetch` | selects the seeds with these features |
 //! | `STINT_COMMANDS_PLAN=LINE` | plays a seed with given features, written as in the first line of a log |
-//! | `STINT_COMMANDS_LEVEL=8` | ends the seeds at this feature level, here the lowest that a cluster serves |
+//! | `STINT_COMMANDS_LEVEL=8` | ends the seeds at this feature level |
 //! | `STINT_COMMANDS_RECORD=1` | saves the logs, each with a digest of its results |
 //! | `STINT_COMMANDS_SHRINK_SECONDS` | limits the shrinking of a failure (default 20) |
 //! | `STINT_COMMANDS_LOG=$PWD/FILE` | makes the test `earlier_failures`, which is not ignored, replay only this log |
@@ -35,6 +35,7 @@ mod kinds;
 mod old_rules;
 mod oracles;
 mod plan;
+mod previous_level;
 mod recording;
 mod search;
 mod work;

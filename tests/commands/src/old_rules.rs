@@ -49,6 +49,22 @@ const fn log_of(rule: OldRule) -> &'static str {
         OldRule::WorkerLacksJointRecoveries => "level-8/seed-11.gz",
         OldRule::WorkerLacksFeatures => "level-8/seed-15.gz",
         OldRule::UncheckedParameters => "level-8/seed-45.gz",
+        OldRule::NoPauseOrigins | OldRule::ChangesDetachCrons => "level-8/changed-cron.gz",
+        OldRule::UncountedCopies => "level-8/copied-defaults.gz",
+        OldRule::NoDefaultClusterAlerts => "level-8/default-notifiers.gz",
+        OldRule::FailuresSettleNothing
+        | OldRule::SuccessesSettleAllPeriods
+        | OldRule::RetriesRepeatPeriods => "level-8/failed-periods.gz",
+        OldRule::FewerRenamedJobs => "level-8/many-renamed-jobs.gz",
+        OldRule::NoReservations => "level-8/overtaken-job.gz",
+        OldRule::NoIdentities | OldRule::RenamesOntoUnresolvedWork => {
+            "level-8/rename-onto-failures.gz"
+        }
+        OldRule::UncountedChildRetries => "level-8/retried-child.gz",
+        OldRule::AbsoluteDelays => "level-8/seed-0.gz",
+        OldRule::OnlyTicksWait => "level-8/seed-13.gz",
+        OldRule::NoRetiredCredentials => "level-8/seed-2.gz",
+        OldRule::NoTeamIdentities | OldRule::NoDedicatedWorkers => "level-8/worker-of-a-team.gz",
     }
 }
 

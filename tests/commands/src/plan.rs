@@ -210,7 +210,7 @@ impl Plan {
         };
         plan.has_long_names = plan.has(Feature::Extremes) && rng.one_in(2);
         if plan.has(Feature::Upgrades) {
-            plan.first_level = Level::FLOOR;
+            plan.first_level = crate::previous_level::PREVIOUS.min(newest);
         }
         // The model does all the work of a command in one entry.
         if scale != Scale::Modeled && !rng.one_in(5) {

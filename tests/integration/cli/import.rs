@@ -61,29 +61,15 @@ fn drop_in_directories_are_read() {
 
 #[cfg(all_tests)]
 #[test]
-fn apply_warns_of_an_earlier_import_of_the_same_job() {
+fn the_imports_of_two_hosts_do_not_prune_each_other() {
     let cluster = Cluster::start(&Options::one_replica());
-    cluster.wait_for_newest_level();
     let (dir, address) = (tempfile::tempdir().expect("I/O error"), cluster.addresses());
-    let apply = |text: &str| {
-        let file = write(dir.path(), "jobs.toml", text);
-        let applied = stint(&["--address", &address, "apply", "--prune", &file]).assert_code(0);
-        applied.err
-    };
     let crontab = write(dir.path(), "old.cron", "0 3 1 1 * /no/such/backup.sh\n");
-    let [web, db] =
-        ["web", "db"].map(|host| stint(&["import", "crontab", &crontab, "--host", host]).out);
-
-    // This is what release 1b047b37 imported.
-    apply(
-        "[actions.backup]\nshell = '/no/such/backup.sh'\nschedules = [{ schedule = '0 3 1 1 *' }]",
-    );
-    let warned = apply(&web);
-    assert!(warned.contains("web-backup looks like the same job as backup"), "{warned}");
-
-    apply("set = 'default'");
-    let second_host = apply(&db);
-    assert!(!second_host.contains("WARNING"), "{second_host}");
+    for host in ["web", "db"] {
+        let imported = stint(&["import", "crontab", &crontab, "--host", host]).out;
+        let file = write(dir.path(), "jobs.toml", &imported);
+        stint(&["--address", &address, "apply", "--prune", &file]).assert_code(0);
+    }
     let all = stint(&["--address", &address, "export"]).out;
     assert!(all.contains("host == web") && all.contains("host == db"), "{all}");
 }

@@ -6,18 +6,20 @@ use std::path::{Path, PathBuf};
 
 use stint_core::Level;
 
+use super::installation::{Installation, upgrade};
 use super::{mixed_cluster, released_programs, wait_until_ready};
 use crate::support::program::{STINT, run_program};
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, wait_for};
 
-fn older_releases() -> Vec<PathBuf> {
+/// Returns the released programs below the floor, oldest first.
+pub(super) fn older_releases() -> Vec<PathBuf> {
     let mut all = released_programs();
     all.retain(|program| {
         let version = run_program(program, &["--version"]).out;
-        version.contains(" 0.1.") || version.contains(" 0.2.")
+        [" 0.1.", " 0.2.", " 0.3."].iter().any(|older| version.contains(older))
     });
-    assert!(!all.is_empty(), "STINT_RELEASED needs a program before 0.3.0");
+    assert!(!all.is_empty(), "STINT_RELEASED needs a program before 0.4.0");
     all
 }
 
@@ -42,9 +44,20 @@ fn an_older_cluster_upgrades_only_with_a_full_stop() {
         wait_until_ready(&cluster, 1);
         jobs.push(cluster.run_job(1, r#"{"action":"talk"}"#));
 
+        cluster.assert_post(1, "/api/v0/queues/talk/pause", "", 200);
+        let queued = [1, 2, 1].map(|i| cluster.submit(i, r#"{"action":"talk"}"#));
+
         // The third replica never returns.
         assert_eq!([1, 2].map(|i| cluster.stop(i)), [Some(0); 2]);
         (0..2).for_each(|i| start_upgraded(&mut cluster, i));
+        wait_until_ready(&cluster, 0);
+        assert!(queued.iter().all(|job| cluster.job(0, job)["status"] == "waiting"));
+        cluster.assert_post(0, "/api/v0/queues/talk/resume", "", 200);
+        for job in queued {
+            let done = cluster.wait_for_status(0, &job, "done");
+            assert_eq!(done["attempts"].as_array().map(Vec::len), Some(1), "{done}");
+            jobs.push(job);
+        }
         for i in 0..2 {
             wait_until_ready(&cluster, i);
             assert_eq!(cluster.status(i)["featureLevel"], Level::NEWEST.get());
@@ -52,6 +65,22 @@ fn an_older_cluster_upgrades_only_with_a_full_stop() {
             assert!(jobs.iter().all(|job| cluster.job(i, job)["status"] == "done"));
         }
     }
+}
+
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn an_older_replica_is_not_upgraded_in_place() {
+    let program = older_releases().pop().expect("there is one");
+    let installation = Installation::new();
+    installation.link_to(&program);
+    let mut cluster = mixed_cluster(&installation.program(), 3);
+    cluster.spawn_all();
+    wait_until_ready(&cluster, 0);
+
+    installation.link_to(Path::new(STINT));
+    let refused = upgrade(cluster.pid(0)).assert_code(1);
+    assert!(refused.err.contains("stop all replicas"), "{refused:?}");
+    cluster.run_job(0, r#"{"action":"talk"}"#);
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::support::cluster::path;
 use crate::support::program::{STINT, run_program, stint};
 use crate::support::{Cluster, Options, print, wait_for};
 
+use super::floor::older_releases;
 use super::load::Load;
 use super::{ACTIONS, last_release, leader_last, mixed_cluster, restart_as, wait_until_ready};
 
@@ -50,6 +51,18 @@ fn feature_level_rises_once_all_replicas_support_it() {
     assert_upgraded(&cluster, &jobs);
     cluster.restart_all();
     assert_upgraded(&cluster, &jobs);
+}
+
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn a_release_below_the_floor_cannot_enter_a_cluster() {
+    let program = older_releases().pop().expect("there is one");
+    let old = Release { program, level: Level::FLOOR.get() - 1 };
+    let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
+    cluster.wait_for_newest_level();
+    assert_downgrade_rejected(&mut cluster, 2, &old);
+    assert_old_replica_cannot_join(&mut cluster, 0, &old);
+    assert_old_version_cannot_restore(&cluster, &old);
 }
 
 /// Upgrades one replica at a time, and asserts that the level rises only after the last.

@@ -15,7 +15,6 @@ use crate::limits::LOCAL_VALIDATION_BYTES_MAX;
 use crate::print::{self, counted};
 
 mod calendars;
-mod duplicates;
 pub(crate) mod revision;
 pub(crate) mod schema;
 
@@ -53,7 +52,6 @@ pub(crate) async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Ex
     let Apply { file, dry_run, yes, prune, keep, take_over, set, offline: _ } = args;
     let input = Input::load(&file).map_err(|problems| report_problems(&problems))?;
     let set = set.unwrap_or_default();
-    duplicates::warn(caller, &input.sent, prune.then_some(set.as_str())).await;
     // A file typed on standard input needs no confirmation, and standard input is already at its end.
     let needs_confirmation = !dry_run && !yes && file != Path::new("-") && is_interactive();
     let text = input.sent.text.clone();

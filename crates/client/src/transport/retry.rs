@@ -89,13 +89,12 @@ impl AttemptError {
         let is_unclear = matches!(grpc, Grpc::DeadlineExceeded | Grpc::Cancelled | Grpc::Aborted);
         match code {
             Some(code) if !is_unclear => Self::Refused(code, status.message().to_owned()),
-            // An older replica sends no message for a method that it does not know.
-            None if grpc == Grpc::Unimplemented && status.message().is_empty() => {
-                let message = "the replica does not support this call: upgrade the cluster";
-                Self::Refused(closest_code(grpc), message.to_owned())
-            }
             None if !is_unclear && !is_transport_code(grpc) => {
-                Self::Refused(closest_code(grpc), status.message().to_owned())
+                let message = match status.message() {
+                    "" => grpc.description(),
+                    message => message,
+                };
+                Self::Refused(closest_code(grpc), message.to_owned())
             }
             Some(_) | None => Self::Unknown(Reason::of(status)),
         }
@@ -371,7 +370,7 @@ mod tests {
     fn unknown_method_gets_a_message() {
         let error = AttemptError::of(&Status::unimplemented(""));
         assert!(
-            matches!(&error, AttemptError::Refused(_, text) if text.contains("upgrade")),
+            matches!(&error, AttemptError::Refused(_, text) if text.contains("not supported")),
             "{error:?}"
         );
     }

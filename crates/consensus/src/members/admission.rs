@@ -35,8 +35,7 @@ pub(crate) async fn check(group: &Arc<Group>, initial_members: &InitialMembers) 
         }
         // This replica counts towards the majority.
         if 2 * (answers.len() + 1) > initial_members.len() {
-            let mut records = answers.iter().filter_map(|answer| answer.record_of_us.as_ref());
-            return records.all(|record| record.committed.is_none());
+            return answers.iter().all(|answer| answer.record_of_us.committed.is_none());
         }
         if tries.is_multiple_of(ADMISSION_ATTEMPTS_PER_LOG) {
             let (answers, initial_members) = (answers.len() + 1, initial_members.len());

@@ -37,7 +37,7 @@ pub(crate) struct PeerStatus {
     /// The peer's health, if it reports any.
     pub(crate) condition: Option<Condition>,
     /// The peer's Raft progress, which reveals whether this replica has lost data.
-    pub(crate) record_of_us: Option<PeerRecord>,
+    pub(crate) record_of_us: PeerRecord,
     /// The random ID of the peer's process.
     pub(crate) run: Option<ProcessId>,
     /// Whether the peer has the disk that this replica has recorded for it, if any.
@@ -126,7 +126,7 @@ pub(crate) async fn poll_at(group: &Arc<Group>, peer: u64, address: &str) -> Opt
     }
     if build.newest_level < Level::FLOOR && is_below_floor(group) {
         node.failure.record(Error::Failed(format!(
-            "replica {peer:012x} runs a release before 0.3.0, from which a cluster cannot upgrade while it runs: stop \
+            "replica {peer:012x} runs a release before 0.4.0, from which a cluster cannot upgrade while it runs: stop \
              all replicas, start version {VERSION} on each, and then upgrade the workers"
         )));
     }

@@ -126,9 +126,7 @@ async fn poll_voters(group: &Arc<Group>, first_peers: &BTreeMap<u64, String>) {
     let duplicate_check = timeout_at(end, check_for_duplicate(group));
     let (mut answers, _) = join(poll_transitively(group, others, end), duplicate_check).await;
     // The proof of a rollback comes first. The vote or the floor that another answer sets would hide it.
-    answers.sort_by_key(|answer| {
-        Reverse(answer.record_of_us.as_ref().and_then(|record| record.confirmed.clone()))
-    });
+    answers.sort_by_key(|answer| Reverse(answer.record_of_us.confirmed.clone()));
     for answer in &answers {
         handle_status(group, answer, true).await;
     }
@@ -167,7 +165,7 @@ async fn poll_transitively(
 /// anything may have been lost. A running replica often lags harmlessly, so then only a lost acknowledgement
 /// counts.
 pub(crate) async fn handle_status(group: &Group, answer: &PeerStatus, is_start: bool) {
-    let Some(PeerRecord { vote, committed, confirmed }) = &answer.record_of_us else { return };
+    let PeerRecord { vote, committed, confirmed } = &answer.record_of_us;
     let confirmed =
         confirmed.as_ref().filter(|confirmed| is_start || seems_behind(group, confirmed));
     if !is_start && confirmed.is_none() {

@@ -57,13 +57,13 @@ pub(crate) struct PeerRecord {
 }
 
 impl PeerRecord {
-    /// Decodes the progress from a status response. Returns `None` for an older version that sends none.
-    pub(crate) fn of_wire(answer: &ClockResponse) -> Option<Self> {
-        Some(Self {
-            vote: vote_of(answer.vote.as_ref()?).leader_id,
+    /// Decodes the progress from a status response.
+    pub(crate) fn of_wire(answer: &ClockResponse) -> Self {
+        Self {
+            vote: vote_of(&answer.vote.unwrap_or_default()).leader_id,
             committed: answer.committed.as_ref().map(log_id_of),
             confirmed: answer.confirmed.as_ref().map(Position::of_wire),
-        })
+        }
     }
 }
 

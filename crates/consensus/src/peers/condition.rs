@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_version_reports_no_condition() {
+    fn an_empty_log_has_no_condition() {
         assert_eq!(Condition::of_wire(&pb::ClockResponse::default()), None);
     }
 }

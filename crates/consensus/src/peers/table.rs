@@ -29,7 +29,7 @@ pub(crate) struct PeerTable {
 #[derive(Debug, Clone)]
 pub(crate) struct Report {
     pub(crate) build: Build,
-    /// `None` if the peer's version reports no condition.
+    /// `None` while the peer's log is empty.
     pub(crate) condition: Option<Condition>,
     /// The running voters that it cannot reach.
     pub(crate) broken: Vec<u64>,

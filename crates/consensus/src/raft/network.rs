@@ -231,10 +231,8 @@ fn append_answer(answer: &pb::AppendEntriesResponse) -> Rpc<AppendResult<Types>>
         Some(Wire::Success(_)) => Ok(Ok(log_id)),
         Some(Wire::Conflict(_)) => match log_id {
             Some(log_id) => {
-                let ids: Vec<_> = answer.conflict_hint.iter().map(log_id_of).collect();
-                // Older releases send no hint, and an empty one would mean an empty log.
-                let hint = (!ids.is_empty()).then(|| ConflictHint::new(ids));
-                Ok(Err(AppendError::Conflict { log_id, hint }))
+                let hint = ConflictHint::new(answer.conflict_hint.iter().map(log_id_of).collect());
+                Ok(Err(AppendError::Conflict { log_id, hint: Some(hint) }))
             }
             None => Err(unreachable(&Status::data_loss("the conflict response has no log id"))),
         },

@@ -21,17 +21,6 @@ impl Requests {
         self.check_level_for(command)
     }
 
-    /// Lets a worker report results during an upgrade. Their readers then go by annotations, as for any job of 0.3.0.
-    pub(crate) fn drop_unsupported_encodings(&self, command: &mut Command) {
-        if let Command::Finish { runs, .. } = command
-            && !self.level().supports(Feature::Encodings)
-        {
-            for run in runs {
-                run.result_encoding = None;
-            }
-        }
-    }
-
     /// Checks a command against the locally applied feature level. A stale rejection is safe to retry, and an
     /// acceptance stays valid because the level never falls.
     pub(crate) fn check_level_for(&self, command: &Command) -> Result<(), Error> {

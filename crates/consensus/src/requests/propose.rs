@@ -114,7 +114,6 @@ impl Requests {
             let started = Instant::now();
             let cutoff = self.limit_output(&mut command).await?;
             self.limit_retries(&mut command).await;
-            self.drop_unsupported_encodings(&mut command);
             let outcome = self.propose_until_answered(&command, origin).await;
             if outcome.is_ok() {
                 self.proposals.record(started.elapsed());
@@ -466,8 +465,8 @@ pub(crate) fn to_wire(outcome: Proposed) -> pb::ProposeResult {
     pb::ProposeResult { result: Some(result), is_memory_full }
 }
 
-/// Decodes an outcome. The leader sends the answer although this replica applies the entry too. Older
-/// versions need it, and decoding it is cheaper than keeping every entry's answer until its index is known.
+/// Decodes an outcome. The leader sends the answer although this replica applies the entry too, because
+/// decoding it is cheaper than keeping every entry's answer until its index is known.
 fn of_wire(result: pb::ProposeResult) -> Proposed {
     use pb::propose_result::Result as Wire;
     match result.result {

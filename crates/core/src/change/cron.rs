@@ -6,8 +6,8 @@ use crate::change::calendar;
 use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
-    Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, NewCron, OldRule, Refusal,
-    Reply, ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
+    Answer, Cron, CronKey, CronPolicy, Event, Events, Firing, NewCron, OldRule, Refusal, Reply,
+    ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
 };
 use crate::state::State;
 
@@ -22,7 +22,7 @@ pub(crate) use fire::fire;
 /// history. Putting an identical cron does nothing, so a repeated deployment does not reset the schedule.
 pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> Answer {
     let previous = state.crons.get(&new.key()).cloned();
-    let is_declared = new.set.is_some() && state.level.supports(Feature::DeclaredPauses);
+    let is_declared = new.set.is_some() && !state.level.replays(OldRule::NoPauseOrigins);
     let keeps = !state.level.replays(OldRule::PutResetsCron);
     let is_put = |previous: &Arc<Cron>| {
         previous.was_created_by(&new) || keeps && previous.is_up_to_date(&new)
@@ -46,8 +46,9 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     let previous_bytes = previous.as_ref().map_or(0, |cron| cron.bytes());
     let bytes = (state.crons.bytes() - previous_bytes).saturating_add(new.bytes());
     at_most("bytes of all crons", bytes, limits::CRONS_BYTES_MAX)?;
-    let stays =
-        |it: &&Arc<Cron>| state.level.supports(Feature::DeclaredPauses) || it.is_equivalent(&new);
+    let stays = |it: &&Arc<Cron>| {
+        !state.level.replays(OldRule::ChangesDetachCrons) || it.is_equivalent(&new)
+    };
     if let Some(previous) = previous.as_ref().filter(stays) {
         // A manual change does not detach the cron from its set, whose alarms it has.
         new.set = new.set.or_else(|| previous.set.clone());

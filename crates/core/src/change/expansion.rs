@@ -57,7 +57,7 @@ impl State {
 }
 
 impl Expansion {
-    /// Measures a validated job. Its steps count from level 7.
+    /// Measures a validated job.
     pub(crate) fn of_job(state: &State, job: &Job) -> Self {
         let bytes = job.parameter_bytes();
         if state.level.replays(OldRule::UnboundedWorkflows) {

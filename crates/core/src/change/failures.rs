@@ -12,8 +12,8 @@ use std::sync::Arc;
 use crate::change::health;
 use crate::record::{
     AttemptEnd, CauseId, CronKind, EndKind, Event, Events, Exit, FailedJob, FailureGroup,
-    FailureKey, Feature, Job, JobId, JobResult, LastError, Level, NewJob, OldRule, Refusal, Span,
-    Status, Subject, Timestamp, limits,
+    FailureKey, Job, JobId, JobResult, LastError, Level, NewJob, OldRule, Refusal, Span, Status,
+    Subject, Timestamp, limits,
 };
 use crate::state::State;
 
@@ -110,7 +110,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         && state.notification_of(job).is_none()
     {
         supersede(state, events, job);
-        if job.period().is_some() && state.level.supports(Feature::CronKinds) {
+        if job.period().is_some() && !state.level.replays(OldRule::FailuresSettleNothing) {
             settle_schedule(state, job);
         }
         add(state, job, Arc::clone(error));
@@ -156,7 +156,7 @@ fn leaves_earlier_periods(state: &State, job: &Job, start: Timestamp) -> bool {
     match cron.history.periods.kind {
         Some(CronKind::Periods | CronKind::Dates) => true,
         Some(CronKind::Latest) => state.unresolved_since(cron).is_some_and(|since| since < start),
-        None => job.period().is_some() && state.level.supports(Feature::CronKinds),
+        None => job.period().is_some() && !state.level.replays(OldRule::SuccessesSettleAllPeriods),
     }
 }
 

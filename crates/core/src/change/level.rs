@@ -1,7 +1,7 @@
 //! Raises the cluster's feature level.
 
 use crate::change::members;
-use crate::record::{Answer, Feature, Level, OldRule, Reply};
+use crate::record::{Answer, Level, OldRule, Reply};
 use crate::state::State;
 
 /// Raises the feature level. Idempotent. The leader has already checked that all members support the level. A
@@ -9,7 +9,7 @@ use crate::state::State;
 pub(crate) fn raise(state: &mut State, to: Level) -> Answer {
     if to > state.level {
         members::check_joiners_support(state, to)?;
-        if to.supports(Feature::Identities) && !state.level.supports(Feature::Identities) {
+        if state.level.replays(OldRule::NoIdentities) && !to.replays(OldRule::NoIdentities) {
             state.start_identities();
         }
         state.level = to;

@@ -149,7 +149,7 @@ pub(crate) fn check_declared_parameters(state: &State, spec: &JobSpec) -> Result
 }
 
 /// Refuses parameters that cannot be passed as environment variables. Built-in actions are exempt because
-/// they start no process. So is feature level 1, at which replicas of the first release may accept such jobs.
+/// they start no process.
 pub(crate) fn check_process_parameters(
     state: &State,
     action: &str,

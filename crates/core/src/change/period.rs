@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::change::{cancel, offer};
 use crate::record::{
-    After, Cron, CronKind, Events, Feature, Job, JobId, Missed, OldRule, Overlap, Predecessor,
-    Rerun, ScheduledTime, Skip, SkipReason, Timestamp, When, WorkerId, limits,
+    After, Cron, CronKind, Events, Job, JobId, Missed, OldRule, Overlap, Predecessor, Rerun,
+    ScheduledTime, Skip, SkipReason, Timestamp, When, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -34,10 +34,13 @@ pub(crate) fn admit(
     worker: Option<WorkerId>,
 ) -> Result<Option<After>, Skip> {
     let periods = &cron.history.periods;
-    let has_kinds = state.level.supports(Feature::CronKinds);
     let is_covered = match way {
         Way::Tick | Way::Backfill(Rerun::None | Rerun::Failed) => periods.has_date(time),
-        Way::Retry => has_kinds && time.is_period && periods.is_taken(time),
+        Way::Retry => {
+            !state.level.replays(OldRule::RetriesRepeatPeriods)
+                && time.is_period
+                && periods.is_taken(time)
+        }
         Way::Backfill(Rerun::All) | Way::ByHand => false,
     };
     if is_covered {
@@ -45,7 +48,8 @@ pub(crate) fn admit(
     }
     let may_overlap = matches!(cron.policy.overlap, Overlap::Allow | Overlap::Auto);
     if way != Way::Tick {
-        let waits = has_kinds && !may_overlap && !time.is_backfill;
+        let waits =
+            !may_overlap && !time.is_backfill && !state.level.replays(OldRule::OnlyTicksWait);
         return Ok(waits.then(|| after_newest(state, cron, time, worker)).flatten());
     }
     if is_in_line(state, cron, time) {

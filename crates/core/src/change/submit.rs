@@ -9,8 +9,8 @@ use crate::change::period::{self, Way};
 use crate::change::{failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
-    Adopted, Answer, ConsequenceKind, Event, Events, Feature, Job, JobExtra, JobId, NewJob,
-    OldRule, Origin, Quota, Refusal, Reply, ScheduledTime, Start, limits,
+    Adopted, Answer, ConsequenceKind, Event, Events, Job, JobExtra, JobId, NewJob, OldRule, Origin,
+    Quota, Refusal, Reply, ScheduledTime, Start, limits,
 };
 use crate::state::{Shape, State};
 
@@ -79,7 +79,7 @@ pub(crate) fn insert_job(
         failures::retried(state, events, &mut new);
         // The retried job was the child of an earlier try, so this parent has not counted it.
         if let Some(parent) = new.extra().parent
-            && state.level.supports(Feature::NumberedChildren)
+            && !state.level.replays(OldRule::UncountedChildRetries)
         {
             state.change(parent, |parent| parent.extra_mut().children.total += 1);
         }
@@ -125,7 +125,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
     job.retry_from = new.retry_from.unwrap_or(new.id);
     job.submitter = submitter;
     job.scheduled_at = new.scheduled_at.unwrap_or(state.now);
-    job.is_delayed = has_delay && state.level.supports(Feature::RelativeDelays);
+    job.is_delayed = has_delay && !state.level.replays(OldRule::AbsoluteDelays);
     job.extra = JobExtra {
         retry_chain: new.retry_chain,
         parent,
@@ -239,7 +239,7 @@ pub(crate) fn has_free_space(state: &State, job: &Job, size: Expansion) -> Resul
         let what =
             "bytes of parameters that a schedule starts at once, with the defaults of all steps";
         let copies =
-            if state.level.supports(Feature::CountedCopies) { size.copies_with(job) } else { 0 };
+            if state.level.replays(OldRule::UncountedCopies) { 0 } else { size.copies_with(job) };
         at_most(what, size.memory_bytes() + copies, limits::SCHEDULED_BYTES_MAX)?;
     }
     fits_one_entry(size)

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    ActionName, CronPolicy, DeclaredAction, Feature, GRANTS_MAX, Grants, OldRule, Refusal, Rule,
-    RuleKey, Step, Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
+    ActionName, CronPolicy, DeclaredAction, GRANTS_MAX, Grants, OldRule, Refusal, Rule, RuleKey,
+    Step, Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
 };
 use crate::state::State;
 
@@ -172,7 +172,7 @@ pub(crate) fn take_effect(state: &mut State, number: u64) -> bool {
 fn accounts(state: &State) -> Vec<TeamAccount> {
     let names = state.teams().map(|(name, _)| name.clone());
     let has_default_percent = !state.level.replays(OldRule::NoQuotas);
-    let identity = if state.level.supports(Feature::Identities) { state.sequence } else { 0 };
+    let identity = if state.level.replays(OldRule::NoTeamIdentities) { 0 } else { state.sequence };
     let account = |name: TeamName| {
         (
             name.clone(),

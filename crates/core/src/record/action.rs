@@ -21,7 +21,7 @@ pub struct ActionOffer {
     pub traits: ActionTraits,
     /// The operator's description of the action.
     pub description: String,
-    /// The words by which lists can be filtered. Empty below feature level 7.
+    /// The words by which lists can be filtered.
     pub tags: BTreeSet<String>,
     /// The options that a job gets if its submission does not set them.
     pub defaults: JobOptions,

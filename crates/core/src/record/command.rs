@@ -151,7 +151,6 @@ pub enum Command {
         job: JobId,
         /// See [`NewJob::id_sequence`].
         id_sequence: u64,
-        /// `None` below level 6.
         options: Option<Box<RunOptions>>,
     },
     /// Starts, extends or cancels the backfill of a cron.
@@ -322,9 +321,8 @@ pub struct Registration {
     pub actions: BTreeMap<ActionName, ActionOffer>,
     /// The duration of its lease after each renewal.
     pub ttl: Span,
-    /// Evidence that its earlier runs have ended. Always the default below feature level 6.
+    /// Evidence that its earlier runs have ended.
     pub previous: Previous,
-    /// `None` below feature level 5.
     pub profile: Option<Arc<Profile>>,
 }
 
@@ -342,7 +340,6 @@ pub struct Offer {
     pub actions: BTreeMap<ActionName, ActionOffer>,
     /// The declared actions that it accepts, or `None` if it accepts none.
     pub declared: Option<DeclaredOffer>,
-    /// `None` below feature level 5.
     pub profile: Option<Arc<Profile>>,
 }
 
@@ -352,15 +349,13 @@ pub struct Finished {
     pub job: JobId,
     pub lease: LeaseId,
     pub exit: Exit,
-    /// The job's result. `None` below feature level 5.
     pub result: Option<Arc<JobResult>>,
     /// See [`crate::JobExtra::result_encoding`].
     pub result_encoding: Option<Arc<str>>,
-    /// `None` below feature level 6.
     pub usage: Option<Usage>,
-    /// The last lines of the run. `None` below feature level 7.
+    /// The last lines of the run.
     pub output: Option<Box<NewLines>>,
-    /// The line of output that best explains a failure. `None` below feature level 8.
+    /// The line of output that best explains a failure.
     pub error_line: Option<String>,
 }
 

@@ -45,7 +45,7 @@ impl ConsequenceKind {
 }
 
 /// The amount of work on consequences after which an entry leaves the rest to later entries. All replicas must use the
-/// same budget, so only tests use another than [`Budget::DEFAULT`]. It applies from feature level 7.
+/// same budget, so only tests use another than [`Budget::DEFAULT`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Budget {
     /// The number of jobs that are created, released or canceled.

@@ -123,11 +123,11 @@ pub struct DeclaredOffer {
     /// The actions that it refuses, each with the reason. Shared, because each renewal clones the worker's
     /// record.
     pub refused: Arc<BTreeMap<String, String>>,
-    /// For each action of `refused` whose reason is a secret, the secret's name. Empty below feature level 7.
+    /// For each action of `refused` whose reason is a secret, the secret's name.
     pub missing_secrets: Arc<BTreeMap<String, String>>,
-    /// The [`Self::digest`] of each refused action that does not fit into `refused`. Empty below feature level 7.
+    /// The [`Self::digest`] of each refused action that does not fit into `refused`.
     pub also_refused: Arc<BTreeSet<u64>>,
-    /// The parameters that its code accepts, by action. Any other action accepts all. Empty below feature level 8.
+    /// The parameters that its code accepts, by action. Any other action accepts all.
     pub signatures: Arc<BTreeMap<String, Signature>>,
 }
 

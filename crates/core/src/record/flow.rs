@@ -96,10 +96,9 @@ pub struct WorkflowRun {
     /// Read it with [`Job::first_run`].
     pub first: Option<JobId>,
     /// The parameters that its submitter chose, which a resumed run keeps. It takes the others from the current
-    /// declarations. `None` below feature level 7, where all are kept.
+    /// declarations. `None` keeps all.
     pub own_parameters: Option<Names>,
-    /// The steps that have failed so far, as a JSON array of `[step, phrase, job]`. `None` if there are none, and below
-    /// feature level 7.
+    /// The steps that have failed so far, as a JSON array of `[step, phrase, job]`. `None` if there are none.
     pub failed_steps: Option<Arc<str>>,
     /// `None` if its workflow has no workspace, or if it uses that of an enclosing run.
     pub workspace: Option<Workspace>,
@@ -139,7 +138,7 @@ pub struct FanOut {
     pub counts: ItemCounts,
     /// The first failure of an item.
     pub failure: Option<StepFailure>,
-    /// The digest of the list that `items` come from. `None` below feature level 7.
+    /// The digest of the list that `items` come from.
     pub list: Option<u64>,
 }
 

@@ -84,7 +84,7 @@ pub struct JobExtra {
     pub is_expired: bool,
     /// The job's retry, if any. Only finished jobs are retried.
     pub retried_by: Option<JobId>,
-    /// `None` below feature level 8, and after a success.
+    /// `None` after a success.
     pub last_error: Option<Arc<LastError>>,
     /// Whether a user has given up on its failed work.
     pub is_dismissed: bool,
@@ -234,7 +234,7 @@ pub struct Attempt {
     /// The attempt number, from 1.
     pub number: u32,
     pub worker: WorkerId,
-    /// The worker's host name at the time of the claim. Empty if it had none, and below feature level 6.
+    /// The worker's host name at the time of the claim. Empty if it had none.
     pub host: String,
     pub epoch: Epoch,
     /// The fencing token.

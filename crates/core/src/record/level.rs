@@ -15,60 +15,16 @@
 use derive_more::Display;
 
 /// A capability that a level above [`Level::FLOOR`] added. Outside tests, code names a feature and never its level.
+///
+/// When the floor reaches a feature's level, delete the feature. Each check of it in this crate becomes an
+/// [`crate::OldRule`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Feature {
-    /// Workers of a team that run other jobs only if the action names them.
-    DedicatedWorkers,
-    /// The record of revoked tokens and replaced secrets, which are never accepted again.
-    RetiredCredentials,
-    /// Alerts about the cluster that go to the default failure notifiers.
-    DefaultClusterAlerts,
-    /// The record of whether a schedule was paused by its file.
-    DeclaredPauses,
-    /// The marker of a set that is not exclusive.
-    SharedSets,
-    /// The numbering of a retried parent's children.
-    NumberedChildren,
-    /// The identities under which history knows actions, schedules and teams.
-    Identities,
-    /// The kinds of schedules, and one decision for every start of a schedule's work.
-    CronKinds,
-    /// Capacity and limits that are kept free for the job that is first in line.
-    Reservations,
-    /// Delays that follow a reset of log time.
-    RelativeDelays,
-    /// A limit of a tick's parameters that counts their copies.
-    CountedCopies,
-    /// Cursors that name the filter which they belong to.
-    ScopedCursors,
-    /// The encodings of parameters and results, and the correction of a queued job.
-    Encodings,
-    /// The `starts`, `ends` and `every` of a schedule.
-    CronDates,
-    /// Series that a worker asks for, and run tokens that are registered after their job has started.
-    QuickCalls,
-}
+pub enum Feature {}
 
 impl Feature {
     /// Returns the level that added the feature. A released level never gains or loses features.
     pub const fn level(self) -> Level {
-        match self {
-            Self::DedicatedWorkers
-            | Self::RetiredCredentials
-            | Self::DefaultClusterAlerts
-            | Self::DeclaredPauses
-            | Self::SharedSets
-            | Self::NumberedChildren
-            | Self::Identities
-            | Self::CronKinds
-            | Self::Reservations
-            | Self::RelativeDelays
-            | Self::CountedCopies
-            | Self::ScopedCursors
-            | Self::Encodings
-            | Self::CronDates
-            | Self::QuickCalls => Level(9),
-        }
+        match self {}
     }
 }
 
@@ -81,7 +37,7 @@ impl Level {
     pub const FIRST: Self = Self(1);
 
     /// The lowest level at which a cluster serves. Replicas and workers that do not support it are refused.
-    pub const FLOOR: Self = Self(8);
+    pub const FLOOR: Self = Self(9);
 
     /// The newest level that this version supports. It can gain features only until a release has it.
     pub const NEWEST: Self = Self(9);

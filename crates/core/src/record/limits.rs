@@ -76,8 +76,8 @@ pub const WAIT_NAMES_MAX: usize = 8;
 /// The deepest nesting of child jobs, so that a job that submits itself eventually stops.
 pub const GENERATIONS_MAX: usize = 8;
 
-/// The most live descendants of one job. Below feature level 7, canceling the job cancels all of them in one entry, so
-/// this is no more than [`PROMOTIONS_PER_ENTRY_MAX`].
+/// The most live descendants of one job. Under [`crate::OldRule::NoBudget`], one entry cancels all of them, so this is no
+/// more than [`PROMOTIONS_PER_ENTRY_MAX`].
 pub const DESCENDANTS_MAX: usize = 4_096;
 
 /// The longest drain timeout: one week.
@@ -419,7 +419,7 @@ pub const ITEMS_AT_ONCE_DEFAULT: u32 = 1_024;
 pub const ITEMS_AT_ONCE_MAX: u32 = 2_048;
 
 /// The number of items and of steps of started runs after which an entry starts no further run, and gives each fan-out
-/// only one item. From feature level 7, [`CONSEQUENCE_JOBS_MAX`] applies instead.
+/// only one item. It applies only under [`crate::OldRule::NoBudget`].
 pub const RELEASES_PER_ENTRY_MAX: usize = 16_384;
 
 /// The jobs in [`crate::Budget::DEFAULT`]: twice [`DESCENDANTS_MAX`], so that one entry can cancel a whole family.

@@ -20,8 +20,8 @@ pub struct ScheduledTime {
     pub previous: Option<Timestamp>,
     /// Whether a backfill asked for this tick. Such a job is exempt from `overlap` and does not affect health.
     pub is_backfill: bool,
-    /// Whether the cron records the time from `previous` to `at` in its [`crate::Periods`]. It does for the job of a tick
-    /// from feature level 7, but not for a manual run between ticks or with `everywhere`.
+    /// Whether the cron records the time from `previous` to `at` in its [`crate::Periods`]. It does for the job of a tick,
+    /// but not for a manual run between ticks or with `everywhere`.
     pub is_period: bool,
     /// Whether the job only tries the schedule out. It counts for no period, `overlap`, alarm or statistics.
     pub is_trial: bool,
@@ -84,7 +84,7 @@ impl ScheduledTime {
         self.expand_at(Level::NEWEST, text)
     }
 
-    /// Like [`Self::expand`], but a placeholder with an offset or format is text below feature level 7.
+    /// Like [`Self::expand`], by the rules of `level`.
     pub(crate) fn expand_at<'a>(&self, level: Level, text: &'a str) -> Cow<'a, str> {
         let mut text = Cow::Borrowed(text);
         if text.contains(Self::PLACEHOLDER_PREFIX) {

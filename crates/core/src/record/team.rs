@@ -75,14 +75,13 @@ impl Grants {
 pub struct TeamAccount {
     /// Empty for the jobs that belong to no team, which take turns like a team.
     pub name: TeamName,
-    /// The number of the command that created it, which distinguishes it from an earlier team of this name. Zero for a team
-    /// from before feature level 9.
+    /// The number of the command that created it, which distinguishes it from an earlier team of this name.
     pub identity: u64,
     /// The last lease that one of its jobs got. The team with the oldest one is served next.
     pub last_lease: LeaseId,
     /// Its actions. A removed action stays here, so that its history stays with the team.
     pub actions: BTreeSet<ActionName>,
-    /// Whether the percent quotas have a default. Teams from before feature level 7 keep the whole amounts.
+    /// Whether the percent quotas have a default. Otherwise the team may use the whole amounts.
     pub has_default_percent: bool,
     /// The capacities that its jobs have asked for, each with the first such action. Removing the action ends that use.
     pub capacities: BTreeMap<String, ActionName>,

@@ -81,7 +81,6 @@ pub struct Worker {
     pub draining: Option<Draining>,
     /// Its last report that it cannot take more jobs, which may have expired.
     pub saturated: Option<Arc<Saturated>>,
-    /// `None` below feature level 5.
     pub profile: Option<Arc<Profile>>,
     /// Its identity, if it is a remote worker.
     pub remote: Option<Arc<RemoteIdentity>>,
@@ -100,15 +99,15 @@ pub struct Profile {
     /// A fingerprint of the installation. It is stable across restarts, and differs if the identity is copied
     /// elsewhere. 0 for the worker of a replica.
     pub place: u64,
-    /// Whether it implements `disconnect_timeout`. Never set below feature level 6.
+    /// Whether it implements `disconnect_timeout`.
     pub keeps_runs: bool,
-    /// The actions of its own file that it cannot run, with the reasons. Empty below feature level 6.
+    /// The actions of its own file that it cannot run, with the reasons.
     pub unable: BTreeMap<String, String>,
-    /// The newest feature level that its release supports. Never set below feature level 7.
+    /// The newest feature level that its release supports.
     pub level: Level,
-    /// For display only. Unknown below feature level 8.
+    /// For display only.
     pub fencing: Fencing,
-    /// The use of its disk and idle processes by teams, for display only. Empty below feature level 7.
+    /// The use of its disk and idle processes by teams, for display only.
     pub reserves: Vec<ReserveUse>,
 }
 

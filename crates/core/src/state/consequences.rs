@@ -1,7 +1,7 @@
 //! The queue of consequences, and the current entry's use of its budget.
 //!
-//! A handler's consequences are processed in order and before any older ones, as if the handler had called them. Entries
-//! below feature level 7 were applied with such calls, and must give the same state when they are replayed.
+//! A handler's consequences are processed in order and before any older ones, as if the handler had called them. The
+//! entries of [`crate::OldRule::NoBudget`] depend on that order.
 
 use std::collections::BTreeSet;
 
@@ -93,7 +93,7 @@ impl Consequences {
 /// The work that the current entry has done on consequences. It has its default value between entries.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Meter {
-    /// `None` below feature level 7.
+    /// `None` under [`crate::OldRule::NoBudget`].
     budget: Option<Budget>,
     jobs: u64,
     bytes: u64,
@@ -119,7 +119,7 @@ impl Meter {
         })
     }
 
-    /// Checks the limit that applies instead of a budget below feature level 7.
+    /// Checks the limit that applies to an entry without a budget.
     pub(crate) const fn may_release(&self) -> bool {
         self.budget.is_some() || self.releases < limits::RELEASES_PER_ENTRY_MAX
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::record::{Feature, Refusal, SharedSecretKind, SharedSecretLines, WorkerId, limits};
+use crate::record::{OldRule, Refusal, SharedSecretKind, SharedSecretLines, WorkerId, limits};
 use crate::state::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -24,8 +24,7 @@ impl Credentials {
 }
 
 impl State {
-    /// Checks whether the token, recovery key or line of a shared secret with this id was revoked or replaced. Nothing is
-    /// recorded below feature level 9.
+    /// Checks whether the token, recovery key or line of a shared secret with this id was revoked or replaced.
     pub fn is_retired(&self, id: [u8; 16]) -> bool {
         self.credentials.retired.contains(&id)
     }
@@ -40,7 +39,7 @@ impl State {
     }
 
     pub(crate) fn retire(&mut self, id: [u8; 16]) {
-        if !self.level.supports(Feature::RetiredCredentials) || self.is_retired(id) {
+        if self.level.replays(OldRule::NoRetiredCredentials) || self.is_retired(id) {
             return;
         }
         let retired = &mut self.credentials.retired;

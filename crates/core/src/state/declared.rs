@@ -128,7 +128,6 @@ pub(crate) fn bytes_of(action: &DeclaredAction) -> u64 {
 
 impl State {
     /// Returns the number of changes to actions, crons, action configs, calendars and rules, from any source.
-    /// It stays 0 below feature level 3.
     pub fn revision(&self) -> u64 {
         self.revision
     }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{
     ActionName, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, DeclaredAction, Event, Events,
-    Feature, Selector, Team, Worker, WorkerId,
+    OldRule, Selector, Team, Worker, WorkerId,
 };
 use crate::state::{Shape, State, WaitReason};
 
@@ -68,13 +68,13 @@ impl Dedications {
 }
 
 impl State {
-    /// Returns the dedicated workers. There are none below feature level 9.
+    /// Returns the dedicated workers.
     pub fn dedications(&self) -> &Dedications {
         static NONE: Dedications = Dedications(BTreeMap::new());
-        if self.level.supports(Feature::DedicatedWorkers) {
-            &self.roster.dedications
-        } else {
+        if self.level.replays(OldRule::NoDedicatedWorkers) {
             &NONE
+        } else {
+            &self.roster.dedications
         }
     }
 

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{ActionName, CronKey, Feature, Job, Subject, Workflow};
+use crate::record::{ActionName, CronKey, Job, OldRule, Subject, Workflow};
 use crate::state::{Filter, State};
 
 /// Separates a name from its number. A declared name has no control characters.
@@ -124,7 +124,7 @@ impl State {
 
     /// Returns all keys under which the records of an action or schedule are stored.
     pub fn stored_as(&self, subject: &Subject) -> Vec<Subject> {
-        if !self.level.supports(Feature::Identities) {
+        if self.level.replays(OldRule::NoIdentities) {
             return self.former_subjects(subject).chain([subject]).cloned().collect();
         }
         let all = self.identities.by_name.get(&self.identities.within_action(subject));
@@ -139,7 +139,7 @@ impl State {
 
     /// Returns the current name for a key of stored records.
     pub fn name_of_stored(&self, key: &Subject) -> Subject {
-        if !self.level.supports(Feature::Identities) {
+        if self.level.replays(OldRule::NoIdentities) {
             return self.renamed_to(key).unwrap_or(key).clone();
         }
         let mut name = self.identities.name_of(key);

@@ -186,7 +186,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
         return Err(Violation::Queued(job.id, job.status));
     }
     check_policy(state, job)?;
-    // A job that was blocked when its worker was forgotten is canceled at its release, or not at all below level 7.
+    // A job that was blocked when its worker was forgotten is canceled at its release, except under `ReleasedOrphans`.
     let needs_worker = || {
         job.has_process()
             && !job.is_blocked()

@@ -6,7 +6,7 @@
 use crate::record::{Job, JobId, JobResult, OldRule, StepContext, When, Worker, WorkerId};
 use crate::state::State;
 
-/// The starts of the names of the variables that a worker below level 6 does not set.
+/// The starts of the names of the variables that an outdated worker does not set.
 const NEWER_VARIABLES: [&str; 5] =
     ["STINT_SCHEDULED_", "STINT_PREVIOUS_", "STINT_RUN_ID", "STINT_STEP", "STINT_ITEM_"];
 
@@ -16,7 +16,7 @@ impl State {
             && worker.level().is_some_and(|level| level.replays(OldRule::WorkerLacksFeatures))
     }
 
-    /// Checks for a claim that was sent below feature level 5, and has committed before the worker's labels.
+    /// Checks for a claim that was sent before workers had profiles, and has committed before the worker's labels.
     pub(super) fn lacks_labels(&self, worker: &Worker) -> bool {
         worker.profile.is_none() && !self.level.replays(OldRule::ClaimsIgnoreReleases)
     }

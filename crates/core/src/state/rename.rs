@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::declared_within_limits;
 use crate::record::{
-    ActionName, Cron, CronKey, DeclaredAction, DeclaredRule, Event, Events, FailureKey, Feature,
-    Health, Refusal, Rule, RuleKey, Subject, Workflow,
+    ActionName, Cron, CronKey, DeclaredAction, DeclaredRule, Event, Events, FailureKey, Health,
+    OldRule, Refusal, Rule, RuleKey, Subject, Workflow,
 };
 use crate::state::jobs::Rename;
 use crate::state::maps::move_entry;
@@ -72,7 +72,7 @@ impl State {
     }
 
     fn move_identity(&mut self, from: &Subject, to: &Subject) {
-        if self.level.supports(Feature::Identities) {
+        if !self.level.replays(OldRule::NoIdentities) {
             self.identities.rename(from, to);
         }
     }

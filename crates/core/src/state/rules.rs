@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionLimits, ActionName, Alerts, Bucket, ClusterAlerts, DeclaredRule, Feature, Job, KeyPart,
-    Limit, LongRun, Notification, Notifier, Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX,
-    SET_DEFAULT, Slow, Span, Subject, Timestamp, limits,
+    ActionLimits, ActionName, Alerts, Bucket, ClusterAlerts, DeclaredRule, Job, KeyPart, Limit,
+    LongRun, Notification, Notifier, Notify, Occasion, OldRule, PerKey, Rule, RuleKey,
+    SENDER_PREFIX, SET_DEFAULT, Slow, Span, Subject, Timestamp, limits,
 };
 use crate::state::limiters::Limiters;
 use crate::state::{ListKey, State};
@@ -41,7 +41,7 @@ impl State {
         } else {
             ClusterAlerts::DEFAULT
         };
-        if alerts.notify.is_empty() && self.level.supports(Feature::DefaultClusterAlerts) {
+        if alerts.notify.is_empty() && !self.level.replays(OldRule::NoDefaultClusterAlerts) {
             alerts.notify = self.default_failure_notifiers();
         }
         (declared.is_some() || !alerts.notify.is_empty()).then_some(alerts)

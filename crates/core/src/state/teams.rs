@@ -225,8 +225,7 @@ impl State {
     }
 
     /// Checks whether a worker receives an action: the teams' `workers` allow that, or it still runs such a job.
-    /// `running` has the actions of its jobs. Below feature level 7 a change of `workers` does not reach the workers, so
-    /// they need all actions.
+    /// `running` has the actions of its jobs.
     pub fn is_sent_to(
         &self,
         action: &DeclaredAction,
@@ -245,7 +244,7 @@ impl State {
     /// token is invalid once the job has left that team.
     pub fn job_of_valid_token(&self, token: TokenId) -> Option<&Arc<Job>> {
         let job = self.job_of_token(token)?;
-        // This recognizes a team that was removed below feature level 7.
+        // This recognizes a team that was removed under `RightsOutliveOwners`.
         let declared_for = self.declared.for_jobs(&job.spec.action).and_then(|it| it.team.as_ref());
         let is_orphan = declared_for.is_some() && self.team_of_action(&job.spec.action).is_none();
         (!is_orphan && job.extra().disowned_lease != job.lease()).then_some(job)

@@ -3,11 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use stint_credentials::{DISCOVERY_TIMEOUT, cause};
-use stint_proto::work::v1 as pb;
+use stint_credentials::cause;
 use stint_proto::work::v1::work_client::WorkClient;
 use stint_tls::{Carrier, Files, Network, Outgoing};
 use tokio::net::TcpStream;
@@ -16,7 +14,7 @@ use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::limits::{AUTHORITY_REFRESH_MAX, AUTHORITY_REFRESH_MIN, CONNECT_TIMEOUT};
+use crate::limits::CONNECT_TIMEOUT;
 
 pub(super) type Client = WorkClient<Channel>;
 
@@ -78,20 +76,4 @@ impl Route {
         let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
         Ok(TokioIo::new(Box::new(outgoing.connect(stream, host.trim_matches(['[', ']'])).await?)))
     }
-}
-
-/// Fetches the current authorities over a worker's verified route. Returns them in PEM with the time until the
-/// next refresh, or `None` if no replica answers.
-pub async fn refresh_authorities(route: &Route) -> Option<(String, Duration)> {
-    for address in &route.addresses {
-        let fetch = async {
-            route.open(address).await?.get_authority(pb::GetAuthorityRequest::default()).await
-        };
-        if let Ok(Ok(answer)) = timeout(DISCOVERY_TIMEOUT, Box::pin(fetch)).await {
-            let pb::Authority { trusted, refresh_ms, .. } = answer.into_inner();
-            let pause = Duration::from_millis(refresh_ms);
-            return Some((trusted, pause.clamp(AUTHORITY_REFRESH_MIN, AUTHORITY_REFRESH_MAX)));
-        }
-    }
-    None
 }

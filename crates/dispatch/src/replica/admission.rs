@@ -76,11 +76,11 @@ mod tests {
 
     #[test]
     fn only_supported_versions_are_admitted() {
-        for version in ["0.3.0", "1.8.9", "1.10.0", "1.11.0-rc.1"] {
+        for version in ["0.4.0", "1.8.9", "1.10.0", "1.11.0-rc.1"] {
             assert_eq!(check_version(version, "1.10.2"), Ok(()));
         }
         for (version, problem) in
-            [("", "not valid"), ("0.2.9", "too old"), ("1.12.0", "too new"), ("2.0.0", "too new")]
+            [("", "not valid"), ("0.3.9", "too old"), ("1.12.0", "too new"), ("2.0.0", "too new")]
         {
             let message = check_version(version, "1.10.2").unwrap_err();
             assert!(message.contains(problem), "{message}");

@@ -52,8 +52,7 @@ pub(super) fn catalog(
                 page.has_more = true;
                 break;
             }
-            let definition =
-                (action.number > known).then(|| without_tags(&action.definition).to_owned());
+            let definition = (action.number > known).then(|| action.definition.clone());
             let secrets = state.secrets_for_action(action);
             let secrets: Vec<_> = secrets.iter().map(|secret| secret.id.name.clone()).collect();
             let workflows = workflows.get(action.name.as_str()).into_iter().flatten();
@@ -238,12 +237,6 @@ pub(super) async fn notification_context(
         is_run,
         public_url: None,
     })
-}
-
-/// Removes `tags`, which is a definition's first line. No worker needs it, and older ones would refuse the action.
-fn without_tags(definition: &str) -> &str {
-    let tags = definition.strip_prefix("tags = ").and_then(|rest| rest.split_once('\n'));
-    tags.map_or(definition, |(_, rest)| rest)
 }
 
 async fn last_note(replica: &Replica, job: &Job) -> Option<String> {

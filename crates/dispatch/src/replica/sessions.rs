@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{Event, Feature, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
+use stint_core::{Event, Job, LeaseId, State, Status, Timestamp, Worker, WorkerId};
 use stint_worker_api::{Error, Update, Want, WorkerState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -267,7 +267,6 @@ fn claimed(state: &State, job: &Arc<Job>) -> Update {
         job: job.worded(),
         is_notification: state.notification_of(job).is_some(),
         has_backlog: state.due_count_of(&job.spec.action) > 0,
-        has_quick_calls: state.level().supports(Feature::QuickCalls),
         parents: parents(state, job),
     }
 }

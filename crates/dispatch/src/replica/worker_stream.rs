@@ -153,7 +153,6 @@ impl WorkerStream {
             now_ms,
             patience_ms: wire::ms(idle_timeout),
             addresses,
-            accepts_chunks: true,
             authorities: trusted.filter(|_| has_changed).unwrap_or_default(),
         })
     }

@@ -139,9 +139,8 @@ impl Api {
             let message = "an empty filter selects all jobs; add a filter, or set \"all\" to true";
             return Err(ApiError::InvalidParameters(message.to_owned()));
         }
-        let (scope, of_count) = self.replica.with_state(|state| {
-            (CursorScope::new(state, &filter, ()), CursorScope::new(state, &filter, operation))
-        });
+        let (scope, of_count) =
+            (CursorScope::new(&filter, ()), CursorScope::new(&filter, operation));
         let counted = Counted::parse(of_count.unbind("selection", &request.selection)?)?;
         let mut cursor = match Cursor::parse(scope.unbind("next", &request.next)?)? {
             Some(cursor) => cursor,

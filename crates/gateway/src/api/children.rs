@@ -10,8 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use stint_consensus::{List, PageStart};
 use stint_core::{
-    ChildSubmission, Command, Feature, Filter, Job, JobId, NewJob, Order, Parent, Reply, Start,
-    Status,
+    ChildSubmission, Command, Filter, Job, JobId, NewJob, Order, Parent, Reply, Start, Status,
 };
 
 use super::access::Auth;
@@ -50,9 +49,6 @@ impl Api {
     ) -> Result<Vec<Option<Arc<Job>>>, ApiError> {
         let mut found = vec![None; jobs.len()];
         let Some(run) = caller.retried_parent() else { return Ok(found) };
-        if !self.replica.with_state(|state| state.level().supports(Feature::NumberedChildren)) {
-            return Ok(found);
-        }
         let earlier = self.earlier_children(caller, run.job).await?;
         let mut matched = Vec::new();
         for (new, slot) in jobs

@@ -87,8 +87,7 @@ impl Api {
         // The first tick must be later than any time that the log has already processed.
         let new = |undecided| -> Result<NewCron, ApiError> {
             let anchor = self.replica.now().max(self.replica.with_state(State::now));
-            let (level, previous) =
-                self.replica.with_state(|state| (state.level(), state.cron(&key).cloned()));
+            let previous = self.replica.with_state(|state| state.cron(&key).cloned());
             let anchor = schedule.anchor_after(previous.as_deref(), anchor);
             Ok(NewCron {
                 id,
@@ -99,7 +98,7 @@ impl Api {
                 retries,
                 schedule: schedule.text().to_owned(),
                 time_zone: schedule.time_zone().map(str::to_owned),
-                policy: policy.clone().at_level(level),
+                policy: policy.clone(),
                 anchor,
                 next_run: schedule.first_run(anchor)?,
                 undecided,

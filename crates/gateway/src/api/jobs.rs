@@ -109,7 +109,7 @@ impl Api {
         let (start, limit) = (page_start(request.start)?, page_limit(request.limit));
         let watch_from = request.watch.then(|| self.replica.events(None).next_index());
         let (cursor, filter) = (std::mem::take(&mut request.after), selection::filter_of(request));
-        let scope = self.replica.with_state(|state| CursorScope::new(state, &filter, order));
+        let scope = CursorScope::new(&filter, order);
         let PageStart { after, skip } = parse_cursor("after", scope.unbind("after", &cursor)?)?;
         let (api, caller) = (Arc::clone(self), caller.clone());
         let Some(filter) = selection::read(filter)? else {

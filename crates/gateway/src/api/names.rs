@@ -10,8 +10,8 @@ use crate::parse::{self, quoted};
 /// created later does not share the prefix.
 const SHORT_ID_CHARS: [usize; 5] = [13, 18, 23, 28, 32];
 
-/// The current host names that a job does not record: of the worker that it is pinned to, and for attempts that
-/// started below feature level 6.
+/// The current host names that a job does not record: of the worker that it is pinned to, and for the attempts of
+/// releases that stored none.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Hosts(Vec<(WorkerId, String)>);
 

@@ -289,7 +289,7 @@ fn completion(job: &Job) -> Option<&'static str> {
 /// Returns the reason why the latest job of some work needs no retry, as the end of a sentence about it.
 fn resolution(state: &State, job: &Job) -> Option<&'static str> {
     let extra = job.extra();
-    // A failure from before feature level 8 has no error, and a parent's work is left to its children.
+    // A failure that an early release recorded has no error, and a parent's work is left to its children.
     let was_unresolved =
         extra.last_error.is_some() && (extra.children.failed == 0 || job.workflow_run().is_some());
     Some(if state.unresolved_cause(job.id).is_some() {

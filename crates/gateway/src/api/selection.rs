@@ -124,17 +124,11 @@ fn text(field: &str, text: String) -> Result<Option<String>, ApiError> {
 /// Ties cursors to the filter and order that they came from. With others, they would skip or repeat jobs.
 pub(crate) struct CursorScope {
     suffix: String,
-    /// False while a replica of the previous release, which cannot read the suffix, may get the next request.
-    is_written: bool,
 }
 
 impl CursorScope {
     /// Ignores the bounds in time, because clients compute them from the current time for each page.
-    pub(crate) fn new(
-        state: &stint_core::State,
-        filter: &v0::JobFilter,
-        order: impl std::fmt::Debug,
-    ) -> Self {
+    pub(crate) fn new(filter: &v0::JobFilter, order: impl std::fmt::Debug) -> Self {
         let mut it = filter.clone();
         (it.since, it.started_since, it.ended_since) = (None, None, None);
         (it.until, it.started_until, it.ended_until) = (None, None, None);
@@ -147,14 +141,11 @@ impl CursorScope {
             .chain_update(prost::Message::encode_to_vec(&it));
         let digest =
             digest.finalize().iter().take(4).fold(0_u32, |all, byte| all << 8 | u32::from(*byte));
-        Self {
-            suffix: format!("~{digest:08x}"),
-            is_written: state.level().supports(stint_core::Feature::ScopedCursors),
-        }
+        Self { suffix: format!("~{digest:08x}") }
     }
 
     pub(crate) fn bind(&self, cursor: &str) -> String {
-        [cursor, if self.is_written && !cursor.is_empty() { &self.suffix } else { "" }].concat()
+        [cursor, if cursor.is_empty() { "" } else { &self.suffix }].concat()
     }
 
     /// Returns a cursor without its suffix, unless that belongs to another scope.

@@ -60,7 +60,7 @@ impl Api {
     ) -> Result<(List, CursorScope), ApiError> {
         let v0::ListRunsRequest { action, cron, limit, after, .. } = request;
         let filter = v0::JobFilter { action, cron, ..v0::JobFilter::default() };
-        let scope = self.replica.with_state(|state| CursorScope::new(state, &filter, ()));
+        let scope = CursorScope::new(&filter, ());
         let filter = selection::read(filter)?;
         let limit = match limit.unwrap_or(RUNS_PAGE_DEFAULT) {
             0 => RUNS_PAGE_MAX,

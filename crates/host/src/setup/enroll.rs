@@ -94,7 +94,7 @@ pub(super) fn run(
 fn merge_authorities(saved: &str, current: &str) -> Option<String> {
     let (kept, added): (Vec<_>, Vec<_>) =
         current.split_inclusive("-----END CERTIFICATE-----\n").partition(|one| saved.contains(one));
-    (current.is_empty() || !kept.is_empty()).then(|| saved.to_owned() + &added.concat())
+    (!kept.is_empty()).then(|| saved.to_owned() + &added.concat())
 }
 
 /// Returns the steps that replace a join which cannot be resumed.

@@ -160,21 +160,6 @@ fn an_entry_that_never_ran_is_paused() {
 }
 
 #[test]
-fn an_import_of_an_earlier_release_is_recognized() {
-    let new = "0 1 * * * if [ -x /opt/alpha ]; then /opt/alpha; fi\n\
-               # sync\n~ * * * * flock -n /l /opt/copy\n\n0 2 * * * /opt/other\n";
-    let new = Applied::of_files(Tool::Crontab, &[("/a", new)], of_user("kim"));
-    let old = r#"[actions]
-fi = { shell = "if [ -x /opt/alpha ]; then /opt/alpha; fi", schedules = [{ schedule = "0 1 * * *" }] }
-sync = { shell = "/opt/copy", user = "kim", schedules = [{ schedule = "0 * * * *" }] }
-other = { shell = "/opt/other", where = "host == db1", schedules = [{ schedule = "0 2 * * *" }] }
-"#;
-    let old = stint_declare::read(&[stint_declare::SourceFile::of_text("", old)]).unwrap();
-    assert_eq!(duplicates(&new.file, &old), [("web1-kim-alpha", "fi"), ("web1-kim-sync", "sync")]);
-    assert_eq!(duplicates(&new.file, &new.file), []);
-}
-
-#[test]
 fn only_cronie_expands_the_user_in_an_address() {
     for (cron, address, is_expanded) in [
         (Cron::Cronie, "$USER@example.org", true),

@@ -1,22 +1,20 @@
 //! The CA certificate that a remote worker uses to verify a cluster with managed certificates.
 //!
 //! The worker downloads it, checks it against the fingerprint in its invitation, and stores it in its data
-//! directory. It refreshes the file from the replicas to follow rotations. A configured `tls.ca` takes
+//! directory. It updates the file when its replica announces a rotation. A configured `tls.ca` takes
 //! precedence, and is never changed.
 
 use std::convert::Infallible;
 use std::fs;
-use std::time::Duration;
 
 use anyhow::bail;
 use stint_credentials::{Error, Invitation};
 use stint_dispatch::Route;
 use stint_program::usage::Usage;
 use stint_tls::{Outgoing, replace_file};
-use stint_worker_api::Cluster;
 
 use crate::config::RemoteWorker;
-use crate::limits::{AUTHORITY_RETRY_DELAY, JOIN_RETRY_DELAY};
+use crate::limits::JOIN_RETRY_DELAY;
 
 /// Stores the CA certificate that the invitation names, or removes the stored one if it names none. Waits
 /// indefinitely for the cluster.
@@ -41,28 +39,13 @@ pub(super) async fn pin(config: &RemoteWorker, invitation: &Invitation) -> anyho
 }
 
 /// Keeps the stored CA certificate up to date. It does nothing if the worker has none.
-pub(super) async fn refresh(
-    config: &RemoteWorker,
-    mut route: Route,
-    cluster: &Cluster,
-) -> Infallible {
+pub(super) async fn refresh(config: &RemoteWorker, route: &Route) -> Infallible {
     let Some(file) = config.pinned_ca() else { std::future::pending().await };
-    let (mut announced, mut pause) = (route.authorities.subscribe(), Duration::ZERO);
+    let mut announced = route.authorities.subscribe();
     announced.mark_changed();
     loop {
-        // Replicas of 0.1.0 announce nothing.
-        let poll = async {
-            tokio::time::sleep(pause).await;
-            route.addresses = cluster.addresses();
-            let (current, next) = stint_dispatch::refresh_authorities(&route).await.unzip();
-            pause = next.unwrap_or(AUTHORITY_RETRY_DELAY);
-            current
-        };
-        let current = tokio::select! {
-            Ok(()) = announced.changed() => announced.borrow_and_update().clone(),
-            current = poll => current,
-        };
-        let Some(current) = current else { continue };
+        announced.changed().await.expect("the route has a sender");
+        let Some(current) = announced.borrow_and_update().clone() else { continue };
         // Blocking on the disk is acceptable here, because the worker runs on other threads.
         if !fs::read_to_string(&file).is_ok_and(|stored| stored == current) {
             let saved = Outgoing::trusting(&current)

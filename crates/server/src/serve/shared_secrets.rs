@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 
 use stint_consensus::{Replica, blocking};
-use stint_core::{Command, Feature, SecretsChange, SharedSecretKind, SharedSecretLines};
+use stint_core::{Command, SecretsChange, SharedSecretKind, SharedSecretLines};
 use stint_tls::SharedSecret;
 
 use crate::limits::PEERS_POLL_INTERVAL;
@@ -55,11 +55,7 @@ async fn read(file: Option<PathBuf>) -> anyhow::Result<BTreeSet<[u8; 16]>> {
 
 /// Proposes the lines if the cluster has others. The next poll repeats a proposal that fails.
 async fn report(replica: &Replica, lines: SharedSecretLines) {
-    let is_due = replica.with_state(|state| {
-        state.level().supports(Feature::RetiredCredentials)
-            && state.reported_lines(lines.kind, lines.replica) != lines.ids
-    });
-    if !is_due {
+    if replica.with_state(|state| state.reported_lines(lines.kind, lines.replica)) == lines.ids {
         return;
     }
     let kind = lines.kind;

@@ -79,7 +79,7 @@ pub(crate) async fn commit(
     std::future::pending().await
 }
 
-/// Returns whether the token was revoked. Only the audit log has the revocations from below feature level 9.
+/// Returns whether the token was revoked. Only the audit log has the revocations of releases that retired no credentials.
 pub(crate) async fn was_revoked(replica: &Replica, id: TokenId) -> Result<bool, Error> {
     if replica.with_state(|state| state.is_retired(id.to_bytes())) {
         return Ok(true);

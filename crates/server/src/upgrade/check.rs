@@ -11,6 +11,9 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
+use stint_consensus::VERSION;
+use stint_core::Level;
+use stint_storage::Store;
 use stint_worker::Handover;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
@@ -87,12 +90,22 @@ pub(super) async fn check_new_program(
     let stderr = String::from_utf8_lossy(&output.stderr);
     let reason = match stderr.trim() {
         "" => "it gave no answer",
-        text if text.contains("--check-upgrade") => {
-            "it is from a release without `stint upgrade`, so downgrading to it needs a restart"
-        }
         text => text.strip_prefix("stint: ").unwrap_or(text),
     };
     bail!("{name} cannot take over ({}): {reason}", output.status)
+}
+
+/// Fails if the replica's cluster is below the floor. The new program would exit at once, and its runs would be lost.
+pub(crate) fn check_floor(config: &Config) -> anyhow::Result<()> {
+    let level = Level::new(Store::level_of(&config.data_dir)?);
+    if level < Level::FLOOR {
+        bail!(
+            "a cluster upgrades in place from feature level {} on, and this one has {level}: stop all replicas, \
+             start version {VERSION} on each, and then upgrade the workers",
+            Level::FLOOR
+        );
+    }
+    Ok(())
 }
 
 /// Fails if the worker would stop running declared actions. A process keeps the sandbox that it has started with.
@@ -108,8 +121,7 @@ pub(crate) fn accept(pinned: &ImmutableSettings) -> anyhow::Result<()> {
         .context("cannot read the request of the running program")?;
     if request.format != Handover::FORMAT {
         bail!(
-            "the running program writes handover format {}, and this one reads format {}; \
-             a downgrade, or an upgrade from before 0.3.0, needs a restart",
+            "the running program writes handover format {}, and this one reads format {}, so the switch needs a restart",
             request.format,
             Handover::FORMAT
         );

@@ -1,4 +1,4 @@
-//! Reads one sled database and its chunk file, as releases below feature level 8 wrote them.
+//! Reads one sled database and its chunk file, as the releases before 0.3.0 wrote them.
 //!
 //! sled never calls `fsync`. It cannot open if it was killed while writing its startup snapshot. After a
 //! power cut it may be corrupt, lack pages, or look new and empty. Therefore:

@@ -113,7 +113,6 @@ fn deliver(agent: &mut Agent, lease: u64) {
         job,
         is_notification: false,
         has_backlog: true,
-        has_quick_calls: true,
         parents: Vec::new(),
     });
 }

@@ -78,8 +78,7 @@ impl Agent {
                 self.offered =
                     self.work_request.take().map(|_| Share { max, is_exempt }).or(self.offered);
             }
-            Update::Claimed { job, is_notification, has_backlog, has_quick_calls, parents } => {
-                self.context.has_quick_calls = has_quick_calls;
+            Update::Claimed { job, is_notification, has_backlog, parents } => {
                 if self.accept_claimed(&job) {
                     let is_held = self.hold(&job, is_notification, &parents);
                     self.in_flight.claim.on_job(&job.spec.action, has_backlog, is_held);

@@ -89,8 +89,6 @@ pub(crate) struct Context {
     pub(crate) workspace: Option<PathBuf>,
     /// The CA certificate for jobs that may submit children.
     pub(crate) ca: Option<Arc<Path>>,
-    /// Whether the cluster supports [`stint_core::Feature::QuickCalls`].
-    pub(crate) has_quick_calls: bool,
     /// Replaces processes in simulations.
     pub(crate) runner: Option<Arc<dyn Runner>>,
     pub(crate) secrets: Secrets,
@@ -155,7 +153,6 @@ impl Context {
             passed: config.passed.clone(),
             code: None,
             code_load: 0,
-            has_quick_calls: false,
             rule: None,
             containers: Arc::new(config.containers.clone()),
             images: Arc::new(Images::new(&config.data_dir)),

@@ -11,6 +11,7 @@ use stint_core::{
 use super::Generator;
 use super::values::{narrow, padded, wide};
 use crate::plan::Feature;
+use crate::previous_level::policy_at;
 
 const fn at(ms: u64) -> Timestamp {
     Timestamp::from_ms(ms)
@@ -114,10 +115,10 @@ impl Generator<'_> {
             let known = known.take(self.count(1..=1, limits::CRON_CALENDARS_MAX / 2));
             known.chain(self.is_faulty(4).then(|| self.calendar_name())).collect()
         };
-        let has_dates = self.state().level().supports(stint_core::Feature::CronDates);
+        let has_dates = self.is_at(Level::new(9));
         let date =
             || (has_dates && self.uses(Feature::Calendars, 6)).then(|| "2027-01-04".to_owned());
-        CronPolicy {
+        let policy = CronPolicy {
             missed: self.one_of(&Missed::ALL),
             window: span(self.one_of(&["", "", "100ms", "0s", "1s", "24h"])),
             overlap: if self.uses(Feature::Overruns, 2) {
@@ -138,8 +139,8 @@ impl Generator<'_> {
             starts: date(),
             ends: date(),
             every: date().map(|_| "2w".to_owned()),
-        }
-        .at_level(self.state().level())
+        };
+        policy_at(self.state().level(), policy)
     }
 
     pub(super) fn fire(&mut self) {

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_CAUGHT_UP_MAX, TICKS_PER_ENTRY_MAX};
 use stint_core::{
-    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, CronKind, CronKinds, Day, Feature,
-    Firing, Generation, JobSpec, State, TeamName, Timestamp,
+    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, CronKind, CronKinds, Day, Firing,
+    Generation, JobSpec, State, TeamName, Timestamp,
 };
 use stint_failpoint::failpoint;
 use stint_schedule::{Schedule, ScheduleError, Timeline};
@@ -194,9 +194,6 @@ fn plan_firing(
 }
 
 fn kinds_of(state: &State, due: &[Due]) -> BTreeMap<Generation, CronKind> {
-    if !state.level().supports(Feature::CronKinds) {
-        return BTreeMap::new();
-    }
     let kinds = CronKinds::new(state);
     due.iter().filter_map(|(cron, _)| Some((cron.generation, kinds.of(cron)?))).collect()
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
-    ActionName, CronKey, Declare, Event, Events, Feature, Refusal, RuleKey, SENDER_PREFIX, SetName,
+    ActionName, CronKey, Declare, Event, Events, OldRule, Refusal, RuleKey, SENDER_PREFIX, SetName,
     Step, StepKind, Subject, limits,
 };
 use crate::state::{NewNames, State};
@@ -92,7 +92,8 @@ fn add_action(
                 "a rename needs an unused name, but this one has an action, unfinished jobs, a schedule, rules or another owner",
             ));
         }
-        if state.level.supports(Feature::Identities) && state.unresolved_counts().contains_key(&to)
+        if !state.level.replays(OldRule::RenamesOntoUnresolvedWork)
+            && state.unresolved_counts().contains_key(&to)
         {
             return Err(refusal(
                 &to,
@@ -131,15 +132,15 @@ fn check_together(state: &State, names: &NewNames) -> Result<(), Refusal> {
         state.count_by_status_of(name).map(|(_, count)| count).sum()
     };
     let total: usize = names.keys().map(unfinished).sum();
-    if total > limits::RENAMED_JOBS_MAX
-        && !state.level.supports(Feature::Identities)
+    if total > OldRule::RENAMED_JOBS_MAX
+        && state.level.replays(OldRule::FewerRenamedJobs)
         && let Some(busiest) = names.keys().max_by_key(|name| unfinished(name))
     {
         let problem = format!(
             "one apply can rename {} unfinished jobs, but this one has {total}; rename fewer actions at once, \
              or declare the new name without renamed_from and keep the old action, without its schedules, \
              until its jobs have finished",
-            limits::RENAMED_JOBS_MAX
+            OldRule::RENAMED_JOBS_MAX
         );
         return Err(refusal(busiest, &problem));
     }
@@ -189,7 +190,7 @@ pub(super) fn adopt_former_name(state: &mut State, key: &RuleKey) {
     };
     if may_adopt && state.renamed_to(&from).is_none() {
         let to = to.clone();
-        if state.level.supports(Feature::Identities)
+        if !state.level.replays(OldRule::NoIdentities)
             && state.identities.len() + 2 <= limits::IDENTITIES_MAX
         {
             state.identities.adopt(&from, &to);

@@ -23,9 +23,9 @@ pub struct Firing {
     pub next_run: Option<Timestamp>,
     /// The date of all these ticks in the cron's time zone. Set if the cron has calendars.
     pub day: Option<Day>,
-    /// The scheduled times for `ticks`, oldest first. Empty below level 6.
+    /// The scheduled times for `ticks`, oldest first.
     pub times: Vec<ScheduledTime>,
-    /// `None` for a cron with `everywhere`, and below level 9.
+    /// `None` for a cron with `everywhere`.
     pub kind: Option<CronKind>,
 }
 

@@ -11,7 +11,7 @@ pub struct TimeRange {
     pub until: Timestamp,
 }
 
-/// The holes of one cron. Empty below feature level 8.
+/// The holes of one cron.
 #[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Holes {
     /// At most [`limits::HOLES_MAX`] separate ranges, oldest first. After an overflow, the oldest includes covered time.

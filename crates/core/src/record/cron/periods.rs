@@ -9,7 +9,7 @@ use crate::record::{
     CronKind, Day, Holes, Job, Rerun, ScheduledTime, Status, TimeRange, Timestamp, limits,
 };
 
-/// The periods of one cron. Empty below feature level 7.
+/// The periods of one cron.
 #[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct Periods {
     /// At most [`limits::PERIODS_MAX`] periods that do not overlap, oldest first.
@@ -33,7 +33,7 @@ pub struct TickPeriod {
     pub outcome: PeriodOutcome,
     /// Whether a job has failed for it and none has succeeded since. An unfinished or canceled repair does not clear it.
     pub has_failed: bool,
-    /// Whether its unfinished job repeats a success, which stands if that job never starts. From feature level 8.
+    /// Whether its unfinished job repeats a success, which stands if that job never starts.
     pub repeats_success: bool,
 }
 

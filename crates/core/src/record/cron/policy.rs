@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::record::{Feature, Level, Span, Timeout, Timestamp, limits};
+use crate::record::{Span, Timeout, Timestamp, limits};
 
 /// The time that a cron's jobs have to cover. The leader derives it from the declarations, and states it with each firing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
@@ -88,20 +88,6 @@ pub struct CronPolicy {
 }
 
 impl CronPolicy {
-    /// Returns the policy as a cluster can store it. Without kinds, `one` and `allow` are the defaults.
-    #[must_use]
-    pub fn at_level(mut self, level: Level) -> Self {
-        if !level.supports(Feature::CronKinds) {
-            if self.missed == Missed::One {
-                self.missed = Missed::Auto;
-            }
-            if self.overlap == Overlap::Allow {
-                self.overlap = Overlap::Auto;
-            }
-        }
-        self
-    }
-
     /// Returns the policy for missed ticks that applies to a cron of this kind. `replace` would cancel all but the last.
     pub fn missed_for(&self, kind: Option<CronKind>) -> Missed {
         match (self.missed, kind) {

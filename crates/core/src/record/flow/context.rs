@@ -9,7 +9,7 @@ use crate::record::{
     Job, JobId, Phrase, StepFailure, Timestamp, WorkflowRun, WorkspaceLink, limits,
 };
 
-/// The part of a [`crate::StepLink`] that is empty below feature level 7.
+/// The part of a [`crate::StepLink`] that describes its run.
 #[derive(Debug, Clone, PartialEq, Eq, Default, GetSize)]
 pub struct StepContext {
     /// The [`Job::first_run`] of its run, unless that is the run itself.

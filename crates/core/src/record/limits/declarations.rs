@@ -9,9 +9,6 @@ pub const DECLARED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The most former names that an action or schedule keeps. Each adds an index range to a list of its jobs.
 pub const FORMER_NAMES_MAX: usize = 8;
 
-/// The most unfinished jobs that one declaration renames at feature level 8, whose replicas visit each of them.
-pub const RENAMED_JOBS_MAX: usize = 100_000;
-
 /// The most sets whose revisions are numbered, one for each declared action. The least recently changed one is dropped.
 pub const REVISED_SETS_MAX: usize = DECLARED_ACTIONS_MAX;
 

@@ -15,7 +15,7 @@ use crate::record::{
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Resume {
     pub steps: Vec<Adopted>,
-    /// The [`Job::first_run`] of the earlier run. `None` below feature level 7.
+    /// The [`Job::first_run`] of the earlier run.
     pub first: Option<JobId>,
     /// Whether to refuse the run if another has continued the earlier one, or has covered its period.
     pub is_exclusive: bool,

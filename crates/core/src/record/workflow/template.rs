@@ -22,7 +22,7 @@ enum Part {
     Parameter(String),
     ScheduledDate,
     ScheduledTime,
-    /// A scheduled date or time with an offset or format, as it was written. It is text below feature level 7.
+    /// A scheduled date or time with an offset or format, as it was written.
     Formatted(String),
     Result {
         step: String,
@@ -58,7 +58,7 @@ impl Template {
         Self::read(text, true)
     }
 
-    /// Parses a template from below feature level 8, in which a result with a default is text.
+    /// Parses a stored template in which a result with a default is text.
     pub fn parse_without_defaults(text: &str) -> Result<Self, String> {
         Self::read(text, false)
     }
@@ -308,7 +308,7 @@ impl<'a> Scope<'a> {
                 None if record.result_encoding.is_some() => read(reader, "null", path),
                 None => Err(Phrase::no_result()),
             },
-            // From level 7, a result is also dropped if the cluster is full.
+            // A result is also dropped if the cluster is full.
             None if !self.level.replays(OldRule::UnboundedWorkflows)
                 && record.result_bytes <= count(bytes_max) =>
             {

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::record::{CapacityMap, Feature, Job, JobId, RuleKey, Span, Worker};
+use crate::record::{CapacityMap, Job, JobId, OldRule, RuleKey, Span, Worker};
 use crate::state::limiters::Passed;
 use crate::state::{State, WaitReason};
 
@@ -35,7 +35,7 @@ impl State {
         let amounts =
             job.spec.capacity_map.iter().flat_map(CapacityMap::iter).map(|(_, amount)| amount);
         let limits = self.limiters.shared(&job.spec.action).map(|_| 1);
-        self.level.supports(Feature::Reservations)
+        !self.level.replays(OldRule::NoReservations)
             && amounts.chain(limits).fold(0, u64::saturating_add) > 1
     }
 

@@ -78,10 +78,10 @@ fn a_refused_declaration_renames_nothing() {
 
 #[test]
 fn the_refusal_of_a_large_rename_names_a_way_out() {
-    let mut cluster = Cluster::at_level(Level::FLOOR);
+    let mut cluster = Cluster::at_level(Level::new(8));
     cluster.declare(vec![put_script("dump", "a")]);
     cluster.is_checked = false;
-    for _ in 0..=limits::RENAMED_JOBS_MAX {
+    for _ in 0..=stint_core::OldRule::RENAMED_JOBS_MAX {
         cluster.start("dump");
     }
     let message = cluster.try_declare(vec![rename("dump", "export")]).unwrap_err().to_string();
@@ -149,7 +149,7 @@ fn history_follows_its_action_through_a_swap() {
 
 #[test]
 fn an_upgrade_keeps_the_history_of_former_names() {
-    let mut cluster = Cluster::at_level(Level::FLOOR);
+    let mut cluster = Cluster::at_level(Level::new(8));
     cluster.declare(vec![put_script("dump", "a")]);
     cluster.declare(vec![rename("dump", "export")]);
     cluster.ok(Command::RaiseLevel { to: Level::NEWEST });

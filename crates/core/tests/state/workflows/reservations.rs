@@ -51,8 +51,8 @@ fn small_jobs_do_not_overtake_a_large_one() {
 }
 
 #[test]
-fn a_cluster_that_is_being_upgraded_reserves_nothing() {
-    let mut cluster = with_four_cores(Level::FLOOR);
+fn an_entry_of_level_8_reserves_nothing() {
+    let mut cluster = with_four_cores(Level::new(8));
     let [_, _, later] = cluster.small_large_small();
     assert_eq!(cluster.claimed_ids(), [later]);
 }

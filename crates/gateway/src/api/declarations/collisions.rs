@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Feature, Rule, RuleKey};
+use stint_core::{Rule, RuleKey};
 use stint_declare::{File, SourceFile, Subject};
 use stint_schedule::day_of;
 
@@ -56,14 +56,9 @@ pub(super) fn check<'a>(
         return Err(problems_error(&source.problems(refused)));
     }
     let warnings = warnings(&wanted.set, &moved);
-    let marker = match wanted.exclusive {
-        Some(true) => Some(Rule::Exclusive(wanted.set.clone())),
-        Some(false) if current.level.supports(Feature::SharedSets) => {
-            Some(Rule::Shared(wanted.set.clone()))
-        }
-        Some(false) | None => None,
-    };
-    if let Some(marker) = marker {
+    if let Some(is_exclusive) = wanted.exclusive {
+        let set = wanted.set.clone();
+        let marker = if is_exclusive { Rule::Exclusive(set) } else { Rule::Shared(set) };
         file.to_mut().rules.insert(marker.key(), marker);
     }
     Ok(Checked { wanted: file, warnings })

@@ -22,7 +22,6 @@ pub(super) struct CurrentDeclarations {
     /// Lets the state machine detect changes made after the snapshot.
     pub(super) revision: u64,
     pub(super) now: Timestamp,
-    pub(super) level: stint_core::Level,
     actions: Vec<Arc<DeclaredAction>>,
     crons: Vec<Arc<Cron>>,
     configs: Vec<Arc<ActionConfig>>,
@@ -54,7 +53,6 @@ impl CurrentDeclarations {
         Self {
             revision: state.revision(),
             now: state.now(),
-            level: state.level(),
             actions,
             crons: state.crons().cloned().collect(),
             configs: state.action_configs().cloned().collect(),

@@ -294,10 +294,7 @@ fn change(
                 }
                 Some(schedule) => {
                     let new = new_cron(schedule, previous.map(|cron| &**cron), anchor, first_runs)?;
-                    DeclaredChange::PutCron(Box::new(NewCron {
-                        policy: new.policy.at_level(current.level),
-                        ..new
-                    }))
+                    DeclaredChange::PutCron(Box::new(new))
                 }
             }
         }

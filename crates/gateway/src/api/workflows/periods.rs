@@ -214,7 +214,7 @@ impl RunPeriod {
     }
 }
 
-/// Checks whether a run is for a tick. Those from below feature level 7 have no recorded period.
+/// Checks whether a run is for a tick. Those of early releases have no recorded period.
 fn is_for_tick(run: &Job) -> bool {
     run.scheduled_time().is_period || run.extra().cron.is_some_and(|link| link.tick.is_some())
 }

@@ -18,7 +18,7 @@ pub(super) struct Message {
     pub(super) notification: Notification,
     /// The link to the web page.
     pub(super) link: Option<String>,
-    /// The cluster's ID, available from feature level 6.
+    /// The cluster's ID.
     pub(super) cluster: Option<String>,
     /// Whether the job is a run of a workflow, which is resumed instead of retried.
     pub(super) is_run: bool,

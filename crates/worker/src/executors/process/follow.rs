@@ -279,10 +279,7 @@ impl ProcessRun<'_> {
         else {
             return;
         };
-        if context.has_quick_calls
-            && action.reuse > 1
-            && attempt.traits.disconnect_timeout.is_none()
-        {
+        if action.reuse > 1 && attempt.traits.disconnect_timeout.is_none() {
             context.report(attempt.lease, |report| {
                 report.process_time = Some((job.spec.action.clone(), took));
             });

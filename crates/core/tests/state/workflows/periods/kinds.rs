@@ -159,7 +159,7 @@ fn a_moved_tick_does_not_repeat_its_date() {
 
 #[test]
 fn the_limit_of_a_tick_counts_the_copies_of_defaults() {
-    for (level, fits) in [(Level::FLOOR, true), (Level::NEWEST, false)] {
+    for (level, fits) in [(Level::new(8), true), (Level::NEWEST, false)] {
         let mut cluster = Cluster::at_level(level);
         cluster.is_checked = false;
         cluster.declare(vec![put_with_default("text", &"x".repeat(200_000), vec![step("a", &[])])]);

@@ -167,7 +167,6 @@ impl CurrentDeclarations {
         Self {
             revision: state.revision(),
             now: state.now(),
-            level: state.level(),
             actions,
             crons: own.iter().flat_map(|name| state.crons_of(name)).cloned().collect(),
             configs: own.iter().filter_map(|name| state.action_config(name)).cloned().collect(),
