@@ -7,7 +7,7 @@ use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::io::retry_on_intr;
@@ -302,11 +302,16 @@ async fn remove_forked_cgroup(records: &RunRecords, run_id: RunId) -> bool {
 /// Kills a run without its guardian's help. Repeats until no process is found, or until the rest must be
 /// stuck in the kernel or protected from this worker. Returns whether all are gone.
 pub(super) fn kill_without_guardian(records: &RunRecords, run_id: RunId) -> bool {
-    let give_up_at = Instant::now() + EXIT_TIMEOUT;
-    let run_ids = BTreeSet::from([run_id]);
+    kill_repeatedly(run_id, || records.kill_runs(&BTreeSet::from([run_id])))
+}
+
+/// `kill` returns how many processes it has found, so only a later call shows that they are gone. Its own time does not
+/// count, because on a busy host it can exceed the timeout.
+fn kill_repeatedly(run_id: RunId, mut kill: impl FnMut() -> io::Result<usize>) -> bool {
+    let mut waited = Duration::ZERO;
     let (mut is_kill_logged, mut is_error_logged) = (false, false);
     loop {
-        match records.kill_runs(&run_ids) {
+        match kill() {
             Ok(0) => return true,
             Ok(count) if !is_kill_logged => {
                 is_kill_logged = true;
@@ -318,11 +323,12 @@ pub(super) fn kill_without_guardian(records: &RunRecords, run_id: RunId) -> bool
             }
             Ok(_) | Err(_) => {}
         }
-        if Instant::now() >= give_up_at {
+        if waited >= EXIT_TIMEOUT {
             tracing::warn!(job = %run_id.job, "cannot kill all processes of a run; retrying");
             return false;
         }
         std::thread::sleep(LEFTOVER_PAUSE);
+        waited += LEFTOVER_PAUSE;
     }
 }
 
@@ -449,5 +455,25 @@ pub(crate) async fn release_background(process: Process, records: &RunRecords, r
     process.link.send_order(&Order::Release);
     if wait_until_gone(&process, EXIT_TIMEOUT, &mut None).await {
         records.end(run_id.lease);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::{JobId, LeaseId};
+
+    use super::*;
+
+    #[test]
+    fn a_slow_search_does_not_count_as_stuck_processes() {
+        let run_id = RunId { job: JobId::from_bytes([1; 16]), lease: LeaseId(1) };
+        // The job's processes, then its guardian, then nothing.
+        let mut searches =
+            [(EXIT_TIMEOUT, 2), (Duration::ZERO, 1), (Duration::ZERO, 0)].into_iter();
+        assert!(kill_repeatedly(run_id, || {
+            let (duration, found) = searches.next().unwrap();
+            std::thread::sleep(duration);
+            Ok(found)
+        }));
     }
 }
