@@ -127,10 +127,9 @@ async fn no_process_outlives_a_hostile_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs only root"]
 async fn hostile_jobs_are_killed_in_a_pid_namespace() {
-    if rustix::process::geteuid().is_root() {
-        run_hostile_jobs(Some(true)).await;
-    }
+    run_hostile_jobs(Some(true)).await;
 }
 
 async fn run_hostile_jobs(private_pids: Option<bool>) {
