@@ -30,10 +30,14 @@ const STAGES: &[&[Operation]] = &[
     &[MakeLeader(KILLED), Kill(KILLED), Start(KILLED)],
 ];
 
-/// Jobs that last for the whole upgrade.
+/// Jobs that last for the whole upgrade. The remote worker is dedicated to a team, so its action has to name it.
 const LONG_JOBS: &str = "
 set = 'long'
 [actions.count]
+environment.DB = '{secret:db}'
+shell = 'until [ -e $DESK/end ]; do echo $((n += 1)) $DB; sleep 0.05; done; printf $n > $STINT_RESULT'
+[actions.count-remotely]
+where = 'pool == data'
 environment.DB = '{secret:db}'
 shell = 'until [ -e $DESK/end ]; do echo $((n += 1)) $DB; sleep 0.05; done; printf $n > $STINT_RESULT'
 [actions.publish.steps]
@@ -90,13 +94,14 @@ fn an_upgrade_under_load_disturbs_no_job() {
 }
 
 fn start_counter(operator: &mut Operator, host: usize) -> String {
-    let placement = if let Some(id) = operator.members.get(&host).map(|member| member.id.clone()) {
+    let job: &[&str] = if let Some(id) = operator.members.get(&host).map(|member| member.id.clone())
+    {
         operator.run(&["worker", "capacity", &id, "slot=1"]);
-        "--capacity=slot=1"
+        &["count", "--capacity=slot=1"]
     } else {
-        "--where=pool"
+        &["count-remotely"]
     };
-    let id = operator.run(&["job", "submit", "count", placement]).trim().to_owned();
+    let id = operator.run(&[&["job", "submit"], job].concat()).trim().to_owned();
     operator.until("the first line", |operator| {
         let lines = operator.call(&["job", "logs", &id])?;
         lines.starts_with('1').then_some(()).ok_or(lines)
