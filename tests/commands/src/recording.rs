@@ -138,6 +138,7 @@ fn replay(
     None
 }
 
+#[expect(clippy::large_enum_variant, reason = "only one line exists at a time")]
 enum Line<'a> {
     Entry(Timestamp, Command, Budget),
     Checkpoint,

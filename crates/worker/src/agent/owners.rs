@@ -104,7 +104,9 @@ impl Agent {
             if self.facts_in_cluster(&job.spec.action, action).shares_results_with(parent) {
                 needed.insert(dir.clone());
             }
-            needed.into_iter().for_each(|it| self.grant(&job.spec.action, action, it));
+            for dir in needed {
+                self.grant(&job.spec.action, action, dir);
+            }
         }
         if action.traits.has_children {
             let own = children_dir(&self.facts_in_cluster(&job.spec.action, action).parent_key());
