@@ -57,11 +57,11 @@ impl Operator {
             for start in (0..).step_by(1_000).map(|start: u32| start.to_string()) {
                 let list = ["audit", "--limit=1000", "--output=json", "--start", &start];
                 let page = json(&self.until("the audit log", |it| it.call_on(&[host], &list)));
-                let mut records = page["records"].as_array().into_iter().flatten();
-                if records.any(|it| it["operation"] == "SetSecret") {
+                let records = page["records"].as_array().expect("no list of records");
+                assert!(!records.is_empty(), "host {host} has lost the record");
+                if records.iter().any(|it| it["operation"] == "SetSecret") {
                     break;
                 }
-                assert!(page["next"].is_string(), "host {host} has lost the record");
             }
         }
     }
