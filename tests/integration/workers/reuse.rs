@@ -44,9 +44,16 @@ impl Host {
         let mut worker = RemoteWorker::new(&cluster, &config);
         // The shell takes the first argument, `worker`, for the name of its script.
         let program = std::mem::replace(&mut worker.program, "/bin/sh".into());
+        // Even a private copy of a mount disappears when another test deletes its mount point.
+        let without_others = r#"findmnt -rno TARGET | grep -E "^/(tmp|run/(netns|docker)|var/lib/docker)/" |
+            while read -r point; do case $PWD/ in "$point"/*) ;; *) umount --lazy "$point"; esac; done
+            exec "$0" worker "$@""#;
         worker.write(
             "worker",
-            &format!("exec unshare --mount '{}' worker \"$@\"", program.display()),
+            &format!(
+                "exec unshare --mount sh -c '{without_others}' '{}' \"$@\"",
+                program.display()
+            ),
         );
         Self { worker: worker.start(&cluster), cluster }
     }
