@@ -336,8 +336,7 @@ impl State {
             Some(teams::lease_holder(&job).is_some()),
         );
         self.teams.move_run(&job, holder, teams::lease_holder(&job));
-        self.index.set_running(&job.spec.action, was_running, job.counts_as_running());
-        self.index.set_status(&job.spec.action, Some(status), Some(job.status));
+        self.index.recount(&job, status, was_running);
         self.index.set_worker(ListKey::of(&job), worker, job.extra().worker);
         self.family.update(before, &job);
         self.flows.update(flow_keys, &job);

@@ -34,183 +34,156 @@ impl PartialOrd for Graph {
     }
 }
 
-fn graph_of(job: &Job) -> Option<(ActionName, Graph)> {
-    let graph = Graph(Arc::clone(&job.workflow_run()?.workflow));
-    Some((job.spec.action.clone(), graph))
+fn graph_of(job: &Job) -> Option<Graph> {
+    Some(Graph(Arc::clone(&job.workflow_run()?.workflow)))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Index {
-    by_action: BTreeMap<ActionName, Keys>,
+    /// The actions that have jobs. This key is the only name in the index, so a rename moves one entry.
+    by_action: BTreeMap<ActionName, ActionJobs>,
     by_worker: BTreeMap<WorkerId, Keys>,
-    /// The jobs of crons, by action and cron id.
-    by_cron: BTreeMap<ActionName, BTreeMap<CronId, BTreeSet<JobId>>>,
-    /// The number of jobs by action and [`Shape::unpinned`].
-    shapes: BTreeMap<ActionName, BTreeMap<Shape, usize>>,
-    /// The number of runs by action and graph.
-    graphs: BTreeMap<(ActionName, Graph), usize>,
     /// The jobs that are pinned to one worker.
     pinned: BTreeSet<Pin>,
-    /// The jobs by action and unique key.
-    unique: BTreeMap<ActionName, BTreeMap<String, JobId>>,
-    /// The number of running jobs by action.
-    running: BTreeMap<ActionName, usize>,
     /// The number of jobs by status. Zero counts are omitted.
     statuses: BTreeMap<Status, usize>,
-    /// The same for each action that has jobs.
-    statuses_by_action: BTreeMap<ActionName, BTreeMap<Status, usize>>,
 }
 
-/// Moves one job between the counts of two statuses.
-fn move_count(counts: &mut BTreeMap<Status, usize>, before: Option<Status>, after: Option<Status>) {
-    if let Some(before) = before {
-        decrement(counts, &before);
-    }
-    if let Some(after) = after {
-        *counts.entry(after).or_default() += 1;
-    }
+/// The live jobs of one action.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct ActionJobs {
+    keys: Keys,
+    by_cron: BTreeMap<CronId, BTreeSet<JobId>>,
+    by_unique_key: BTreeMap<String, JobId>,
+    /// The number of jobs by [`Shape::unpinned`].
+    shapes: BTreeMap<Shape, usize>,
+    /// The number of runs by graph.
+    graphs: BTreeMap<Graph, usize>,
+    statuses: BTreeMap<Status, usize>,
+    running: usize,
 }
 
 impl Index {
     pub(crate) fn insert(&mut self, job: &Job) {
         let key = ListKey::of(job);
-        if let Some(keys) = self.by_action.get_mut(&job.spec.action) {
-            keys.insert(key);
-        } else {
-            self.by_action.insert(job.spec.action.clone(), BTreeSet::from([key]));
-        }
-        if let Some(worker) = job.extra().worker {
-            self.by_worker.entry(worker).or_default().insert(key);
-        }
-        if let Some(cron) = job.extra().cron {
-            let crons = self.by_cron.entry(job.spec.action.clone()).or_default();
-            crons.entry(cron.id).or_default().insert(job.id);
-        }
+        self.set_worker(key, None, job.extra().worker);
         self.pinned.extend(pin_of(job));
-        if let Some(graph) = graph_of(job) {
-            *self.graphs.entry(graph).or_default() += 1;
-        }
-        if !self.shapes.contains_key(&job.spec.action) {
-            self.shapes.insert(job.spec.action.clone(), BTreeMap::new());
-        }
-        if let Some(shapes) = self.shapes.get_mut(&job.spec.action) {
-            *shapes.entry(Shape::unpinned(job)).or_default() += 1;
+        *self.statuses.entry(job.status).or_default() += 1;
+        let own = match self.by_action.get_mut(&job.spec.action) {
+            Some(own) => own,
+            None => self.by_action.entry(job.spec.action.clone()).or_default(),
+        };
+        own.keys.insert(key);
+        if let Some(cron) = job.extra().cron {
+            own.by_cron.entry(cron.id).or_default().insert(job.id);
         }
         if let Some(key) = job.held_key() {
-            let keys = self.unique.entry(job.spec.action.clone()).or_default();
-            let other = keys.insert(key.clone(), job.id);
+            let other = own.by_unique_key.insert(key.clone(), job.id);
             assert!(other.is_none(), "job {} has the same unique key as {other:?}", job.id);
         }
-        self.set_running(&job.spec.action, false, job.counts_as_running());
-        self.set_status(&job.spec.action, None, Some(job.status));
+        if let Some(graph) = graph_of(job) {
+            *own.graphs.entry(graph).or_default() += 1;
+        }
+        *own.shapes.entry(Shape::unpinned(job)).or_default() += 1;
+        *own.statuses.entry(job.status).or_default() += 1;
+        own.running += usize::from(job.counts_as_running());
     }
 
     pub(crate) fn remove(&mut self, job: &Job) {
         let key = ListKey::of(job);
-        remove_member(&mut self.by_action, &job.spec.action, &key);
         self.set_worker(key, job.extra().worker, None);
-        if let Some(graph) = graph_of(job) {
-            decrement(&mut self.graphs, &graph);
-        }
         if let Some(pin) = pin_of(job) {
             self.pinned.remove(&pin);
         }
-        if let Some(cron) = job.extra().cron
-            && let Some(crons) = self.by_cron.get_mut(&job.spec.action)
-        {
-            remove_member(crons, &cron.id, &job.id);
-            if crons.is_empty() {
-                self.by_cron.remove(&job.spec.action);
+        decrement(&mut self.statuses, &job.status);
+        let Some(own) = self.by_action.get_mut(&job.spec.action) else { return };
+        own.keys.remove(&key);
+        if let Some(cron) = job.extra().cron {
+            remove_member(&mut own.by_cron, &cron.id, &job.id);
+        }
+        if let Some(key) = job.held_key() {
+            own.by_unique_key.remove(key);
+        }
+        if let Some(graph) = graph_of(job) {
+            decrement(&mut own.graphs, &graph);
+        }
+        decrement(&mut own.shapes, &Shape::unpinned(job));
+        decrement(&mut own.statuses, &job.status);
+        own.running -= usize::from(job.counts_as_running());
+        if own.keys.is_empty() {
+            self.by_action.remove(&job.spec.action);
+        }
+    }
+
+    /// Updates the counts for a job that has changed.
+    pub(crate) fn recount(&mut self, job: &Job, previous: Status, was_running: bool) {
+        let Some(own) = self.by_action.get_mut(&job.spec.action) else { return };
+        own.running = own.running + usize::from(job.counts_as_running()) - usize::from(was_running);
+        if previous != job.status {
+            for counts in [&mut self.statuses, &mut own.statuses] {
+                decrement(counts, &previous);
+                *counts.entry(job.status).or_default() += 1;
             }
         }
-        if let Some(shapes) = self.shapes.get_mut(&job.spec.action) {
-            decrement(shapes, &Shape::unpinned(job));
-            if shapes.is_empty() {
-                self.shapes.remove(&job.spec.action);
-            }
-        }
-        if job.held_key().is_some() {
-            self.release_key(job);
-        }
-        self.set_running(&job.spec.action, job.counts_as_running(), false);
-        self.set_status(&job.spec.action, Some(job.status), None);
     }
 
     /// Moves the jobs of an action to a name that has none.
     pub(crate) fn rename(&mut self, from: &ActionName, to: &ActionName) {
         move_entry(&mut self.by_action, from, to);
-        move_entry(&mut self.by_cron, from, to);
-        move_entry(&mut self.shapes, from, to);
-        move_entry(&mut self.unique, from, to);
-        move_entry(&mut self.running, from, to);
-        move_entry(&mut self.statuses_by_action, from, to);
-        let moved: Vec<_> = self.graphs.extract_if(.., |(action, _), _| action == from).collect();
-        self.graphs.extend(moved.into_iter().map(|((_, graph), runs)| ((to.clone(), graph), runs)));
     }
 
     /// Returns the graphs that runs have, each with its action.
-    pub(super) fn graphs(&self) -> impl Iterator<Item = &(ActionName, Graph)> {
-        self.graphs.keys()
+    pub(super) fn graphs(&self) -> impl Iterator<Item = (&ActionName, &Graph)> {
+        self.by_action.iter().flat_map(|(name, own)| own.graphs.keys().map(move |it| (name, it)))
     }
 
     pub(super) fn replace_graphs(&mut self, new: &BTreeMap<(ActionName, Graph), Arc<Workflow>>) {
-        let runs: Vec<_> = new.keys().map(|old| self.graphs.remove(old).unwrap_or(0)).collect();
-        for (((action, _), graph), runs) in new.iter().zip(runs) {
-            *self.graphs.entry((action.clone(), Graph(Arc::clone(graph)))).or_default() += runs;
+        for (action, own) in &mut self.by_action {
+            for (old, runs) in std::mem::take(&mut own.graphs) {
+                let new = new.get(&(action.clone(), old.clone()));
+                *own.graphs.entry(new.cloned().map_or(old, Graph)).or_default() += runs;
+            }
         }
     }
 
     /// Returns a copy for checking declarations. It has the counts by status, and only one job of each action and cron.
     pub(crate) fn outline(&self) -> Self {
-        let first = |keys: &Keys| keys.first().copied().into_iter().collect();
-        let firsts = |crons: &BTreeMap<CronId, BTreeSet<JobId>>| {
-            crons
-                .iter()
-                .map(|(cron, jobs)| (*cron, jobs.first().copied().into_iter().collect()))
-                .collect()
-        };
-        Self {
-            by_action: self
-                .by_action
-                .iter()
-                .map(|(name, keys)| (name.clone(), first(keys)))
-                .collect(),
-            by_cron: self
-                .by_cron
-                .iter()
-                .map(|(name, crons)| (name.clone(), firsts(crons)))
-                .collect(),
-            graphs: self.graphs.clone(),
-            statuses_by_action: self.statuses_by_action.clone(),
-            ..Self::default()
+        fn first<T: Copy + Ord>(all: &BTreeSet<T>) -> BTreeSet<T> {
+            all.first().copied().into_iter().collect()
         }
+        let outline = |own: &ActionJobs| ActionJobs {
+            keys: first(&own.keys),
+            by_cron: own.by_cron.iter().map(|(cron, jobs)| (*cron, first(jobs))).collect(),
+            graphs: own.graphs.clone(),
+            statuses: own.statuses.clone(),
+            ..ActionJobs::default()
+        };
+        let by_action = self.by_action.iter().map(|(name, own)| (name.clone(), outline(own)));
+        Self { by_action: by_action.collect(), ..Self::default() }
     }
 
     /// Frees the unique key that the job has held until now.
     pub(crate) fn release_key(&mut self, job: &Job) {
         if let Some(key) = &job.policy.unique_key
-            && let Some(keys) = self.unique.get_mut(&job.spec.action)
+            && let Some(own) = self.by_action.get_mut(&job.spec.action)
         {
-            keys.remove(key);
-            if keys.is_empty() {
-                self.unique.remove(&job.spec.action);
-            }
+            own.by_unique_key.remove(key);
         }
     }
 
     /// Returns the action's live job with this unique key.
     pub(crate) fn unique(&self, action: &str, key: &str) -> Option<JobId> {
-        self.unique.get(action)?.get(key).copied()
+        self.by_action.get(action)?.by_unique_key.get(key).copied()
     }
 
     /// Returns the number of running jobs of the action.
     pub(crate) fn running_of(&self, action: &str) -> usize {
-        self.running.get(action).copied().unwrap_or(0)
+        self.by_action.get(action).map_or(0, |own| own.running)
     }
 
     /// Returns the total number of running jobs.
     pub(crate) fn running_count(&self) -> usize {
-        self.running.values().sum()
+        self.by_action.values().map(|own| own.running).sum()
     }
 
     /// Checks whether the action has live jobs.
@@ -228,50 +201,22 @@ impl Index {
         keys_after(&self.by_action, after, max)
     }
 
-    pub(crate) fn set_running(&mut self, action: &str, before: bool, after: bool) {
-        match (before, after) {
-            (false, true) => *self.running.entry(action.into()).or_default() += 1,
-            (true, false) => decrement(&mut self.running, action),
-            (true, true) | (false, false) => {}
-        }
-    }
-
     pub(crate) fn count_by_status(&self) -> &BTreeMap<Status, usize> {
         &self.statuses
     }
 
     /// Returns the actions with live jobs, from the name `first` on.
     pub(crate) fn actions_from(&self, first: &str) -> impl Iterator<Item = &ActionName> + use<'_> {
-        self.statuses_by_action.range(ActionName::from(first)..).map(|(name, _)| name)
+        self.by_action.range(ActionName::from(first)..).map(|(name, _)| name)
     }
 
     pub(crate) fn statuses_of(&self, action: &str) -> Option<&BTreeMap<Status, usize>> {
-        self.statuses_by_action.get(action)
-    }
-
-    pub(crate) fn set_status(
-        &mut self,
-        action: &str,
-        before: Option<Status>,
-        after: Option<Status>,
-    ) {
-        if before == after {
-            return;
-        }
-        move_count(&mut self.statuses, before, after);
-        let counts = match self.statuses_by_action.get_mut(action) {
-            Some(counts) => counts,
-            None => self.statuses_by_action.entry(action.into()).or_default(),
-        };
-        move_count(counts, before, after);
-        if counts.is_empty() {
-            self.statuses_by_action.remove(action);
-        }
+        Some(&self.by_action.get(action)?.statuses)
     }
 
     /// Returns the live jobs of a cron, or `None` if it has none.
     pub(crate) fn of_cron(&self, action: &str, cron: CronId) -> Option<&BTreeSet<JobId>> {
-        self.by_cron.get(action)?.get(&cron)
+        self.by_action.get(action)?.by_cron.get(&cron)
     }
 
     /// Returns the live jobs of each of the action's crons, including deleted crons.
@@ -279,12 +224,13 @@ impl Index {
         &self,
         action: &str,
     ) -> impl Iterator<Item = (CronId, &BTreeSet<JobId>)> {
-        self.by_cron.get(action).into_iter().flatten().map(|(cron, jobs)| (*cron, jobs))
+        let all = self.by_action.get(action).into_iter().flat_map(|own| &own.by_cron);
+        all.map(|(cron, jobs)| (*cron, jobs))
     }
 
     /// Returns the number of live jobs that crons created.
     pub(crate) fn count_of_crons(&self) -> usize {
-        self.by_cron.values().flat_map(BTreeMap::values).map(BTreeSet::len).sum()
+        self.by_action.values().flat_map(|own| own.by_cron.values()).map(BTreeSet::len).sum()
     }
 
     /// Returns the live jobs that are pinned to this worker.
@@ -302,8 +248,8 @@ impl Index {
     /// Makes a new job share its capacity map and placement with live jobs that have equal ones, to save
     /// memory.
     pub(crate) fn share(&self, job: &mut Job) {
-        let Some(shapes) = self.shapes.get(&job.spec.action) else { return };
-        let Some((same, _)) = shapes.get_key_value(&Shape::unpinned(job)) else { return };
+        let Some(own) = self.by_action.get(&job.spec.action) else { return };
+        let Some((same, _)) = own.shapes.get_key_value(&Shape::unpinned(job)) else { return };
         if let Some(need) = &mut job.spec.capacity_map {
             need.clone_from(&same.need);
         }
@@ -314,12 +260,12 @@ impl Index {
 
     /// Checks whether a live job of the action has this shape, ignoring pinning.
     pub(crate) fn has_shape(&self, action: &str, shape: &Shape) -> bool {
-        self.shapes.get(action).is_some_and(|shapes| shapes.contains_key(shape))
+        self.by_action.get(action).is_some_and(|own| own.shapes.contains_key(shape))
     }
 
     /// Returns the number of distinct shapes among the action's live jobs.
     pub(crate) fn shape_count(&self, action: &str) -> usize {
-        self.shapes.get(action).map_or(0, BTreeMap::len)
+        self.by_action.get(action).map_or(0, |own| own.shapes.len())
     }
 
     pub(crate) fn set_worker(
@@ -344,8 +290,10 @@ impl Index {
     pub(crate) fn keys(&self, action: Option<&str>, worker: Option<WorkerId>) -> Vec<&Keys> {
         match (worker, action) {
             (Some(worker), _) => self.by_worker.get(&worker).into_iter().collect(),
-            (None, Some(action)) => self.by_action.get(action).into_iter().collect(),
-            (None, None) => self.by_action.values().collect(),
+            (None, Some(action)) => {
+                self.by_action.get(action).map(|own| &own.keys).into_iter().collect()
+            }
+            (None, None) => self.by_action.values().map(|own| &own.keys).collect(),
         }
     }
 }

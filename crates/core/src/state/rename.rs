@@ -107,8 +107,9 @@ impl State {
     /// Renames the records of jobs, including the graphs of runs and the actions that steps wait for.
     fn rename_jobs(&mut self, names: &NewNames) -> Result<(), Refusal> {
         let mut graphs = BTreeMap::new();
-        for key @ (action, old) in self.index.graphs() {
-            graphs.extend(renamed_graph(action, &old.0, names)?.map(|new| (key.clone(), new)));
+        for (action, old) in self.index.graphs() {
+            let new = renamed_graph(action, &old.0, names)?;
+            graphs.extend(new.map(|new| ((action.clone(), old.clone()), new)));
         }
         self.index.replace_graphs(&graphs);
         self.jobs.rename(Rename { names: names.clone(), graphs });
