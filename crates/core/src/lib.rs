@@ -58,6 +58,6 @@ mod state;
 
 pub use record::*;
 pub use state::{
-    CronKinds, Dedications, Filter, Identities, ListKey, Order, Parts, RetainedRule, Scan, Shared,
-    State, Stuck, TeamUsage, WaitReason, Waits, invariant,
+    CronKinds, Dedications, Filter, Identities, ListKey, Order, Outline, Parts, RetainedRule, Scan,
+    Shared, State, Stuck, TeamUsage, WaitReason, Waits, invariant,
 };

@@ -101,7 +101,7 @@ use teams::Teams;
 pub use cron_kinds::CronKinds;
 pub use dedication::Dedications;
 pub use identities::Identities;
-pub use parts::Parts;
+pub use parts::{Outline, Parts};
 pub use query::{Filter, ListKey, Order, Scan};
 pub use retained::RetainedRule;
 pub use shared::Shared;

@@ -7,15 +7,15 @@ use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
     DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId,
     Level, Maintenance, NumberedChild, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName,
-    Settings, SharedSecretLines, StoredSecret, Storm, Subject, TeamAccount, TimeJump, Timestamp,
-    Token, Worker, WorkerId, WorkerInvitation,
+    Settings, SharedSecretLines, StoredSecret, Storm, Subject, TeamAccount,
+    TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::child_numbers::ChildNumbers;
 use crate::state::invariant::{self, Violation};
 use crate::state::maintenance::Maintenances;
 use crate::state::{
-    Credentials, Declared, Failures, ListKey, Load, Members, Preferences, Recent, RemoteWorkers,
-    Retained, RetainedRule, Roster, Secrets, State,
+    Credentials, Declared, Failures, Index, ListKey, Load, Members, Preferences, Recent,
+    RemoteWorkers, Retained, RetainedRule, Roster, Secrets, State,
 };
 
 /// The part of a [`State`] that a checkpoint stores. Everything else is derived from it.
@@ -102,9 +102,41 @@ pub struct Parts {
     pub level: Level,
 }
 
+/// A copy of the state for checking declarations. Its size does not depend on the number of jobs.
+pub struct Outline {
+    parts: Parts,
+    index: Index,
+    failures: Failures,
+}
+
+impl Outline {
+    /// Builds the indexes, for which the caller needs no lock on the original state.
+    pub fn into_state(self) -> State {
+        let state = State::assemble(self.parts).expect("the records of a state have distinct keys");
+        State { index: self.index, failures: self.failures, ..state }
+    }
+}
+
 impl State {
     /// Returns the records for a checkpoint.
     pub fn parts(&self) -> Parts {
+        Parts {
+            jobs: self.jobs.values().map(Arc::clone).collect(),
+            consequences: self.consequences.pending.iter().copied().collect(),
+            numbered_children: self.family.numbers.parts(),
+            recently_ended: self.recent.iter().collect(),
+            failures: self.failures.parts(),
+            ..self.parts_without_jobs()
+        }
+    }
+
+    /// Copies all that a checkpoint has, but only counts the jobs.
+    pub fn without_jobs(&self) -> Outline {
+        let (index, failures) = (self.index.outline(), self.failures.counts_only());
+        Outline { parts: self.parts_without_jobs(), index, failures }
+    }
+
+    fn parts_without_jobs(&self) -> Parts {
         Parts {
             now: self.now,
             time_jump: self.time_jump,
@@ -112,9 +144,9 @@ impl State {
             last_lease: self.last_lease,
             last_job: self.last_job,
             due_cursor: self.due_cursor,
-            jobs: self.jobs.values().map(Arc::clone).collect(),
-            consequences: self.consequences.pending.iter().copied().collect(),
-            numbered_children: self.family.numbers.parts(),
+            jobs: Vec::new(),
+            consequences: Vec::new(),
+            numbered_children: Vec::new(),
             workers: self.workers.values().map(Arc::clone).collect(),
             paused: self
                 .paused
@@ -122,9 +154,9 @@ impl State {
                 .map(|(action, pause)| (action.clone(), pause.clone()))
                 .collect(),
             maintenances: self.maintenances.values().map(Arc::clone).collect(),
-            recently_ended: self.recent.iter().collect(),
+            recently_ended: Vec::new(),
             recently_ended_floor: self.recent.floor(),
-            failures: self.failures.parts(),
+            failures: Vec::new(),
             removed_work: self.failures.removed.clone(),
             crons: self.crons.values().map(Arc::clone).collect(),
             backfills: self.backfills.values().map(Arc::clone).collect(),
@@ -165,6 +197,12 @@ impl State {
 
     /// Rebuilds a state from a checkpoint. Fails if the result breaks an invariant.
     pub fn from_parts(parts: Parts) -> Result<Self, Violation> {
+        let state = Self::assemble(parts)?;
+        invariant::check(&state)?;
+        Ok(state)
+    }
+
+    fn assemble(parts: Parts) -> Result<Self, Violation> {
         let mut state = Self {
             now: parts.now,
             time_jump: parts.time_jump,
@@ -232,7 +270,6 @@ impl State {
         state.teams = state.build_teams(parts.teams);
         state.index_invited_workers();
         state.restore_consequences(parts.consequences);
-        invariant::check(&state)?;
         Ok(state)
     }
 

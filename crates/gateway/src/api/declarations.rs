@@ -193,7 +193,7 @@ impl Api {
         let replica = self.replica.clone();
         let plan = move || {
             checked_plan(&current, &request, of_backup, now, || {
-                replica.with_state(State::without_jobs)
+                replica.with_state(State::without_jobs).into_state()
             })
         };
         let (plan, warnings, new_names) = self.run_blocking(caller, plan).await?;
