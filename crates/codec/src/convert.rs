@@ -6,9 +6,10 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionConfigId, ActionName, BackfillId, CapacityMap, CronId, Day, Detail, Epoch, Generation,
-    Incarnation, JobId, LeaseId, Level, MaintenanceId, Parameters, Prefer, Refusal, ScheduleName,
-    SetName, Span, TeamName, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
+    ActionConfigId, ActionId, ActionName, BackfillId, CapacityMap, CronId, Day, Detail, Epoch,
+    Generation, Incarnation, JobId, LeaseId, Level, MaintenanceId, Parameters, Prefer, Refusal,
+    ScheduleName, SetName, Span, TeamId, TeamName, Timeout, Timestamp, TokenHash, TokenId,
+    WorkerId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -119,6 +120,7 @@ macro_rules! pointers {
 copied!(bool, i32, i64, u32, u64);
 texts!(String, Cow<'static, str>, ActionName, ScheduleName, SetName, TeamName);
 newtypes!(Day => i32, Epoch => u64, Generation => u64, Incarnation => u64, LeaseId => u64);
+newtypes!(TeamId => u64);
 lists!(Vec, VecDeque, BTreeSet: Ord);
 pointers!(Arc, Box);
 
@@ -143,6 +145,7 @@ empty_is_none! {
 
 convert! {
     Timestamp => u64 { |time| time.as_ms(), |ms| Ok(Self::from_ms(ms)) }
+    ActionId => String { |id| id.key().to_owned(), |key| Ok(Self::from_key(key)) }
     Span => u64 { |span| span.as_ms(), |ms| Ok(Self::from_ms(ms)) }
     Level => u32 { |level| wire_level(*level), |number| Ok(Self::new(number)) }
     TokenHash => Vec<u8> { |hash| hash.0.to_vec(), |wire| array("token hash", &wire).map(Self) }

@@ -59,5 +59,5 @@ mod state;
 pub use record::*;
 pub use state::{
     CronKinds, Dedications, Filter, Identities, ListKey, Order, Outline, Parts, RetainedRule, Scan,
-    Shared, State, Stuck, TeamUsage, WaitReason, Waits, invariant,
+    Shared, State, StoredFilter, Stuck, TeamUsage, WaitReason, Waits, invariant,
 };

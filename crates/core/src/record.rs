@@ -31,6 +31,7 @@ mod flow;
 mod fuzz;
 mod health;
 mod id;
+mod identity;
 mod job;
 mod labels;
 mod level;
@@ -123,6 +124,7 @@ pub use id::{
     ActionConfigId, BackfillId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId,
     MaintenanceId, ParseIdError, TokenId, WorkerId,
 };
+pub use identity::{ActionId, ScheduleId, StoredJob, SubjectId, SubjectName, TeamId};
 pub use job::{Attempt, AttemptEnd, CronLink, Job, JobExtra, JobSpec, LazyExtra, RetryChain};
 pub use labels::{Labels, check_labels};
 pub use level::{Feature, Level};

@@ -100,7 +100,7 @@ use teams::Teams;
 
 pub use cron_kinds::CronKinds;
 pub use dedication::Dedications;
-pub use identities::Identities;
+pub use identities::{Identities, StoredFilter};
 pub use parts::{Outline, Parts};
 pub use query::{Filter, ListKey, Order, Scan};
 pub use retained::RetainedRule;

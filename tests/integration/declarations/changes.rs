@@ -4,6 +4,9 @@ use serde_json::{Value, json};
 
 use crate::support::{Cluster, Options};
 
+#[cfg(all_tests)]
+mod rollbacks;
+
 const DUMP: &str = "[actions.dump]\nshell = 'true'\nschedules = [{ schedule = '@yearly' }]";
 const EXPORT: &str = "[actions.export]\nrenamed_from = 'dump'\nshell = 'true'
     schedules = [{ name = 'yearly', renamed_from = '', schedule = '@yearly' }]";

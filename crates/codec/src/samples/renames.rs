@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Command, Declare, DeclaredChange, LastRevision, Level, NewRevision, Parts, RevisionNote, Rule,
-    Subject,
+    ActionId, Command, Declare, DeclaredChange, LastRevision, Level, NewRevision, Parts,
+    RevisionNote, Rule, Subject,
 };
 
 fn names() -> (Subject, Subject) {
@@ -15,7 +15,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let (from, to) = names();
     let note = RevisionNote {
         summary: "~ action export".to_owned(),
-        actions: ["export".into()].into(),
+        actions: [ActionId::from_key("export")].into(),
         team: Some("data".into()),
         rollback_of: Some(3),
         is_baseline: true,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use stint_core::{
     AttemptEnd, ChildSubmission, Command, CronKind, Declare, DeclaredChange, Detail, Epoch,
     ExitCause, Finished, Firing, JobSpec, LeaseId, Level, Missed, NewJob, NewJobExtra,
-    NumberedChild, Overlap, Parameters, Parent, Parts, Pause, Policy, Rule, Span, Subject,
-    TeamAccount, Timestamp, TokenHash, TraceContext, UniqueUntil,
+    NumberedChild, Overlap, Parameters, Parent, Parts, Pause, Policy, Rule, Span, SubjectId,
+    SubjectName, TeamAccount, TeamId, Timestamp, TokenHash, TraceContext, UniqueUntil,
 };
 
 use super::{JOB, exit, worker_id};
@@ -81,8 +81,9 @@ pub(crate) fn defaults() -> (Vec<(&'static str, Command)>, Parts) {
     (cron.policy.starts, cron.policy.ends, cron.policy.every) = (starts, ends, every);
     cron.history.periods.kind = Some(CronKind::Dates);
     let firing = Firing { kind: cron.history.periods.kind, ..super::configuration::firing() };
-    let identities = vec![(Subject::Action("a".into()), Subject::Action("b".into()))];
-    let teams = vec![TeamAccount { name: "data".into(), identity: 7, ..Default::default() }];
+    let identities = vec![(SubjectId::from_key("a"), SubjectName::Action("b".into()))];
+    let teams =
+        vec![TeamAccount { name: "data".into(), identity: TeamId(7), ..Default::default() }];
     let numbered_children = vec![NumberedChild { parent: JOB, submission, number: 1 }];
     let mut parameters = Parameters::from([("day".to_owned(), "2027-01-04".to_owned())]);
     parameters.set_encoding("day", r#"{"text":true,"type":"date"}"#);

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use stint_codec::{decode_header, facets_of_job, kind_of_audit, kind_of_job};
-use stint_core::{Event, Job, JobId, State};
+use stint_core::{Event, Job, JobId, State, StoredJob};
 use stint_storage::{Audited, Record, StateStore, Store};
 use tokio::sync::{Notify, watch};
 
@@ -73,8 +73,7 @@ pub(crate) struct View {
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
     /// Finished jobs that have left the state and are not yet written to history.
-    /// They have identities in place of their names, like those in history.
-    pub(crate) leaving: BTreeMap<JobId, Arc<Job>>,
+    pub(crate) leaving: BTreeMap<JobId, StoredJob>,
     /// Audit records that are not yet written to disk, oldest first.
     pub(crate) audited: Vec<Audited>,
     pub(crate) stats: StatsBuffer,
@@ -83,6 +82,12 @@ pub(crate) struct View {
 }
 
 impl View {
+    /// Returns a job that is unfinished, or not yet written to history.
+    pub(crate) fn job(&self, id: JobId) -> Option<Arc<Job>> {
+        let leaving = || Some(self.state.job_from_history(self.leaving.get(&id)?.clone()));
+        self.state.job(id).cloned().or_else(leaving)
+    }
+
     /// Returns the position of the last applied entry.
     pub(super) fn position(&self) -> Option<Position> {
         self.applied.as_ref().map(|id| Position { index: id.index, at: self.state.now() })

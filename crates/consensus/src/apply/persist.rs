@@ -8,7 +8,7 @@ use std::io;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_job, encode_job, shorten};
-use stint_core::{ActionName, Event, Job, JobExtra, JobId, JobSpec, Status, Timestamp};
+use stint_core::{ActionId, ActionName, Event, Job, JobExtra, JobId, JobSpec, Status, Timestamp};
 use stint_storage::{ACTION_BYTES_MAX, RECORD_BYTES_MAX, Record};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -48,7 +48,7 @@ impl Applied {
                         self.delete_output(job)?;
                     }
                     let stored = self.read().leaving.get(&job.id).cloned();
-                    buffer.push(record(stored.as_ref().unwrap_or(job)));
+                    buffer.push(record(stored.as_deref().unwrap_or(job)));
                 }
                 Event::Deleted(id) => deleted.extend(self.delete_from_history(*id, buffer)?),
                 Event::Retried { job, by } | Event::Superseded { job, by } => {
@@ -155,7 +155,7 @@ impl Applied {
         self.delete_output(&job)?;
         job.status = Status::Deleted;
         buffer.push(record(&job));
-        Ok(Some(self.read().state.name_of_stored_action(&job.spec.action)))
+        Ok(Some(self.read().state.name_of_action(ActionId::from_key(job.spec.action))))
     }
 
     /// Flushes the buffer, so that history and state are at the same entry. Waits while the disk is full.

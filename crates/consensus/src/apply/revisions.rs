@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use stint_codec::{Origin, decode_revisions, encode_revisions, shorten};
 use stint_core::limits::NAME_BYTES_MAX;
-use stint_core::{Command, NewRevision, Revision, State, Timestamp};
+use stint_core::{Command, NewRevision, Revision, State, TeamId, Timestamp};
 use stint_storage::{Error, StatsRow};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -47,7 +47,7 @@ impl PendingRevision {
                     at,
                     user,
                     note,
-                    team_identity: 0,
+                    team_identity: TeamId::default(),
                     body_bytes,
                 },
                 body,
@@ -60,7 +60,7 @@ impl PendingRevision {
     pub(super) fn with_team(mut self, after: &State) -> Self {
         let identity =
             self.revision.note.team.as_ref().and_then(|team| after.team_identities().remove(team));
-        self.revision.team_identity = identity.unwrap_or(0);
+        self.revision.team_identity = identity.unwrap_or_default();
         self
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_stats, encode_stats};
-use stint_core::{CronKey, FinishedRun, Job, State, Stats, Subject, Timestamp};
+use stint_core::{FinishedRun, Job, State, Stats, Subject, SubjectId, Timestamp};
 use stint_storage::{Error, RECORD_BYTES_MAX, StatsRow};
 
 use crate::apply::applied::{Applied, HistoryBuffer};
@@ -27,7 +27,7 @@ const CURRENT: u8 = 1;
 /// The finished jobs that are not yet written to their rows, each with the index of its log entry.
 #[derive(Debug, Default)]
 pub(crate) struct StatsBuffer {
-    runs: BTreeMap<Subject, Vec<(u64, FinishedRun)>>,
+    runs: BTreeMap<SubjectId, Vec<(u64, FinishedRun)>>,
     count: usize,
 }
 
@@ -35,12 +35,11 @@ impl StatsBuffer {
     /// Adds a job that ended in the entry `index`, for its action and for its schedule if it has one.
     pub(super) fn add(&mut self, index: u64, state: &State, job: &Job) {
         let Some(run) = FinishedRun::of(job) else { return };
-        let subject = state.subject_of(job);
-        if matches!(subject, Subject::Schedule(_)) {
-            let action = Subject::Action(job.spec.action.clone());
-            self.runs.entry(state.identities().of(&action)).or_default().push((index, run));
+        let Some(id) = state.identities().of(&state.subject_of(job)) else { return };
+        if let SubjectId::Schedule(action, _) = &id {
+            self.runs.entry(SubjectId::Action(action.clone())).or_default().push((index, run));
         }
-        self.runs.entry(state.identities().of(&subject)).or_default().push((index, run));
+        self.runs.entry(id).or_default().push((index, run));
         self.count += 1;
     }
 
@@ -78,7 +77,7 @@ impl Applied {
     /// Moves the past periods of `stats` to the subject's archive, and returns the archive's new row.
     fn archive(
         &self,
-        subject: &Subject,
+        subject: &SubjectId,
         stats: &mut Stats,
         now: Timestamp,
     ) -> Result<Vec<StatsRow>, Error> {
@@ -114,7 +113,11 @@ impl Applied {
             .collect())
     }
 
-    fn stats_by_key(&self, subjects: &[Subject], with_archive: bool) -> Result<Vec<Stats>, Error> {
+    fn stats_by_key(
+        &self,
+        subjects: &[SubjectId],
+        with_archive: bool,
+    ) -> Result<Vec<Stats>, Error> {
         // Read the buffer first, so that a job that is flushed in between is found in at least one place.
         let (buffered, now) = {
             let view = self.read();
@@ -148,7 +151,7 @@ impl Applied {
             after.clone_from(&last.key);
             let view = self.read();
             let obsolete = rows.iter().filter_map(|row| {
-                let subject = subject_of_key(&row.key)?;
+                let subject = SubjectId::from_key(str::from_utf8(row.key.get(1..)?).ok()?);
                 (!exists(&view.state, &subject) && decode(row).is_idle(view.state.cleanup_time()))
                     .then_some(subject)
             });
@@ -196,41 +199,23 @@ fn decode(row: &StatsRow) -> Stats {
     })
 }
 
-fn exists(state: &State, subject: &Subject) -> bool {
-    let subject = state.name_of_stored(subject);
+fn exists(state: &State, id: &SubjectId) -> bool {
+    let subject = state.name_of(id);
     if let Subject::Schedule(cron) = subject {
         return state.cron(cron).is_some();
     }
     subject.action().is_some_and(|action| state.offers(action))
 }
 
-/// Returns `part ‖ action` or, for a schedule, `part ‖ action ‖ NUL ‖ name`.
-fn key(part: u8, subject: &Subject) -> Vec<u8> {
-    let mut key = vec![part];
-    key.extend(subject.action().unwrap_or_default().bytes());
-    if let Subject::Schedule(cron) = subject {
-        key.push(0);
-        key.extend(cron.name.as_deref().unwrap_or_default().bytes());
-    }
-    key
-}
-
-fn subject_of_key(key: &[u8]) -> Option<Subject> {
-    let text = str::from_utf8(key.get(1..)?).ok()?;
-    Some(match text.split_once('\0') {
-        None => Subject::Action(text.into()),
-        Some((action, name)) => Subject::Schedule(CronKey {
-            action: action.into(),
-            name: (!name.is_empty()).then(|| name.into()),
-        }),
-    })
+fn key(part: u8, id: &SubjectId) -> Vec<u8> {
+    [&[part], id.key().as_bytes()].concat()
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use stint_core::{Command, JobId, Span, Status, WorkerId};
+    use stint_core::{Command, CronKey, JobId, Span, Status, WorkerId};
     use stint_storage::{Identity, Store};
     use tempfile::TempDir;
 
@@ -262,7 +247,7 @@ mod tests {
         };
         advance_to(applied, days.end * 24 - 1);
         let runs = (days.start * 24..days.end * 24).map(|hour| (hour, run(hour))).collect();
-        applied.write().stats.runs.insert(Subject::Action(action.into()), runs);
+        applied.write().stats.runs.insert(SubjectId::from_key(action), runs);
         applied.try_flush_stats(&applied.history_buffer()).unwrap();
     }
 
@@ -298,7 +283,7 @@ mod tests {
         };
         let last_of_old = 47;
         assert_eq!(kept_at(last_of_old + 90 * 24 - 1).len(), 4);
-        let of_new = [ARCHIVE, CURRENT].map(|part| key(part, &Subject::Action("new".into())));
+        let of_new = [ARCHIVE, CURRENT].map(|part| key(part, &SubjectId::from_key("new")));
         assert_eq!(kept_at(last_of_old + 90 * 24), of_new);
     }
 
@@ -315,11 +300,16 @@ mod tests {
 
     #[test]
     fn a_key_identifies_its_subject() {
+        let state = State::default();
         let named = CronKey { action: "a".into(), name: Some("b".into()) };
-        for subject in
-            [Subject::Action("a".into()), Subject::Schedule("a".into()), Subject::Schedule(named)]
-        {
-            assert_eq!(subject_of_key(&key(CURRENT, &subject)), Some(subject));
+        for (subject, expected) in [
+            (Subject::Action("a".into()), "\x01a"),
+            (Subject::Schedule("a".into()), "\x01a\0"),
+            (Subject::Schedule(named), "\x01a\0b"),
+        ] {
+            let id = state.identities().of(&subject).unwrap();
+            assert_eq!(key(CURRENT, &id), expected.as_bytes());
+            assert_eq!(state.name_of(&SubjectId::from_key(&id.key())), subject);
         }
     }
 

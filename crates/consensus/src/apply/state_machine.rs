@@ -290,7 +290,7 @@ impl RaftStateMachine<Types> for StateMachine {
 fn buffer_ended_jobs(view: &mut View, index: u64, events: &[Event]) {
     for event in events {
         if let Event::Ended(job) = event {
-            view.leaving.insert(job.id, view.state.with_identities(Arc::clone(job)));
+            view.leaving.insert(job.id, view.state.job_for_history(Arc::clone(job)));
             view.stats.add(index, &view.state, job);
         }
     }

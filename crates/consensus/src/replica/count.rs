@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_codec::status_of_kind;
-use stint_core::{ActionName, SENDER_PREFIX, Status};
+use stint_core::{ActionId, ActionName, SENDER_PREFIX, Status};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
@@ -47,10 +47,10 @@ impl Applied {
             Some(all) => all.iter().flat_map(|one| view.state.count_by_status_of(one)).collect(),
             None => view.state.count_by_status().iter().collect(),
         };
-        let stored = actions.map(|all| view.state.actions_stored_as(all));
-        let actions = stored.as_ref();
-        let is_wanted = |action: &str| actions.is_none_or(|all| all.contains(action));
-        let senders = view.state.busy_senders().filter(|name| is_wanted(name));
+        let senders = view.state.busy_senders();
+        let senders = senders.filter(|name| actions.is_none_or(|all| all.contains(*name)));
+        let ids = actions.map(|all| view.state.actions_stored_as(all));
+        let is_wanted = |id: &ActionId| ids.as_ref().is_none_or(|all| all.contains(id));
         let live_notifications: Vec<_> =
             senders.flat_map(|name| view.state.count_by_status_of(name)).collect();
         let mut counts = JobCounts::default();
@@ -64,7 +64,7 @@ impl Applied {
         // History may already hold a record for some of the buffered jobs, possibly an outdated one.
         // Subtract those records from history's counts, so that no job is counted twice.
         let (mut leaving, mut leaving_notifications) = (Vec::new(), Vec::new());
-        for job in view.leaving.values().filter(|job| is_wanted(&job.spec.action)) {
+        for job in view.leaving.values().filter(|job| is_wanted(job.action())) {
             let add = |ids: &mut Vec<[u8; 16]>, sums: &mut BTreeMap<Status, u64>| {
                 ids.push(job.id.to_bytes());
                 if job.status != Status::Deleted {
@@ -82,13 +82,16 @@ impl Applied {
         let Some(finished) = finished else { return Ok(None) };
         // A removed notifier still has jobs in history.
         let senders = finished.actions_with_prefix(SENDER_PREFIX)?;
-        let senders: Vec<_> =
-            senders.iter().map(String::as_str).filter(|name| is_wanted(name)).collect();
+        let senders: Vec<_> = senders
+            .iter()
+            .map(String::as_str)
+            .filter(|key| is_wanted(&ActionId::from_key(*key)))
+            .collect();
         let notifications = finished.of_actions(&senders, &leaving_notifications)?;
-        let finished = match actions {
+        let finished = match &ids {
             Some(all) => {
-                let names: Vec<_> = all.iter().map(ActionName::as_str).collect();
-                finished.of_actions(&names, &leaving)?
+                let keys: Vec<_> = all.iter().map(ActionId::key).collect();
+                finished.of_actions(&keys, &leaving)?
             }
             None => finished.without(&leaving)?,
         };

@@ -44,10 +44,7 @@ impl Replica {
     ) -> Result<Vec<T>, Error> {
         let live: Vec<_> = {
             let view = self.node().applied.read();
-            let find = |id: &JobId| view.state.job(*id).or_else(|| view.leaving.get(id));
-            jobs.iter()
-                .map(|(_, id)| find(id).map(|job| view.state.with_current_names(Arc::clone(job))))
-                .collect()
+            jobs.iter().map(|(_, id)| view.job(*id)).collect()
         };
         let applied = Arc::clone(&self.node().applied);
         let state = applied.store().state.clone();
@@ -60,8 +57,7 @@ impl Replica {
                 if let Some(job) = live {
                     found.push(Ok(map(slot, &job)));
                 } else if is_finished && let Some(body) = state.get(&id.to_bytes())? {
-                    let job =
-                        decoded(&body).map(|job| applied.read().state.with_current_names(job));
+                    let job = decoded(&body).map(|job| applied.read().state.job_from_history(job));
                     found.push(job.map(|job| map(slot, &job)));
                 }
             }

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use stint_codec::decode_timed_lines;
-use stint_core::{Job, JobId, Line, ListKey, Scan, Status, Timestamp};
+use stint_core::{Job, JobId, Line, ListKey, Scan, Status, StoredJob, Timestamp};
 use tokio::time::Instant;
 
 use crate::apply::missing_output::is_from_earlier_job;
@@ -25,16 +25,13 @@ impl Replica {
     /// Like [`Self::job`], but reads what this replica has applied so far.
     pub async fn applied_job(&self, id: JobId) -> Result<Option<Arc<Job>>, Error> {
         let requests = self.requests();
-        {
-            let view = requests.node.applied.read();
-            if let Some(job) = view.state.job(id).or_else(|| view.leaving.get(&id)) {
-                return Ok(Some(view.state.with_current_names(Arc::clone(job))));
-            }
+        if let Some(job) = requests.node.applied.read().job(id) {
+            return Ok(Some(job));
         }
         let state = requests.node.applied.store().state.clone();
         let found = requests.node.blocking(move || state.get(&id.to_bytes())).await?;
         let job = found.map(|body| decoded(&body)).transpose()?;
-        Ok(job.map(|job| self.with_state(|state| state.with_current_names(job))))
+        Ok(job.map(|job| self.with_state(|state| state.job_from_history(job))))
     }
 
     /// Returns whether the job is certainly absent from what this replica has applied so far.
@@ -103,10 +100,11 @@ impl Replica {
             let stored = view.state.filter_for_history(filter.clone());
             let leaving = leaving
                 .filter(|job| stored.matches(job) && filter.admits_finished(&view.state, job.id));
-            let is_after_cursor = |job: &&Arc<Job>| {
+            let is_after_cursor = |job: &&StoredJob| {
                 from.after.is_none_or(|at| order.compare(&ListKey::of(job), &at).is_gt())
             };
-            live.jobs.extend(leaving.filter(is_after_cursor).map(Arc::clone));
+            let leaving = leaving.filter(is_after_cursor).cloned();
+            live.jobs.extend(leaving.map(|job| view.state.job_from_history(job)));
             live
         };
         live.jobs.sort_by(|a, b| order.compare(&ListKey::of(a), &ListKey::of(b)));
@@ -114,14 +112,14 @@ impl Replica {
         if list.filter.parent.is_some() {
             list.filter = self.narrow_to_items(list.filter).await?;
         }
-        list.filter = self.with_state(|state| state.filter_for_history(list.filter));
+        let stored = self.with_state(|state| state.filter_for_history(list.filter.clone()));
         let applied = Arc::clone(&requests.node.applied);
         let read = move || {
             let filter = &list.filter;
             let admits = |id| {
                 !filter.needs_unresolved() || filter.admits_finished(&applied.read().state, id)
             };
-            Ok(crate::requests::page::read(&history, &list, live, &admits))
+            Ok(crate::requests::page::read(&history, &list, &stored, live, &admits))
         };
         let (found, rest) = requests.node.blocking(read).await??;
         Ok(JobPage::new(Arc::clone(&requests.node.applied), found, rest))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stint_core::{ActionName, Quota, QuotaUse, Retention, State, TeamName};
+use stint_core::{ActionId, Quota, QuotaUse, Retention, State, TeamName};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
@@ -106,9 +106,9 @@ fn history_by_team(applied: &Applied) -> Result<BTreeMap<TeamName, u64>, Error> 
     let Some(counted) = applied.store().state.counted()? else { return Ok(all) };
     let Some(total) = counted.without(&[])? else { return Ok(all) };
     for (team, actions) in teams {
-        let names: Vec<_> = actions.iter().flatten().map(ActionName::as_str).collect();
+        let keys: Vec<_> = actions.iter().flatten().map(ActionId::key).collect();
         all.extend(
-            counted.of_actions(&names, &[])?.map(|counts| (team, counts.values().sum::<u64>())),
+            counted.of_actions(&keys, &[])?.map(|counts| (team, counts.values().sum::<u64>())),
         );
     }
     let rest = total.values().sum::<u64>().saturating_sub(all.values().sum());

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stint_codec::decode_job;
 use stint_core::{ActionName, Job, JobId, Stats, Subject, Timestamp};
 use stint_storage::{Ended, Latest};
 
 use crate::error::Error;
 use crate::limits::FINISHED_PAGE_BYTES;
 use crate::replica::Replica;
+use crate::requests::read::decoded;
 
 impl Replica {
     /// Returns all statistics of an action or schedule. Call [`Self::barrier`] first for a linearizable read.
@@ -42,16 +42,16 @@ impl Replica {
         let state = node.applied.store().state.clone();
         let before = before.map(|(at, id)| Ended { at: at.as_ms(), id: id.to_bytes() });
         let actions = actions.map(|all| self.with_state(|state| state.actions_stored_as(all)));
-        let actions = actions.map(|all| all.iter().map(String::from).collect());
+        let actions = actions.map(|all| all.iter().map(|id| id.key().to_owned()).collect());
         let query =
             Latest { actions, since: since.as_ms(), before, limit, bytes_max: FINISHED_PAGE_BYTES };
         let read = move || {
             let bodies = state.latest(&query)?;
-            Ok(bodies.iter().map(|body| decode_job(body)).collect::<Result<Vec<_>, _>>())
+            Ok(bodies.iter().map(|body| decoded(body)).collect::<Result<Vec<_>, _>>())
         };
-        let jobs = node.blocking(read).await?.map_err(Error::failed)?.into_iter().map(Arc::new);
+        let jobs = node.blocking(read).await??.into_iter();
         Ok(self.with_state(|state| {
-            jobs.map(|job| Arc::unwrap_or_clone(state.with_current_names(job))).collect()
+            jobs.map(|job| Arc::unwrap_or_clone(state.job_from_history(job))).collect()
         }))
     }
 }

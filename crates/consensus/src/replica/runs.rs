@@ -201,14 +201,11 @@ fn gather(
 
 /// Looks up a job in the order in which it moves from the state to history, so that it cannot be missed.
 pub(super) fn find_job(applied: &Applied, id: JobId) -> Result<Option<Arc<Job>>, Error> {
-    {
-        let view = applied.read();
-        if let Some(job) = view.state.job(id).or_else(|| view.leaving.get(&id)) {
-            return Ok(Some(view.state.with_current_names(Arc::clone(job))));
-        }
+    if let Some(job) = applied.read().job(id) {
+        return Ok(Some(job));
     }
     let job = applied.store().state.get(&id.to_bytes())?.map(|body| decoded(&body)).transpose()?;
-    Ok(job.map(|job| applied.read().state.with_current_names(job)))
+    Ok(job.map(|job| applied.read().state.job_from_history(job)))
 }
 
 /// Checks whether a finished run, or else each of its nested runs that has a workspace, has `until_success`.

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    ActionName, AllowedDays, AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status, TimeRange,
-    Timestamp,
+    ActionId, ActionName, AllowedDays, AwaitedDay, Cron, Day, Job, JobId, PeriodOutcome, Status,
+    TimeRange, Timestamp,
 };
 use stint_schedule::Timeline;
 use stint_storage::{Filter, Key, StateStore};
@@ -28,8 +28,8 @@ struct DayCheck {
     awaited: AwaitedDay,
     /// The schedules whose ticks count, with the days of their calendars.
     crons: Vec<(Arc<Cron>, Option<AllowedDays>)>,
-    /// The names under which history has the jobs of the action.
-    names: BTreeSet<ActionName>,
+    /// The identities under which history has the jobs of the action.
+    actions: BTreeSet<ActionId>,
     /// The action's jobs that are not in history yet.
     recent: Vec<Arc<Job>>,
     store: StateStore,
@@ -71,7 +71,7 @@ impl Requests {
     }
 
     fn day_check(&self, awaited: AwaitedDay) -> DayCheck {
-        let names = self.names_in_history(&awaited.action);
+        let actions = self.ids_in_history(&awaited.action);
         let (crons, recent, everywhere, defaults) = {
             let (view, action) = (self.node.applied.read(), &awaited.action);
             let crons = || view.state.crons_of(action).filter(|cron| !cron.policy.everywhere);
@@ -82,14 +82,13 @@ impl Requests {
                 .collect();
             let filter = stint_core::Filter { action: Some(action.clone()), ..Default::default() };
             let mut recent = view.state.list(&filter, None, WAIT_JOBS_MAX);
-            recent.extend(
-                view.leaving.values().filter(|job| names.contains(&job.spec.action)).cloned(),
-            );
+            let leaving = view.leaving.values().filter(|job| actions.contains(job.action()));
+            recent.extend(leaving.map(|job| view.state.job_from_history(job.clone())));
             let everywhere = view.state.crons_of(action).find(|cron| cron.policy.everywhere);
             (crons, recent, everywhere.cloned(), view.state.default_parameters(action))
         };
         let store = self.node.applied.store().state.clone();
-        DayCheck { awaited, crons, names, recent, store, everywhere, defaults }
+        DayCheck { awaited, crons, actions, recent, store, everywhere, defaults }
     }
 }
 
@@ -183,7 +182,8 @@ impl DayCheck {
             timeline.times(*after, *until).filter(|it| !done.contains(&it.at)).peekable();
         while ticks.peek().is_some() {
             let some: Vec<_> = ticks.by_ref().take(WAIT_JOBS_MAX).collect();
-            let outcomes = CronJobs::outcomes(cron, &self.recent, &self.store, &self.names, &some)?;
+            let outcomes =
+                CronJobs::outcomes(cron, &self.recent, &self.store, &self.actions, &some)?;
             if !some.iter().zip(outcomes).all(|(tick, outcome)| {
                 outcome.map_or_else(
                     || precedes_first_run(tick.at),
@@ -230,8 +230,8 @@ impl DayCheck {
         for (start, end) in days.into_iter().chain(period) {
             let end = Key { scheduled_at: end, id: [0; 16] };
             let mut keys = Vec::new();
-            for name in &self.names {
-                let filter = Filter { action: Some(name.to_string()), worker: None };
+            for action in &self.actions {
+                let filter = Filter { action: Some(action.key().to_owned()), worker: None };
                 keys.extend(self.store.list(&filter, Some(end), WAIT_JOBS_MAX)?);
             }
             ids.extend(

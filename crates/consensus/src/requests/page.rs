@@ -9,7 +9,7 @@ mod plan;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use stint_core::{Detail, Filter, Job, JobId, ListKey, Order, Scan};
+use stint_core::{Detail, Filter, Job, JobId, ListKey, Order, Scan, StoredFilter, StoredJob};
 use stint_storage::{Error as StorageError, HistoryView, Key, StateStore};
 
 use self::candidates::Candidates;
@@ -52,6 +52,12 @@ pub(crate) enum Found {
     Finished(Key),
 }
 
+/// The record of a [`Found`] job.
+enum Loaded {
+    Live(Arc<Job>),
+    Finished(StoredJob),
+}
+
 /// A page of jobs whose records are loaded lazily, since a thousand records can take 250 MB.
 pub struct JobPage {
     applied: Arc<Applied>,
@@ -92,10 +98,14 @@ impl JobPage {
     ) -> Result<T, Error> {
         let (applied, mut left) = (Arc::clone(&self.applied), std::mem::take(&mut self.left));
         let step = blocking(move || {
-            let jobs = take(&applied.store().state, &mut left)?.into_iter();
+            let loaded = take(&applied.store().state, &mut left)?;
             let jobs = {
                 let state = &applied.read().state;
-                jobs.map(|job| state.with_current_names(job)).collect()
+                let named = |loaded| match loaded {
+                    Loaded::Live(job) => job,
+                    Loaded::Finished(job) => state.job_from_history(job),
+                };
+                loaded.into_iter().map(named).collect()
             };
             Ok::<_, Error>((map(jobs), left))
         });
@@ -106,7 +116,7 @@ impl JobPage {
 }
 
 /// Loads the next chunk of records, with at least one job if any still exists.
-fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Arc<Job>>, Error> {
+fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Loaded>, Error> {
     let (mut jobs, mut bytes) = (Vec::new(), 0);
     while bytes < PAGE_STEP_BYTES {
         let Some(found) = left.pop_front() else { break };
@@ -116,14 +126,14 @@ fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Arc<Job>>,
                 let parameters = job.spec.parameters.iter().flatten();
                 bytes += parameters.map(|(name, value)| name.len() + value.len()).sum::<usize>();
                 bytes += job.extra().result.as_ref().map_or(0, |result| result.text_bytes());
-                job
+                Loaded::Live(job)
             }
             // The job may have been deleted since its key was read.
             Found::Finished(key) => {
                 let body = state.get_listed(key).map_err(|error| failed(&error))?;
                 let Some(body) = body else { continue };
                 bytes += body.len();
-                decoded(&body)?
+                Loaded::Finished(decoded(&body)?)
             }
         };
         bytes += size_of::<Job>();
@@ -151,7 +161,13 @@ impl ScanBudget {
     }
 
     /// Loads a history record and returns whether it matches. Plain filters do not need this.
-    fn matches(&mut self, view: &HistoryView, filter: &Filter, key: Key) -> Result<bool, Error> {
+    fn matches(
+        &mut self,
+        view: &HistoryView,
+        stored: &StoredFilter,
+        key: Key,
+    ) -> Result<bool, Error> {
+        let filter = &stored.conditions;
         let record = view.listed_record(key).map_err(|error| failed(&error))?;
         let Some(record) = record else { return Ok(false) };
         self.bytes += record.body.len();
@@ -161,7 +177,7 @@ impl ScanBudget {
             return Ok(false);
         }
         self.decoded += 1;
-        Ok(filter.matches(&*decoded(&record.body)?))
+        Ok(stored.matches(&decoded(&record.body)?))
     }
 }
 
@@ -176,10 +192,11 @@ fn may_contain(bytes: &[u8], text: &str) -> bool {
 /// Merges the sorted live jobs with history. Returns the page and the cursor of the next one.
 ///
 /// A job that appears in both counts as live. History is then ahead because the log is being replayed after a
-/// restart. `admits` can reject a finished job before its record is loaded.
+/// restart. `stored` is the list's filter for history. `admits` can reject a finished job before its record is loaded.
 pub(crate) fn read(
     state: &StateStore,
     list: &List,
+    stored: &StoredFilter,
     live: Scan,
     admits: &dyn Fn(JobId) -> bool,
 ) -> Result<(VecDeque<Found>, Option<PageStart>), Error> {
@@ -187,7 +204,7 @@ pub(crate) fn read(
     let mut live_jobs = live.jobs.into_iter().peekable();
     let is_plain = list.filter.is_plain();
     let view = state.view().map_err(|error| failed(&error))?;
-    let history = Candidates::new(&view, &list.filter, list.order, list.from.after);
+    let history = Candidates::new(&view, stored, list.order, list.from.after);
     let mut history = history.map_err(|error| failed(&error))?;
     let mut budget = ScanBudget::default();
     let mut page = VecDeque::new();
@@ -218,7 +235,7 @@ pub(crate) fn read(
             let is_other = !may_match
                 || is_live.contains(&position.id)
                 || !admits(position.id)
-                || !is_plain && !budget.matches(&view, &list.filter, key)?;
+                || !is_plain && !budget.matches(&view, stored, key)?;
             (!is_other).then_some(Found::Finished(key))
         };
         let Some(found) = found else { continue };

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    ActionName, Cron, Job, JobId, PeriodOutcome, Rerun, ScheduledTime, Status, Timestamp,
+    ActionId, ActionName, Cron, Job, JobId, PeriodOutcome, Rerun, ScheduledTime, Status, Timestamp,
 };
 use stint_storage::{Error as StorageError, Filter, Key, StateStore};
 
@@ -37,26 +37,30 @@ impl Requests {
         {
             // Jobs only move from here to history, so this order misses none.
             let view = self.node.applied.read();
-            for job in view.state.unfinished_jobs_of(&cron).chain(view.leaving.values()) {
+            let unfinished = view.state.unfinished_jobs_of(&cron).map(Arc::as_ref);
+            for job in unfinished.chain(view.leaving.values().map(|job| &**job)) {
                 jobs.add(job);
             }
         }
-        let names = self.names_in_history(&cron.spec.action);
+        let actions = self.ids_in_history(&cron.spec.action);
         let store = self.node.applied.store().state.clone();
         let select = move || {
             let unknown =
                 ticks.iter().filter(|tick| rerun != Rerun::All && !is_recorded(&cron, **tick));
-            let added =
-                jobs.add_history(&store, &names, &unknown.map(|tick| tick.at).collect::<Vec<_>>())?;
+            let added = jobs.add_history(
+                &store,
+                &actions,
+                &unknown.map(|tick| tick.at).collect::<Vec<_>>(),
+            )?;
             ticks.retain(|tick| jobs.needs_job(*tick, rerun));
             Ok(added.map(|()| ticks))
         };
         self.node.blocking(select).await?
     }
 
-    /// Returns the keys under which history has the jobs of an action.
-    pub(super) fn names_in_history(&self, action: &ActionName) -> BTreeSet<ActionName> {
-        self.node.applied.read().state.actions_stored_as(&[action.clone()].into())
+    /// Returns the identities under which history has the jobs of an action.
+    pub(super) fn ids_in_history(&self, action: &ActionName) -> BTreeSet<ActionId> {
+        self.node.applied.read().state.actions_stored_as([action])
     }
 
     /// Returns the time before which retention has removed finished jobs, or `None` if it has removed none.
@@ -82,7 +86,7 @@ impl CronJobs {
         cron: &Arc<Cron>,
         recent: &[Arc<Job>],
         store: &StateStore,
-        names: &BTreeSet<ActionName>,
+        actions: &BTreeSet<ActionId>,
         ticks: &[ScheduledTime],
     ) -> Result<Vec<Option<PeriodOutcome>>, Error> {
         let mut jobs = Self { cron: Arc::clone(cron), by_tick: BTreeMap::new() };
@@ -90,7 +94,7 @@ impl CronJobs {
             jobs.add(job);
         }
         let unknown = ticks.iter().filter(|tick| !is_recorded(cron, **tick));
-        jobs.add_history(store, names, &unknown.map(|tick| tick.at).collect::<Vec<_>>())??;
+        jobs.add_history(store, actions, &unknown.map(|tick| tick.at).collect::<Vec<_>>())??;
         let periods = &cron.history.periods;
         let outcome = |tick: &ScheduledTime| {
             if !is_recorded(cron, *tick) {
@@ -130,15 +134,15 @@ impl CronJobs {
     fn add_history(
         &mut self,
         store: &StateStore,
-        names: &BTreeSet<ActionName>,
+        actions: &BTreeSet<ActionId>,
         ticks: &[Timestamp],
     ) -> Result<Result<(), Error>, StorageError> {
         let cron = Arc::clone(&self.cron);
         let times = ticks.iter().flat_map(|tick| [tick.as_ms(), cron.with_jitter(*tick).as_ms()]);
         let times: BTreeSet<_> = times.collect();
         let mut ids = BTreeSet::new();
-        for name in names {
-            ids.extend(scheduled_at(store, name, &times)?);
+        for action in actions {
+            ids.extend(scheduled_at(store, action, &times)?);
         }
         // The jitter may have changed since a tick fired, but the id of its job does not depend on it.
         ids.extend(ticks.iter().filter(|tick| **tick > cron.anchor).map(|tick| cron.job_id(*tick)));
@@ -163,10 +167,10 @@ fn is_recorded(cron: &Cron, tick: ScheduledTime) -> bool {
 /// Returns the action's finished jobs whose `scheduled_at` is one of `times`. It skips over the jobs in between.
 fn scheduled_at(
     store: &StateStore,
-    action: &str,
+    action: &ActionId,
     times: &BTreeSet<u64>,
 ) -> Result<BTreeSet<JobId>, StorageError> {
-    let filter = Filter { action: Some(action.to_owned()), worker: None };
+    let filter = Filter { action: Some(action.key().to_owned()), worker: None };
     let before =
         |ms: u64| ms.checked_sub(1).map(|scheduled_at| Key { scheduled_at, id: [0xff; 16] });
     let (mut ids, mut last) = (BTreeSet::new(), None::<Key>);

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use stint_codec::{compress_lines, expand_lines};
 use stint_core::{
-    ActionName, BackfillChange, Bulk, Command, Exit, ExitCause, JobId, Line, LineBatch, NewJob,
-    Quota, QuotaUse, Refusal, SENDER_PREFIX, Stream, TEAMS_MAX, TeamName,
+    ActionId, ActionName, BackfillChange, Bulk, Command, Exit, ExitCause, JobId, Line, LineBatch,
+    NewJob, Quota, QuotaUse, Refusal, SENDER_PREFIX, Stream, TEAMS_MAX, TeamName,
 };
 use stint_storage::NEW_WORK_FREE_BYTES;
 use tokio::time::Instant;
@@ -252,12 +252,12 @@ fn stored_bytes(applied: &Applied, team: &TeamName) -> Result<u64, stint_storage
     let view = applied.read();
     let actions = view.state.actions_of_team(team).map(|all| view.state.actions_stored_as(all));
     let actions = actions.unwrap_or_default();
-    let buffered = view.leaving.values().filter(|job| actions.contains(&job.spec.action));
+    let buffered = view.leaving.values().filter(|job| actions.contains(job.action()));
     let in_memory = view.state.amount_used(team, Quota::StorageBytes)
         + buffered.map(|job| job.extra().stored_bytes).sum::<u64>();
     drop(view);
     let counted = applied.store().state.counted()?;
     drop(buffer);
-    let names: Vec<_> = actions.iter().map(ActionName::as_str).collect();
-    Ok(in_memory + counted.map_or(Ok(0), |counted| counted.bytes_of(&names))?)
+    let keys: Vec<_> = actions.iter().map(ActionId::key).collect();
+    Ok(in_memory + counted.map_or(Ok(0), |counted| counted.bytes_of(&keys))?)
 }

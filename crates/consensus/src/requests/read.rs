@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use openraft::ReadPolicy;
 use stint_codec::decode_job;
-use stint_core::Job;
+use stint_core::StoredJob;
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
 use stint_storage::{Append, Batch};
@@ -158,6 +158,6 @@ pub(crate) struct Fetched {
     pub(crate) next: Option<u64>,
 }
 
-pub(crate) fn decoded(body: &[u8]) -> Result<Arc<Job>, Error> {
-    decode_job(body).map(Arc::new).map_err(Error::failed)
+pub(crate) fn decoded(body: &[u8]) -> Result<StoredJob, Error> {
+    decode_job(body).map(|job| StoredJob::from_record(Arc::new(job))).map_err(Error::failed)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_core::{Cron, CronId, CronReset, Job, TickRange, TimeReset, Timestamp};
+use stint_core::{ActionId, Cron, CronId, CronReset, Job, TickRange, TimeReset, Timestamp};
 use stint_schedule::Schedule;
 use stint_storage::{Error as StorageError, Filter, Key, StateStore};
 
@@ -36,12 +36,13 @@ impl Requests {
             let crons: Vec<_> = crons.map(Arc::clone).collect();
             // Jobs only move from here to history, so this order misses none.
             let unfinished = crons.iter().flat_map(|cron| view.state.unfinished_jobs_of(cron));
-            unfinished.chain(view.leaving.values()).for_each(|job| early.add(job));
+            unfinished.for_each(|job| early.add(job));
+            view.leaving.values().for_each(|job| early.add(job));
             (view.state.now(), crons)
         };
         let store = self.node.applied.store().state.clone();
         let actions: BTreeSet<_> =
-            crons.iter().flat_map(|cron| self.names_in_history(&cron.spec.action)).collect();
+            crons.iter().flat_map(|cron| self.ids_in_history(&cron.spec.action)).collect();
         let plan = move || {
             for action in &actions {
                 early.add_history(&store, action)?;
@@ -61,8 +62,8 @@ impl EarlyTicks {
     }
 
     /// Adds the finished jobs of an action. A tick's job is never scheduled before the tick.
-    fn add_history(&mut self, store: &StateStore, action: &str) -> Result<(), StorageError> {
-        let filter = Filter { action: Some(action.to_owned()), worker: None };
+    fn add_history(&mut self, store: &StateStore, action: &ActionId) -> Result<(), StorageError> {
+        let filter = Filter { action: Some(action.key().to_owned()), worker: None };
         let mut after = Some(Key { scheduled_at: self.after.as_ms(), id: [0xff; 16] });
         while after.is_some() {
             let keys = store.list_oldest_first(&filter, after, BACKFILL_KEYS_STEP)?;

@@ -169,8 +169,7 @@ impl Requests {
                 remaining = remaining.saturating_sub(1);
                 let job = decoded(&body)?;
                 if scope.contains(&job) {
-                    let (output, own) =
-                        (self.node.applied.store().output.clone(), Arc::clone(&job));
+                    let (output, own) = (self.node.applied.store().output.clone(), job.clone());
                     self.node.blocking(move || drop_earlier_output(&output, &own)).await?;
                     self.refill_job(&job, &mut incomplete).await?;
                 }

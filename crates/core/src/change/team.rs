@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
     ActionName, CronPolicy, DeclaredAction, GRANTS_MAX, Grants, OldRule, Refusal, Rule, RuleKey,
-    Step, Subject, TEAMS_MAX, TeamAccount, TeamName, limits,
+    Step, Subject, TEAMS_MAX, TeamAccount, TeamId, TeamName, limits,
 };
 use crate::state::State;
 
@@ -176,7 +176,12 @@ fn accounts(state: &State) -> Vec<TeamAccount> {
     let account = |name: TeamName| {
         (
             name.clone(),
-            TeamAccount { name, identity, has_default_percent, ..TeamAccount::default() },
+            TeamAccount {
+                name,
+                identity: TeamId(identity),
+                has_default_percent,
+                ..TeamAccount::default()
+            },
         )
     };
     let mut all: BTreeMap<_, _> = names.map(account).collect();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::record::{ActionName, SetName, TeamName, Timestamp};
+use crate::record::{ActionId, SetName, TeamId, TeamName, Timestamp};
 
 /// The proposer's description of one change to a set.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -10,7 +10,7 @@ pub struct RevisionNote {
     /// The first changed declarations, such as `~ action export, - schedule of dump`.
     pub summary: String,
     /// The actions whose definition, config or schedules have changed.
-    pub actions: BTreeSet<ActionName>,
+    pub actions: BTreeSet<ActionId>,
     /// The team that may read the revision.
     pub team: Option<TeamName>,
     /// The revision that this one restores.
@@ -37,8 +37,8 @@ pub struct Revision {
     /// Empty if the cluster has no authentication.
     pub user: String,
     pub note: RevisionNote,
-    /// The [`crate::TeamAccount::identity`] of the note's team.
-    pub team_identity: u64,
+    /// The identity of the note's team.
+    pub team_identity: TeamId,
     pub body_bytes: u64,
 }
 

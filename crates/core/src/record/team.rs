@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 
-use crate::record::{ActionName, LeaseId, Quota, Role, Selector, TeamName, Worker};
+use crate::record::{ActionName, LeaseId, Quota, Role, Selector, TeamId, TeamName, Worker};
 
 /// The most teams. A claim looks at each team that has queued jobs.
 pub const TEAMS_MAX: usize = 256;
@@ -76,7 +76,7 @@ pub struct TeamAccount {
     /// Empty for the jobs that belong to no team, which take turns like a team.
     pub name: TeamName,
     /// The number of the command that created it, which distinguishes it from an earlier team of this name.
-    pub identity: u64,
+    pub identity: TeamId,
     /// The last lease that one of its jobs got. The team with the oldest one is served next.
     pub last_lease: LeaseId,
     /// Its actions. A removed action stays here, so that its history stays with the team.

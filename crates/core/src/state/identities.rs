@@ -1,4 +1,4 @@
-//! The identities under which history, statistics and revisions know actions and schedules.
+//! The table that gives each identity of an action or schedule its current name.
 //!
 //! An identity is the first name of its subject, with a number if another subject has that identity already. A rename
 //! moves the name to the identity, so nothing on disk changes, and a new holder of the old name starts without a past.
@@ -9,33 +9,40 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{ActionName, CronKey, Job, OldRule, Subject, Workflow};
+use crate::record::{
+    ActionId, ActionName, CronKey, Job, OldRule, StoredJob, Subject, SubjectId, SubjectName,
+    Workflow,
+};
 use crate::state::{Filter, State};
 
-/// Separates a name from its number. A declared name has no control characters.
-const SEPARATOR: char = '\u{1f}';
-
-/// The identities of the subjects that were renamed. That of a schedule has the identity of its action, and so has its name.
+/// The identities of the subjects that were renamed. Any other identity has its first name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Identities {
-    /// The identity of each name, and then the names under which releases without identities have stored its records.
-    by_name: BTreeMap<Subject, Vec<Subject>>,
+    /// The identity of each name, and then those of the removed subjects whose history it has adopted.
+    by_name: BTreeMap<SubjectName, Vec<SubjectId>>,
     /// The inverse. It never loses a key, so the identity of a name without an entry does not change.
-    names: BTreeMap<Subject, Subject>,
+    names: BTreeMap<SubjectId, SubjectName>,
+}
+
+/// A [`Filter`] for the jobs in history.
+pub struct StoredFilter {
+    /// The allowed actions, or `None` for all.
+    pub actions: Option<BTreeSet<ActionId>>,
+    /// The other conditions.
+    pub conditions: Filter,
 }
 
 impl Identities {
-    /// Returns the identity of an action.
-    pub fn of_action(&self, name: &ActionName) -> ActionName {
+    pub fn of_action(&self, name: &ActionName) -> ActionId {
         if self.names.is_empty() {
-            return name.clone();
+            return ActionId::new(name, 0);
         }
-        action_of(&self.first(&Subject::Action(name.clone())))
+        self.first(&SubjectName::Action(name.clone())).action().clone()
     }
 
-    /// Returns the identity of an action or schedule.
-    pub fn of(&self, subject: &Subject) -> Subject {
-        self.first(&self.within_action(subject))
+    /// Returns the identity of an action or schedule, and `None` for any other subject.
+    pub fn of(&self, subject: &Subject) -> Option<SubjectId> {
+        Some(self.first(&self.scoped(subject)?))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -43,66 +50,77 @@ impl Identities {
     }
 
     /// Returns each identity with its name, in an order in which [`Self::insert`] rebuilds them.
-    pub(super) fn pairs(&self) -> impl Iterator<Item = (Subject, Subject)> {
+    pub(super) fn pairs(&self) -> impl Iterator<Item = (SubjectId, SubjectName)> {
         self.by_name.iter().flat_map(|(name, all)| all.iter().map(|it| (it.clone(), name.clone())))
     }
 
-    pub(super) fn insert(&mut self, identity: Subject, name: Subject) {
-        self.by_name.entry(name.clone()).or_default().push(identity.clone());
-        self.names.insert(identity, name);
+    pub(super) fn insert(&mut self, id: SubjectId, name: SubjectName) {
+        self.by_name.entry(name.clone()).or_default().push(id.clone());
+        self.names.insert(id, name);
     }
 
     /// Moves the identity of `from` to `to`. The history of a removed subject with that name stays apart.
     pub(crate) fn rename(&mut self, from: &Subject, to: &Subject) {
-        let name = self.within_action(to);
-        for identity in self.by_name.remove(&name).unwrap_or_default() {
-            self.insert(identity, removed(&name));
+        let Some((from, to)) = self.scoped(from).zip(self.scoped(to)) else { return };
+        for id in self.by_name.remove(&to).unwrap_or_default() {
+            self.insert(id, to.removed());
         }
-        self.append(&self.within_action(from), &name);
+        self.append(&from, &to);
     }
 
     /// Adds the history of a removed subject to that of `to`.
     pub(crate) fn adopt(&mut self, from: &Subject, to: &Subject) {
-        let name = self.within_action(to);
-        self.append(&name, &name);
-        self.append(&self.within_action(from), &name);
+        let Some((from, to)) = self.scoped(from).zip(self.scoped(to)) else { return };
+        self.append(&to, &to);
+        self.append(&from, &to);
     }
 
-    fn append(&mut self, from: &Subject, to: &Subject) {
-        for identity in self.by_name.remove(from).unwrap_or_else(|| vec![self.unused(from)]) {
-            self.insert(identity, to.clone());
+    fn append(&mut self, from: &SubjectName, to: &SubjectName) {
+        for id in self.by_name.remove(from).unwrap_or_else(|| vec![self.unused(from)]) {
+            self.insert(id, to.clone());
         }
     }
 
-    fn first(&self, name: &Subject) -> Subject {
-        self.by_name
-            .get(name)
-            .and_then(|all| all.first())
-            .cloned()
-            .unwrap_or_else(|| self.unused(name))
+    fn first(&self, name: &SubjectName) -> SubjectId {
+        let first = self.by_name.get(name).and_then(|all| all.first());
+        first.cloned().unwrap_or_else(|| self.unused(name))
     }
 
-    fn unused(&self, name: &Subject) -> Subject {
-        let mut identity = name.clone();
-        let mut number = 0;
-        while self.names.contains_key(&identity) {
-            number += 1;
-            identity = with_name(name, |it| format!("{it}{SEPARATOR}{number}"));
+    fn unused(&self, name: &SubjectName) -> SubjectId {
+        let mut all = (0..=self.len()).map(|number| name.id(number));
+        all.find(|id| !self.names.contains_key(id)).expect("there are more numbers than entries")
+    }
+
+    fn name_of(&self, id: &SubjectId) -> Subject {
+        let name = self.names.get(id).cloned().unwrap_or_else(|| {
+            let name = id.first_name();
+            if self.by_name.contains_key(&name) { name.removed() } else { name }
+        });
+        match name {
+            SubjectName::Action(name) => Subject::Action(name),
+            SubjectName::Schedule(action, name) => Subject::Schedule(CronKey {
+                action: action_of(&self.name_of(&SubjectId::Action(action))),
+                name: (!name.is_empty()).then_some(name),
+            }),
         }
-        identity
     }
 
-    fn name_of(&self, identity: &Subject) -> Subject {
-        if let Some(name) = self.names.get(identity) {
-            return name.clone();
+    fn scoped(&self, subject: &Subject) -> Option<SubjectName> {
+        match subject {
+            Subject::Action(name) => Some(SubjectName::Action(name.clone())),
+            Subject::Schedule(CronKey { action, name }) => Some(SubjectName::Schedule(
+                self.of_action(action),
+                name.clone().unwrap_or_default(),
+            )),
+            Subject::Check(_) | Subject::Condition(_) => None,
         }
-        let name = with_name(identity, |it| it.split(SEPARATOR).next().unwrap_or(it).to_owned());
-        if self.by_name.contains_key(&name) { removed(&name) } else { name }
     }
+}
 
-    fn within_action(&self, subject: &Subject) -> Subject {
-        let Subject::Schedule(key) = subject else { return subject.clone() };
-        Subject::Schedule(CronKey { action: self.of_action(&key.action), name: key.name.clone() })
+impl StoredFilter {
+    pub fn matches(&self, job: &StoredJob) -> bool {
+        self.actions.as_ref().is_none_or(|all| all.contains(job.action()))
+            && self.conditions.matches(job)
     }
 }
 
@@ -114,73 +132,78 @@ impl State {
     /// Gives each renamed subject its current name as its identity, when the cluster begins to record them.
     pub(crate) fn start_identities(&mut self) {
         let renamed: BTreeSet<_> = self.past_renames().map(|(_, current)| current).collect();
-        for name in renamed {
-            let former: Vec<_> = self.former_subjects(&name).cloned().collect();
-            for identity in std::iter::once(name.clone()).chain(former) {
-                self.identities.insert(identity, name.clone());
-            }
+        let mut pairs = Vec::new();
+        for name in &renamed {
+            let all = std::iter::once(name).chain(self.former_subjects(name));
+            pairs.extend(
+                all.filter_map(|it| self.identities.of(it).zip(self.identities.scoped(name))),
+            );
         }
+        pairs.into_iter().for_each(|(id, name)| self.identities.insert(id, name));
     }
 
-    /// Returns all keys under which the records of an action or schedule are stored.
-    pub fn stored_as(&self, subject: &Subject) -> Vec<Subject> {
+    /// Returns all identities under which the records of an action or schedule are stored.
+    pub fn stored_as(&self, subject: &Subject) -> Vec<SubjectId> {
+        let table = &self.identities;
         if self.level.replays(OldRule::NoIdentities) {
-            return self.former_subjects(subject).chain([subject]).cloned().collect();
+            let all = self.former_subjects(subject).chain([subject]);
+            return all.filter_map(|it| table.of(it)).collect();
         }
-        let all = self.identities.by_name.get(&self.identities.within_action(subject));
-        all.cloned().unwrap_or_else(|| vec![self.identities.of(subject)])
+        let Some(name) = table.scoped(subject) else { return Vec::new() };
+        table.by_name.get(&name).cloned().unwrap_or_else(|| vec![table.unused(&name)])
     }
 
     /// Like [`Self::stored_as`], for several actions.
-    pub fn actions_stored_as(&self, actions: &BTreeSet<ActionName>) -> BTreeSet<ActionName> {
-        let all = actions.iter().flat_map(|it| self.stored_as(&Subject::Action(it.clone())));
-        all.map(|it| action_of(&it)).collect()
+    pub fn actions_stored_as<'a>(
+        &self,
+        actions: impl IntoIterator<Item = &'a ActionName>,
+    ) -> BTreeSet<ActionId> {
+        if !self.has_renames() {
+            return actions.into_iter().map(|name| ActionId::new(name, 0)).collect();
+        }
+        let all = actions.into_iter().flat_map(|it| self.stored_as(&Subject::Action(it.clone())));
+        all.map(|it| it.action().clone()).collect()
     }
 
-    /// Returns the current name for a key of stored records.
-    pub fn name_of_stored(&self, key: &Subject) -> Subject {
+    /// Returns the current name of an identity.
+    pub fn name_of(&self, id: &SubjectId) -> Subject {
+        let name = self.identities.name_of(id);
         if self.level.replays(OldRule::NoIdentities) {
-            return self.renamed_to(key).unwrap_or(key).clone();
-        }
-        let mut name = self.identities.name_of(key);
-        if let Subject::Schedule(cron) = &mut name {
-            cron.action = self.name_of_stored_action(&cron.action);
+            return self.renamed_to(&name).cloned().unwrap_or(name);
         }
         name
     }
 
-    /// Like [`Self::name_of_stored`], for an action.
-    pub fn name_of_stored_action(&self, key: &ActionName) -> ActionName {
-        action_of(&self.name_of_stored(&Subject::Action(key.clone())))
+    /// Like [`Self::name_of`], for an action.
+    pub fn name_of_action(&self, id: ActionId) -> ActionName {
+        action_of(&self.name_of(&SubjectId::Action(id)))
     }
 
     /// Returns a finished job as history stores it.
-    pub fn with_identities(&self, job: Arc<Job>) -> Arc<Job> {
-        if self.identities.names.is_empty() {
-            return job;
+    pub fn job_for_history(&self, mut job: Arc<Job>) -> StoredJob {
+        if !self.identities.names.is_empty() {
+            replace_actions(&mut job, |name| self.identities.of_action(name).key().into());
         }
-        with_actions(job, |name| self.identities.of_action(name))
+        StoredJob::from_record(job)
     }
 
-    /// Undoes [`Self::with_identities`] for a finished job. Call it only once, because a name may be another's identity.
-    pub fn with_current_names(&self, job: Arc<Job>) -> Arc<Job> {
-        if !self.has_renames() || !job.is_finished() {
-            return job;
+    /// Returns a job of history with the current names.
+    pub fn job_from_history(&self, stored: StoredJob) -> Arc<Job> {
+        let mut job = stored.job;
+        if self.has_renames() {
+            replace_actions(&mut job, |key| self.name_of_action(ActionId::from_key(key)));
         }
-        with_actions(job, |key| self.name_of_stored_action(key))
+        job
     }
 
-    /// Returns the filter for stored jobs that selects the same actions.
-    pub fn filter_for_history(&self, mut filter: Filter) -> Filter {
-        if !self.has_renames() {
-            return filter;
-        }
-        if let Some(action) = filter.action.take() {
-            let is_allowed = filter.actions.as_ref().is_none_or(|all| all.contains(&action));
-            filter.actions = Some(Arc::new(is_allowed.then_some(action).into_iter().collect()));
-        }
-        filter.actions = filter.actions.map(|all| Arc::new(self.actions_stored_as(&all)));
-        filter
+    /// Returns the filter that selects the same jobs in history.
+    pub fn filter_for_history(&self, mut filter: Filter) -> StoredFilter {
+        let actions = match (filter.action.take(), filter.actions.take()) {
+            (Some(one), Some(all)) => Some(self.actions_stored_as(all.get(&one))),
+            (Some(one), None) => Some(self.actions_stored_as([&one])),
+            (None, all) => all.map(|all| self.actions_stored_as(&*all)),
+        };
+        StoredFilter { actions, conditions: filter }
     }
 
     fn has_renames(&self) -> bool {
@@ -189,33 +212,16 @@ impl State {
 }
 
 /// Replaces the action of a job, and those of its steps.
-fn with_actions(mut job: Arc<Job>, replace: impl Fn(&ActionName) -> ActionName) -> Arc<Job> {
+fn replace_actions(job: &mut Arc<Job>, replace: impl Fn(&ActionName) -> ActionName) {
     let changed = |name: &ActionName| Some(replace(name)).filter(|new| new != name);
     if let Some(action) = changed(&job.spec.action) {
-        Arc::make_mut(&mut job).spec.action = action;
+        Arc::make_mut(job).spec.action = action;
     }
     // Longer names can take a graph over its size limit, and its record would then be unreadable.
     let graph = job.workflow_run().and_then(|run| run.workflow.renamed(changed));
     if let Some(graph) = graph.filter(|graph| Workflow::new(graph.steps().to_vec()).is_ok()) {
-        Arc::make_mut(&mut job).workflow_run_mut().workflow = Arc::new(graph);
+        Arc::make_mut(job).workflow_run_mut().workflow = Arc::new(graph);
     }
-    job
-}
-
-/// Returns the name for the history of a removed subject, while a renamed one has its name.
-fn removed(name: &Subject) -> Subject {
-    with_name(name, |it| format!("{it} (removed)"))
-}
-
-fn with_name(subject: &Subject, change: impl FnOnce(&str) -> String) -> Subject {
-    let Subject::Schedule(key) = subject else {
-        return Subject::Action(change(subject.action().unwrap_or_default()).into());
-    };
-    let name = change(key.name.as_deref().unwrap_or_default());
-    Subject::Schedule(CronKey {
-        action: key.action.clone(),
-        name: (!name.is_empty()).then(|| name.into()),
-    })
 }
 
 fn action_of(subject: &Subject) -> ActionName {

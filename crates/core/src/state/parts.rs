@@ -7,7 +7,7 @@ use crate::record::{
     ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Consequence, Cron, DeclaredAction,
     DeclaredRule, FailureGroup, Generation, Health, Invitation, Job, JobId, LastRevision, LeaseId,
     Level, Maintenance, NumberedChild, QueuePause, RemovedWork, RemovedWorker, SecretKey, SetName,
-    Settings, SharedSecretLines, StoredSecret, Storm, Subject, TeamAccount,
+    Settings, SharedSecretLines, StoredSecret, Storm, Subject, SubjectId, SubjectName, TeamAccount,
     TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::child_numbers::ChildNumbers;
@@ -73,7 +73,7 @@ pub struct Parts {
     /// The former names of actions and schedules, each with the current one.
     pub former_names: Vec<(Subject, Subject)>,
     /// The identities of the actions and schedules that were renamed, each with its name.
-    pub identities: Vec<(Subject, Subject)>,
+    pub identities: Vec<(SubjectId, SubjectName)>,
     pub settings: Settings,
     pub tokens: Vec<Arc<Token>>,
     /// See [`State::is_closed`].

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use crate::record::bounds::count;
 use crate::record::{
     ActionName, DeclaredAction, DeclaredRule, Job, LeaseId, OldRule, Quota, Refusal, Rule, RuleKey,
-    SENDER_PREFIX, SetName, Subject, Team, TeamAccount, TeamName, TokenId, Topic, Worker, WorkerId,
+    SENDER_PREFIX, SetName, Subject, Team, TeamAccount, TeamId, TeamName, TokenId, Topic, Worker,
+    WorkerId,
 };
 use crate::state::limiters::Limiters;
 use crate::state::shares::Shares;
@@ -136,7 +137,7 @@ impl State {
     }
 
     /// Returns the identity of each team.
-    pub fn team_identities(&self) -> BTreeMap<TeamName, u64> {
+    pub fn team_identities(&self) -> BTreeMap<TeamName, TeamId> {
         self.teams.accounts().map(|account| (account.name.clone(), account.identity)).collect()
     }
 

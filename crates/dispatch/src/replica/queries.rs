@@ -57,7 +57,7 @@ pub(super) fn catalog(
             let secrets: Vec<_> = secrets.iter().map(|secret| secret.id.name.clone()).collect();
             let workflows = workflows.get(action.name.as_str()).into_iter().flatten();
             let callers = callers(state, &action.name, workflows.copied());
-            let identity = state.identities().of_action(&action.name).to_string();
+            let identity = state.identities().of_action(&action.name).key().to_owned();
             bytes += secrets.iter().map(String::len).sum::<usize>();
             bytes += callers.iter().map(|(name, key)| name.len() + key.len()).sum::<usize>();
             bytes += identity.len() + action.set.len();
@@ -84,7 +84,7 @@ pub(super) fn catalog(
 pub(super) fn results_key(state: &State, name: &ActionName) -> String {
     let Some(action) = state.declared_or_leaving(name) else { return parent_key(name, "", None) };
     let team = action.team.as_ref().map(String::from);
-    parent_key(&state.identities().of_action(name), &action.set, team.as_deref())
+    parent_key(state.identities().of_action(name).key(), &action.set, team.as_deref())
 }
 
 fn callers<'a>(

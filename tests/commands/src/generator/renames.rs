@@ -1,7 +1,8 @@
 //! Generates renames of actions and schedules, with their revisions and rollbacks.
 
 use stint_core::{
-    CronKey, DeclaredChange, NewRevision, RevisionNote, Rule, RuleKey, SetName, Subject, limits,
+    ActionId, CronKey, DeclaredChange, NewRevision, RevisionNote, Rule, RuleKey, SetName, Subject,
+    limits,
 };
 
 use super::Generator;
@@ -72,7 +73,7 @@ impl Generator<'_> {
         let summary = self.text(limits::REVISION_SUMMARY_BYTES_MAX);
         let note = RevisionNote {
             summary,
-            actions: [self.action()].into(),
+            actions: [ActionId::from_key(self.action())].into(),
             rollback_of,
             ..RevisionNote::default()
         };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
-use stint_core::{Filter, JobId, ListKey, Order, Timestamp};
+use stint_core::{JobId, ListKey, Order, StoredFilter, Timestamp};
 use stint_storage::{Error as StorageError, HistoryView, Key, KeySet, ZoneFilter};
 
 use super::plan::{self, Plan};
@@ -26,17 +26,18 @@ pub(super) struct Candidates<'a> {
 impl<'a> Candidates<'a> {
     pub(super) fn new(
         view: &'a HistoryView,
-        filter: &Filter,
+        stored: &StoredFilter,
         order: Order,
         after: Option<ListKey>,
     ) -> Result<Self, StorageError> {
+        let filter = &stored.conditions;
         // A job never starts before its scheduled time, so `started_until` also bounds the index scan.
         let until = [filter.until, filter.started_until].into_iter().flatten().min();
         let scheduled =
             filter.since.map_or(0, Timestamp::as_ms)..=until.map_or(u64::MAX, Timestamp::as_ms);
         let after =
             after.map(|at| Key { scheduled_at: at.scheduled_at.as_ms(), id: at.id.to_bytes() });
-        let (readers, zone_filter) = match plan::choose(view, filter)? {
+        let (readers, zone_filter) = match plan::choose(view, stored)? {
             Plan::Merge(sets, zone_filter) => {
                 let step = LIST_STEP.div_ceil(sets.len().max(1));
                 let reader = |set| KeyReader { unread: Some(set), step, ..KeyReader::default() };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use stint_codec::{Facet, kind_of_status};
-use stint_core::{Filter, Status, Timestamp, WorkerId};
+use stint_core::{Filter, Status, StoredFilter, Timestamp, WorkerId};
 use stint_storage::{Error as StorageError, HistoryView, Key, KeySet, ZoneFilter};
 
 use crate::limits::history::{LIST_BYTES_MAX, LIST_SORTED_MAX};
@@ -23,11 +23,14 @@ pub(super) enum Plan {
     Sort(Vec<Key>),
 }
 
-pub(super) fn choose(view: &HistoryView, filter: &Filter) -> Result<Plan, StorageError> {
+pub(super) fn choose(view: &HistoryView, stored: &StoredFilter) -> Result<Plan, StorageError> {
+    let filter = &stored.conditions;
     if filter.matches_only_live() {
         return Ok(Plan::Sort(Vec::new()));
     }
-    let (actions, ended) = (actions(filter), end_times(filter));
+    let actions: Option<BTreeSet<_>> =
+        stored.actions.as_ref().map(|all| all.iter().map(|id| id.key().to_owned()).collect());
+    let ended = end_times(filter);
     let is_indexed = !filter.is_plain() && view.is_indexed()?;
     let kinds: Vec<_> = filter.statuses.iter().copied().map(kind_of_status).collect();
     let can_skip = is_indexed && (ended != ANY_TIME || !kinds.is_empty());
@@ -53,15 +56,6 @@ pub(super) fn choose(view: &HistoryView, filter: &Filter) -> Result<Plan, Storag
 pub(super) fn end_times(filter: &Filter) -> RangeInclusive<u64> {
     let since = filter.ended_since.map_or(0, Timestamp::as_ms);
     since..=filter.ended_until.map_or(u64::MAX, Timestamp::as_ms)
-}
-
-/// Returns the actions that a filter allows, or `None` for all.
-fn actions(filter: &Filter) -> Option<BTreeSet<String>> {
-    match (&filter.actions, &filter.action) {
-        (Some(actions), None) => Some(actions.iter().map(ToString::to_string).collect()),
-        (Some(actions), Some(action)) if !actions.contains(action) => Some(BTreeSet::new()),
-        (_, action) => action.as_ref().map(|action| [action.to_string()].into()),
-    }
 }
 
 /// Returns the sets of the facet index that contain all matches, or `None` if an ordinary job can match.

@@ -4,12 +4,18 @@ mod indexes;
 
 use prost::Message as _;
 use stint_codec::{decode_job, encode_job};
-use stint_core::{Timestamp, WorkerId};
+use stint_core::{State, Timestamp, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Record, Store};
 use tempfile::TempDir;
 
 use super::*;
+
+/// Reads a page in a cluster that has no unfinished jobs and no renames.
+fn read_history(state: &StateStore, list: &List) -> (VecDeque<Found>, Option<PageStart>) {
+    let stored = State::default().filter_for_history(list.filter.clone());
+    read(state, list, &stored, Scan::default(), &|_| true).expect("a page")
+}
 
 fn finished_job() -> Job {
     let (id, retry_from) = (vec![1; 16], vec![1; 16]);
@@ -93,7 +99,7 @@ fn read_all_pages(state: &StateStore, filter: Filter, order: Order) -> (Vec<u128
     let mut list = List { filter, order, from: PageStart { after: None, skip: 1 }, limit: 100 };
     let (mut found, mut pages) = (Vec::new(), 0);
     loop {
-        let (page, rest) = read(state, &list, Scan::default(), &|_| true).expect("a page");
+        let (page, rest) = read_history(state, &list);
         pages += 1;
         found.extend(page.into_iter().map(|found| match found {
             Found::Finished(key) => u128::from_be_bytes(key.id),

@@ -13,7 +13,7 @@ pub(super) fn within_limits(new: &Declare) -> Result<(), Refusal> {
             note.summary.len(),
             limits::REVISION_SUMMARY_BYTES_MAX,
         )?;
-        let names: usize = note.actions.iter().map(|name| name.len()).sum();
+        let names: usize = note.actions.iter().map(|id| id.key().len()).sum();
         at_most("bytes of a revision's action names", names, limits::REVISION_ACTIONS_BYTES_MAX)?;
         at_most(
             "length of the team name",

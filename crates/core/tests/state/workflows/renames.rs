@@ -1,8 +1,8 @@
 //! Renames of actions that have unfinished jobs.
 
 use stint_core::{
-    Command, CronId, CronPolicy, DeclaredChange, JobSpec, Level, NewCron, Refusal, Status, Subject,
-    Timeout, Timestamp, invariant, limits,
+    ActionId, Command, CronId, CronPolicy, DeclaredChange, JobSpec, Level, NewCron, Refusal,
+    Status, Subject, Timeout, Timestamp, invariant, limits,
 };
 
 use super::cluster::{Cluster, FLOW, WORK, max_running, put_script, step};
@@ -140,11 +140,11 @@ fn history_follows_its_action_through_a_swap() {
     let job = cluster.start("dump");
     cluster.claim();
     cluster.exit(job, 0, "");
-    let stored = cluster.state.with_identities(cluster.job(job));
+    let stored = cluster.state.job_for_history(cluster.job(job));
     for (from, to) in [("dump", "spare"), ("purge", "dump"), ("spare", "purge")] {
         cluster.declare(vec![rename(from, to)]);
     }
-    assert_eq!(cluster.state.with_current_names(stored).spec.action, "purge");
+    assert_eq!(cluster.state.job_from_history(stored).spec.action, "purge");
 }
 
 #[test]
@@ -154,8 +154,8 @@ fn an_upgrade_keeps_the_history_of_former_names() {
     cluster.declare(vec![rename("dump", "export")]);
     cluster.ok(Command::RaiseLevel { to: Level::NEWEST });
     cluster.declare(vec![put_script("dump", "b")]);
-    let stored = |name: &str| cluster.state.actions_stored_as(&[name.into()].into());
-    assert_eq!(stored("export"), ["dump".into(), "export".into()].into());
+    let stored = |name: &str| cluster.state.actions_stored_as([&name.into()]);
+    assert_eq!(stored("export"), ["dump", "export"].map(ActionId::from_key).into());
     assert!(stored("dump").is_disjoint(&stored("export")));
 }
 

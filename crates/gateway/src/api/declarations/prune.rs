@@ -46,6 +46,11 @@ impl Prune {
         }
     }
 
+    /// Returns whether a file that has a previous name instead of the current one undoes the rename.
+    pub(super) const fn undoes_renames(&self) -> bool {
+        matches!(self, Self::All | Self::Application(..))
+    }
+
     /// Returns whether the caller has not said what becomes of the rest of the set.
     pub(super) const fn is_undecided(&self) -> bool {
         matches!(self, Self::Undecided | Self::Application(..))

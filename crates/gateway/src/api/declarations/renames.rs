@@ -9,7 +9,7 @@ use stint_declare::{Difference, File};
 use super::collisions::keys_of;
 use super::current::CurrentDeclarations;
 use super::ownership::Request;
-use super::{Prune, problems_error};
+use super::problems_error;
 use crate::api::ApiError;
 use crate::limits::WARNINGS_PER_KIND_MAX;
 
@@ -58,9 +58,10 @@ pub(super) fn find(
 ) -> Result<Vec<Rename>, ApiError> {
     let file = &request.file;
     let mut finder = Finder { current, file, old_names: BTreeMap::new() };
+    let is_complete = request.prune.undoes_renames();
+    let keys = file.rules.values().filter_map(Rule::rename).map(|(from, to)| (to, from));
     let keys: BTreeMap<_, _> =
-        file.rules.values().filter_map(Rule::rename).map(|(from, to)| (to, from)).collect();
-    let is_complete = matches!(request.prune, Prune::All | Prune::Application(..));
+        keys.filter(|(to, _)| !(is_complete && current.restored.contains(to))).collect();
     let undone = current.past_renames.keys().filter(|_| is_complete);
     let targets: std::collections::BTreeSet<_> = undone.chain(keys.keys().copied()).collect();
     let mut renames = Vec::new();

@@ -1,7 +1,13 @@
-//! Keeps a file from giving the command of one action to the jobs of another, which has or had its name.
+//! Decides which action or schedule a name in a file means, if another one has or had that name.
+//!
+//! The state remembers only the last few names, and forgets one that is used again. A revision has the identities of its
+//! names, so a rollback or a reverted commit finds them there.
 
-use stint_core::{ActionName, Revision, State, Subject};
-use stint_declare::Action;
+use std::collections::BTreeSet;
+
+use stint_consensus::RevisionBody;
+use stint_core::{ActionId, ActionName, CronKey, Revision, ScheduleId, State, Subject, SubjectId};
+use stint_declare::{Action, File, Schedule};
 
 use super::collisions::keys_of;
 use super::current::CurrentDeclarations;
@@ -10,38 +16,139 @@ use super::problems_error;
 use crate::api::{Api, ApiError};
 
 impl Api {
-    /// Checks the names of a request. For a rollback, it also tells `current` which actions have been renamed since.
+    /// Checks the names of a request, and adds the renames that it may undo to `current`.
     pub(super) async fn check_reuse(
         &self,
         current: &mut CurrentDeclarations,
         request: &Request,
     ) -> Result<(), ApiError> {
         let Some(number) = request.rollback_of else {
-            return self.replica.with_state(|state| check_removed(state, request));
+            self.replica.with_state(|state| check_removed(state, request))?;
+            return self.find_reverted_schedules(current, request).await;
         };
-        let is_visible = self.revisions_in(request.view.clone());
-        let is_wanted = move |it: &Revision| it.number == number && is_visible(it);
-        let found = self.replica.revisions(Some(request.file.set.clone()), is_wanted).await;
-        let Some(revision) = found.map_err(ApiError::from_read_error)?.pop() else { return Ok(()) };
+        let mut all = self.revisions_for(request).await?.into_iter();
+        let Some(revision) = all.find(|it| it.number == number) else { return Ok(()) };
         let body = self.replica.revision_body(revision).await.map_err(ApiError::from_read_error)?;
+        let rollback = Rollback { number, body, file: &request.file };
         self.replica.with_state(|state| {
-            for name in request.file.actions.keys() {
-                let now = state.name_of_stored_action(body.identities.get(name).unwrap_or(name));
-                let former = Subject::Action(name.clone());
-                if now == *name {
-                    current.past_renames.remove(&former);
-                } else if state.declared_action(name).is_some() || has_open_work(state, name) {
-                    return Err(ApiError::Conflict(format!(
-                        "the action {name} of revision {number} is now {now}, and the jobs of another action have its \
-                         name; first rename that one, or remove it and resolve its jobs"
-                    )));
-                } else {
-                    current.past_renames.insert(former, Subject::Action(now));
-                }
-            }
-            Ok(())
+            let File { actions, schedules, .. } = rollback.file;
+            actions.keys().try_for_each(|name| rollback.restore_action(state, current, name))?;
+            schedules.iter().try_for_each(|it| rollback.restore_schedule(state, current, it.key()))
         })
     }
+
+    /// Searches the revisions for the unknown schedules of a file that would prune a renamed one. The state may have
+    /// forgotten their names, because each rename of an action also counts as one of its schedules.
+    async fn find_reverted_schedules(
+        &self,
+        current: &mut CurrentDeclarations,
+        request: &Request,
+    ) -> Result<(), ApiError> {
+        let file = &request.file;
+        let is_pruned = |name: &Subject| {
+            matches!(name, Subject::Schedule(key)
+                if current.cron(key).is_some_and(|cron| cron.set.as_ref() == Some(&file.set))
+                    && file.schedule(&key.action, key.name.as_deref()).is_none())
+        };
+        if !request.prune.undoes_renames() || !current.past_renames.values().any(is_pruned) {
+            return Ok(());
+        }
+        let new = file.schedules.iter().map(Schedule::key).filter(|it| current.cron(it).is_none());
+        let mut unknown: BTreeSet<_> = new
+            .map(Subject::Schedule)
+            .filter(|it| !current.past_renames.contains_key(it))
+            .collect();
+        for revision in self.revisions_for(request).await? {
+            if unknown.is_empty() {
+                break;
+            }
+            let body = self.replica.revision_body(revision).await;
+            let all = body.map_err(ApiError::from_read_error)?.identities.into_iter();
+            let found = all.filter(|(name, _)| unknown.remove(name));
+            self.replica.with_state(|state| {
+                current.past_renames.extend(found.map(|(name, id)| (name, state.name_of(&id))));
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the revisions of the request's set that the caller may read, newest first.
+    async fn revisions_for(&self, request: &Request) -> Result<Vec<Revision>, ApiError> {
+        let is_visible = self.revisions_in(request.view.clone());
+        let all = self.replica.revisions(Some(request.file.set.clone()), is_visible).await;
+        all.map_err(ApiError::from_read_error)
+    }
+}
+
+/// A request to restore a revision.
+struct Rollback<'a> {
+    number: u64,
+    body: RevisionBody,
+    file: &'a File,
+}
+
+impl Rollback<'_> {
+    fn restore_action(
+        &self,
+        state: &State,
+        current: &mut CurrentDeclarations,
+        name: &ActionName,
+    ) -> Result<(), ApiError> {
+        let now = state.name_of_action(self.action_id(name));
+        if now != *name && (state.declared_action(name).is_some() || has_open_work(state, name)) {
+            return Err(ApiError::Conflict(format!(
+                "the action {name} of revision {} is now {now}, and the jobs of another action have its name; first \
+                 rename that one, or remove it and resolve its jobs",
+                self.number
+            )));
+        }
+        restore(current, Subject::Action(name.clone()), Subject::Action(now));
+        Ok(())
+    }
+
+    fn restore_schedule(
+        &self,
+        state: &State,
+        current: &mut CurrentDeclarations,
+        key: CronKey,
+    ) -> Result<(), ApiError> {
+        let then = Subject::Schedule(key.clone());
+        let Some(id) = self.body.identities.get(&then) else {
+            // The revisions of 0.4.0 lack the identities of schedules, but a first name is its own key.
+            let own = ScheduleId::from_key(key.name.unwrap_or_default());
+            let now = state.name_of(&SubjectId::Schedule(self.action_id(&key.action), own));
+            current.past_renames.entry(then).or_insert(now);
+            return Ok(());
+        };
+        let name = state.name_of(id);
+        if let Subject::Schedule(now) = &name
+            && now.name != key.name
+            && current.cron(now).is_some()
+            && (current.cron(&CronKey { action: now.action.clone(), ..key.clone() }).is_some()
+                || self.file.schedule(&key.action, now.name.as_deref()).is_some())
+        {
+            return Err(ApiError::Conflict(format!(
+                "{then} of revision {} is now its {now}, and another schedule has or had one of these names; first \
+                 give one of the two an unused name",
+                self.number
+            )));
+        }
+        restore(current, then, name);
+        Ok(())
+    }
+
+    fn action_id(&self, name: &ActionName) -> ActionId {
+        let id = self.body.identities.get(&Subject::Action(name.clone()));
+        id.map_or_else(|| ActionId::from_key(name), |id| id.action().clone())
+    }
+}
+
+fn restore(current: &mut CurrentDeclarations, then: Subject, now: Subject) {
+    current.past_renames.remove(&then);
+    if now != then {
+        current.past_renames.insert(then.clone(), now);
+    }
+    current.restored.insert(then);
 }
 
 /// Refuses a new action with the name of a removed one whose work is not done, unless it is known to be the same. The

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use stint_consensus::{RevisionBody, shorten};
 use stint_core::limits::{REVISION_ACTIONS_BYTES_MAX, REVISION_SUMMARY_BYTES_MAX};
 use stint_core::{
-    ActionName, DeclaredChange, NewRevision, Revision, RevisionNote, Rule, RuleKey, SetName,
+    ActionId, DeclaredChange, NewRevision, Revision, RevisionNote, Rule, RuleKey, SetName, Subject,
 };
 use stint_declare::{File, Schedule};
 use stint_proto::v0;
@@ -33,17 +33,15 @@ impl Api {
         let _slot = self.acquire_page_slot(caller).await?;
         self.barrier().await?;
         let action = request.action.as_str();
-        let names = self.replica.with_state(|state| {
+        let ids = self.replica.with_state(|state| {
             set = set.take().or_else(|| Some(state.declared_action(action)?.set.clone()));
             let steps = state.workflow(action).into_iter().flat_map(|workflow| workflow.steps());
-            state.actions_stored_as(
-                &steps.map(|step| step.action.clone()).chain([action.into()]).collect(),
-            )
+            state.actions_stored_as(steps.map(|step| &step.action).chain([&action.into()]))
         });
         let has_action = !action.is_empty();
         let is_visible = self.revisions_in(caller.view().clone());
         let is_wanted = move |it: &Revision| {
-            is_visible(it) && !(has_action && it.note.actions.is_disjoint(&names))
+            is_visible(it) && !(has_action && it.note.actions.is_disjoint(&ids))
         };
         let found =
             self.replica.revisions(set, is_wanted).await.map_err(ApiError::from_read_error)?;
@@ -180,7 +178,7 @@ pub(super) fn record(
     let team = whole.team.clone().or(owner).filter(|team| !team.is_empty());
     let note = RevisionNote {
         summary,
-        actions: first_names(
+        actions: first_ids(
             &plan.actions.iter().map(|it| renamed.identities.of_action(it)).collect(),
         ),
         team,
@@ -191,10 +189,10 @@ pub(super) fn record(
     Ok(())
 }
 
-fn first_names(all: &BTreeSet<ActionName>) -> BTreeSet<ActionName> {
+fn first_ids(all: &BTreeSet<ActionId>) -> BTreeSet<ActionId> {
     let mut bytes = 0;
-    let fits = |name: &&ActionName| {
-        bytes += name.len();
+    let fits = |id: &&ActionId| {
+        bytes += id.key().len();
         bytes <= REVISION_ACTIONS_BYTES_MAX
     };
     all.iter().take_while(fits).cloned().collect()
@@ -206,8 +204,11 @@ fn change(
     set: &File,
     differences: String,
 ) -> DeclaredChange {
-    let all = set.actions.keys().map(|name| (name.clone(), current.identities.of_action(name)));
-    let identities = all.filter(|(name, identity)| name != identity).collect();
+    let table = &current.identities;
+    let actions = set.actions.keys().filter(|name| table.of_action(name).key() != name.as_str());
+    let schedules = set.schedules.iter().map(|it| Subject::Schedule(it.key()));
+    let all = actions.cloned().map(Subject::Action).chain(schedules);
+    let identities = all.filter_map(|name| table.of(&name).map(|id| (name, id))).collect();
     let body = RevisionBody { text: stint_declare::write(set), differences, identities }.encode();
     DeclaredChange::AddRevision(Box::new(NewRevision { note, body }))
 }

@@ -125,7 +125,7 @@ fn assert_matches_scan(state: &StateStore, jobs: &BTreeMap<JobId, Job>, mut list
     let expected: Vec<_> = keys.iter().skip(list.from.skip).map(|key| key.id).collect();
     let mut found = Vec::new();
     for _ in 0..IDS {
-        let (page, rest) = read(state, &list, Scan::default(), &|_| true).expect("a page");
+        let (page, rest) = read_history(state, &list);
         found.extend(page.into_iter().map(|found| match found {
             Found::Finished(key) => JobId::from_bytes(key.id),
             Found::Live(job) => job.id,
@@ -201,8 +201,7 @@ fn rare_matches_take_one_page() {
     for (count, filter) in filters {
         for order in [Order::NewestFirst, Order::OldestFirst] {
             let list = List { filter: filter.clone(), order, limit: 10, ..List::default() };
-            let (page, rest) =
-                read(&store.state, &list, Scan::default(), &|_| true).expect("a page");
+            let (page, rest) = read_history(&store.state, &list);
             assert_eq!((page.len(), rest.is_some()), (count, count == list.limit), "{list:?}");
         }
     }
@@ -222,7 +221,7 @@ fn a_search_finds_the_wording_of_a_finished_notification() {
     for (text, count) in [("exit code 3", 1), ("exit code 4", 0)] {
         let filter = Filter { text: Some(text.to_owned()), ..Filter::default() };
         let list = List { filter, limit: 10, ..List::default() };
-        let (page, _) = read(&store.state, &list, Scan::default(), &|_| true).expect("a page");
+        let (page, _) = read_history(&store.state, &list);
         assert_eq!(page.len(), count, "{text}");
     }
 }
