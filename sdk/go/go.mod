@@ -1,10 +1,10 @@
 module github.com/stint/stint/sdk/go
 
-go 1.19
+go 1.26
 
 require (
 	github.com/BurntSushi/toml v1.6.0
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20240318140521-94a12d6c2237
-	google.golang.org/grpc v1.64.1
-	google.golang.org/protobuf v1.33.0
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5
+	google.golang.org/grpc v1.86.0
+	google.golang.org/protobuf v1.36.12
 )
