@@ -139,7 +139,9 @@ impl State {
                 all.filter_map(|it| self.identities.of(it).zip(self.identities.scoped(name))),
             );
         }
-        pairs.into_iter().for_each(|(id, name)| self.identities.insert(id, name));
+        for (id, name) in pairs {
+            self.identities.insert(id, name);
+        }
     }
 
     /// Returns all identities under which the records of an action or schedule are stored.
