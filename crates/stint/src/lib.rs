@@ -11,7 +11,8 @@ use std::process::ExitCode;
 use tikv_jemallocator::Jemalloc;
 
 /// jemalloc returns freed pages to the system, so a long-running replica's memory follows current use instead
-/// of its peak. `allocator.c` sets the decay time and the number of arenas.
+/// of its peak. A debug build needs it too: with glibc's allocator, a replica that was once low on memory keeps refusing
+/// jobs. `allocator.c` sets the decay time and the number of arenas.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
