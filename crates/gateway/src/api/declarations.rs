@@ -187,9 +187,12 @@ impl Api {
             }
             return Err(Refusal::NoSuchTeam(team.to_string()).into());
         }
-        self.check_reuse(&mut current, request).await?;
+        let outdated = self.check_reuse(&mut current, request).await?;
         let of_backup = super::backup::scheduled::warnings(&self.replica, &request.file);
-        let (now, request) = (self.replica.now(), Arc::clone(request));
+        let (now, mut request) = (self.replica.now(), Arc::clone(request));
+        for key in &outdated {
+            Arc::make_mut(&mut request).file.rules.remove(key);
+        }
         let replica = self.replica.clone();
         let plan = move || {
             checked_plan(&current, &request, of_backup, now, || {

@@ -100,3 +100,17 @@ fn a_reverted_file_undoes_eight_renames() {
         assert_eq!(names(number).facts(&cluster), facts, "file {number}");
     }
 }
+
+#[test]
+fn a_rollback_adopts_no_history_of_a_pruned_action() {
+    let legacy = "actions.legacy.shell = 'true'";
+    let cluster = cluster_with("actions.export.shell = 'true'");
+    cluster.apply(&format!("{legacy}\nactions.legacy.renamed_from = 'export'"));
+    cluster.apply(&format!("{legacy}\nactions.export.shell = 'echo other'"));
+    let job = cluster.submit(0, r#"{"action": "export"}"#);
+    cluster.wait_for_finish(0, &job);
+    for number in ["2", "3"] {
+        cluster.stint_ok(&["revision", "rollback", number, "--yes"]);
+        assert_eq!(get(&cluster, &format!("/jobs/{job}"))["action"], "export", "revision {number}");
+    }
+}

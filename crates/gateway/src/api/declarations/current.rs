@@ -38,8 +38,6 @@ pub(super) struct CurrentDeclarations {
     pub(super) tokens: Vec<Arc<Token>>,
     /// The current name for each former name of an action or schedule.
     pub(super) past_renames: BTreeMap<stint_core::Subject, stint_core::Subject>,
-    /// The names of a rollback whose identities are known. Their `renamed_from` may name another subject by now.
-    pub(super) restored: BTreeSet<stint_core::Subject>,
     pub(super) identities: stint_core::Identities,
     pub(super) paused_queues: BTreeSet<ActionName>,
     /// The sets that have a revision.
@@ -64,7 +62,6 @@ impl CurrentDeclarations {
             workers: state.workers().cloned().collect(),
             unfinished: unfinished.collect(),
             past_renames: state.past_renames().collect(),
-            restored: BTreeSet::new(),
             identities: state.identities().clone(),
             paused_queues: state.paused().map(|(action, _)| action.into()).collect(),
             revised_sets: state.revised_sets().cloned().collect(),

@@ -59,9 +59,8 @@ pub(super) fn find(
     let file = &request.file;
     let mut finder = Finder { current, file, old_names: BTreeMap::new() };
     let is_complete = request.prune.undoes_renames();
-    let keys = file.rules.values().filter_map(Rule::rename).map(|(from, to)| (to, from));
     let keys: BTreeMap<_, _> =
-        keys.filter(|(to, _)| !(is_complete && current.restored.contains(to))).collect();
+        file.rules.values().filter_map(Rule::rename).map(|(from, to)| (to, from)).collect();
     let undone = current.past_renames.keys().filter(|_| is_complete);
     let targets: std::collections::BTreeSet<_> = undone.chain(keys.keys().copied()).collect();
     let mut renames = Vec::new();

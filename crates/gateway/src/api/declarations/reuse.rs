@@ -6,7 +6,9 @@
 use std::collections::BTreeSet;
 
 use stint_consensus::RevisionBody;
-use stint_core::{ActionId, ActionName, CronKey, Revision, ScheduleId, State, Subject, SubjectId};
+use stint_core::{
+    ActionId, ActionName, CronKey, Revision, Rule, RuleKey, ScheduleId, State, Subject, SubjectId,
+};
 use stint_declare::{Action, File, Schedule};
 
 use super::collisions::keys_of;
@@ -16,24 +18,29 @@ use super::problems_error;
 use crate::api::{Api, ApiError};
 
 impl Api {
-    /// Checks the names of a request, and adds the renames that it may undo to `current`.
+    /// Checks the names of a request, and adds the renames that it may undo to `current`. Returns the `renamed_from` keys
+    /// of a rollback that may name another subject by now, whose history they would adopt.
     pub(super) async fn check_reuse(
         &self,
         current: &mut CurrentDeclarations,
         request: &Request,
-    ) -> Result<(), ApiError> {
+    ) -> Result<Vec<RuleKey>, ApiError> {
         let Some(number) = request.rollback_of else {
             self.replica.with_state(|state| check_removed(state, request))?;
-            return self.find_reverted_schedules(current, request).await;
+            return self.find_reverted_schedules(current, request).await.map(|()| Vec::new());
         };
         let mut all = self.revisions_for(request).await?.into_iter();
-        let Some(revision) = all.find(|it| it.number == number) else { return Ok(()) };
+        let Some(revision) = all.find(|it| it.number == number) else { return Ok(Vec::new()) };
         let body = self.replica.revision_body(revision).await.map_err(ApiError::from_read_error)?;
         let rollback = Rollback { number, body, file: &request.file };
         self.replica.with_state(|state| {
             let File { actions, schedules, .. } = rollback.file;
             actions.keys().try_for_each(|name| rollback.restore_action(state, current, name))?;
-            schedules.iter().try_for_each(|it| rollback.restore_schedule(state, current, it.key()))
+            schedules
+                .iter()
+                .try_for_each(|it| rollback.restore_schedule(state, current, &it.key()))?;
+            let rules = rollback.file.rules.values();
+            Ok(rules.filter(|rule| is_outdated(state, current, rule)).map(Rule::key).collect())
         })
     }
 
@@ -110,17 +117,13 @@ impl Rollback<'_> {
         &self,
         state: &State,
         current: &mut CurrentDeclarations,
-        key: CronKey,
+        key: &CronKey,
     ) -> Result<(), ApiError> {
         let then = Subject::Schedule(key.clone());
-        let Some(id) = self.body.identities.get(&then) else {
-            // The revisions of 0.4.0 lack the identities of schedules, but a first name is its own key.
-            let own = ScheduleId::from_key(key.name.unwrap_or_default());
-            let now = state.name_of(&SubjectId::Schedule(self.action_id(&key.action), own));
-            current.past_renames.entry(then).or_insert(now);
-            return Ok(());
+        let name = match self.body.identities.get(&then) {
+            Some(id) => state.name_of(id),
+            None => self.likely_name(state, current, key),
         };
-        let name = state.name_of(id);
         if let Subject::Schedule(now) = &name
             && now.name != key.name
             && current.cron(now).is_some()
@@ -137,6 +140,22 @@ impl Rollback<'_> {
         Ok(())
     }
 
+    /// Returns the current name of a schedule in a revision of 0.4.0, which lacks the identities of schedules.
+    fn likely_name(&self, state: &State, current: &CurrentDeclarations, key: &CronKey) -> Subject {
+        let id = self.action_id(&key.action);
+        let action = state.name_of_action(id.clone());
+        let recent = state.renamed_to(&Subject::Schedule(key.clone()));
+        if let Some(name) = recent.filter(|it| it.action() == Some(&action)) {
+            return name.clone();
+        }
+        // A first name is its own key, but a later holder of that name has another.
+        let own = ScheduleId::from_key(key.name.clone().unwrap_or_default());
+        let first_holder = state.name_of(&SubjectId::Schedule(id, own));
+        let is_another = matches!(&first_holder, Subject::Schedule(it)
+            if current.cron(it).is_none() || self.file.schedule(&key.action, it.name.as_deref()).is_some());
+        if is_another { Subject::Schedule(CronKey { action, ..key.clone() }) } else { first_holder }
+    }
+
     fn action_id(&self, name: &ActionName) -> ActionId {
         let id = self.body.identities.get(&Subject::Action(name.clone()));
         id.map_or_else(|| ActionId::from_key(name), |id| id.action().clone())
@@ -146,9 +165,22 @@ impl Rollback<'_> {
 fn restore(current: &mut CurrentDeclarations, then: Subject, now: Subject) {
     current.past_renames.remove(&then);
     if now != then {
-        current.past_renames.insert(then.clone(), now);
+        current.past_renames.insert(then, now);
     }
-    current.restored.insert(then);
+}
+
+/// Returns whether a rollback's rule is a `renamed_from` whose old name is not known to mean the same subject as then.
+fn is_outdated(state: &State, current: &CurrentDeclarations, rule: &Rule) -> bool {
+    let Some((from, to)) = rule.rename() else { return false };
+    let now = current.past_renames.get(to).unwrap_or(to);
+    let holder = match (&from, now) {
+        (Subject::Schedule(old), Subject::Schedule(now)) => {
+            Subject::Schedule(CronKey { action: now.action.clone(), ..old.clone() })
+        }
+        _ => from.clone(),
+    };
+    let is_taken = matches!(&holder, Subject::Schedule(key) if current.cron(key).is_some());
+    holder != *now && (is_taken || state.renamed_to(&from) != Some(now))
 }
 
 /// Refuses a new action with the name of a removed one whose work is not done, unless it is known to be the same. The

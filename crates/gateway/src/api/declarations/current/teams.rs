@@ -178,7 +178,6 @@ impl CurrentDeclarations {
             removed: Removed::default(),
             tokens: Vec::new(),
             past_renames: BTreeMap::new(),
-            restored: BTreeSet::new(),
             identities: stint_core::Identities::default(),
             paused_queues: BTreeSet::new(),
             revised_sets: BTreeSet::new(),
