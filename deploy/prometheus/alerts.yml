@@ -96,7 +96,10 @@ groups:
           action: "`stint status` shows what is missing: the action, a label or capacity."
 
       - alert: StintQueueStuck
-        expr: max by (action) (stint_jobs_due_age_seconds{job="stint"}) > 900
+        # After maintenance, the held jobs get as long to start as new ones.
+        expr: >
+          max by (action) (stint_jobs_due_age_seconds{job="stint"}) > 900
+          unless on (action) max_over_time(stint_queue_in_maintenance{job="stint"}[15m])
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -168,9 +171,9 @@ groups:
       - alert: StintTicksSkipped
         expr: >
           sum by (action, reason) (
-            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining|merged|covered"}
+            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|maintenance|overlap|replaced|deleted|calendar|worker_gone|worker_draining|merged|covered"}
               unless stint_cron_ticks_skipped_total{job="stint"} offset 15m)
-            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining|merged|covered"}[15m])) > 0
+            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|maintenance|overlap|replaced|deleted|calendar|worker_gone|worker_draining|merged|covered"}[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Ticks of {{ $labels.action }} were skipped: {{ $labels.reason }}, {{ $value | humanize }} times"

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stint_consensus::{Error, Replica};
-use stint_core::{TeamName, Timestamp, WorkerId};
+use stint_core::{State, TeamName, Timestamp, WorkerId};
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
@@ -85,12 +85,15 @@ impl Metrics {
                         entry.events.iter().for_each(|event| rates.record(entry.at, event));
                     }
                     let is_leader = self.replica.is_leader();
-                    let counts = |worker| worker == own_id || is_leader && self.is_machine(worker);
                     let (mut jobs, mut samples) = (self.jobs.lock(), self.samples.lock());
-                    let all = || entries.iter().flat_map(|entry| entry.events.iter());
-                    all().for_each(|event| jobs.record(event, counts, is_leader));
-                    self.replica
-                        .with_state(|state| all().for_each(|event| samples.record(state, event)));
+                    self.replica.with_state(|state| {
+                        let counts =
+                            |worker| worker == own_id || is_leader && is_machine(state, worker);
+                        for event in entries.iter().flat_map(|entry| entry.events.iter()) {
+                            jobs.record(state, event, counts, is_leader);
+                            samples.record(state, event);
+                        }
+                    });
                 }
                 Err(Error::Compacted { .. }) => self.jobs.lock().missed += 1,
                 Err(Error::ShuttingDown) => return,
@@ -101,12 +104,6 @@ impl Metrics {
         }
     }
 
-    /// Returns whether a worker is remote. An unknown one is too, because a revoked worker is removed
-    /// together with its last runs.
-    fn is_machine(&self, id: WorkerId) -> bool {
-        self.replica.with_state(|state| state.worker(id).is_none_or(|one| one.remote.is_some()))
-    }
-
     /// Returns the samples that ended after `since`, oldest first. They cover these teams, or the whole cluster.
     pub(crate) fn samples_since(
         &self,
@@ -115,4 +112,10 @@ impl Metrics {
     ) -> Vec<Sample> {
         self.samples.lock().since(since, teams)
     }
+}
+
+/// Returns whether a worker is remote. An unknown one is too, because a revoked worker is removed
+/// together with its last runs.
+fn is_machine(state: &State, id: WorkerId) -> bool {
+    state.worker(id).is_none_or(|one| one.remote.is_some())
 }

@@ -97,6 +97,21 @@ tests:
         exp_alerts: [{ exp_labels: { severity: warning, action: scan, reason: queue_full }, exp_annotations: {
           summary: "Ticks of scan were skipped: queue_full, 1 times",
           action: "`stint cron history scan` shows the ticks and reasons. `missed` and `too_many` mean that there was no leader at the time." } }]
+  - name: maintenance holds a queue and its ticks for an hour, and the queue stays stuck afterward
+    interval: 1m
+    input_series:
+      - { series: 'stint_jobs_due_age_seconds{job="stint",instance="a",action="index"}', values: "0+60x90" }
+      - { series: 'stint_queue_in_maintenance{job="stint",instance="a",action="index"}', values: "1x60 stale" }
+      - { series: 'stint_cron_ticks_skipped_total{job="stint",instance="a",action="index",reason="maintenance"}', values: "0x60 59x30" }
+    alert_rule_test:
+      - { eval_time: 40m, alertname: StintQueueStuck }
+      - { eval_time: 65m, alertname: StintTicksSkipped }
+      - { eval_time: 74m, alertname: StintQueueStuck }
+      - eval_time: 90m
+        alertname: StintQueueStuck
+        exp_alerts: [{ exp_labels: { severity: warning, action: index }, exp_annotations: {
+          summary: "A job of index has been due for 1h 30m 0s",
+          action: "Find a waiting job with `stint job list --action index`. `stint job get` shows why it is waiting." } }]
   - name: a nightly schedule fails once, which is one alert until its retry succeeds, though a replica dies
     interval: 1m
     input_series:

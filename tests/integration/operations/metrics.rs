@@ -203,3 +203,33 @@ fn metrics_require_a_token() {
     assert!(parse(&response.body)["stint_raft_is_leader"] > 0.5, "{response:?}");
     assert_eq!(send("/metrics/").expect("request failed").status, 200);
 }
+
+#[cfg(all_tests)]
+#[test]
+fn work_that_maintenance_holds_is_marked_and_not_late() {
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
+    cluster.wait_for_newest_level();
+    let value =
+        |name: &str| parse(&text(&cluster, 0)).get(&format!("{name}{{action=\"index\"}}")).copied();
+    cluster.apply("actions.index.shell = 'true'");
+    let id = cluster.stint_ok(&["maintenance", "start", "--action", "index", "--for", "1h"]).out;
+    cluster.submit(0, r#"{"action": "index"}"#);
+    assert_eq!(value("stint_queue_in_maintenance"), Some(1.0));
+
+    let schedule = "{ schedule = '@every 1s', missed = 'all', overlap = 'allow' }";
+    cluster.apply(&format!("actions.index = {{ shell = 'true', schedules = [{schedule}] }}"));
+    let age = || value("stint_jobs_due_age_seconds").unwrap_or_default();
+    let before = age();
+    wait_for("held ticks", || if age() > before + 10.0 { Ok(()) } else { Err(age()) });
+    cluster.stint_ok(&["maintenance", "end", id.trim()]);
+    assert_eq!(value("stint_queue_in_maintenance"), None);
+    let lateness = "stint_cron_lateness_seconds_count{action=\"index\"}";
+    let page = wait_for("a tick after the maintenance", || {
+        let page = parse(&text(&cluster, 0));
+        page.contains_key(lateness).then_some(page).ok_or("none")
+    });
+    // One job was submitted by hand.
+    let ticks = page["stint_jobs_submitted_total{action=\"index\"}"] - 1.0;
+    assert!(page[lateness] <= ticks - 9.0, "{} of {ticks} ticks have a lateness", page[lateness]);
+}

@@ -102,6 +102,12 @@ impl State {
         self.maintenance(*self.maintenances.holders.get(action)?)
     }
 
+    /// Checks whether maintenance that is in progress, or has ended recently, held an action at this time.
+    pub fn was_held_at(&self, action: &str, at: Timestamp) -> bool {
+        let mut all = self.maintenances.values();
+        all.any(|it| (it.started_at..=it.until).contains(&at) && it.actions.contains(action))
+    }
+
     /// Returns the maintenance that holds a job the longest, by its action or by a workflow of which it is a step.
     pub fn maintenance_of_job(&self, job: &Job) -> Option<&Arc<Maintenance>> {
         // Every submission gets here, and usually there is no maintenance.

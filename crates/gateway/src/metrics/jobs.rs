@@ -95,6 +95,7 @@ impl Jobs {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events have no counter")]
     pub(super) fn record(
         &mut self,
+        state: &State,
         event: &Event,
         counts: impl Fn(WorkerId) -> bool,
         is_leader: bool,
@@ -114,7 +115,7 @@ impl Jobs {
             }
         }
         match event {
-            Event::Submitted(job) if is_leader => self.submitted(job),
+            Event::Submitted(job) if is_leader => self.submitted(state, job),
             Event::CronTicked(ticked) if is_leader => self.ticked(ticked),
             Event::Claimed(job) if job.extra().worker.is_some_and(&counts) => self.claimed(job),
             Event::Ended(job) if is_leader => {
@@ -135,7 +136,7 @@ impl Jobs {
         }
     }
 
-    fn submitted(&mut self, job: &Job) {
+    fn submitted(&mut self, state: &State, job: &Job) {
         let metrics = self.for_action(&job.spec.action);
         if job.retry_from != job.id {
             // A retry inherits the original's tick, but its backoff is not cron lateness.
@@ -143,7 +144,8 @@ impl Jobs {
             return;
         }
         metrics.submitted += 1;
-        if job.extra().cron.is_some_and(|cron| cron.tick.is_some()) && !job.is_backfill() {
+        let tick = job.extra().cron.and_then(|cron| cron.tick).filter(|_| !job.is_backfill());
+        if tick.is_some_and(|tick| !state.was_held_at(&job.spec.action, tick)) {
             metrics.ticks.lateness.record(job.created_at.since(job.scheduled_at).into());
         }
     }

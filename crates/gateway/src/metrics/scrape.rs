@@ -136,6 +136,11 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
     let counts = due.iter().map(|(action, (count, _))| (action.clone(), *count));
     page.by("stint_jobs_due", "action", counts);
     page.by("stint_jobs_due_age_seconds", "action", ages);
+    let planned = state.maintenances().filter(|it| !it.is_restore());
+    let held = planned.flat_map(|it| state.held_counts(it));
+    let held: BTreeMap<_, _> =
+        held.map(|(action, _)| (jobs.name(action).to_owned(), 1.0)).collect();
+    page.by("stint_queue_in_maintenance", "action", held);
     let mut unresolved: BTreeMap<_, _> = due.into_keys().map(|action| (action, 0.0)).collect();
     for (action, count) in state.unresolved_counts() {
         jobs.for_action(action);
