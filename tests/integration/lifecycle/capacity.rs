@@ -2,10 +2,11 @@
 
 #![cfg(all_tests)]
 
+use jiff::Timestamp;
 use serde_json::json;
 
 use super::{attempt_outcomes, worker};
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, faketime, wait_for};
 
 const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
 
@@ -63,4 +64,29 @@ fn lowering_capacity_blocks_only_new_jobs() {
         let record = worker(&cluster, 0, &id);
         if record["capacityInUse"] == json!({}) { Ok(()) } else { Err(record) }
     });
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn a_job_starts_when_a_reservation_lapses() {
+    let options = Options { capacity: "{ scan = 4 }", actions: SLEEPER, ..Options::one_replica() };
+    let mut cluster = Cluster::prepare(&options);
+    let clock = faketime::install(&mut cluster);
+    // The hour ends early in a minute, so that a search in each minute comes too late.
+    faketime::set(&clock, -(Timestamp::now().as_second() % 60));
+    cluster.spawn_all();
+    cluster.wait_for_newest_level();
+    let started_at = |id: &str| {
+        let attempts = cluster.get_json(0, &format!("/api/v0/jobs/{id}/attempts"));
+        let at = attempts["attempts"][0]["startedAt"].as_str().ok_or("no attempt");
+        at.map(|at| at.parse::<Timestamp>().expect("invalid time").as_second())
+    };
+    let service = cluster.submit(0, &sleeper("600"));
+    let lapse = wait_for("the service", || started_at(&service)) + 3_600;
+    cluster.submit(0, r#"{"action":"noop","capacityMap":{"scan":4}}"#);
+    let small = cluster.submit(0, &sleeper("0"));
+
+    faketime::set(&clock, lapse - 3 - Timestamp::now().as_second());
+    let delay = wait_for("the small job", || started_at(&small)) - lapse;
+    assert!((0..30).contains(&delay), "it started {delay} s after the hour");
 }

@@ -1,10 +1,13 @@
-//! Explains what limits the queue of an action.
+//! Selects the job that explains what limits the queue of an action.
 
-use crate::state::{State, WaitReason};
+use std::sync::Arc;
+
+use crate::record::Job;
+use crate::state::State;
 
 impl State {
-    /// Returns the reason why the due jobs of an action wait, judged by the first job of its most common shape.
-    pub fn queue_limit(&self, action: &str) -> Option<WaitReason> {
+    /// Returns the first due job of an action's most common shape.
+    pub(super) fn typical_due_job(&self, action: &str) -> Option<&Arc<Job>> {
         if self.queue.len_of(action) == 0 {
             return None;
         }
@@ -15,6 +18,6 @@ impl State {
             let keys = self.index.keys(Some(action), None).into_iter().flatten();
             keys.filter_map(|key| self.jobs.get(&key.id)).find(|job| job.is_claimable())
         };
-        self.why_waiting(first.and_then(|id| self.jobs.get(&id)).or_else(oldest)?)
+        first.and_then(|id| self.jobs.get(&id)).or_else(oldest)
     }
 }

@@ -22,6 +22,7 @@ mod turns;
 
 use keyed::Keyed;
 use open::{OpenJobs, QueuedJob};
+pub(super) use reservation::TrialClaims;
 use runs::RunCandidates;
 
 /// The claim order from [`Job::place`]: the due time adjusted for priority, then the creation order.

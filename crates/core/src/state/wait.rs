@@ -9,6 +9,7 @@ use crate::record::{
     Selector, TeamWait, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
+use crate::state::queue::TrialClaims;
 use crate::state::{ListKey, Runner, Shape, State};
 
 /// The reason why a waiting job has not started.
@@ -190,11 +191,17 @@ pub struct Waits<'a> {
     state: &'a State,
     /// The wait reason of due jobs, by action and shape, and one of their workers if all are outdated.
     known: BTreeMap<(ActionName, Shape), WaitReason>,
+    trials: TrialClaims,
 }
 
 impl<'a> Waits<'a> {
     pub const fn new(state: &'a State) -> Self {
-        Self { state, known: BTreeMap::new() }
+        Self { state, known: BTreeMap::new(), trials: TrialClaims::new() }
+    }
+
+    /// Returns the reason why the due jobs of an action wait.
+    pub fn of_queue(&mut self, action: &str) -> Option<WaitReason> {
+        self.why(self.state.typical_due_job(action)?)
     }
 
     /// Returns the reason why a job is waiting, or `None` if it is not.
@@ -235,7 +242,9 @@ impl<'a> Waits<'a> {
         // A new job is not worth a trial claim.
         let is_overdue =
             *reason == WaitReason::Soon && job.has_process() && job.due_since() < state.now;
-        let own = own.flatten().or_else(|| is_overdue.then(|| state.why_reserved(job)).flatten());
+        let own = own
+            .flatten()
+            .or_else(|| is_overdue.then(|| state.why_reserved(job, &mut self.trials)).flatten());
         Some(own.unwrap_or_else(|| reason.clone()))
     }
 }

@@ -4,6 +4,7 @@
 //! must not evict the original. Epochs in the log tell them apart.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tokio::time::Instant;
 use super::offers::{OfferQueue, SessionId};
 use super::queries::results_key;
 use super::races::Races;
-use crate::limits::{SESSIONS_PER_WORKER_MAX, STANDING_SEARCH_MAX};
+use crate::limits::{REOPEN_INTERVALS, SESSIONS_PER_WORKER_MAX, STANDING_SEARCH_MAX};
 
 #[derive(Default)]
 pub(super) struct Sessions {
@@ -25,8 +26,9 @@ pub(super) struct Sessions {
     /// The sessions that missed an update. They get nothing until they are resynchronized.
     behind: BTreeSet<SessionId>,
     queue: OfferQueue,
-    /// The minute in which all workers last looked for jobs. A reservation can end through the passing of time alone.
-    opened_minute: u64,
+    /// The log times at which no reservation ends by itself. Outside them, which includes after a reset of the clock, all
+    /// workers look for jobs again. Their renewals keep the log's time moving.
+    without_lapse: Range<Timestamp>,
     is_closed: bool,
 }
 
@@ -165,8 +167,9 @@ impl Sessions {
 
     /// Resynchronizes the sessions that fell behind, once they have drained most of their queue.
     pub(super) fn catch_up(&mut self, state: &State, time: Timestamp) {
-        let minute = time.as_ms() / 60_000;
-        if std::mem::replace(&mut self.opened_minute, minute) != minute {
+        if !self.without_lapse.contains(&state.now()) {
+            let [soonest, latest] = REOPEN_INTERVALS.map(|span| state.now().plus(span));
+            self.without_lapse = state.now()..state.next_lapse().clamp(soonest, latest);
             self.queue.open_all();
         }
         for session in self.behind.clone() {

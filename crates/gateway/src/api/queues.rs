@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use stint_core::{ActionName, Command, QueueStatus, Span, Subject, WaitReason};
+use stint_core::{ActionName, Command, QueueStatus, Span, Subject, WaitReason, Waits};
 
 use super::{Api, ApiError, Caller};
 use crate::limits::{NAMES_STEP, RATE_STEP};
@@ -65,13 +65,33 @@ impl Api {
         Ok(usual.filter(|(_, usual)| *usual >= RATE_STEP).collect())
     }
 
-    pub(crate) fn backlog(&self, queue: &QueueStatus, usual: Option<Span>) -> Backlog {
-        let (unresolved, limit) = self.replica.with_state(|state| {
-            (
-                state.unresolved_counts().get(&queue.action).copied().unwrap_or(0),
-                state.queue_limit(&queue.action),
-            )
-        });
+    /// Returns what limits each of these queues. They share the trial claims, each of which visits all queues.
+    pub(crate) fn queue_limits(&self, queues: &[QueueStatus]) -> Vec<Option<WaitReason>> {
+        let mut all = Vec::new();
+        for chunk in queues.chunks(NAMES_STEP) {
+            self.replica.with_state(|state| {
+                let mut waits = Waits::new(state);
+                all.extend(chunk.iter().map(|queue| waits.of_queue(&queue.action)));
+            });
+        }
+        all
+    }
+
+    /// Returns the backlog of a single queue.
+    pub(crate) fn backlog_of(&self, queue: &QueueStatus) -> Backlog {
+        let limit = self.replica.with_state(|state| Waits::new(state).of_queue(&queue.action));
+        self.backlog(queue, limit, None)
+    }
+
+    pub(crate) fn backlog(
+        &self,
+        queue: &QueueStatus,
+        limit: Option<WaitReason>,
+        usual: Option<Span>,
+    ) -> Backlog {
+        let unresolved = self
+            .replica
+            .with_state(|state| state.unresolved_counts().get(&queue.action).copied().unwrap_or(0));
         let due = u64::try_from(queue.due).unwrap_or(u64::MAX);
         let now = self.replica.now();
         let rates = self.metrics.rates.lock();

@@ -159,21 +159,22 @@ impl Call {
         let (api, caller) = self.authorize(Resource::Any).await?;
         let queues = api.list_queues(caller, &request.after).await?;
         let (usual, api) = (api.long_durations(&queues).await?, Arc::clone(api));
-        Ok(Box::new(queues.into_iter().map(move |queue| {
-            shape::queue(&queue, &api.backlog(&queue, usual.get(&queue.action).copied()))
+        let limits = api.queue_limits(&queues);
+        Ok(Box::new(queues.into_iter().zip(limits).map(move |(queue, limit)| {
+            shape::queue(&queue, &api.backlog(&queue, limit, usual.get(&queue.action).copied()))
         })))
     }
 
     pub(crate) async fn pause_queue(&self, request: v0::PauseQueueRequest) -> Result<v0::Queue> {
         let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
         let queue = api.pause_queue(caller, &request.action, request.reason).await?;
-        let queue = shape::queue(&queue, &api.backlog(&queue, None));
+        let queue = shape::queue(&queue, &api.backlog_of(&queue));
         Ok(v0::Queue { continuing_steps: api.continuing_steps(&request.action), ..queue })
     }
 
     pub(crate) async fn resume_queue(&self, request: v0::ResumeQueueRequest) -> Result<v0::Queue> {
         let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
         let queue = api.resume_queue(caller, &request.action).await?;
-        Ok(shape::queue(&queue, &api.backlog(&queue, None)))
+        Ok(shape::queue(&queue, &api.backlog_of(&queue)))
     }
 }

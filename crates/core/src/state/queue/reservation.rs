@@ -3,9 +3,10 @@
 //! Nothing is stored: each claim treats such a job as if it ran. A job reserves only where that brings its start closer.
 //! It does not if the end of one job of its action makes room anyway, or if a job that is in its way may never end by itself.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::record::{CapacityMap, Job, JobId, OldRule, RuleKey, Span, Worker};
+use crate::record::{CapacityMap, Job, JobId, OldRule, RuleKey, Span, Timestamp, Worker, WorkerId};
 use crate::state::limiters::Passed;
 use crate::state::{State, WaitReason};
 
@@ -28,6 +29,9 @@ impl Taken {
         }
     }
 }
+
+/// The result of a trial claim for each worker: the jobs that it would get, and those that would reserve something.
+pub(in crate::state) type TrialClaims = BTreeMap<WorkerId, (Vec<JobId>, Vec<JobId>)>;
 
 impl State {
     /// Checks whether a job needs several things at once, and could therefore be overtaken.
@@ -80,12 +84,20 @@ impl State {
                 .iter()
                 .any(|it| self.limiters.of(action).contains(it))
         };
-        let running =
-            self.workers.values().flat_map(|worker| worker.runs.keys()).chain(&self.flows.running);
-        !running
-            .filter_map(|id| self.jobs.get(id))
-            .filter(shares_limit)
-            .any(|job| self.is_lasting(job))
+        !self.holders().filter(shares_limit).any(|job| self.is_lasting(job))
+    }
+
+    /// Returns the jobs that hold capacity or limits.
+    fn holders(&self) -> impl Iterator<Item = &Arc<Job>> {
+        let leased = self.workers.values().flat_map(|worker| worker.runs.keys());
+        leased.chain(&self.flows.running).filter_map(|id| self.jobs.get(id))
+    }
+
+    /// Returns the earliest time at which a reservation can end by itself. No later entry brings it forward.
+    pub fn next_lapse(&self) -> Timestamp {
+        let lapses =
+            self.holders().filter_map(|job| Some(job.running_since()?.plus(LASTING_AFTER)));
+        lapses.filter(|at| *at > self.now).fold(self.now.plus(LASTING_AFTER), Timestamp::min)
     }
 
     fn is_lasting(&self, job: &Job) -> bool {
@@ -94,7 +106,11 @@ impl State {
     }
 
     /// Returns the jobs whose reservations keep every worker that has room for this one from claiming anything.
-    pub(in crate::state) fn why_reserved(&self, job: &Job) -> Option<WaitReason> {
+    pub(in crate::state) fn why_reserved(
+        &self,
+        job: &Job,
+        trials: &mut TrialClaims,
+    ) -> Option<WaitReason> {
         let action = &job.spec.action;
         if job.need().is_empty() && self.limiters.shared(action).next().is_none() {
             return None;
@@ -103,7 +119,8 @@ impl State {
             |it: &&Arc<Worker>| it.is_ready() && self.may_run(it, action) && it.fits(&job.need());
         let mut by = None;
         for worker in self.workers_of_action(action).filter(has_room) {
-            let (picked, reservers) = self.pick_with(worker, 1, None);
+            let (picked, reservers) =
+                trials.entry(worker.id).or_insert_with(|| self.pick_with(worker, 1, None));
             if !picked.is_empty() {
                 return None;
             }

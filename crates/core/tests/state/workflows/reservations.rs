@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 
 use stint_core::{
     ActionLimits, Command, DeclaredChange, JobId, JobSpec, Level, Limit, NewJob, Rule, WaitReason,
+    Waits,
 };
 
 use super::cluster::{Cluster, put_script, worker};
@@ -63,6 +64,46 @@ fn a_lasting_job_ends_a_reservation() {
     let [_, _, later] = cluster.small_large_small();
     cluster.wait(3_600_000);
     assert_eq!(cluster.claimed_ids(), [later]);
+}
+
+#[test]
+fn the_next_lapse_is_the_moment_at_which_a_reservation_ends() {
+    let mut cluster = with_four_cores(Level::NEWEST);
+    let [_, _, later] = cluster.small_large_small();
+    cluster.wait(1_234);
+    let lapse = cluster.state.next_lapse();
+    cluster.wait(lapse.since(cluster.state.now()).as_ms() - 1);
+    assert_eq!(cluster.state.would_get(worker(), 1), []);
+    cluster.wait(1);
+    assert_eq!(cluster.state.would_get(worker(), 1), [later]);
+    assert!(cluster.state.next_lapse() > lapse);
+}
+
+#[test]
+fn explaining_all_queues_costs_the_same_for_each() {
+    let bytes_per_queue = |count: u64| {
+        let mut cluster = with_four_cores(Level::NEWEST);
+        cluster.is_checked = false;
+        let [_, large, _] = cluster.small_large_small();
+        let actions: Vec<_> = (0..count).map(|n| format!("small-{n}")).collect();
+        cluster.declare(actions.iter().map(|name| put_script(name, name)).collect());
+        for action in &actions {
+            cluster.needing(action, "cores", 1);
+        }
+        cluster.wait(1);
+        let mut waits = Waits::new(&cluster.state);
+        let explain = || {
+            for action in &actions {
+                assert_eq!(waits.of_queue(action), Some(WaitReason::Reserved { by: vec![large] }));
+            }
+        };
+        allocation_counter::measure(explain).bytes_total / count
+    };
+    let (few, many) = (bytes_per_queue(30), bytes_per_queue(300));
+    assert!(
+        many <= 2 * few,
+        "{few} bytes for each of a few queues, {many} among ten times as many"
+    );
 }
 
 #[test]
