@@ -19,12 +19,33 @@ use derive_more::Display;
 /// When the floor reaches a feature's level, delete the feature. Each check of it in this crate becomes an
 /// [`crate::OldRule`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Feature {}
+pub enum Feature {
+    /// A job that waits for another gives way to it, and a reservation is stored.
+    StoredWaits,
+
+    /// A job that maintenance holds is outside the queue.
+    HeldJobs,
+
+    /// Each id of a piece of work reaches its latest job.
+    LastingWork,
+
+    /// Each period of a schedule has its own outcome.
+    PeriodOutcomes,
+
+    /// Every job records its encoding, and applications have larger parameters and results.
+    LargeValues,
+}
 
 impl Feature {
     /// Returns the level that added the feature. A released level never gains or loses features.
     pub const fn level(self) -> Level {
-        match self {}
+        match self {
+            Self::StoredWaits
+            | Self::HeldJobs
+            | Self::LastingWork
+            | Self::PeriodOutcomes
+            | Self::LargeValues => Level(10),
+        }
     }
 }
 
@@ -40,7 +61,7 @@ impl Level {
     pub const FLOOR: Self = Self(9);
 
     /// The newest level that this version supports. It can gain features only until a release has it.
-    pub const NEWEST: Self = Self(9);
+    pub const NEWEST: Self = Self(10);
 
     pub const fn supports(self, feature: Feature) -> bool {
         self.0 >= feature.level().0
