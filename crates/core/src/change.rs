@@ -36,6 +36,7 @@ mod failures;
 mod family;
 mod finish;
 mod health;
+mod hold;
 mod lease;
 mod level;
 mod lines;
@@ -199,7 +200,7 @@ impl State {
             Command::Secrets(change) => secret::apply(self, events, *change),
             Command::Members(change) => members::apply(self, events, *change),
             Command::RemoteWorkers(change) => remote_workers::apply(self, events, *change),
-            Command::RaiseLevel { to } => level::raise(self, to),
+            Command::RaiseLevel { to } => level::raise(self, events, to),
         }
     }
 }

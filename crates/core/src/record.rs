@@ -129,7 +129,7 @@ pub use job::{Attempt, AttemptEnd, CronLink, Job, JobExtra, JobSpec, LazyExtra, 
 pub use labels::{Labels, check_labels};
 pub use level::{Feature, Level};
 pub use lines::{Line, LineBatch, NewLines, OutputChunk, Stream};
-pub use maintenance::{Maintenance, NewMaintenance};
+pub use maintenance::{Hold, Maintenance, NewMaintenance};
 pub use members::{Invitation, Joiner, MembersChange, MembersRefusal};
 pub use name::{ActionName, ScheduleName, SetName, TeamName};
 pub use notification::{Notification, Storm};

@@ -28,6 +28,7 @@ mod family;
 mod flows;
 mod former_names;
 mod healths;
+mod holds;
 mod identities;
 mod index;
 pub mod invariant;
@@ -81,6 +82,7 @@ use family::Family;
 use flows::{FlowKeys, Flows};
 use former_names::FormerNames;
 use healths::Healths;
+use holds::{HoldKey, Holds};
 use index::Index;
 use limiters::Limiters;
 use load::Load;
@@ -135,6 +137,7 @@ pub struct State {
     /// The paused queues, by action.
     pub(crate) paused: BTreeMap<ActionName, QueuePause>,
     pub(crate) maintenances: maintenance::Maintenances,
+    pub(crate) holds: Holds,
     /// Claimable jobs up to this key are in `queue`, and later ones are in `later`.
     pub(crate) due_cursor: ListKey,
     pub(crate) workers: BTreeMap<WorkerId, Arc<Worker>>,
@@ -194,6 +197,7 @@ impl State {
         let times_out = self.flows.timeouts.first().map(|(at, _)| *at);
         let has_work = self.has_pending_work()
             || self.jobs.has_old_records()
+            || self.next_with_ended_hold().is_some()
             || self.next_run_to_start().is_some();
         let of_flows = [times_out, has_work.then_some(self.now)];
         let backfill = self.running_backfills().any(|one| one.has_work()).then_some(self.now);
@@ -216,11 +220,14 @@ impl State {
         self.crons.due(now)
     }
 
-    /// Adds a claimable job to `queue` or `later`, and returns whether it is due.
+    /// Adds a claimable job to `queue` or `later` unless it is held, and returns whether it is due.
     pub(crate) fn enqueue(&mut self, job: &Job) -> bool {
         let key = ListKey::due(job);
         if let Some(at) = job.policy.expires_at {
             self.expiring.insert((at, job.id));
+        }
+        if job.hold().is_some() {
+            return false;
         }
         let is_due = key <= self.due_cursor;
         if is_due {
@@ -236,7 +243,8 @@ impl State {
         if let Some(at) = job.policy.expires_at {
             self.expiring.remove(&(at, job.id));
         }
-        let was_in = self.later.remove(&ListKey::due(job)) || self.queue.remove(job);
+        let was_in =
+            job.hold().is_some() || self.later.remove(&ListKey::due(job)) || self.queue.remove(job);
         assert!(was_in, "job {} is claimable ({}) but not queued", job.id, job.status);
     }
 
@@ -289,12 +297,16 @@ impl State {
     pub(crate) fn insert(&mut self, events: &mut Events, mut job: Job) -> Arc<Job> {
         self.last_job += 1;
         job.sequence = self.last_job;
+        if let Some(hold) = self.hold_of_new(&job) {
+            job.set_hold(Some(hold));
+        }
         let job = Arc::new(job);
         assert!(job.status == Status::Waiting, "new job {} has status {}", job.id, job.status);
         self.index.insert(&job);
         self.teams.count(&job.spec.action, None, Some(false));
         self.record_capacity_use(&job);
         self.flows.insert(&job);
+        self.holds.insert(&job);
         self.alarms.update(Alarm::Off, &job);
         self.count_load(&job.spec.action, Load::default(), Load::of(&job));
         let is_new = self.jobs.insert(Arc::clone(&job));
@@ -323,13 +335,14 @@ impl State {
         let (status, alarm, had_run) = (slot.status, slot.extra().alarm, slot.holds_slot());
         let (was_running, flow_keys) = (slot.counts_as_running(), FlowKeys::of(slot));
         let holder = teams::lease_holder(slot);
-        let had_key = slot.held_key().is_some();
+        let (had_key, hold_key) = (slot.held_key().is_some(), HoldKey::of(slot));
         let series_key = SeriesKey::of(slot);
         f(Arc::make_mut(slot));
         let job = Arc::clone(slot);
-        if had_key && job.held_key().is_none() {
-            self.index.release_key(&job);
+        if had_key != job.held_key().is_some() {
+            self.index.update_key(&job);
         }
+        self.holds.update(&job, hold_key, HoldKey::of(&job));
         self.teams.count(
             &job.spec.action,
             Some(holder.is_some()),
@@ -348,7 +361,7 @@ impl State {
             if had_run {
                 self.queue.end_run(&job);
                 self.queue.candidates.release(self.limiters.of(&job.spec.action));
-            } else if series_key.is_some() {
+            } else if series_key.is_some() || hold_key.is_some() {
                 self.queue.inherit_slot(&job);
             }
         }
@@ -402,6 +415,7 @@ impl State {
         self.teams.count(&job.spec.action, Some(job.running_attempt().is_some()), None);
         self.teams.move_run(&job, teams::lease_holder(&job), None);
         self.flows.remove(&job);
+        self.holds.remove(&job);
         self.consequences.remove(id, job.extra().retried_by);
         self.jobs.remove(id);
         if let Some(parent) = job.extra().parent {

@@ -191,6 +191,7 @@ fn filter(filter: Filter) -> v0::JobFilter {
         unique_key: filter.unique,
         failed: filter.failed,
         unresolved: filter.unresolved,
+        held: filter.held,
         cause: filter.cause.unwrap_or_default(),
         exit_code: filter.exit_code.map(u32::from),
         tag: filter.of_actions.tag.unwrap_or_default(),

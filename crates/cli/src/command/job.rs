@@ -195,6 +195,7 @@ fn list_request(args: List) -> v0::ListJobsRequest {
         failed: filter.failed,
         without_notifications: false,
         unresolved: filter.unresolved,
+        held: filter.held,
         cause: filter.cause.unwrap_or_default(),
         exit_code: filter.exit_code.map(u32::from),
         tag: filter.of_actions.tag.unwrap_or_default(),

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use stint_core::{
     Adopted, After, Approval, AwaitedDay, Conclusion, Consequence, ConsequenceKind, DayWait,
-    Decision, EndKind, EndReason, FanOut, Flow, ForEach, Item, ItemCounts, Items, JobRole, Names,
-    PendingItems, Predecessor, Resume, Start, Step, StepContext, StepError, StepFailure, StepKind,
-    StepLink, StepRecord, StepState, StepVersion, Template, WaitBy, When, Workflow, WorkflowRun,
-    Workspace, WorkspaceLink,
+    Decision, EndKind, EndReason, FanOut, Flow, ForEach, Hold, Item, ItemCounts, Items, JobRole,
+    Names, PendingItems, Predecessor, Resume, Start, Step, StepContext, StepError, StepFailure,
+    StepKind, StepLink, StepRecord, StepState, StepVersion, Template, WaitBy, When, Workflow,
+    WorkflowRun, Workspace, WorkspaceLink,
 };
 use stint_proto::log::v1 as pb;
 
@@ -28,6 +28,7 @@ record! {
         inputs,
         uses_reserve,
         held_by,
+        hold,
     }
     StepLink => StepLink {
         run,
@@ -158,6 +159,14 @@ convert! {
     Template => String {
         |template| template.text().to_owned(),
         |text| Self::parse_without_defaults(&text).map_err(|problem| DecodeError::new("template", problem)),
+    }
+    Hold => pb::Hold {
+        |hold| pb::Hold { maintenance: hold.maintenance().to_wire(), job: hold.job().to_wire() },
+        |wire| match (wire.maintenance, wire.job) {
+            (Some(id), None) => from_wire(id).map(Self::Maintenance),
+            (None, Some(id)) => from_wire(id).map(Self::Behind),
+            _ => Err(DecodeError::new("hold", "it must have one id")),
+        },
     }
     JobRole => Roles {
         |role| match role {

@@ -150,6 +150,7 @@ pub(crate) fn parts() -> Parts {
         is_blocked: true,
         released_at: Some(Timestamp::from_ms(4)),
         held_by: None,
+        hold: None,
         started_at: Some(Timestamp::from_ms(5)),
         end_reason: Some(bad_input()),
         inputs: [("rows".to_owned(), root)].into(),

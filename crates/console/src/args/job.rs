@@ -281,6 +281,9 @@ pub struct Filter {
     /// Only the jobs that `stint job failures` counts. A retry resumes the workflow runs among them.
     #[arg(long)]
     pub unresolved: bool,
+    /// Only jobs that a restore holds, and due jobs that maintenance holds.
+    #[arg(long)]
+    pub held: bool,
     /// Only unresolved jobs and unfinished retries with this cause: an ID from `stint job failures`, or a part of the error line.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub cause: Option<String>,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::change::{consequence, disconnect, ending, tick_expiry, workflow};
+use crate::change::{consequence, disconnect, ending, hold, tick_expiry, workflow};
 use crate::record::{
     Alarm, Answer, Attempt, ClaimScope, Epoch, Event, Events, Job, JobId, LeaseId, OldRule,
     Refusal, Reply, SeriesPlace, Status, WorkerId, limits,
@@ -152,9 +152,7 @@ fn may_start(state: &mut State, events: &mut Events, id: JobId, worker: WorkerId
     }
     if state.set_held_step_aside(id) {
         // The worker has a free slot for the jobs behind this one.
-        if events.last() != Some(&Event::LimitFreed) {
-            events.push(Event::LimitFreed);
-        }
+        hold::wake_workers(events);
         return false;
     }
     if workflow::version::fail_if_changed(state, events, id) {

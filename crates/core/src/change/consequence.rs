@@ -5,7 +5,7 @@
 //! [`State::next_deadline`] makes the leader propose another entry. Any entry can come in between, so every handler
 //! accepts that its job has finished or changed since the consequence was queued.
 
-use crate::change::{cancellation, workflow};
+use crate::change::{cancellation, hold, workflow};
 use crate::record::{Consequence, ConsequenceKind, Event, Events};
 use crate::state::State;
 
@@ -14,7 +14,7 @@ pub(crate) fn follow(state: &mut State, events: &mut Events) {
     drain(state, events, |_, _| false);
 }
 
-/// Processes all consequences, including those of earlier entries, and starts the runs that their limits admit.
+/// Processes all consequences, including those of earlier entries. Then returns held jobs, and starts the runs that their limits admit.
 pub(crate) fn settle(state: &mut State, events: &mut Events) {
     // A claim passes over jobs that may be canceled, so its worker has to try again.
     if state.consequences.has(ConsequenceKind::CancelDescendants) {
@@ -41,7 +41,7 @@ fn drain(state: &mut State, events: &mut Events, more: fn(&mut State, &mut Event
 fn continue_deferred(state: &mut State, events: &mut Events) -> bool {
     wake_for_memory(state);
     let Some(next) = state.consequences.pop_deferred() else {
-        return workflow::run::start_next(state, events);
+        return hold::release_next(state, events) || workflow::run::start_next(state, events);
     };
     handle(state, events, next);
     true

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::change::hold;
 use crate::record::bounds::{at_most, truncated};
 use crate::record::{
     Answer, CronKey, Event, Events, Maintenance, MaintenanceId, NewMaintenance, Refusal, Reply,
@@ -68,6 +69,7 @@ pub(crate) fn end_due(state: &mut State, events: &mut Events) {
     if state.maintenances.deadline.is_none_or(|at| at > now) {
         return;
     }
+    let was_settled = state.settled_restore().is_some();
     state.maintenances.update(events, |all| {
         for one in all.values_mut().filter(|it| !it.has_ended && it.until <= now) {
             Arc::make_mut(one).has_ended = true;
@@ -80,6 +82,9 @@ pub(crate) fn end_due(state: &mut State, events: &mut Events) {
         }
         all.retain(|_, it| it.deadline() > now);
     });
+    if !was_settled && state.settled_restore().is_some() {
+        hold::hold_restored_work(state, events);
+    }
     apply_holds(state, events);
 }
 
@@ -94,6 +99,7 @@ pub(crate) fn follow_changes(state: &mut State, events: &mut Events) {
     };
     if events.iter().any(changes_selection) {
         select_again(state, events);
+        hold::follow_owners(state, events);
         return apply_holds(state, events);
     }
     for event in &*events {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    AttemptEnd, Job, JobId, JobResult, MaintenanceId, Names, Resume, Span, Status, Step, Timeout,
-    Timestamp, When, Workflow, limits,
+    AttemptEnd, Hold, Job, JobId, JobResult, MaintenanceId, Names, Resume, Span, Status, Step,
+    Timeout, Timestamp, When, Workflow, limits,
 };
 
 mod context;
@@ -43,8 +43,9 @@ pub struct Flow {
     pub inputs: BTreeMap<String, JobId>,
     /// Whether it is a step that started, or creates items, although the memory for workflows was in use.
     pub uses_reserve: bool,
-    /// The maintenance of its workflow for which a claim last set this step aside. It may have ended.
+    /// Level 9's form of `hold`, with which the job stays in a subqueue. The maintenance may have ended.
     pub held_by: Option<MaintenanceId>,
+    pub hold: Option<Hold>,
 }
 
 /// The kind of work that a job represents.
@@ -311,7 +312,8 @@ impl Job {
 
     /// Checks whether the job counts against the limits of its action.
     pub(crate) fn holds_slot(&self) -> bool {
-        self.running_attempt().is_some() && !self.shares_slot() || self.is_started_workflow()
+        self.running_attempt().is_some() && !self.shares_slot()
+            || self.is_started_workflow() && self.hold().is_none()
     }
 
     /// Checks whether the job is one of the running jobs of its action. A fan-out only shares the action of its items.

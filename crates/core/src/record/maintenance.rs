@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::record::{
-    ActionName, ActionSelector, MaintenanceId, ScheduledTime, Span, TeamName, Timestamp, limits,
+    ActionName, ActionSelector, Flow, Job, JobId, MaintenanceId, ScheduledTime, Span, TeamName,
+    Timestamp, limits,
 };
 
 /// A request to start maintenance.
@@ -30,6 +31,37 @@ pub struct Maintenance {
     pub has_ended: bool,
     /// The selected actions. They follow the declarations until it ends.
     pub actions: BTreeSet<ActionName>,
+}
+
+/// The reason why a job is outside the queue, without its unique key or a slot. A step has the hold of its run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, GetSize)]
+pub enum Hold {
+    /// It waits for the end of a restore, or of the maintenance of its workflow.
+    Maintenance(MaintenanceId),
+    /// It waits for the end of a job that has its unique key, its slot or its turn in a schedule.
+    Behind(JobId),
+}
+
+impl Hold {
+    pub const fn maintenance(self) -> Option<MaintenanceId> {
+        if let Self::Maintenance(id) = self { Some(id) } else { None }
+    }
+
+    pub const fn job(self) -> Option<JobId> {
+        if let Self::Behind(id) = self { Some(id) } else { None }
+    }
+}
+
+impl Job {
+    pub fn hold(&self) -> Option<Hold> {
+        self.extra().flow.as_ref()?.hold
+    }
+
+    pub(crate) fn set_hold(&mut self, hold: Option<Hold>) {
+        let flow = self.flow_mut();
+        (flow.hold, flow.held_by) = (hold, None);
+        self.extra_mut().flow.take_if(|flow| **flow == Flow::default());
+    }
 }
 
 impl NewMaintenance {
@@ -63,6 +95,11 @@ impl Maintenance {
     /// Returns the end of the time that a restore has lost.
     pub fn lost_until(&self) -> Timestamp {
         self.started_at.plus(self.request.duration)
+    }
+
+    /// Checks whether the time that a restore has lost was over before a job was due.
+    pub(crate) fn precedes(&self, job: &Job) -> bool {
+        job.is_unstarted() && !job.is_backfill() && job.claimable_at() > self.lost_until()
     }
 
     /// Returns the time at which it ends or, once it has, at which it no longer delays any alarm.

@@ -35,8 +35,13 @@ pub enum UniqueUntil {
 }
 
 impl Job {
-    /// Returns the unique key of a live job, unless the job has released it.
+    /// Returns the unique key of a live job, unless the job has released it or is held.
     pub(crate) fn held_key(&self) -> Option<&String> {
+        self.wanted_key().filter(|_| self.hold().is_none())
+    }
+
+    /// Returns the unique key that a live job has while it is not held.
+    pub(crate) fn wanted_key(&self) -> Option<&String> {
         self.policy.unique_key.as_ref().filter(|_| match self.policy.unique_until {
             UniqueUntil::Finished => true,
             UniqueUntil::Started => {

@@ -126,9 +126,14 @@ impl Flows {
         paired_with(&self.resumed, id)
     }
 
+    /// Returns the jobs that wait for this one.
+    pub(crate) fn dependants(&self, id: JobId) -> impl Iterator<Item = JobId> {
+        paired_with(&self.dependencies, id)
+    }
+
     /// Removes and returns the jobs that wait for this one.
     pub(crate) fn take_dependants(&mut self, id: JobId) -> Vec<JobId> {
-        let all: Vec<_> = paired_with(&self.dependencies, id).collect();
+        let all: Vec<_> = self.dependants(id).collect();
         for dependant in &all {
             self.dependencies.remove(&(id, *dependant));
         }

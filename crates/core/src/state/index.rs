@@ -162,11 +162,13 @@ impl Index {
         Self { by_action: by_action.collect(), ..Self::default() }
     }
 
-    /// Frees the unique key that the job has held until now.
-    pub(crate) fn release_key(&mut self, job: &Job) {
-        if let Some(key) = &job.policy.unique_key
-            && let Some(own) = self.by_action.get_mut(&job.spec.action)
-        {
+    /// Records that the job has released its unique key, or has taken it back after a hold.
+    pub(crate) fn update_key(&mut self, job: &Job) {
+        let Some(own) = self.by_action.get_mut(&job.spec.action) else { return };
+        if let Some(key) = job.held_key() {
+            let other = own.by_unique_key.insert(key.clone(), job.id);
+            assert!(other.is_none(), "job {} has the same unique key as {other:?}", job.id);
+        } else if let Some(key) = &job.policy.unique_key {
             own.by_unique_key.remove(key);
         }
     }

@@ -9,6 +9,7 @@ use crate::record::{
     ActionName, CapacityMap, Cron, Generation, Job, JobId, LeaseId, Status, TokenId, WorkerId,
     WorkerStatus, limits,
 };
+use crate::state::holds::Holds;
 use crate::state::{ListKey, State};
 
 /// A broken invariant. A replica that finds one stops.
@@ -55,7 +56,7 @@ pub enum Violation {
     Statuses,
     #[error("too many paused queues ({paused}), or the expiry index has stale entries")]
     Paused { paused: usize },
-    #[error("the held schedules do not match the maintenance in progress")]
+    #[error("the held schedules or jobs do not match the maintenance in progress")]
     Maintenance,
     #[error("job {0} is missing from a list index")]
     Listed(JobId),
@@ -111,7 +112,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
     for job in state.jobs.values() {
         check_job(state, job)?;
         *statuses.entry(job.status).or_insert(0) += 1;
-        claimable += usize::from(job.is_claimable());
+        claimable += usize::from(job.is_claimable() && job.hold().is_none());
         running += usize::from(job.counts_as_running());
         expiring += usize::from(job.is_claimable() && job.policy.expires_at.is_some());
         of_crons += usize::from(job.extra().cron.is_some());
@@ -153,7 +154,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
     }
     check_configuration(state)?;
     check_declared(state)?;
-    if state.crons().any(|cron| state.has_outdated_hold(cron)) {
+    if state.crons().any(|cron| state.has_outdated_hold(cron))
+        || state.holds != Holds::of(state.jobs.values())
+    {
         return Err(Violation::Maintenance);
     }
     if !state.backfills_are_valid() {
@@ -177,7 +180,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     }
     let (key, due) = (ListKey::of(job), ListKey::due(job));
     let (is_due, is_later) = (state.queue.contains(job), state.later.contains(&due));
-    let is_queued_correctly = if job.is_claimable() {
+    let is_queued_correctly = if job.is_claimable() && job.hold().is_none() {
         is_due != is_later && is_due == (due <= state.due_cursor)
     } else {
         !is_due && !is_later

@@ -1,16 +1,16 @@
 //! Stores maintenance periods, and determines which work they hold.
 //!
 //! A claim skips the queue of a held action. A held workflow can also have steps in the queues of other actions, among
-//! jobs that must keep running. A claim that meets such a step moves it to a subqueue of that maintenance, which later
-//! claims skip until it ends. So neither the start nor the end of maintenance visits any job.
+//! jobs that must keep running. A claim that meets such a step gives it a [`Hold`], so the start of maintenance
+//! visits no job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, BACKUP_ACTION, BUILT_IN_ACTIONS, COMPACTION_ACTION, Cron, Event, Events, Job,
-    JobId, Maintenance, MaintenanceId, NewMaintenance, Rewind, Rule, SENDER_PREFIX, Span,
-    Timestamp,
+    ActionName, BACKUP_ACTION, BUILT_IN_ACTIONS, COMPACTION_ACTION, Cron, Event, Events, Feature,
+    Hold, Job, JobId, Maintenance, MaintenanceId, NewMaintenance, Rewind, Rule, SENDER_PREFIX,
+    Span, Timestamp,
 };
 use crate::state::{NewNames, State};
 
@@ -97,6 +97,10 @@ impl State {
         self.maintenances.by_id.get(&id)
     }
 
+    pub(super) fn maintenance_in_progress(&self, id: MaintenanceId) -> Option<&Arc<Maintenance>> {
+        self.maintenance(id).filter(|it| !it.has_ended)
+    }
+
     /// Returns the maintenance that holds an action the longest.
     pub fn maintenance_of(&self, action: &str) -> Option<&Arc<Maintenance>> {
         self.maintenance(*self.maintenances.holders.get(action)?)
@@ -113,6 +117,7 @@ impl State {
         // Every submission gets here, and usually there is no maintenance.
         self.maintenances.deadline?;
         let held_by = job.extra().flow.as_ref().and_then(|flow| flow.held_by);
+        let held_by = job.hold().and_then(Hold::maintenance).or(held_by);
         let of_actions = self.with_runs(job).filter_map(|it| self.maintenance_of(&it.spec.action));
         let team = self.team_of_action(&job.spec.action);
         let allowed = of_actions.filter(|it| it.request.covers(team));
@@ -121,14 +126,33 @@ impl State {
         allowed.chain(others).max_by_key(|it| it.until)
     }
 
-    /// Returns the maintenance that follows a restore, until it has been ended.
-    pub fn restore(&self) -> Option<&Arc<Maintenance>> {
-        self.maintenance(NewMaintenance::RESTORE).filter(|it| !it.has_ended)
+    /// Checks whether a restore holds a job, or whether the job is due and maintenance keeps it from starting.
+    pub fn is_held(&self, job: &Job) -> bool {
+        let is_due = job.is_claimable() && job.claimable_at() <= self.now;
+        self.restore_of(job).is_some() || is_due && self.maintenance_of_job(job).is_some()
     }
 
-    /// Returns the restore that holds a job: one of the backup, of a tick in the lost time, or of an earlier backfill.
+    /// Returns the maintenance that follows a restore, until it has been ended.
+    pub fn restore(&self) -> Option<&Arc<Maintenance>> {
+        self.maintenance_in_progress(NewMaintenance::RESTORE)
+    }
+
+    /// Returns the restore in progress if its jobs have their holds, which they get when the lost time is known.
+    pub(crate) fn settled_restore(&self) -> Option<&Arc<Maintenance>> {
+        let restore = self.restore().filter(|it| it.request.duration > Span::ZERO);
+        restore.filter(|_| self.level.supports(Feature::HeldJobs))
+    }
+
+    /// Returns the restore that holds a job.
     pub fn restore_of(&self, job: &Job) -> Option<&Arc<Maintenance>> {
         let restore = self.restore()?;
+        let is_held = job.hold() == Some(Hold::Maintenance(restore.request.id))
+            || self.settled_restore().is_none() && self.is_lost_in(restore, job);
+        is_held.then_some(restore)
+    }
+
+    /// Checks whether a job belongs to the backup, to a tick in the lost time, or to an earlier backfill.
+    pub(crate) fn is_lost_in(&self, restore: &Maintenance, job: &Job) -> bool {
         let is_of_old_backfill = |job: &Job| {
             let mut crons = self.crons.of_action(&job.spec.action);
             let backfill = crons.find(|it| job.extra().cron.is_some_and(|link| link.id == it.id));
@@ -146,17 +170,34 @@ impl State {
                     tick.is_some_and(|at| at <= restore.lost_until())
                 }
         };
-        (self.with_runs(job).any(may_have_run) && !self.is_essential(&job.spec.action))
-            .then_some(restore)
+        self.with_runs(job).any(may_have_run) && !self.is_essential(&job.spec.action)
+    }
+
+    /// Returns the hold that a step or item takes from its parent.
+    pub(crate) fn hold_of_run(&self, job: &Job) -> Option<Hold> {
+        let parent = self.jobs.get(&job.step().and(job.extra().parent)?)?;
+        parent.hold().filter(|_| !self.is_essential(&job.spec.action))
+    }
+
+    /// Returns the hold with which a job is created. Only the retry of a held job can find its unique key taken.
+    pub(super) fn hold_of_new(&self, job: &Job) -> Option<Hold> {
+        if job.step().is_some() {
+            return self.hold_of_run(job);
+        }
+        let restore = self.settled_restore();
+        if let Some(restore) = restore.filter(|it| self.is_lost_in(it, job) && !it.precedes(job)) {
+            return Some(Hold::Maintenance(restore.request.id));
+        }
+        self.index.unique(&job.spec.action, job.held_key()?).map(Hold::Behind)
     }
 
     /// Returns the maintenance that holds an action, or steps in its queue.
     pub(super) fn maintenance_of_queue(&self, action: &str) -> Option<&Arc<Maintenance>> {
         self.maintenances.deadline?;
-        let mut shapes = self.queue.shapes_of(action);
-        self.maintenance_of(action).or_else(|| {
-            shapes.find_map(|(_, shape, _)| self.holder_of_shape(action, shape.held_by))
-        })
+        let of_shapes = self.queue.shapes_of(action).filter_map(|(_, shape, _)| shape.held_by);
+        let mut holders = self.holds.holders_of(action).chain(of_shapes);
+        self.maintenance_of(action)
+            .or_else(|| holders.find_map(|id| self.holder_of_shape(action, Some(id))))
     }
 
     /// Returns the number of due jobs that maintenance holds, for each action that has any.
@@ -164,10 +205,11 @@ impl State {
         &'a self,
         of: &'a Maintenance,
     ) -> impl Iterator<Item = (&'a str, usize)> {
-        self.queue.shapes().filter_map(|(action, shape, count)| {
+        let queued = self.queue.shapes().filter_map(|(action, shape, count)| {
             (shape.held_by == Some(of.request.id) || of.actions.contains(action))
                 .then_some((action, count))
-        })
+        });
+        queued.chain(self.holds.counts_by(of.request.id))
     }
 
     /// Returns the jobs that maintenance selects, but that workers had already claimed.
@@ -207,7 +249,7 @@ impl State {
             && (request.selector.actions.contains(action) || !self.is_essential(action))
     }
 
-    fn is_essential(&self, action: &str) -> bool {
+    pub(crate) fn is_essential(&self, action: &str) -> bool {
         let mut notifiers = self.rules().map_while(|declared| {
             if let Rule::Notifier(_, notifier) = &declared.rule { Some(notifier) } else { None }
         });
@@ -250,8 +292,8 @@ impl State {
         action: &str,
         held_by: Option<MaintenanceId>,
     ) -> Option<&Arc<Maintenance>> {
-        self.maintenance(held_by?)
-            .filter(|it| !it.has_ended && it.request.covers(self.team_of_action(action)))
+        self.maintenance_in_progress(held_by?)
+            .filter(|it| it.request.covers(self.team_of_action(action)))
     }
 
     /// Moves a queued job out of the way of claims if maintenance holds its workflow or a restore holds it, and returns whether it does.
@@ -260,6 +302,10 @@ impl State {
         let Some(holder) = self.maintenance_of_job(job).map(|it| it.request.id) else {
             return false;
         };
+        if self.level.supports(Feature::HeldJobs) {
+            self.set_hold(id, Some(Hold::Maintenance(holder)));
+            return true;
+        }
         let job = Arc::clone(job);
         self.dequeue(&job);
         if let Some(job) = self.change(id, |job| job.flow_mut().held_by = Some(holder)) {

@@ -11,6 +11,7 @@ use crate::record::{
     TimeJump, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::child_numbers::ChildNumbers;
+use crate::state::holds::Holds;
 use crate::state::invariant::{self, Violation};
 use crate::state::maintenance::Maintenances;
 use crate::state::{
@@ -260,6 +261,7 @@ impl State {
         {
             state.family.insert(state.root_of(child), parent, child);
         }
+        state.holds = Holds::of(state.jobs.values());
         state.family.numbers = ChildNumbers::from_parts(parts.numbered_children);
         parts.healths.into_iter().for_each(|health| state.healths.put(health));
         parts.storms.into_iter().for_each(|storm| state.storms.put(storm));

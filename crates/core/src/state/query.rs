@@ -283,11 +283,16 @@ impl State {
                 break;
             }
             (last, looked_at) = (Some(key), looked_at + 1);
-            if let Some(job) = self.jobs.get(&key.id).filter(|job| filter.matches(job)) {
+            if let Some(job) = self.jobs.get(&key.id).filter(|job| self.lists(filter, job)) {
                 scan.jobs.push(Arc::clone(job));
             }
         }
         scan
+    }
+
+    /// Checks whether a live job meets a filter.
+    pub fn lists(&self, filter: &Filter, job: &Job) -> bool {
+        filter.matches(job) && (!filter.is_held || self.is_held(job))
     }
 
     /// Checks whether the filter is limited to actions that have fewer live jobs than the cluster runs, so that it is
@@ -314,7 +319,7 @@ impl State {
             .chain(&self.family.ending)
             .chain(&self.flows.running)
             .filter_map(|id| self.jobs.get(id))
-            .filter(|job| filter.matches(job))
+            .filter(|job| self.lists(filter, job))
             .filter(|job| {
                 after.is_none_or(|after| order.compare(&ListKey::of(job), &after).is_gt())
             })

@@ -145,7 +145,7 @@ impl Queue {
         }
     }
 
-    /// Counts a job that takes over the slot of its series against a per-key limit that was added after its claim.
+    /// Counts a job against its key if it gets a slot without a start: from its series, or after a hold.
     pub(crate) fn inherit_slot(&mut self, job: &Job) {
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
             keyed.add_run(
@@ -170,7 +170,8 @@ impl Queue {
         self.for_workers.remove(action);
         let running = jobs.clone().filter(|job| job.holds_slot());
         self.keyed.extend(limit.map(|limit| (action.into(), Keyed::new(limit, running))));
-        jobs.filter(|job| job.is_claimable()).for_each(|job| self.insert(job));
+        jobs.filter(|job| job.is_claimable() && job.hold().is_none())
+            .for_each(|job| self.insert(job));
     }
 
     /// Moves the subqueues of an action to a name that has none.
@@ -299,7 +300,8 @@ impl State {
     pub fn queue_of(&self, action: &str) -> QueueStatus {
         let keys = self.index.keys(Some(action), None);
         let live = keys.iter().map(|keys| keys.len()).sum::<usize>();
-        let (due, running) = (self.queue.len_of(action), self.index.running_of(action));
+        let due = self.queue.len_of(action) + self.holds.count_of(action);
+        let running = self.index.running_of(action);
         // Without due jobs, the search below would scan all scheduled jobs in vain.
         let jobs = keys.into_iter().filter(|_| due > 0).flatten();
         let mut oldest_due = None;

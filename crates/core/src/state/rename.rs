@@ -48,6 +48,9 @@ impl State {
         self.rename_in_rules(names);
         self.rename_in_rights(names);
         self.maintenances.rename(events, names);
+        for (from, to) in names {
+            self.holds.rename(from, to);
+        }
         Ok(())
     }
 

@@ -219,6 +219,11 @@ impl<'a> Waits<'a> {
         if let Some(maintenance) = state.maintenance_of_job(job) {
             return Some(WaitReason::Maintenance(Arc::clone(maintenance)));
         }
+        if let Some(hold) = job.hold() {
+            // The rival of a run may belong to another team.
+            let other = hold.job().map(|id| job.step().map_or(id, |step| step.run));
+            return Some(other.map_or(WaitReason::Soon, |id| WaitReason::After(vec![id])));
+        }
         if state.paused.contains_key(&job.spec.action) {
             return Some(WaitReason::Paused(job.spec.action.clone()));
         }

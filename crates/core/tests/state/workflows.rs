@@ -7,6 +7,7 @@ mod cluster;
 mod declare;
 mod edits;
 mod fairness;
+mod holds;
 mod limits;
 mod maintenance;
 mod memory;

@@ -290,7 +290,7 @@ impl Api {
     ) -> Result<Vec<Arc<Job>>, ApiError> {
         let is_selected = |job: &Job| {
             self.replica.with_state(|state| {
-                filter.matches(job)
+                state.lists(filter, job)
                     && filter.admits_finished(state, job.id)
                     && operation.obstacle(state, job).is_none()
             })

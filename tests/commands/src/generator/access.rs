@@ -139,6 +139,10 @@ impl Generator<'_> {
             _ => {
                 self.cluster.back_up_and_restore();
                 self.propose(Command::ResetAfterRecovery);
+                if self.has(Feature::Maintenance) {
+                    let hold = stint_core::NewMaintenance::after_restore("restore");
+                    self.propose(Command::StartMaintenance(Box::new(hold)));
+                }
                 return self.start_some_worker();
             }
         };

@@ -46,6 +46,8 @@ pub struct Filter {
     pub is_failed: bool,
     /// Only unresolved jobs. A job's record does not say that, so a list also checks [`Self::admits_finished`].
     pub is_unresolved: bool,
+    /// Only jobs that [`crate::State::is_held`], which a list checks too.
+    pub is_held: bool,
     /// Only unresolved jobs and unfinished retries whose error [matches](crate::LastError::matches) this.
     pub cause: Option<String>,
     /// Only jobs that last exited with this code, and their unfinished retries.
@@ -83,6 +85,7 @@ impl Filter {
             && self.priority.is_none_or(|priority| priority == job.policy.priority)
             && (self.unique_key.is_none() || self.unique_key == job.policy.unique_key)
             && (!self.is_failed || job.is_failed_work() && !self.is_repaired(job))
+            && !(self.is_held && job.is_finished())
             && self.matches_error(job)
             && !(self.is_without_notifications && job.spec.action.starts_with(SENDER_PREFIX))
             && self.created_up_to.is_none_or(|last| job.sequence <= last)
@@ -112,6 +115,7 @@ impl Filter {
             )
         };
         self.is_running == Some(true)
+            || self.is_held
             || !self.statuses.is_empty() && self.statuses.iter().all(is_alive)
     }
 

@@ -1,8 +1,8 @@
 //! Schedules that need every period, and those that need only the latest.
 
 use stint_core::{
-    Command, CronKind, CronPolicy, JobId, Level, NewJob, NewJobExtra, Overlap, Refusal, Rerun,
-    SkipReason,
+    Command, CronKind, CronPolicy, JobId, Level, NewJob, NewJobExtra, NewMaintenance, Overlap,
+    Refusal, Rerun, SkipReason,
 };
 
 use super::super::cluster::{
@@ -177,13 +177,27 @@ fn a_restore_holds_its_jobs_and_the_lost_ticks_but_not_later_ones() {
     for (kind, held) in [(PERIODS, vec![(0, 1), (1, 2), (2, 3)]), (LATEST, vec![(0, 3)])] {
         let mut cluster = Cluster::with_script(Overlap::Auto);
         cluster.pass_as(kind, 1_000);
-        cluster.ok(Command::StartMaintenance(Box::new(stint_core::NewMaintenance::after_restore(
-            "restore",
-        ))));
+        cluster.ok(Command::StartMaintenance(Box::new(NewMaintenance::after_restore("restore"))));
         cluster.pass_as(kind, 2_000);
         cluster.pass_as(kind, 1_000);
         assert_eq!([0; 3].map(|code| cluster.round(code)).concat(), [(3, 4)]);
-        cluster.ok(Command::EndMaintenance { id: stint_core::NewMaintenance::RESTORE });
+        cluster.ok(Command::EndMaintenance { id: NewMaintenance::RESTORE });
         assert_eq!([0; 3].map(|code| cluster.round(code)).concat(), held);
+    }
+}
+
+#[test]
+fn released_jobs_keep_the_overlap_of_their_schedule() {
+    for overlap in [Overlap::Skip, Overlap::Wait, Overlap::Replace] {
+        let mut cluster = Cluster::with_script(overlap);
+        let held = cluster.pass(1_000)[0];
+        cluster.ok(Command::StartMaintenance(Box::new(NewMaintenance::after_restore("restore"))));
+        cluster.wait(1);
+        let later = cluster.pass(1_000)[0];
+        assert_eq!(cluster.claim().len(), 1);
+        cluster.ok(Command::EndMaintenance { id: NewMaintenance::RESTORE });
+        assert_eq!(cluster.claim(), [], "{overlap:?}");
+        cluster.exit(later, 0, "");
+        assert_eq!(cluster.claim().iter().map(|job| job.id).collect::<Vec<_>>(), [held]);
     }
 }
