@@ -9,7 +9,7 @@ use crate::local::parse_past_time;
 #[derive(Debug, Args)]
 pub struct Audit {
     /// Only changes made by this user.
-    #[arg(long, value_name = "NAME", default_value = "")]
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     pub user: String,
     /// Only changes since a local time, such as 2026-03-04 05:06, or within a duration, such as 24h.
     #[arg(long, value_name = "TIME", value_parser = parse_past_time)]

@@ -231,13 +231,13 @@ impl Submit {
 #[command(next_help_heading = "Filters")]
 pub struct Filter {
     /// Only jobs of this action.
-    #[arg(long, default_value = "")]
+    #[arg(long, default_value = "", hide_default_value = true)]
     pub action: String,
     /// Only jobs whose latest attempt is on the worker with this host name or ID.
-    #[arg(long, value_name = "ID", default_value = "")]
+    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     pub worker: String,
     /// Only running jobs (true), or only jobs that are not running (false).
-    #[arg(long, value_name = "BOOL", default_value = "")]
+    #[arg(long, value_name = "BOOL", default_value = "", hide_default_value = true)]
     pub running: String,
     /// Only jobs with one of these statuses, comma-separated or repeated.
     #[arg(long, value_delimiter = ',')]
@@ -261,19 +261,19 @@ pub struct Filter {
     #[arg(long, value_name = "TIME", value_parser = parse_past_time)]
     pub ended_until: Option<Timestamp>,
     /// Only children of this job.
-    #[arg(long, value_name = "ID", default_value = "")]
+    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     pub parent: String,
     /// Only jobs created by the schedule with this ID.
-    #[arg(long, value_name = "ID", default_value = "")]
+    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     pub cron: String,
     /// Only jobs with this text in a parameter name or value.
-    #[arg(long, default_value = "")]
+    #[arg(long, default_value = "", hide_default_value = true)]
     pub text: String,
     /// Only jobs with this priority.
     #[arg(long, value_name = "LEVEL")]
     pub priority: Option<u32>,
     /// Only jobs with this unique key.
-    #[arg(long, value_name = "KEY", default_value = "")]
+    #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     pub unique: String,
     /// Only jobs that failed, lost their worker or expired after an attempt, and were neither retried nor dismissed.
     #[arg(long)]

@@ -14,7 +14,7 @@ pub enum Command {
         /// Action name.
         action: String,
         /// Reason to show to other users.
-        #[arg(long, value_name = "TEXT", default_value = "")]
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
     /// Resume a paused queue.

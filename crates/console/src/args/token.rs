@@ -28,7 +28,7 @@ pub enum Command {
         #[arg(long, value_name = "DURATION", value_parser = stint_declare::length)]
         expires_in: Option<Duration>,
         /// A note on what the token is for.
-        #[arg(long, value_name = "TEXT", default_value = "")]
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         description: String,
     },
     /// Show the user and role of the current token.
