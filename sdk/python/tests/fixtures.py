@@ -177,6 +177,9 @@ def test_a_session_submits_only_what_it_commits(stint_eager: Eager) -> None:
             raise KeyError
         assert not stint_eager.jobs
         session.commit()
+        later("afterwards")
+        session.close()
+        session.begin()
         later("closed")
         session.close()
         session.commit()
@@ -187,7 +190,7 @@ def test_a_session_submits_only_what_it_commits(stint_eager: Eager) -> None:
             await session.commit()
 
     asyncio.run(commit())
-    assert [job.arguments["value"] for job in stint_eager.jobs] == ["outer", "inner", "async"]
+    assert [job.arguments["value"] for job in stint_eager.jobs] == ["outer", "inner", "afterwards", "async"]
 
 
 def test_a_failed_follow_up_leaves_its_submitter_done(mode: None, tmp_path: Path) -> None:

@@ -78,9 +78,9 @@ class Submitter(ABC, Generic[P, R]):
         if self._session is not None:
             _sqlalchemy.on_commit(self._session, lambda: run(self._submit(client, parameters, options)))
             return
-        from django.db import transaction
+        from .django import _transactions
 
-        transaction.on_commit(lambda: run(self._submit(client, parameters, options)))
+        _transactions.on_commit(lambda: run(self._submit(client, parameters, options)))
 
     def submit_all(self, calls: Iterable[Mapping[str, object]]) -> list[Handle[R]]:
         """Atomically submits one job for each mapping of arguments, up to 10,000."""

@@ -1,4 +1,4 @@
-"""Defers a task until its transaction commits.
+"""The ids of tasks that wait for their transaction.
 
 `enqueue` must return an id before the cluster has generated one. That id becomes the job's unique key. It contains the
 time at which the job is due, so that finding the job does not scan the whole history.
@@ -7,12 +7,8 @@ time at which the job is due, so that finding the job does not scan the whole hi
 import re
 import uuid
 from collections import OrderedDict
-from collections.abc import Callable
 from contextlib import aclosing
 from datetime import datetime
-from typing import Any
-
-from django import db
 
 from .. import _eager, v0
 from .. import _limits as limits
@@ -21,25 +17,6 @@ from ..v0 import rpc
 
 # The job ids of this process's latest deferred tasks. Neither a job's token nor eager mode can list jobs.
 recent: OrderedDict[str, str] = OrderedDict()
-
-
-def open_transactions() -> list[Any]:
-    """Returns the connections in an atomic block, apart from the block of a `TestCase`, which never commits."""
-    connections = db.connections.all(initialized_only=True)
-    return [each for each in connections if not all(block._from_testcase for block in each.atomic_blocks)]
-
-
-def after_commits(connections: list[Any], submit: Callable[[], None]) -> None:
-    remaining = len(connections)
-
-    def count_commit() -> None:
-        nonlocal remaining
-        remaining -= 1
-        if not remaining:
-            submit()
-
-    for connection in connections:
-        connection.on_commit(count_commit)
 
 
 def new_id(due: datetime) -> str:

@@ -40,7 +40,7 @@ from .._signature import Signature, variables_of
 from .._submission import Submission, submission
 from .._submitter import is_undeclared
 from .._waits import is_over
-from . import _actions, _deferred
+from . import _actions, _deferred, _transactions
 
 # Starts the line of a stored traceback that has the exception's import path.
 CLASS_NOTE = "exception class: "
@@ -90,7 +90,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
 
     def enqueue(self, task: Task, args: Sequence[object], kwargs: Mapping[str, object]) -> TaskResult:
         self.validate_task(task)
-        transactions, now = _deferred.open_transactions() if self.on_commit else [], timezone.now()
+        transactions, now = _transactions.open_transactions() if self.on_commit else [], timezone.now()
         id = _deferred.new_id(task.run_after or now) if transactions else ""
         call = Call(self.alias, task.queue_name, int(task.priority), task.run_after, now, id)
         arguments = (task.module_path, normalize_json(args), normalize_json(kwargs), call)
@@ -125,7 +125,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         options |= Submission(unique_key=id, trace=trace_context())
         # Validate now, while an error can still roll the transaction back.
         check_submission(submission(function.name, parameters, options))
-        _deferred.after_commits(transactions, submit)
+        _transactions.after_commits(transactions, submit)
         return result
 
     def get_result(self, result_id: str) -> TaskResult:

@@ -1,0 +1,122 @@
+"""Defers jobs until Django's transactions commit.
+
+A job is among the connection's `on_commit` hooks, so that Django drops it after a rollback and a `TestCase` can capture
+it. Django calls no hook after one that raises, and none at a manual `commit()`, so those methods are wrapped.
+"""
+
+import functools
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from django import db
+
+from .._commit import Submit, after_count, is_aborted, is_idle, report_dropped, submit_all
+
+
+@dataclass
+class Hook:
+    submit: Submit
+    # Whether autocommit is off, so that the application calls `commit()` itself.
+    is_manual: bool
+    follows_commit: bool
+    is_pending: bool = True
+
+    def __call__(self) -> None:
+        if self.is_pending:
+            self.is_pending = False
+            self.submit()
+
+
+class EarlierSavepoints:
+    """The savepoints whose rollback undoes a job. Django's own set lacks those that `atomic` has not made."""
+
+    def __init__(self, connection: Any) -> None:
+        self._count: int = connection.savepoint_state
+
+    def __contains__(self, id: str) -> bool:
+        return int(id.rpartition("_x")[2]) <= self._count
+
+
+def open_transactions() -> list[Any]:
+    """Returns the connections in a transaction, apart from that of a `TestCase`, which never commits."""
+    default = db.connections[db.DEFAULT_DB_ALIAS]
+    return [each for each in db.connections.all(initialized_only=True) if is_open(each, is_default=each is default)]
+
+
+def is_open(connection: Any, *, is_default: bool) -> bool:
+    if connection.in_atomic_block:
+        return not all(block._from_testcase for block in connection.atomic_blocks)
+    if connection.connection is None:
+        return is_default and not connection.settings_dict["AUTOCOMMIT"]
+    # The application has no reason to commit another database that it is not using.
+    return not connection.autocommit and (is_default or not is_idle(connection.connection))
+
+
+def on_commit(submit: Submit) -> None:
+    """Submits a job when the default database commits, or at once if that has no transaction."""
+    connection = db.connections[db.DEFAULT_DB_ALIAS]
+    if connection.in_atomic_block or is_open(connection, is_default=True):
+        after_commits([connection], submit)
+    else:
+        submit()
+
+
+def after_commits(connections: list[Any], submit: Submit) -> None:
+    count_commit = after_count(len(connections), submit)
+    for connection in connections:
+        if not connection.in_atomic_block:
+            # A new connection starts without hooks.
+            connection.ensure_connection()
+        if not getattr(connection, "has_stint_wrappers", False):
+            connection.has_stint_wrappers = True
+            for wrapper in (commit, run_and_clear_commit_hooks, close):
+                original = getattr(connection, wrapper.__name__)
+                setattr(connection, wrapper.__name__, functools.partial(wrapper, connection, original))
+        is_manual = not (connection.in_atomic_block and connection.commit_on_exit)
+        hook = Hook(count_commit, is_manual, connection.run_commit_hooks_on_set_autocommit_on)
+        connection.run_on_commit.append((EarlierSavepoints(connection), hook, False))
+
+
+def pending_hooks(connection: Any) -> list[Hook]:
+    return [hook for _, hook, _ in connection.run_on_commit if isinstance(hook, Hook) and hook.is_pending]
+
+
+def commit(connection: Any, original: Callable[[], None]) -> None:
+    hooks, is_undone = pending_hooks(connection), is_aborted(connection.connection)
+    try:
+        original()
+    except db.Error:
+        is_undone = not connection.in_atomic_block and (is_undone or is_idle(connection.connection))
+        raise
+    finally:
+        if is_undone:
+            remove(connection, hooks)
+    if manual := [hook for hook in hooks if hook.is_manual and not is_undone]:
+        remove(connection, manual)
+        submit_all(manual)
+
+
+def remove(connection: Any, hooks: list[Hook]) -> None:
+    ids = set(map(id, hooks))
+    connection.run_on_commit = [each for each in connection.run_on_commit if id(each[1]) not in ids]
+
+
+def run_and_clear_commit_hooks(connection: Any, original: Callable[[], None]) -> None:
+    connection.validate_no_atomic_block()
+    hooks = pending_hooks(connection)
+    try:
+        original()
+    except Exception as error:
+        submit_all(hooks, error)
+
+
+def close(connection: Any, original: Callable[[], None]) -> None:
+    """Submits the jobs that were added after the last manual commit, unless closing undoes something."""
+    is_orderly = not (connection.in_atomic_block or sys.exception())
+    hooks = pending_hooks(connection) if is_orderly else []
+    kept = [hook for hook in hooks if hook.follows_commit and is_idle(connection.connection)]
+    original()
+    report_dropped(len(hooks) - len(kept))
+    submit_all(kept)

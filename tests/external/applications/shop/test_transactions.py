@@ -1,0 +1,221 @@
+"""Tests that a job which waits for a commit is submitted exactly if a row that was written with it is committed."""
+
+import asyncio
+import itertools
+import os
+import random
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from typing import Any
+
+import pytest
+from django import db
+from django.db import transaction
+from postgres import Postgres
+from shop.probes import echo
+from sqlalchemy import Engine, create_engine, text
+from sqlalchemy.exc import DBAPIError
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
+
+import stint
+from stint import errors
+from stint.testing import Eager
+
+SEED = int(os.environ.get("SEED") or random.randrange(2**32))
+PROGRAMS = 150
+URL = "postgresql+psycopg://"
+ids = itertools.count()
+
+
+class Base(DeclarativeBase): ...
+
+
+class Row(Base):
+    __tablename__ = "rows"
+    id: Mapped[int] = mapped_column(primary_key=True)
+
+
+@stint.job
+def note(id: int) -> None: ...
+
+
+@pytest.fixture
+def engine(postgres: Postgres) -> Iterator[Engine]:
+    db.connection.close()  # An earlier test restarts the database.
+    Base.metadata.create_all(engine := create_engine(URL))
+    yield engine
+    db.connection.close()
+    Base.metadata.drop_all(engine)
+    engine.dispose()
+
+
+def submitted(eager: Eager) -> list[int]:
+    """Returns the argument of each job or task."""
+    calls: list[Any] = [job.arguments for job in eager.jobs]
+    return sorted(call["id"] if "id" in call else call["args"][0] for call in calls)
+
+
+def compare_programs(engine: Engine, eager: Eager, program: Callable[[random.Random, list[str]], None]) -> None:
+    for number in range(PROGRAMS):
+        steps: list[str] = []
+        program(random.Random(SEED + number), steps)
+        with engine.connect() as connection:
+            rows = list(connection.scalars(text("select id from rows order by id")))
+        assert submitted(eager) == rows, f"SEED={SEED + number}: {steps}"
+    assert len(rows) > PROGRAMS / 10
+
+
+def run_session(session: Session, generator: random.Random, steps: list[str]) -> None:
+    for _ in range(generator.randrange(1, 8)):
+        steps.append(
+            step := generator.choice(["add", "insert"] * 2 + ["flush", "commit", "commit", "rollback", "nest"])
+        )
+        if step == "add":
+            session.add(Row(id=(id := next(ids))))
+            note.options(session=session).submit_on_commit(id)
+        elif step == "insert":
+            session.execute(text("insert into rows values (:id)"), {"id": (id := next(ids))})
+            note.options(session=session).submit_on_commit(id)
+            # Otherwise the job could also belong to objects that are not written yet.
+            session.flush()
+        elif step == "nest":
+            session.begin_nested()
+        elif step != "flush" and (savepoint := session.get_nested_transaction()) and generator.randrange(4):
+            getattr(savepoint, step)()
+        else:
+            getattr(session, step)()
+
+
+@pytest.mark.filterwarnings("ignore:.*already deassociated")
+def test_the_jobs_of_a_session_follow_its_rows(engine: Engine, stint_eager: Eager) -> None:
+    def program(generator: random.Random, steps: list[str]) -> None:
+        modes: list[Any] = ["conditional_savepoint", "create_savepoint", "rollback_only", "control_fully"]
+        mode, depth, end = generator.choice(modes), generator.randrange(4), generator.choice(["commit", "rollback"])
+        steps.append(f"{mode} at depth {depth}, {end}")
+        with engine.connect() as connection:
+            outer = [begin() for begin in [connection.begin, connection.begin_nested][: max(depth - 1, 0)]]
+            with Session(connection if depth else engine, join_transaction_mode=mode) as session:
+                run_session(session, generator, steps)
+            if outer[1:] and outer[1].is_active and generator.randrange(2):
+                steps.append("rollback of the outer savepoint")
+                outer[1].rollback()
+            getattr(connection, end)()
+
+    compare_programs(engine, stint_eager, program)
+
+
+def run_django(generator: random.Random, steps: list[str], depth: int) -> None:
+    for _ in range(generator.randrange(1, 5)):
+        steps.append(step := generator.choice(["job", "task", "atomic", "savepoint", "commit", "rollback"]))
+        if step in ("job", "task"):
+            db.connection.cursor().execute("insert into rows values (%s)", [id := next(ids)])
+            (note.submit_on_commit if step == "job" else echo.enqueue)(id)
+        elif step == "atomic" and depth < 3:
+            with suppress(KeyError), transaction.atomic():
+                run_django(generator, steps, depth + 1)
+                steps.append(end := generator.choice(["end", "end", "raise"]))
+                if end == "raise":
+                    raise KeyError
+        elif step == "savepoint" and depth < 3 and not transaction.get_autocommit():
+            savepoint = db.connection.savepoint()
+            run_django(generator, steps, depth + 1)
+            steps.append(end := generator.choice(["savepoint_commit", "savepoint_rollback"]))
+            getattr(transaction, end)(savepoint)
+        elif step in ("commit", "rollback") and not depth:
+            getattr(transaction, step)()
+
+
+def test_the_jobs_of_django_follow_its_rows(engine: Engine, stint_eager: Eager) -> None:
+    def program(generator: random.Random, steps: list[str]) -> None:
+        transaction.set_autocommit(autocommit := generator.choice([False, True]))
+        steps.append(f"{autocommit=}")
+        run_django(generator, steps, 0)
+        steps.append(end := generator.choice(["commit"] * 4 + ["rollback"] * 4 + ["close"]))
+        getattr(db.connection, end)()
+
+    compare_programs(engine, stint_eager, program)
+
+
+@pytest.mark.parametrize("url", [URL, "sqlite://"])
+def test_a_job_after_the_commit_is_submitted(
+    engine: Engine, stint_eager: Eager, url: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    Base.metadata.create_all(engine := create_engine(url))
+    for id, end in enumerate(["close", "refresh", "raise", "write", "change"]):
+        with suppress(KeyError), Session(engine) as session:
+            session.add(row := Row(id=id))
+            session.commit()
+            note.options(session=session).submit_on_commit(row.id if end == "refresh" else id)
+            if end == "raise":
+                raise KeyError
+            if end == "write":
+                session.execute(text("delete from rows"))
+            if end == "change":
+                session.delete(row)
+    engine.dispose()
+    assert submitted(stint_eager) == [0, 1]
+    assert caplog.text.count("1 job(s) were not submitted") == 2
+
+
+def test_an_async_session_behaves_alike(engine: Engine, stint_eager: Eager) -> None:
+    async def run() -> None:
+        engine = create_async_engine(URL)
+        for id, end in enumerate(["close", "raise"]):
+            with suppress(KeyError):
+                async with AsyncSession(engine) as session:
+                    session.add(row := Row(id=id))
+                    await session.commit()
+                    await session.refresh(row)
+                    note.options(session=session).submit_on_commit(row.id)
+                    if end == "raise":
+                        raise KeyError
+        for id, end in enumerate(["commit", "rollback"], 2):
+            async with engine.connect() as connection:
+                await connection.begin()
+                async with AsyncSession(connection) as session, session.begin():
+                    note.options(session=session).submit_on_commit(id)
+                assert id not in submitted(stint_eager)
+                await getattr(connection, end)()
+        await engine.dispose()
+
+    asyncio.run(run())
+    assert submitted(stint_eager) == [0, 2]
+
+
+def test_a_job_after_a_manual_commit_is_submitted(engine: Engine, stint_eager: Eager) -> None:
+    transaction.set_autocommit(False)
+    transaction.commit()
+    note.submit_on_commit(1)
+    db.connection.close()
+    assert submitted(stint_eager) == [1]
+
+
+def test_a_failed_submission_drops_no_other_job(engine: Engine, stint_eager: Eager) -> None:
+    def add_jobs(**options: Any) -> None:
+        note.options(after=["unknown"], **options).submit_on_commit(0)
+        note.options(**options).submit_on_commit(1)
+
+    with pytest.raises(errors.NotFound), Session(engine) as session, session.begin():
+        add_jobs(session=session)
+    with pytest.raises(errors.NotFound), transaction.atomic():
+        add_jobs()
+    with pytest.raises(ZeroDivisionError, match=r"another job .* was not submitted"), transaction.atomic():
+        transaction.on_commit(lambda: 1 / 0)
+        add_jobs()
+    assert submitted(stint_eager) == [1] * 3
+
+
+def test_the_commit_of_an_aborted_transaction_drops_jobs(engine: Engine, stint_eager: Eager) -> None:
+    for is_joined in (False, True):
+        with ExitStack() as stack:
+            session = stack.enter_context(Session(stack.enter_context(engine.begin()) if is_joined else engine))
+            note.options(session=session).submit_on_commit(0)
+            with suppress(DBAPIError):
+                session.execute(text("select 1 / 0"))
+            session.commit()
+    with transaction.atomic():
+        note.submit_on_commit(0)
+        with suppress(db.Error):
+            db.connection.cursor().execute("select 1 / 0")
+    assert not stint_eager.jobs
