@@ -19,6 +19,7 @@ from typing import Annotated, Any, Literal
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
+import standard
 from cluster import Cluster, equal, raises
 from pydantic import AfterValidator, BaseModel, Field, PrivateAttr, RootModel, create_model, model_serializer
 from typing_extensions import TypedDict
@@ -272,6 +273,25 @@ def exact_arguments_accept_equal_values(cluster: Cluster, client: Client) -> Non
     equal(send(Any, [DAY, Color.RED], is_exact=True), [DAY, "red"])
 
 
+def standard_types_arrive_or_are_refused(cluster: Cluster, client: Client) -> None:
+    for value in standard.ARRIVING + standard.others():
+        for hint, sent in [(Any, value), (type(value), value), (dict[str, Any], {"a": value})]:
+            for trip in (send_exactly, return_exactly):
+                try:
+                    equal(standard.state(trip(hint, sent)), standard.state(sent), f"{trip.__name__} as {hint}")
+                except TypeError:
+                    assert hint is type(value) or not any(value is each for each in standard.ARRIVING), (value, hint)
+
+
+def send_exactly(hint: Any, value: object) -> object:
+    return send(hint, value, is_exact=True)
+
+
+def return_exactly(hint: Any, value: object) -> object:
+    result = (converter := Converter("the result", hint)).to_result(value)
+    return converter.from_result(result.encode(), result.encoding)
+
+
 def documented_conversions_apply(cluster: Cluster, client: Client) -> None:
     event, appended = Created(), Patch()
     appended.tags.append("new")
@@ -343,6 +363,7 @@ TESTS = [
     a_value_arrives_or_is_refused_after_any_change,
     a_changed_model_takes_a_value_only_whole,
     the_marks_of_older_jobs_are_read,
+    standard_types_arrive_or_are_refused,
     documented_conversions_apply,
     converted_arguments_are_sent_with_a_warning,
     a_loss_is_always_refused,

@@ -94,10 +94,13 @@ class Converter:
             text = self._dump(value, had_iterators=isinstance(given, Iterator))[0]
             tree = describe(value, json.loads(text), self._types)
         try:
-            self._check_fields(value, self._read(text, tree))
+            received = self._check_fields(value, self._read(text, tree))
         except Misfit:
             # The work is done, and a step with the right annotation can still read it.
-            self._check_fields(value, self._read(text, ANY))
+            received = self._check_fields(value, self._read(text, ANY))
+        with self._validation_errors():
+            changes = list(find_changes(value, read_iterators(received), self._types))
+        self._report([each for each in changes if each.severity is Severity.LOST])
         if len(encoding := to_text(tree)) > limits.ENCODING_BYTES_MAX:
             raise TypeError(f"{self._label} has parts of too many different types: return less, or give it one shape")
         return Encoded(text, encoding)
@@ -174,6 +177,8 @@ class Converter:
             except TypeError as refusal:
                 refusals.append(refusal)
                 continue
+            if not changes and tree is ANY and any('"subclass":' in to_text(each) for _, each in exact):
+                changes = [Change(Severity.DOCUMENTED, "a subclass of a container arrives plain", "convert it first")]
             if not changes:
                 return changes, text, tree
             outcomes.append((changes, text, tree))

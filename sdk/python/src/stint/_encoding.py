@@ -6,10 +6,10 @@ The tree depends on the value and not on its annotation, so it stays true when t
 import base64
 import json
 import math
-from collections import Counter, deque
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from pathlib import Path, PurePosixPath
@@ -19,7 +19,7 @@ from zoneinfo import ZoneInfo
 
 from pydantic import BaseModel, RootModel, TypeAdapter
 
-from ._fidelity import SCALARS, field_types, is_model, json_names, model_class
+from ._fidelity import SCALARS, Items, field_types, is_model, json_names, model_class
 
 Tree = dict[str, Any]
 
@@ -44,6 +44,9 @@ LEAVES: dict[str, tuple[type, Callable[[Any], object]]] = {
     "base64": (bytes, base64.b64decode),
 }
 COLLECTIONS: dict[str, type] = {"tuple": tuple, "set": set, "frozenset": frozenset, "deque": deque}
+# The subclasses of `dict` that need no annotation, and the factories that a `defaultdict` can have.
+MAPPINGS: dict[str, type] = {kind.__name__: kind for kind in (Counter, OrderedDict)}
+FACTORIES: dict[str, type] = {kind.__name__: kind for kind in (bool, dict, float, int, list, set, str, tuple)}
 
 
 def describe(value: Any, data: Any, types: set[object]) -> Tree:
@@ -61,19 +64,31 @@ def describe(value: Any, data: Any, types: set[object]) -> Tree:
     if isinstance(value, Enum):
         return describe_class("enum", value, types)
     if isinstance(value, Mapping) and isinstance(data, dict) and len(value) == len(data):
-        return describe_mapping(value, data, types)
+        return describe_mapping(value, data, types) | describe_container(value)
     if isinstance(value, list | tuple | set | frozenset | deque) and isinstance(data, list) and len(value) == len(data):
         tree = of_items(describe(each, part, types) for each, part in zip(value, data, strict=True))
         if hasattr(value, "_fields"):
             return {"type": "namedtuple", "names": list(value._fields), **tree}
+        tree = tree | describe_container(value)
         return next(({"type": name, **tree} for name, each in COLLECTIONS.items() if isinstance(value, each)), tree)
     return describe_leaf(value, data) or {"type": "other", "class": kind.__name__}
 
 
+def describe_container(value: Any) -> Tree:
+    """Returns what a container has besides its elements."""
+    kind = type(value)
+    if kind is deque and value.maxlen is not None:
+        return {"maxlen": value.maxlen}
+    if kind is defaultdict and value.default_factory in FACTORIES.values():
+        return {"factory": value.default_factory.__name__}
+    if kind in MAPPINGS.values():
+        return {"mapping": kind.__name__}
+    return {} if kind in (dict, list, Items, *COLLECTIONS.values()) else {"subclass": kind.__name__}
+
+
 def describe_leaf(value: Any, data: Any) -> Tree | None:
-    zone = getattr(getattr(value, "tzinfo", None), "key", None)
     for name in (name for name, (kind, _) in LEAVES.items() if kind is type(value)):
-        tree = {"type": name, "zone": zone} if zone and name == "datetime" else {"type": name}
+        tree = {"type": name} | (describe_time(value) if name in ("time", "datetime") else {})
         # A custom serializer may have written another form.
         with suppress(TypeError, ValueError, ArithmeticError):
             if str(read_leaf(tree, data)) == str(value):
@@ -81,9 +96,28 @@ def describe_leaf(value: Any, data: Any) -> Tree | None:
     return None
 
 
+def describe_time(value: datetime | time) -> Tree:
+    """Returns the parts of a time that RFC 3339 lacks."""
+    zone, offset = value.tzinfo, value.utcoffset() or timedelta(0)
+    is_named = type(zone) is timezone and value.tzname() != timezone(offset).tzname(None)
+    parts = {
+        "zone" if isinstance(value, datetime) else "time_zone": getattr(zone, "key", None),
+        "zone_name": is_named and value.tzname(),
+        "fold": value.fold,
+        "value": offset % timedelta(minutes=1) and value.isoformat(),
+    }
+    return {key: each for key, each in parts.items() if each}
+
+
 def read_leaf(tree: Tree, data: Any) -> Any:
     value: Any = LEAVES[tree["type"]][1](tree.get("value", data))
-    return value.astimezone(ZoneInfo(tree["zone"])) if "zone" in tree else value
+    if "zone" in tree:
+        value = value.astimezone(ZoneInfo(tree["zone"]))
+    elif "time_zone" in tree:
+        value = value.replace(tzinfo=ZoneInfo(tree["time_zone"]))
+    elif "zone_name" in tree:
+        value = value.replace(tzinfo=timezone(value.utcoffset(), tree["zone_name"]))
+    return value.replace(fold=1) if "fold" in tree else value
 
 
 def describe_class(name: str, value: object, types: set[object]) -> Tree:

@@ -3,7 +3,7 @@
 Classes come only from the annotation, through the value that pydantic has decoded. A job never chooses code to import.
 """
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from enum import Enum
@@ -12,11 +12,13 @@ from typing import Any
 
 from pydantic import AliasPath, BaseModel, PydanticUserError, RootModel, TypeAdapter, ValidationError
 
-from ._encoding import COLLECTIONS, LEAVES, PLAIN, Tree, field_of, has_choice, item_of, read_leaf
+from ._encoding import COLLECTIONS, FACTORIES, LEAVES, MAPPINGS, PLAIN, Tree, field_of, has_choice, item_of, read_leaf
 from ._fidelity import field_types, is_equal, is_model, json_names, model_class, resolved_hints
 
 # Stands for a part that the annotation has not decoded.
 MISSING: Any = object()
+# The parts of a time that pydantic does not read from its JSON.
+TIME_KEYS = ("zone", "time_zone", "value")
 
 
 class Misfit(TypeError):
@@ -37,7 +39,11 @@ class Restorer:
         if name == "any":
             return self._check_untyped(tree, data, decoded, path)
         if name in LEAVES:
-            return self._choose(read_leaf(tree, data), decoded, is_exact=name in ("base64", "float") or "zone" in tree)
+            return self._choose(
+                read_leaf(tree, data),
+                decoded,
+                is_exact=name in ("base64", "float") or not tree.keys().isdisjoint(TIME_KEYS),
+            )
         if name in ("model", "enum", "other"):
             self._check_class(tree, decoded, path)
             return self._restore_model(tree, data, decoded, path) if name == "model" else decoded
@@ -47,9 +53,9 @@ class Restorer:
         if isinstance(decoded, Iterator) and not isinstance(decoded, list):
             return decoded
         if isinstance(data, list):
-            return self._restore_items(tree, data, decoded, path)
+            return self._restore_container(tree, self._restore_items(tree, data, decoded, path), path)
         if isinstance(data, dict):
-            return self._restore_mapping(tree, data, decoded, path)
+            return self._restore_container(tree, self._restore_mapping(tree, data, decoded, path), path)
         return self._choose(data, decoded)
 
     def _choose(self, sent: Any, decoded: Any, *, is_exact: bool = False) -> Any:
@@ -68,6 +74,21 @@ class Restorer:
         is_of_kind = {"model": is_model(decoded), "enum": isinstance(decoded, Enum)}.get(tree["type"])
         if is_of_kind is False or (found != tree["class"] and not (is_of_kind and may_be_renamed)):
             raise Misfit(f"{path} was sent as {tree['class']}: annotate it with that class")
+
+    def _restore_container(self, tree: Tree, value: Any, path: str) -> Any:
+        """Gives a plain container its class again. An annotation that leaves no part untyped has chosen the class."""
+        if "maxlen" in tree:
+            return deque(value, tree["maxlen"])
+        if type(value) is dict and Any in self._types:
+            if "factory" in tree:
+                return defaultdict(FACTORIES[tree["factory"]], value)
+            if "mapping" in tree:
+                return MAPPINGS[tree["mapping"]](value)
+        name = tree.get("subclass", type(value).__name__)
+        is_annotated = Any not in self._types or (path == "value" and self._types != {Any})
+        if name != type(value).__name__ and not is_annotated:
+            raise Misfit(f"{path} was sent as {name}: convert it to a {type(value).__name__}, or annotate it as one")
+        return value
 
     def _restore_items(self, tree: Tree, data: list[Any], decoded: Any, path: str) -> Any:
         kind: Any = COLLECTIONS.get(tree.get("type", ""), list)
