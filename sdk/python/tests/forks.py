@@ -174,10 +174,21 @@ def a_jobs_forks_get_no_signal_handler(cluster: Cluster, client: Client) -> None
         equal(result(client, client.submit(action, {"code": job}).id), f"True {expected.decode().strip()}")
 
 
+def a_shutdown_hook_lets_the_job_clean_up(cluster: Cluster, client: Client) -> None:
+    hook = "def close(number, _): signal.signal(number, signal.SIG_DFL); os.kill(os.getpid(), number)\n"
+    declare(cluster, client, "hooked", {"hooked": hook + "signal.signal(signal.SIGTERM, close)"})
+    id = client.submit("hooked", {"code": "try: print('started'); time.sleep(600)\nfinally: print('cleaned')"}).id
+    for line in client.logs(id, follow=True):
+        if line.data == "started":
+            client.cancel(id)
+    assert "cleaned" in output(client, id).splitlines()
+
+
 TESTS = [
     an_import_with_unsafe_state_is_not_forked,
     a_late_connection_reaches_no_job,
     the_imports_threads_finish_but_do_not_keep_a_process,
     forks_share_only_what_is_safe,
     a_jobs_forks_get_no_signal_handler,
+    a_shutdown_hook_lets_the_job_clean_up,
 ]

@@ -12,7 +12,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import islice
 from types import FrameType
@@ -64,7 +64,24 @@ class StackPrinter:
         with suppress(Exception):
             # The signal may have interrupted a write to sys.stderr.
             os.write(2, "".join(islice(other_stacks(), limits.STACKS_MAX)).encode(errors="backslashreplace"))
-        self.previous(number, frame)
+        with default_action_exits():
+            self.previous(number, frame)
+
+
+@contextmanager
+def default_action_exits() -> Iterator[None]:
+    """Lets the job clean up if the application's handler restores the default action, and raises the signal again."""
+    module: Any = sys.modules["_signal"]
+    original = module.signal
+
+    def set_handler(number: int, handler: object) -> object:
+        return original(number, raise_exit if (number, handler) == (signal.SIGTERM, signal.SIG_DFL) else handler)
+
+    module.signal = set_handler
+    try:
+        yield
+    finally:
+        module.signal = original
 
 
 def print_stacks_on_sigterm() -> None:
