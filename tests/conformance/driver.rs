@@ -78,19 +78,19 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
                 println!("- {}", job.id);
             }
         }
-        ["wait", id] => print_last_retry(client, client.wait_job(id, None).await?).await?,
+        ["wait", id] => print_outcome(client.wait_job(id, None).await?),
         ["call", action, text] => {
             let entries = [("text".to_owned(), text.to_owned())].into();
             let mut request = submission(action);
             request.parameters = Some(v0::StringMap { entries });
-            print_last_retry(client, client.submit_and_wait(request, None).await?).await?;
+            print_outcome(client.submit_and_wait(request, None).await?);
         }
         ["call-unique", action, key] => {
             let request = v0::SubmitJobRequest { unique_key: key.to_owned(), ..submission(action) };
             println!("- {}", client.submit_and_wait(request, None).await?.existing);
         }
         ["wait-all", ref ids @ ..] => {
-            let mut finished = client.wait_jobs(ids.iter().copied()).following_retries();
+            let mut finished = client.wait_jobs(ids.iter().copied());
             while let Some(waited) = finished.next().await? {
                 println!("- {} {}", waited.id, waited.job.unwrap_or_default().status);
             }
@@ -113,12 +113,8 @@ fn submission(action: &str) -> v0::SubmitJobRequest {
     v0::SubmitJobRequest { action: action.to_owned(), ..Default::default() }
 }
 
-async fn print_last_retry(client: &Client, mut job: v0::Job) -> Result<(), Error> {
-    while !job.retried_by_id.is_empty() {
-        job = client.wait_job(&job.retried_by_id, None).await?;
-    }
+fn print_outcome(job: v0::Job) {
     println!("- {} {}", job.status, job.result.unwrap_or_default());
-    Ok(())
 }
 
 async fn watch(client: &Client, action: &str) -> Result<(), Error> {

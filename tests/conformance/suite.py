@@ -169,7 +169,7 @@ def broken_streams(subject: Subject) -> None:
 
 
 def existing_job(subject: Subject) -> None:
-    id = subject.client.submit("noop", unique_key=subject.name, delay="1h").id
+    id = subject.client.submit("noop", unique_key=subject.name, capacity={"missing": 1}).id
     direct = subject.cluster.addresses[IDS[0]]
     with closing(Proxy(direct, "plain")) as proxy, subject.driver(STINT_ADDRESS=proxy.address) as run:
         existing = run.start("call-unique", "noop", subject.name)

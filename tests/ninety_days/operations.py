@@ -20,7 +20,7 @@ from homes import flood_audit_log, judge_homes
 from host import SYNC_DELAY_MS
 from judges import judge_history
 from maintenance import maintain
-from outages import correct_jobs, repair_outage, retry_parent
+from outages import correct_jobs, reach_work_by_its_first_id, repair_outage, retry_parent
 from periods import turn_host_off, update_time_zone
 from rollout import roll_out, upgrade_in_place
 from takeover import lose_site
@@ -131,6 +131,7 @@ OPERATIONS: list[Operation] = [
     repair_outage,
     retry_parent,
     correct_jobs,
+    reach_work_by_its_first_id,
     back_up,
     restore,
     lose_site,

@@ -51,6 +51,25 @@ def correct_jobs(company: Company) -> None:
     company.wait("alarms", lambda: miscounts(company, 0))
 
 
+def reach_work_by_its_first_id(company: Company) -> None:
+    """Repairs a failure that has canceled a dependant, and starts two jobs that were delayed by mistake."""
+    outage = company.directory / "database-is-down"
+    outage.touch()
+    invoice, receipt = (company.order(action, ready=math.inf) for action in (ACTION, "receipt"))
+    company.submit(invoice)
+    company.submit(receipt, after=[invoice.job])
+    company.client.wait(receipt.job)
+    outage.unlink()
+    company.client.retry(invoice.job)
+    invoice.ready = receipt.ready = -math.inf
+    moved, repeated = company.order("receipt"), company.order("receipt")
+    for piece in (moved, repeated):
+        company.submit(piece, delay="1000d", unique_key=piece.name)
+    company.cluster.cli("job", "retry", moved.job)
+    company.submit(repeated, unique_key=repeated.name)
+    company.wait("alarms", lambda: miscounts(company, 0))
+
+
 def overlook_outage(company: Company) -> Iterator[None]:
     """Leaves the failed work for two nights, while other jobs of its action succeed."""
     pieces = fail_invoices(company)

@@ -25,7 +25,7 @@ pub(crate) use backfill::backfill_progress;
 pub(crate) use stint_console::print::{
     Error, counted, error, json, line, note, plain, raw, shell_word, table_of, text,
 };
-pub(crate) use workflow::step_tree;
+pub(crate) use workflow::{step_tree, tries};
 
 /// Prints output lines exactly as the job wrote them, unless they have a time.
 fn write_log_lines(lines: impl Iterator<Item = v0::LogLine>) -> Result<(), Error> {
@@ -114,7 +114,8 @@ impl Printer {
     }
 
     pub(crate) fn attempts(self, runs: &v0::ListJobAttemptsResponse) -> Result<(), Error> {
-        self.show(runs, |_| table::attempts(&runs.attempts, self.abbreviates()))
+        self.show(runs, |_| table::attempts(&runs.attempts, self.abbreviates()))?;
+        if self.0 == Output::Table { tries(&runs.tries) } else { Ok(()) }
     }
 
     /// Prints the result of a bulk operation or its dry run.

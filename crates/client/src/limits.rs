@@ -65,9 +65,6 @@ pub(crate) const SUBMIT_WAIT: Duration = Duration::from_millis(500);
 /// The most ids that a replica accepts in one `WaitJobs`.
 pub(crate) const WAIT_IDS_MAX: usize = 10_000;
 
-/// The most retries of one job that polling follows, as many as a replica does.
-pub(crate) const WAIT_RETRIES_MAX: usize = 2_000;
-
 /// After this long without a message, a stream moves to another replica. Replicas send a heartbeat every 500 ms.
 pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_millis(1_200);
 

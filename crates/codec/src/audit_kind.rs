@@ -24,10 +24,9 @@ impl AuditKind {
         let AuditRecord { origin, operation, object, refusal, .. } = record;
         match operation.as_str() {
             "Submit" | "SubmitBatch" | "NumberChildren" | "Retry" | "ResumeRun" | "Correct"
-            | "Cancel" | "ForceCancel" | "Delete" | "Dismiss" | "BulkCancel" | "BulkDelete"
-            | "BulkRetry" | "ForgetPeriods" | "RunCron" | "ReportCheck" | "TestNotifier" => {
-                Self::Routine
-            }
+            | "Update" | "Cancel" | "ForceCancel" | "Delete" | "Dismiss" | "BulkCancel"
+            | "BulkDelete" | "BulkRetry" | "ForgetPeriods" | "RunCron" | "ReportCheck"
+            | "TestNotifier" => Self::Routine,
             _ if refusal.is_some() || origin.is_refused() => Self::Refused,
             "Approve" | "Reject" | "PauseQueue" | "ResumeQueue" | "StartMaintenance"
             | "EndMaintenance" | "SetCapacity" | "Drain" | "Resume" | "PutCron" | "DeleteCron"

@@ -101,6 +101,7 @@ pub(crate) fn subject(command: &Command) -> (&'static str, String) {
         },
         Command::SubmitAll(jobs) => ("SubmitBatch", batch(jobs)),
         Command::Correct { job, .. } => ("Correct", job.to_string()),
+        Command::Update { job, .. } => ("Update", job.to_string()),
         Command::Cancel { job } => ("Cancel", job.to_string()),
         Command::ForceCancel { job } => ("ForceCancel", job.to_string()),
         Command::ReportFullTeams(_) => ("ReportFullTeams", String::new()),

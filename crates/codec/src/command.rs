@@ -115,6 +115,7 @@ oneof! {
         StartMaintenance(new) => StartMaintenance,
         EndMaintenance { id } => EndMaintenance(MaintenanceRef),
         Correct { job, parameters } => Correct(Correct),
+        Update { job, parameters, at: at_ms, delay: delay_ms } => Update(Update),
         Cancel { job } => Cancel(JobRef),
         ForceCancel { job } => ForceCancel(JobRef),
         Decide { job, decision } => Decide(Decide),

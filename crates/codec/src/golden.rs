@@ -142,6 +142,16 @@ fn level_three_features_use_new_fields() {
 }
 
 #[test]
+fn an_update_keeps_its_encoding() {
+    let (at, parameters) = (Timestamp::from_ms(5), Some(stint_core::Parameters::new()));
+    let delay = Some(stint_core::Span::ZERO);
+    let update = Command::Update { job: samples::JOB, parameters, at: Some(at), delay };
+    let bytes = stamp(at, &encode_command(&update)).to_vec();
+    assert_eq!(hex::encode(&bytes), "0805f206180a1030313233343536373839616263646566120018052000");
+    assert_eq!(decode_proposal(&bytes), Ok((at, update)));
+}
+
+#[test]
 fn level_four_matches_the_golden_file() {
     assert_golden(
         RULES,

@@ -130,6 +130,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Submit(_) => "submit",
         Command::Cancel { .. } => "cancel",
         Command::Correct { .. } => "correct",
+        Command::Update { .. } => "update",
         Command::ForceCancel { .. } => "force_cancel",
         Command::Decide { .. } => "decide",
         Command::ReportFullTeams(_) => "report_full_teams",

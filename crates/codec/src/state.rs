@@ -36,6 +36,7 @@ macro_rules! header {
 header! {
     now: now_ms,
     time_jump,
+    refresh_from,
     sequence,
     last_lease,
     last_job,

@@ -7,6 +7,7 @@ mod notices;
 pub(crate) mod output;
 mod stored;
 mod teams;
+mod work;
 
 pub(crate) use teams::{IDLE_TEAM_SAMPLE_ROUNDS, TEAM_EVENTS_BYTES};
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 pub(crate) use self::elections::*;
 pub(crate) use notices::*;
+pub(crate) use work::*;
 
 /// The size of the cache of decoded entries. Replication and apply read recent entries from it instead of
 /// from disk.

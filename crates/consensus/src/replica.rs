@@ -469,6 +469,7 @@ fn spawn(
         Box::pin(tasks::backfills::run(Arc::clone(&group.requests))),
         Box::pin(tasks::full_teams::run(Arc::clone(&group.requests))),
         Box::pin(tasks::shifts::run(Arc::clone(&group.requests))),
+        Box::pin(tasks::dependants::run(Arc::clone(&group.requests))),
         Box::pin(tasks::waits::run(Arc::clone(&group.requests))),
         Box::pin(tasks::maintenance::run(Arc::clone(&group.requests), retention)),
         Box::pin(tasks::disk_usage::run(Arc::clone(group.node()))),

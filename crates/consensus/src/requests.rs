@@ -17,3 +17,4 @@ mod quotas;
 pub(crate) mod read;
 mod reset_time;
 mod standing;
+mod tries;

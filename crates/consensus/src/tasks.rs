@@ -1,6 +1,7 @@
 //! The background tasks of a replica.
 
 pub(crate) mod backfills;
+pub(crate) mod dependants;
 pub(crate) mod disk_usage;
 pub(crate) mod full_teams;
 pub(crate) mod index;

@@ -26,6 +26,7 @@ mod consequence;
 mod correct;
 mod cron;
 mod declare;
+mod defaults;
 mod dependants;
 mod disconnect;
 mod ending;
@@ -81,7 +82,9 @@ impl State {
         let before = self.now;
         self.sequence += 1;
         advance::advance(self, at, &mut events);
+        let previous_defaults = defaults::named_by(self, &command);
         let mut reply = self.execute(command, &mut events);
+        defaults::follow_changes(self, &mut events, &previous_defaults);
         maintenance::follow_changes(self, &mut events);
         consequence::settle(self, &mut events);
         if backfill::start_jobs(self, &mut events) {
@@ -108,6 +111,10 @@ impl State {
             Command::Submit(job) => submit::submit(self, events, job),
             Command::SubmitAll(jobs) => batch::submit_all(self, events, jobs),
             Command::Correct { job, parameters } => correct::correct(self, events, job, parameters),
+            Command::Update { job, parameters, at, delay } => {
+                let at = delay.map(|delay| self.now.plus(delay)).or(at);
+                correct::update(self, events, job, parameters, at)
+            }
             Command::Cancel { job } => cancel::cancel(self, events, job),
             Command::ForceCancel { job } => cancel::force(self, events, job),
             Command::EndWaits(jobs) => workflow::wait::end(self, events, &jobs),

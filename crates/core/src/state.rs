@@ -136,6 +136,8 @@ pub struct State {
     pub(crate) expiring: BTreeSet<(Timestamp, JobId)>,
     /// The paused queues, by action.
     pub(crate) paused: BTreeMap<ActionName, QueuePause>,
+    /// The next job that has to take the current defaults of its action. See `change/defaults.rs`.
+    pub(crate) refresh_from: Option<JobId>,
     pub(crate) maintenances: maintenance::Maintenances,
     pub(crate) holds: Holds,
     /// Claimable jobs up to this key are in `queue`, and later ones are in `later`.
@@ -198,6 +200,7 @@ impl State {
         let has_work = self.has_pending_work()
             || self.jobs.has_old_records()
             || self.next_with_ended_hold().is_some()
+            || self.refresh_from.is_some()
             || self.next_run_to_start().is_some();
         let of_flows = [times_out, has_work.then_some(self.now)];
         let backfill = self.running_backfills().any(|one| one.has_work()).then_some(self.now);
@@ -384,6 +387,24 @@ impl State {
         })?;
         self.count_load(&job.spec.action, before, Load::of(&job));
         Some(job)
+    }
+
+    /// Like [`Self::resize`], for a change to the time, shape or parameters by which the queue and the index know a job.
+    /// Also returns whether the job is due.
+    pub(crate) fn requeue(
+        &mut self,
+        id: JobId,
+        f: impl FnOnce(&mut Job),
+    ) -> Option<(Arc<Job>, bool)> {
+        let old = Arc::clone(self.jobs.get(&id)?);
+        if old.is_claimable() {
+            self.dequeue(&old);
+        }
+        let job = self.resize(id, f)?;
+        self.index.remove(&old);
+        self.index.insert(&job);
+        let is_due = job.is_claimable() && self.enqueue(&job);
+        Some((job, is_due))
     }
 
     /// Removes a live job from the state with its final status. Its children must have finished. Only

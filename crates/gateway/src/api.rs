@@ -53,6 +53,7 @@ mod time;
 mod tokens;
 mod wait;
 mod waiters;
+mod work;
 mod workers;
 mod workflows;
 

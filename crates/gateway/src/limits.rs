@@ -226,9 +226,6 @@ pub(crate) const WAIT_MESSAGE_BYTES: usize = 256 * 1024;
 /// The number of a wait's ids that are authorized concurrently.
 pub(crate) const WAIT_AUTHORIZED_AT_ONCE: usize = 64;
 
-/// The number of retries that a wait follows: the most automatic ones, and as many manual ones.
-pub(crate) const WAIT_RETRIES_MAX: usize = 2_000;
-
 /// The default number of concurrent writes and single-record reads. It is high enough for large group commits
 /// even with 10 ms of disk or network latency, and low enough that a waiting request soon gets a slot.
 pub(crate) const CALLS_AT_ONCE: usize = 128;

@@ -151,6 +151,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         id: job.id.to_string(),
         retry_from_id: job.retry_from.to_string(),
         earlier_retry_id: String::new(),
+        latest_id: String::new(),
         worker_id: or_empty(job.extra().worker),
         worker_host: or_empty(job.extra().attempts.last().map(|last| view.hosts.get(last))),
         short_id: view.short_id.clone(),
@@ -240,10 +241,20 @@ pub(crate) fn waited(batch: Vec<api::Waited>) -> v0::WaitJobsResponse {
     v0::WaitJobsResponse { jobs: batch.into_iter().map(one).collect() }
 }
 
-pub(crate) fn attempts(view: &JobView) -> v0::ListJobAttemptsResponse {
+pub(crate) fn attempts(view: &JobView, tries: &[JobView]) -> v0::ListJobAttemptsResponse {
     let job = &*view.job;
     let attempts = job.extra().attempts.iter().map(|one| attempt(one, &view.hosts)).collect();
-    v0::ListJobAttemptsResponse { attempts, total: job.extra().attempt_count }
+    let tries = tries.iter().map(|JobView { job, hosts, .. }| v0::JobTry {
+        id: job.id.to_string(),
+        status: job.status.name().to_owned(),
+        scheduled_at: Some(timestamp(job.scheduled_at)),
+        attempts: latest(job).iter().map(|one| attempt(one, hosts)).collect(),
+    });
+    v0::ListJobAttemptsResponse {
+        attempts,
+        total: job.extra().attempt_count,
+        tries: tries.collect(),
+    }
 }
 
 /// Returns whether the job's process has ever submitted a job.

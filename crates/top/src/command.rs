@@ -80,7 +80,7 @@ pub(crate) const ENTRIES: [Entry; 29] = [
     ),
     entry(Command::NextMatch, &[Key::Char('n')], "n", "next", "go to the next match"),
     entry(Command::Cancel, &[Key::Char('c')], "c", "cancel", "cancel the job"),
-    entry(Command::Delete, &[Key::Char('d')], "d", "delete", "delete the job and its output"),
+    entry(Command::Delete, &[Key::Char('d')], "d", "delete", "delete the job and its other tries"),
     entry(Command::Retry, &[Key::Char('r')], "r", "retry", "run the job again"),
     entry(
         Command::Approve,

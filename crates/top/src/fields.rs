@@ -105,6 +105,7 @@ pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
         ("cause", Field::text(&job.cause)),
         ("dismissed", Field::text_if(job.dismissed, "yes")),
         ("retried by", Field::text(&job.retried_by_id)),
+        ("latest try", Field::text_if(job.latest_id != job.retried_by_id, &job.latest_id)),
         ("waits because", Field::text(&job.wait_reason)),
         ("after", Field::text(&job.after.join(", "))),
         ("when", Field::text_if(job.when != "success", &job.when)),

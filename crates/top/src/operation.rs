@@ -13,7 +13,7 @@ pub(crate) enum Operation {
     Cancel(String),
     /// Deletes a job and its output.
     Delete(String),
-    /// Runs a finished job again as a new job.
+    /// Runs undone work now: as a new job, or by moving the one that is waiting.
     Retry {
         id: String,
         /// The idempotency key, so that a repeated request creates only one job.
@@ -55,8 +55,8 @@ impl Operation {
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Cancel(id) => format!("cancel job {id}"),
-            Self::Delete(id) => format!("delete job {id} and its output"),
-            Self::Retry { id, .. } => format!("run job {id} again as a new job"),
+            Self::Delete(id) => format!("delete job {id}, its other tries and their output"),
+            Self::Retry { id, .. } => format!("run the work of job {id} now"),
             Self::Resume { id, .. } => {
                 format!("resume run {id}, repeating the steps that did not succeed")
             }
@@ -91,7 +91,11 @@ impl Operation {
             }
             Self::Retry { id, key } => {
                 let job = client.retry_job(id, key).await?;
-                Ok(format!("retrying {id} as job {}", job.id))
+                Ok(if job.id == *id {
+                    format!("job {id} is due now")
+                } else {
+                    format!("retrying {id} as job {}", job.id)
+                })
             }
             Self::Resume { id, key } => {
                 let job = client.resume_job(id, "", key).await?;

@@ -35,6 +35,8 @@ const result = h("section.card", { id: "result", "aria-label": "Result", hidden:
 const output = h("div");
 const steps = runView(() => refresh());
 let job;
+// The latest try of its work, which may be the job itself.
+let latest;
 let drawn = "";
 // Its notifications, and how the job was when they were asked for.
 let notifications = { jobs: [], of: "" };
@@ -51,6 +53,7 @@ async function load() {
   try {
     const found = await get(`/jobs/${encodeURIComponent(id)}`, { shortIDs: true });
     await addUsualDurations([found]);
+    latest = found.latestID ? await get(`/jobs/${found.id}`, { followRetries: true }) : found;
     job = found;
   } catch (error) {
     // The address may have the beginning of an id, which several jobs may have.
@@ -63,7 +66,7 @@ async function load() {
     history.replaceState(null, "", sited(`/jobs/${id}${location.hash}`));
   }
   document.title = visible(`${statusName(job.status)}: ${job.action} ${job.shortID ?? id} · stint`);
-  const state = JSON.stringify(job);
+  const state = JSON.stringify([job, latest]);
   if (state !== drawn) draw();
   drawn = state;
   if (!output.firstChild && !job.role && job.status !== "deleted") {
@@ -103,6 +106,7 @@ function draw() {
     row("Retries", !job.role && `${job.retriesLeft} of ${job.retriesTotal} left`),
     row("Retry of", job.retryFromID !== id && link(job.retryFromID)),
     row("Retried by", job.retriedByID && link(job.retriedByID)),
+    row("Latest try", latest !== job && [link(latest.id), " ", pill(latest.status)]),
     row("Error", job.errorLine && [h("a", { href: `/jobs${query({ cause: job.cause })}`, title: "Unresolved jobs with this cause" }, job.errorLine), job.dismissed && " (dismissed)"]),
     row("Parent", job.parentID && job.parentID !== job.runID && link(job.parentID)),
     row("Submitted by", job.submitter, job.submittedByID && link(job.submittedByID)),
@@ -132,7 +136,8 @@ function waitsFor({ kind, jobIDs, until, limit, where, action }) {
 }
 
 function buttons() {
-  const canCancel = isLive(job) && job.status !== "cancel_request";
+  const canCancel = isLive(latest) && latest.status !== "cancel_request";
+  const isDelayed = latest.waitDetail?.kind === "not_due";
   const isResumable = canResume(job) && job.status !== "done";
   return h("div.buttons",
     job.waitDetail?.kind === "approval" && job.approval && decisionButtons(job, refresh),
@@ -147,7 +152,12 @@ function buttons() {
       toast("Cancellation requested.");
       refresh();
     }),
-    may("RetryJob", job) && !isLive(job) && !job.runID && job.status !== "deleted" && act("Retry", { kind: isResumable ? "" : "primary", "data-name": "retry" }, async () => {
+    may("RetryJob", job) && isDelayed && act("Run now", { kind: "primary", "data-name": "run-now" }, async () => {
+      await post(`/jobs/${id}/retry`);
+      toast("The job is due now.");
+      refresh();
+    }),
+    may("RetryJob", job) && !isLive(job) && !isDelayed && !job.runID && job.status !== "deleted" && act("Retry", { kind: isResumable ? "" : "primary", "data-name": "retry" }, async () => {
       const created = await retryOnce(job).catch(async (error) => {
         if (error.status !== 409) throw error;
         return await confirm("Run this job again?", error.message, "Run it anyway") && runAgain(job);
@@ -157,7 +167,7 @@ function buttons() {
     canDismiss(job) && dismissButton(job, refresh),
     may("SubmitJob", job) && !isSender() && !job.runID && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit a copy"),
     may("DeleteJob", job) && job.status !== "deleted" && act("Delete", { kind: "danger", "data-name": "delete" }, async () => {
-      if (!await confirm("Delete this job?", "The job and its output will be permanently deleted.", "Delete")) return;
+      if (!await confirm("Delete this job?", "The job, its other tries and their output will be permanently deleted.", "Delete")) return;
       await remove(`/jobs/${id}`);
       await go("/jobs");
     }));

@@ -352,7 +352,7 @@ function drawChosen() {
     each("Cancel", "CancelJob", canCancel, (job) => post(`/jobs/${job.id}/cancel`), "Running jobs will be stopped."),
     each("Retry", "RetryJob", canRetry, retryOnce, "Each will run again as a new job."),
     each("Dismiss", "DismissJob", (job) => may("DismissJob", job) && canDismiss(job), (job) => post(`/jobs/${job.id}/dismiss`), "This work will not be done. The jobs stay in history."),
-    each("Delete", "DeleteJob", (job) => may("DeleteJob", job), (job) => remove(`/jobs/${job.id}`), "The jobs and their output will be permanently deleted."),
+    each("Delete", "DeleteJob", (job) => may("DeleteJob", job), (job) => remove(`/jobs/${job.id}`), "The jobs, their other tries and their output will be permanently deleted."),
     h("button.quiet", { type: "button", onclick: () => { chosen.clear(); draw(); } }, "Clear selection"));
 }
 

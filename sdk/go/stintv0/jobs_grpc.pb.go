@@ -29,17 +29,19 @@ type JobsClient interface {
 	// each of its jobs has an idempotency key. Beyond v0.
 	// POST /api/v0/jobs/batch
 	SubmitJobs(ctx context.Context, in *SubmitJobsRequest, opts ...grpc.CallOption) (*SubmitJobsResponse, error)
-	// Returns a job and its result, by id or unique id prefix. With `wait`, it first waits for the job to finish.
+	// Returns a job and its result, by id or unique id prefix, or with `followRetries` the latest try of its work. With
+	// `wait`, it first waits for that to finish.
 	// GET /api/v0/jobs/{id}
 	GetJob(ctx context.Context, in *GetJobRequest, opts ...grpc.CallOption) (*Job, error)
-	// Cancels the job if it is running, then deletes it and its output.
+	// Deletes all tries of the job's work and their output. A running try is canceled first.
 	// DELETE /api/v0/jobs/{id}
 	DeleteJob(ctx context.Context, in *DeleteJobRequest, opts ...grpc.CallOption) (*DeleteJobResponse, error)
-	// Cancels a job. A waiting job ends immediately, and a running job's process is signaled. Canceling a
-	// finished job is a conflict.
+	// Cancels the latest try of the job's work. A waiting try ends immediately, and a running try's process is signaled.
+	// Canceling finished work is a conflict.
 	// POST /api/v0/jobs/{id}/cancel
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
-	// Runs the undone work of a finished job, as a new job. Without `again`, it is safe to repeat.
+	// Runs undone work: as a new job if its latest try has finished, and by moving that try if it is waiting. Without
+	// `again`, it is safe to repeat.
 	// POST /api/v0/jobs/{id}/retry
 	RetryJob(ctx context.Context, in *RetryJobRequest, opts ...grpc.CallOption) (*Job, error)
 	// Cancels, deletes, retries or dismisses all jobs that match a filter, or counts them. Call again with `next`
@@ -205,17 +207,19 @@ type JobsServer interface {
 	// each of its jobs has an idempotency key. Beyond v0.
 	// POST /api/v0/jobs/batch
 	SubmitJobs(context.Context, *SubmitJobsRequest) (*SubmitJobsResponse, error)
-	// Returns a job and its result, by id or unique id prefix. With `wait`, it first waits for the job to finish.
+	// Returns a job and its result, by id or unique id prefix, or with `followRetries` the latest try of its work. With
+	// `wait`, it first waits for that to finish.
 	// GET /api/v0/jobs/{id}
 	GetJob(context.Context, *GetJobRequest) (*Job, error)
-	// Cancels the job if it is running, then deletes it and its output.
+	// Deletes all tries of the job's work and their output. A running try is canceled first.
 	// DELETE /api/v0/jobs/{id}
 	DeleteJob(context.Context, *DeleteJobRequest) (*DeleteJobResponse, error)
-	// Cancels a job. A waiting job ends immediately, and a running job's process is signaled. Canceling a
-	// finished job is a conflict.
+	// Cancels the latest try of the job's work. A waiting try ends immediately, and a running try's process is signaled.
+	// Canceling finished work is a conflict.
 	// POST /api/v0/jobs/{id}/cancel
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
-	// Runs the undone work of a finished job, as a new job. Without `again`, it is safe to repeat.
+	// Runs undone work: as a new job if its latest try has finished, and by moving that try if it is waiting. Without
+	// `again`, it is safe to repeat.
 	// POST /api/v0/jobs/{id}/retry
 	RetryJob(context.Context, *RetryJobRequest) (*Job, error)
 	// Cancels, deletes, retries or dismisses all jobs that match a filter, or counts them. Call again with `next`

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, Status};
 
+use crate::history::names_work_of;
 use crate::{Call, CallKind, CallResult, FinalJob, History, KEY};
 
 /// Statuses of finished jobs, whose records must not change.
@@ -158,10 +159,10 @@ fn check_causes(history: &History, violations: &mut Vec<String>) {
     let deletions = history.calls.iter().filter(|call| call.kind == CallKind::Delete);
     let successful = deletions.filter(|call| matches!(call.result, CallResult::Success(_)));
     let deleted: BTreeSet<_> = successful.filter_map(|call| call.job).collect();
-    let exempt = history.indirectly_cancelable();
+    let (exempt, firsts) = (history.indirectly_cancelable(), history.first_tries());
     for final_job in &history.final_jobs {
         if !exempt.contains(&final_job.job) {
-            check_final_status(history, final_job, violations);
+            check_final_status(history, final_job, &firsts, violations);
         }
         if deleted.contains(&final_job.job)
             && final_job.status.as_deref().is_some_and(|status| status != "deleted")
@@ -176,13 +177,18 @@ fn check_causes(history: &History, violations: &mut Vec<String>) {
 
 /// Checks that a job failed only if failures are allowed, and was canceled or deleted only by a request that was
 /// not rejected.
-fn check_final_status(history: &History, final_job: &FinalJob, violations: &mut Vec<String>) {
+fn check_final_status(
+    history: &History,
+    final_job: &FinalJob,
+    firsts: &BTreeMap<JobId, JobId>,
+    violations: &mut Vec<String>,
+) {
     let is_requested = |call: &Call| {
         let is_cause = call.kind == CallKind::Delete
             || call.kind == CallKind::Cancel
                 && final_job.status.as_deref() != Some(Status::Deleted.name());
         is_cause
-            && call.job == Some(final_job.job)
+            && names_work_of(call, final_job.job, firsts)
             && !matches!(call.result, CallResult::Rejected(_))
     };
     let is_explained = match final_job.status.as_deref() {

@@ -81,6 +81,16 @@ impl History {
         jobs.map(|job| job.id).collect()
     }
 
+    /// Returns the first try of the work of each job in the log. A cancellation or deletion may name any try.
+    pub(crate) fn first_tries(&self) -> BTreeMap<JobId, JobId> {
+        let mut firsts = BTreeMap::new();
+        for job in self.events().filter_map(|(_, _, event)| event.job()) {
+            let first = firsts.get(&job.retry_from).copied().unwrap_or(job.retry_from);
+            firsts.entry(job.id).or_insert(first);
+        }
+        firsts
+    }
+
     /// Returns whether some entries were not observed.
     pub fn has_gap(&self) -> bool {
         self.entries.values().any(|entry| entry.follows_gap)
@@ -104,6 +114,12 @@ pub fn status_of(event: &Event) -> Option<(JobId, Status)> {
         Event::Deleted(job) => Some((*job, Status::Deleted)),
         other => other.job().map(|job| (job.id, job.status)),
     }
+}
+
+/// Checks whether a call names a try of the same work as `job`. `firsts` is from [`History::first_tries`].
+pub(crate) fn names_work_of(call: &Call, job: JobId, firsts: &BTreeMap<JobId, JobId>) -> bool {
+    let first = |id| firsts.get(&id).copied().unwrap_or(id);
+    call.job.map(first) == Some(first(job))
 }
 
 /// A client request and its outcome.

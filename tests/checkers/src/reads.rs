@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, Status};
 
+use crate::history::names_work_of;
 use crate::{Call, CallKind, CallResult, History, JobResponse, JobSnapshot};
 
 /// The state of a job from one entry onwards.
@@ -27,9 +28,16 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     let versions = versions(history);
     let mut calls: BTreeMap<JobId, Vec<&Call>> = BTreeMap::new();
+    let firsts = history.first_tries();
+    let has_canceled = |all: &Vec<Version>| all.iter().any(|it| is_canceled(&it.snapshot));
+    let canceled: Vec<_> =
+        versions.iter().filter(|(_, all)| has_canceled(all)).map(|(job, _)| *job).collect();
     for call in &history.calls {
         if let Some(job) = call.job.filter(|_| is_conclusive(&call.result)) {
-            calls.entry(job).or_default().push(call);
+            // A cancellation takes effect on the latest try, after which there is no other.
+            let is_cancel = call.kind == CallKind::Cancel && call.result != CallResult::NotFound;
+            let latest = canceled.iter().find(|it| is_cancel && names_work_of(call, **it, &firsts));
+            calls.entry(latest.copied().unwrap_or(job)).or_default().push(call);
         }
     }
     let has_gap = history.has_gap();
@@ -133,7 +141,7 @@ fn check_causes(
     versions: &BTreeMap<JobId, Vec<Version>>,
     violations: &mut Vec<String>,
 ) {
-    let exempt = history.indirectly_cancelable();
+    let (exempt, firsts) = (history.indirectly_cancelable(), history.first_tries());
     for (job, job_versions) in versions.iter().filter(|(job, _)| !exempt.contains(job)) {
         for version in job_versions {
             let is_requested = |call: &Call| {
@@ -142,7 +150,7 @@ fn check_causes(
                     CallKind::Cancel => !version.snapshot.is_deleting,
                     _ => false,
                 };
-                is_cause && call.job == Some(*job) && call.started <= version.at
+                is_cause && names_work_of(call, *job, &firsts) && call.started <= version.at
             };
             let is_canceled_or_deleted =
                 version.snapshot.is_deleting || is_canceled(&version.snapshot);

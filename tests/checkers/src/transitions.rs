@@ -101,8 +101,8 @@ fn is_valid_event(before: Status, status: Status, event: &Event) -> bool {
         _ if (before, status) == (Running, Waiting) => {
             matches!(event, Event::Snoozed(_) | Event::Requeued(_))
         }
-        // A correction changes only the parameters.
-        Event::Requeued(job) => before == status && job.can_be_corrected(),
+        // A correction changes only the parameters or the time.
+        Event::Requeued(job) => before == status && job.can_move(),
         // One event covers two transitions: a job deleted while running ends and is removed immediately.
         Event::Ended(job) if status == Deleted && job.extra().delete_requested => {
             is_allowed(before, status) || matches!(before, CancelRequest | WorkerResurrection)

@@ -228,7 +228,8 @@ impl WorkflowProgress {
             Some(EndKind::RunCanceled) => self.may_be_stopped || !self.has_started,
             Some(_) => self.is_due(step) && reason == self.reason_to_skip(step),
             None => history.calls.iter().any(|call| {
-                call.job == Some(job.id) && matches!(call.kind, CallKind::Cancel | CallKind::Delete)
+                [Some(job.id), Some(job.retry_from)].contains(&call.job)
+                    && matches!(call.kind, CallKind::Cancel | CallKind::Delete)
             }),
         }
     }

@@ -149,7 +149,7 @@ impl Coverage {
     ) {
         self.kinds.extend(after.has_pending_work().then_some(PENDING));
         let is_requeued = |event: &Event| {
-            matches!(event, Event::Requeued(_)) && !matches!(command, Command::Correct { .. })
+            matches!(event, Event::Requeued(_)) && matches!(command, Command::Finish { .. })
         };
         self.kinds.extend(outcome.events.iter().any(is_requeued).then_some(REQUEUED));
         let is_applied = |kind: &&str| outcome.reply.is_ok() || kind.ends_with("RefuseOversized");

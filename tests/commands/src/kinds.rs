@@ -23,7 +23,7 @@ macro_rules! kinds {
 
 kinds! {
     command: Command {
-        Tick Submit SubmitAll Correct Cancel ForceCancel Decide EndWaits Bulk PauseQueue ResumeQueue Delete
+        Tick Submit SubmitAll Correct Update Cancel ForceCancel Decide EndWaits Bulk PauseQueue ResumeQueue Delete
         SetCapacity Drain Resume Register Offer Confirm Heartbeat Renew Claim AppendLines
         StartMaintenance EndMaintenance
         ReportProgress GiveToken Finish ReportSaturation ReportFullTeams Leave Expire Disconnect

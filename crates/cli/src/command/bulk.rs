@@ -91,7 +91,7 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
 /// Runs `stint job retry`.
 pub(super) async fn retry(caller: &Caller, args: Retry) -> anyhow::Result<()> {
     let operation = Operation::retry(args.again);
-    if args.params.is_empty() && args.without.is_empty() {
+    if args.params.is_empty() && args.without.is_empty() && args.at.is_none() {
         return run(caller, operation, args.many).await;
     }
     request(operation, &args.many)?;
@@ -100,6 +100,7 @@ pub(super) async fn retry(caller: &Caller, args: Retry) -> anyhow::Result<()> {
         failed: args.many.filter.failed,
         parameters: Some(v0::StringMap { entries: parameters(args.params)? }),
         without: args.without,
+        scheduled_at: args.at,
         ..Default::default()
     };
     for id in &args.many.ids {

@@ -159,16 +159,17 @@ pub(super) async fn follow(caller: &Caller, id: &str) -> anyhow::Result<Exit> {
     Ok(Exit::of_job(&job))
 }
 
-/// Prints why a job is waiting, until it no longer is. The caller's output stream reports connection errors.
+/// Prints why a job or its retry is waiting, until no try can follow. The caller's output stream reports connection errors.
 async fn report_wait_reasons(caller: &Caller, id: &str) {
     let mut last_printed = String::new();
     loop {
         sleep(WAIT_REASON_INTERVAL).await;
-        let job = caller.client.get_job(id).await.ok();
-        let Some(job) = job.filter(|job| !job.wait_reason.is_empty()) else { return };
-        if job.wait_reason != last_printed {
-            print::note(&progress(&job));
-            last_printed = job.wait_reason;
+        let job = caller.client.latest_try(id).await.ok();
+        let may_wait = |job: &v0::Job| !job.wait_reason.is_empty() || job.retries_left > 0;
+        let Some(job) = job.filter(may_wait) else { return };
+        if !job.wait_reason.is_empty() && progress(&job) != last_printed {
+            last_printed = progress(&job);
+            print::note(&last_printed);
         }
     }
 }
@@ -278,7 +279,7 @@ async fn logs_with(
             Ok(Ok(None)) => return Ok(()),
             Ok(Err(error)) => return Err(error.into()),
             Err(_) => {
-                let status = caller.client.get_job(id).await?.status;
+                let status = caller.client.latest_try(id).await?.status;
                 let waited = began.elapsed();
                 return Err(Error::StillWaiting { id: id.to_owned(), status, waited }.into());
             }
@@ -309,15 +310,9 @@ async fn continue_wait(caller: &Caller, id: &str, spent: Duration) -> Result<v0:
     outcome.inspect(print_next_steps)
 }
 
-/// Prints how a failed job is or can be repeated.
+/// Prints how a failed run can be repeated.
 fn print_next_steps(job: &v0::Job) {
     let id = &job.id;
-    if job.status == "error" && job.retries_left > 0 {
-        print::note(&format!(
-            "job {id} will be retried as a new job; see `stint job list --action {}`",
-            print::shell_word(&job.action)
-        ));
-    }
     if job.status == "error" && job.role == "run" && job.step.is_empty() {
         print::note(&format!("repeat the steps that did not succeed with: stint job resume {id}"));
     }

@@ -139,6 +139,22 @@ pub(super) fn attempts(attempts: &[v0::Attempt], has_names: bool) -> String {
     table_of(&["attempt", "worker", "lease", "started", "ended", "end", "reason"], rows)
 }
 
+/// Formats the tries of a piece of work, each with its last attempt.
+pub(super) fn tries(tries: &[v0::JobTry]) -> String {
+    let rows = tries.iter().map(|one| {
+        let last = one.attempts.last();
+        [
+            plain(&one.id),
+            plain(&one.status),
+            at(one.scheduled_at.as_ref()),
+            at(last.and_then(|it| it.started_at.as_ref())),
+            at(last.and_then(|it| it.ended_at.as_ref())),
+            or_dash(last.map_or("", |it| &it.reason)),
+        ]
+    });
+    table_of(&["try", "status", "scheduled", "started", "ended", "reason"], rows)
+}
+
 /// Formats workers. Only people get the first column, with the names, because scripts expect the ID there.
 pub(super) fn workers(workers: &[v0::Worker], has_names: bool) -> String {
     let names = WorkerNames::of_workers(workers);

@@ -50,3 +50,8 @@ impl Printer {
         Ok(write(io::stdout().lock(), &bytes)?)
     }
 }
+
+/// Prints the tries of a piece of work below another table, if it has several.
+pub(crate) fn tries(tries: &[v0::JobTry]) -> Result<(), Error> {
+    if tries.is_empty() { Ok(()) } else { line(&format!("\n{}", table::tries(tries))) }
+}

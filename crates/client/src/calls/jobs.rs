@@ -64,6 +64,20 @@ impl Client {
         self.call(rpc!(JobsClient.get_job(request))).await
     }
 
+    /// Like [`Self::get_job`], but returns the latest try of the job's work.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// println!("{}", client.latest_try("1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b").await?.status);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn latest_try(&self, id: &str) -> Result<v0::Job, Error> {
+        let request =
+            v0::GetJobRequest { id: id.to_owned(), follow_retries: true, ..Default::default() };
+        self.call(rpc!(JobsClient.get_job(request))).await
+    }
+
     /// Lists the matching jobs, most recently scheduled first unless `order` says otherwise.
     ///
     /// ```no_run
@@ -152,7 +166,7 @@ impl Client {
         self.call(rpc!(JobsClient.list_jobs(which))).await
     }
 
-    /// Returns a job's attempts, oldest first, and their total number.
+    /// Returns a job's attempts, oldest first, their total number, and all tries of its work.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -171,7 +185,7 @@ impl Client {
         self.call(rpc!(JobsClient.list_job_attempts(request))).await
     }
 
-    /// Runs the undone work of a finished job or of its latest retry, and returns the new job.
+    /// Runs the undone work of a job now, and returns its new try, or the try that was waiting.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -184,7 +198,7 @@ impl Client {
     /// `idempotency_key` may be empty, and works as in [`Client::submit_job`].
     ///
     /// # Errors
-    /// [`Code::Conflict`] if the work has succeeded or is unfinished, and [`Code::NoSuchJob`] if the job does not exist.
+    /// [`Code::Conflict`] if the work has succeeded, is running or is already due, and [`Code::NoSuchJob`] if the job does not exist.
     pub async fn retry_job(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
         self.retry(v0::RetryJobRequest { id, idempotency_key, ..Default::default() }).await
@@ -222,7 +236,7 @@ impl Client {
         self.change(policy, rpc!(JobsClient.bulk_jobs(bulk))).await
     }
 
-    /// Cancels a job. A waiting job is canceled immediately, and a running job is stopped by its worker.
+    /// Cancels a job or its latest retry. A waiting job is canceled immediately, and a running one is stopped by its worker.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -232,7 +246,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::Conflict`] if the job has finished, and [`Code::NoSuchJob`] if it does not exist.
+    /// [`Code::Conflict`] if the work has finished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn cancel_job(&self, id: &str) -> Result<(), Error> {
         self.cancel(id, false).await
     }
@@ -242,13 +256,15 @@ impl Client {
         let canceled = self.change(Retry::Safe, rpc!(JobsClient.cancel_job(request))).await;
         let Err(error) = canceled else { return Ok(()) };
         // An earlier attempt whose response was lost may have canceled it.
-        if is_repetition_of(&error, &Code::Conflict) && self.get_job(id).await?.status == "cancel" {
+        if is_repetition_of(&error, &Code::Conflict)
+            && self.latest_try(id).await?.status == "cancel"
+        {
             return Ok(());
         }
         Err(error)
     }
 
-    /// Deletes a job and its output, canceling it first if it is unfinished.
+    /// Deletes a job with all tries of its work and their output, canceling it first if it is unfinished.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {

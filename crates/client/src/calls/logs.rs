@@ -17,7 +17,7 @@ use crate::transport::retry::AttemptError;
 /// Selects lines of a job's output. The default is all lines written so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogRange {
-    /// Whether to keep streaming until the job finishes.
+    /// Whether to keep streaming until the job and its retries have finished. Their line numbers continue the job's.
     pub follow: bool,
     /// The first line, counting from 0.
     pub offset: u64,
@@ -123,6 +123,7 @@ impl Logs {
             offset,
             limit,
             timestamps: self.timestamps,
+            follow_retries: stream,
         };
         match self.replicas.open(rpc!(JobsClient.get_job_logs(request))).await {
             Ok(stream) => self.state = State::Open(stream),

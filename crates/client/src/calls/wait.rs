@@ -61,11 +61,11 @@ impl Client {
         let available = self.failover().attempt_timeout(limits::ATTEMPT_TIMEOUT);
         let wait = limits::SUBMIT_WAIT.min(available.min(timeout.unwrap_or(available)) / 4);
         submission.wait = format!("{}ms", wait.as_millis());
+        submission.follow_retries = true;
         self.submit_job(submission).await
     }
 
-    /// Waits for a job to finish and returns it; its `status` gives the outcome. If it failed with retries
-    /// left, the retry is a separate job, which is not waited for.
+    /// Waits for a job and its retries to finish, and returns the last try; its `status` gives the outcome.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -206,6 +206,7 @@ impl Client {
                 id: id.to_owned(),
                 wait: format!("{}ms", wait.as_millis()),
                 short_ids: false,
+                follow_retries: true,
             };
             async move { service!(JobsClient, channel).get_job(request).await }
         };
@@ -230,7 +231,8 @@ async fn within<T>(deadline: Option<Instant>, result: impl Future<Output = T>) -
 
 /// Returns whether the job has made progress. New output does not count.
 fn has_changed(before: &v0::Job, job: &v0::Job) -> bool {
-    before.status != job.status
+    before.id != job.id
+        || before.status != job.status
         || before.attempt != job.attempt
         || before.worker_id != job.worker_id
         || before.wait_reason != job.wait_reason

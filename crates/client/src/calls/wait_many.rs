@@ -17,12 +17,12 @@ use crate::transport::reason::Reason;
 use crate::transport::retry::AttemptError;
 
 impl Client {
-    /// Waits for jobs, given by their full ids, and yields each once as soon as it has finished. On a cluster that
-    /// is too old for that, it polls.
+    /// Waits for jobs, given by their full ids, and yields the last try of each as soon as its work has finished. If
+    /// the replica is too busy for that, it polls.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client, ids: Vec<String>) -> Result<(), stint_client::Error> {
-    /// let mut finished = client.wait_jobs(ids).following_retries();
+    /// let mut finished = client.wait_jobs(ids);
     /// while let Some(waited) = finished.next().await? {
     ///     println!("{}: {:?}", waited.id, waited.job.map(|job| job.status));
     /// }
@@ -32,7 +32,6 @@ impl Client {
     pub fn wait_jobs(&self, ids: impl IntoIterator<Item = impl Into<String>>) -> FinishedJobs {
         FinishedJobs {
             replicas: Reconnect::new(self),
-            follows_retries: false,
             missing: ids.into_iter().map(Into::into).collect(),
             ready: VecDeque::new(),
             stream: None,
@@ -46,7 +45,6 @@ impl Client {
 #[derive(Debug)]
 pub struct FinishedJobs {
     replicas: Reconnect,
-    follows_retries: bool,
     /// The ids that no replica has reported yet.
     missing: BTreeSet<String>,
     ready: VecDeque<v0::WaitedJob>,
@@ -63,10 +61,11 @@ struct OpenStream {
 }
 
 impl FinishedJobs {
-    /// Yields the last retry of each job instead of the job itself.
+    /// Returns `self`, because retries are always followed.
+    #[doc(hidden)]
     #[must_use]
     pub fn following_retries(self) -> Self {
-        Self { follows_retries: true, ..self }
+        self
     }
 
     /// Returns the next finished job, or `None` after the last. Its `job` is `None` if there is no such job. This is
@@ -111,7 +110,7 @@ impl FinishedJobs {
     async fn open(&mut self) -> Result<(), AttemptError> {
         let ids: Vec<_> = self.missing.iter().take(limits::WAIT_IDS_MAX).cloned().collect();
         let left = ids.len();
-        let request = v0::WaitJobsRequest { ids, follow_retries: self.follows_retries };
+        let request = v0::WaitJobsRequest { ids, follow_retries: true };
         let messages = self.replicas.open(rpc!(WaitsClient.wait_jobs(request))).await?;
         self.stream = Some(OpenStream { messages, left });
         Ok(())
@@ -136,7 +135,7 @@ impl FinishedJobs {
     /// Reads each missing job once, and pauses if none has finished.
     async fn poll(&mut self) -> Result<(), Error> {
         for id in self.missing.clone() {
-            let job = match self.latest(&id).await {
+            let job = match self.replicas.client.latest_try(&id).await {
                 Ok(job) if !is_over(&job) => continue,
                 Ok(job) => Some(job),
                 Err(Error::Refused { code: Code::NoSuchJob, .. }) => None,
@@ -149,17 +148,5 @@ impl FinishedJobs {
             self.pause = (self.pause + self.pause / 2).min(limits::POLL_INTERVAL_MAX);
         }
         Ok(())
-    }
-
-    /// Reads a job, or its latest retry if retries are followed.
-    async fn latest(&self, id: &str) -> Result<v0::Job, Error> {
-        let mut job = self.replicas.client.get_job(id).await?;
-        for _ in 0..limits::WAIT_RETRIES_MAX {
-            if !self.follows_retries || job.retried_by_id.is_empty() {
-                break;
-            }
-            job = self.replicas.client.get_job(&job.retried_by_id).await?;
-        }
-        Ok(job)
     }
 }

@@ -9,7 +9,7 @@ use crate::convert::{from_wire, required};
 
 record! {
     LastError => LastError { cause, text, exit_code }
-    FailedJob => FailedJob { at: at_ms, job, first, parent }
+    FailedJob => FailedJob { at: at_ms, job, first, parent, after }
     FailureGroup => FailureGroup {
         key as FailureKey { action, is_scheduled, schedule, worker, is_backfill, cause },
         error,

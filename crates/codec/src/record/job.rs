@@ -52,6 +52,7 @@ record! {
             retried_by,
             last_error,
             is_dismissed,
+            is_moved,
             retry_chain: former,
             reclaims,
             attempt_count,

@@ -38,7 +38,8 @@ pub(crate) fn parts() -> Parts {
         is_backfill: true,
         cause,
     };
-    let jobs = [FailedJob { at: at(1), job: JOB, first: JOB, parent: Some(JOB) }].into();
+    let jobs =
+        [FailedJob { at: at(1), job: JOB, first: JOB, parent: Some(JOB), after: None }].into();
     Parts {
         level: Level::new(8),
         jobs: vec![Arc::new(job)],

@@ -4,7 +4,8 @@
 //! stays until its outermost run is gone, and the next batch removes it. In the same way a run stays for as long as the
 //! run that resumes it, which has adopted its steps.
 //!
-//! Unresolved work stays, with its children, which its retry need not repeat if they have succeeded.
+//! Unresolved work stays, with its children, which its retry need not repeat if they have succeeded. The earlier tries
+//! of unfinished work stay too, because callers know the work by their ids.
 //!
 //! The limit on the count passes over the jobs of a team that is within its reserve. Those collect at the start of
 //! history, so a batch remembers where they end.
@@ -20,7 +21,7 @@ use stint_storage::{Oldest, StateStore};
 
 use crate::apply::applied::Applied;
 use crate::error::Error;
-use crate::limits::COMPACTION_WAIT_MAX;
+use crate::limits::{COMPACTION_WAIT_MAX, TRIES_MAX};
 use crate::replica::Replica;
 use crate::replica::quotas::history_beyond_reserve;
 use crate::replica::runs::find_job;
@@ -85,7 +86,7 @@ fn select_jobs(
     limit: usize,
     prefix: &mut Option<ReservedPrefix>,
 ) -> Result<Vec<[u8; 16]>, Error> {
-    let mut runs = WorkflowRuns { applied, statuses: BTreeMap::new() };
+    let mut runs = WorkflowRuns { applied, statuses: BTreeMap::new(), unfinished: BTreeMap::new() };
     let declared_number = applied.read().state.declared_number();
     let is_too_old = |at| by.is_too_old(Timestamp::from_ms(at), now);
     let oldest = applied.store().state.oldest(1)?;
@@ -146,6 +147,8 @@ struct WorkflowRuns<'a> {
     applied: &'a Applied,
     /// The status of each outermost run that was looked up, or `None` if the run is gone.
     statuses: BTreeMap<JobId, Option<Status>>,
+    /// Whether the work of each retry that was looked up is unfinished.
+    unfinished: BTreeMap<JobId, bool>,
 }
 
 impl WorkflowRuns<'_> {
@@ -158,6 +161,12 @@ impl WorkflowRuns<'_> {
         {
             return Ok(false);
         }
+        if is_outdated
+            && job.status != Status::Done
+            && self.is_unfinished(job.extra().retried_by)?
+        {
+            return Ok(false);
+        }
         let Some(next) =
             job.extra().retried_by.filter(|_| is_outdated && job.workflow_run().is_some())
         else {
@@ -165,6 +174,23 @@ impl WorkflowRuns<'_> {
         };
         let next = find_job(self.applied, next)?.filter(|next| next.status != Status::Deleted);
         Ok(!next.is_some_and(|next| next.workflow_run().is_some_and(|run| run.is_resumed)))
+    }
+
+    /// Checks whether a retry, or a later try of its work, is unfinished.
+    fn is_unfinished(&mut self, mut retry: Option<JobId>) -> Result<bool, Error> {
+        let (mut tries, mut is_unfinished) = (Vec::new(), false);
+        while let Some(id) = retry.filter(|_| tries.len() < TRIES_MAX) {
+            if let Some(known) = self.unfinished.get(&id) {
+                is_unfinished = *known;
+                break;
+            }
+            let Some(job) = find_job(self.applied, id)? else { break };
+            tries.push(id);
+            is_unfinished = !job.is_finished();
+            retry = job.extra().retried_by.filter(|_| job.status != Status::Done);
+        }
+        self.unfinished.extend(tries.into_iter().map(|id| (id, is_unfinished)));
+        Ok(is_unfinished)
     }
 
     fn is_unresolved(&self, job: JobId) -> bool {

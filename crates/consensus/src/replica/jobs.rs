@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use stint_codec::decode_timed_lines;
-use stint_core::{Job, JobId, Line, ListKey, Scan, Status, StoredJob, Timestamp};
+use stint_core::{After, Job, JobId, Line, ListKey, Scan, Status, StoredJob, Timestamp};
 use tokio::time::Instant;
 
 use crate::apply::missing_output::is_from_earlier_job;
@@ -13,7 +13,6 @@ use crate::error::Error;
 use crate::limits::{GAPS_PER_READ_MAX, LINES_BYTES_MAX, LIST_LIVE_MAX};
 use crate::replica::Replica;
 use crate::requests::page::{JobPage, List, PageStart};
-use crate::requests::read::decoded;
 
 impl Replica {
     /// Reads an unfinished or finished job linearizably. A deleted job has the status `Deleted`.
@@ -24,14 +23,17 @@ impl Replica {
 
     /// Like [`Self::job`], but reads what this replica has applied so far.
     pub async fn applied_job(&self, id: JobId) -> Result<Option<Arc<Job>>, Error> {
-        let requests = self.requests();
-        if let Some(job) = requests.node.applied.read().job(id) {
-            return Ok(Some(job));
-        }
-        let state = requests.node.applied.store().state.clone();
-        let found = requests.node.blocking(move || state.get(&id.to_bytes())).await?;
-        let job = found.map(|body| decoded(&body)).transpose()?;
-        Ok(job.map(|job| self.with_state(|state| state.job_from_history(job))))
+        self.requests().applied_job(id).await
+    }
+
+    /// Returns the retry that continues the work of a job, from what this replica has applied so far.
+    pub async fn next_try(&self, job: &Job) -> Result<Option<Arc<Job>>, Error> {
+        self.requests().next_try(job).await
+    }
+
+    /// Returns the latest tries and outcomes of the predecessors of a job that was never released.
+    pub async fn predecessors(&self, job: &Job) -> Result<Option<After>, Error> {
+        self.requests().predecessors(job).await
     }
 
     /// Returns whether the job is certainly absent from what this replica has applied so far.

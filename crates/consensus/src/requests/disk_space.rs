@@ -63,6 +63,7 @@ impl SpaceClass {
             Command::Bulk(bulk) => unless(WorkSource::Clients, !matches!(**bulk, Bulk::Retry(_))),
             Command::SubmitAll(_)
             | Command::Correct { .. }
+            | Command::Update { .. }
             | Command::PutCron(_)
             | Command::PutActionConfig(_)
             | Command::Declare(_) => Self::Memory(WorkSource::Clients),

@@ -57,6 +57,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Submit(_)
         | Command::SubmitAll(_)
         | Command::Correct { .. }
+        | Command::Update { .. }
         | Command::Cancel { .. }
         | Command::ForceCancel { .. }
         | Command::Delete { .. }

@@ -19,13 +19,13 @@ pub enum Command {
     Submit(Box<Submit>),
     /// List jobs, most recently scheduled first.
     List(List),
-    /// Show a job, its attempts, and why it is waiting.
+    /// Show a job, its attempts, why it is waiting, and all tries of its work.
     ///
     /// A workflow run is shown with the tree of its steps.
     Get(One),
     /// List the steps of a workflow run.
     Steps(One),
-    /// Print a job's result, which its process wrote to the file `STINT_RESULT`.
+    /// Print the result of a job or of its latest retry, which its process wrote to the file `STINT_RESULT`.
     ///
     /// The exit code reflects the job's outcome. The result of a failed job goes to standard error.
     Result {
@@ -40,14 +40,15 @@ pub enum Command {
     /// With `--output json` each line is one JSON object with `data`, `lineNum` and `source`. For a workflow run, this
     /// prints the output of all its steps, each line with its step's name.
     Logs(Logs),
-    /// List a job's attempts, oldest first.
+    /// List a job's attempts and all tries of its work, oldest first.
     Attempts(One),
     /// List the notifications sent about a job.
     Notifications(One),
-    /// Run the undone work of finished jobs, as new jobs.
+    /// Run undone work now: finished jobs as new jobs, and waiting jobs without their delay or backoff.
     ///
-    /// Give job IDs, in which case the new IDs are printed, or a filter such as --unresolved. Work that has succeeded is
-    /// not repeated, including the steps of a workflow and the children of a parent. Exits with 1 if any stays undone.
+    /// Give job IDs, in which case the IDs of the new or waiting jobs are printed, or a filter for finished jobs such as
+    /// --unresolved. Work that has succeeded is not repeated, including the steps of a workflow and the children of a
+    /// parent. Exits with 1 if any stays undone.
     Retry(Retry),
     /// Count the failed work that is unresolved, grouped by cause.
     Failures(Failures),
@@ -57,11 +58,11 @@ pub enum Command {
     Dismiss(Many),
     /// Cancel jobs. Waiting jobs are canceled immediately, and running jobs are stopped by their worker.
     ///
-    /// Give job IDs or a filter.
+    /// Give job IDs, which also reach their retries, or a filter.
     Cancel(Cancel),
     /// Delete jobs and their output, canceling any that are unfinished.
     ///
-    /// Give job IDs or a filter.
+    /// Give job IDs, which delete all tries of their work, or a filter.
     Delete(Many),
     /// Start a new workflow run that keeps the successful steps of a finished one, and print its ID.
     ///
@@ -71,7 +72,7 @@ pub enum Command {
     Approve(Decide),
     /// Reject a workflow step that is waiting for approval, which fails the step.
     Reject(Decide),
-    /// Wait for a job to finish, up to --timeout. The exit code reflects its outcome.
+    /// Wait for a job and its retries to finish, up to --timeout. The exit code reflects the outcome.
     Wait(Wait),
 }
 
@@ -366,6 +367,9 @@ pub struct Retry {
     /// Remove a parameter, in the same way.
     #[arg(long, value_name = "NAME", requires = "ids", conflicts_with = "dry_run")]
     pub without: Vec<String>,
+    /// Run the work at this time instead of now, in the forms of `stint job submit --at`.
+    #[arg(long, value_name = "TIME", value_parser = parse_future_time, requires = "ids", conflicts_with = "dry_run")]
+    pub at: Option<Timestamp>,
 }
 
 /// Returns the options of [`Filter`]. clap leaves the group of a struct empty if the struct flattens another.
@@ -389,7 +393,7 @@ pub struct Logs {
     /// With --grep: the most jobs to search, newest first. 0 means all.
     #[arg(long, value_name = "COUNT", default_value_t = 1_000)]
     pub jobs: u64,
-    /// Keep streaming output until the job finishes.
+    /// Keep streaming output until the job and its retries have finished.
     #[arg(short, long, requires = "id", conflicts_with_all = filter_ids())]
     pub follow: bool,
     /// Start at this line, counting from 0.

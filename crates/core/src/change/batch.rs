@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::change::expansion::Expansion;
-use crate::change::{new_job, submit, workflow};
+use crate::change::{correct, new_job, submit, workflow};
 use crate::record::bounds::at_most;
 use crate::record::{
     Accepted, ActionName, Answer, Events, Job, JobId, NewJob, OldRule, Quota, Refusal, Reply,
-    TeamName, limits,
+    TeamName, Timestamp, limits,
 };
 use crate::state::{Shape, State};
 
@@ -34,6 +34,9 @@ pub(crate) fn admit_all(
         let retried = Some(job.retry_from).filter(|previous| *previous != job.id);
         submit::insert_job(state, events, job, retried, &[]);
     }
+    for (twin, at) in batch.twins {
+        correct::bring_forward(state, events, twin, at);
+    }
     Ok(answers)
 }
 
@@ -45,6 +48,8 @@ struct Batch {
     places: BTreeMap<JobId, usize>,
     /// The batch's jobs by action and unique key.
     unique: BTreeMap<(ActionName, String), JobId>,
+    /// The jobs whose unique keys the batch repeats, each with the time of that submission.
+    twins: Vec<(JobId, Timestamp)>,
     /// The shapes that no live job has yet, by action.
     shapes: BTreeMap<ActionName, BTreeSet<Shape>>,
     /// The number of descendants of each root job, including those in the batch.
@@ -73,7 +78,11 @@ impl Batch {
         let twin = key.as_ref().and_then(|key| {
             state.index.unique(&key.0, &key.1).or_else(|| self.unique.get(key).copied())
         });
-        if let Some(id) = self.is_known(state, &new)?.then_some(new.id).or(twin) {
+        if self.is_known(state, &new)? {
+            return Ok(Accepted { id: new.id, is_new: false });
+        }
+        if let Some(id) = twin {
+            self.twins.extend(new.due_at(state.now).map(|at| (id, at)));
             return Ok(Accepted { id, is_new: false });
         }
         let job = submit::build_job(state, new)?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::change::{consequence, disconnect, ending, hold, tick_expiry, workflow};
+use crate::change::{consequence, defaults, disconnect, ending, hold, tick_expiry, workflow};
 use crate::record::{
     Alarm, Answer, Attempt, ClaimScope, Epoch, Event, Events, Job, JobId, LeaseId, OldRule,
     Refusal, Reply, SeriesPlace, Status, WorkerId, limits,
@@ -136,6 +136,9 @@ fn prefetch(
 /// Checks whether a selected job can start, and cancels it if it has expired. The expiry of an earlier job of the same
 /// claim may have canceled it.
 fn may_start(state: &mut State, events: &mut Events, id: JobId, worker: WorkerId) -> bool {
+    if defaults::refresh(state, events, id) {
+        return false;
+    }
     let Some(job) = state.jobs.get(&id) else { return false };
     if job.has_expired(state.now)
         && (job.is_claimable() || state.level.replays(OldRule::ClaimExpiresAnyJob))

@@ -1,11 +1,12 @@
-//! Replaces the parameters of a queued job. It keeps its id, so its callers and dependants keep waiting for it.
+//! Changes the parameters or the time of a waiting job. It keeps its id, so its callers and dependants keep waiting for it.
 
 use std::sync::Arc;
 
-use crate::change::offer;
+use crate::change::{new_job, offer};
 use crate::record::bounds::{parameters_within_limits, truncated};
 use crate::record::{
-    Answer, Event, Events, JobId, JobSpec, Parameters, Quota, Refusal, Reply, limits,
+    Answer, Event, Events, Feature, Job, JobId, JobSpec, Names, Parameters, Quota, Refusal, Reply,
+    Timestamp, limits,
 };
 use crate::state::State;
 
@@ -17,9 +18,92 @@ pub(crate) fn correct(
 ) -> Answer {
     let job = state.jobs.get(&id).ok_or(Refusal::NoSuchJob(id))?;
     if !job.can_be_corrected() {
-        let problem = format!("job {id} is not waiting for a worker, so it keeps its parameters");
-        return Err(Refusal::BadRun { action: truncated(&job.spec.action), problem });
+        return Err(keeps_parameters(job));
     }
+    let new = corrected(state, job, parameters)?;
+    let job = requeue(state, events, id, |job| {
+        (job.spec, job.from_config) = new;
+        job.extra_mut().snoozed_until = None;
+    });
+    job.map(Reply::Submitted).ok_or(Refusal::NoSuchJob(id))
+}
+
+/// Handles [`crate::Command::Update`]. A job that has started counts as missing, like one that has finished.
+pub(crate) fn update(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    parameters: Option<Parameters>,
+    at: Option<Timestamp>,
+) -> Answer {
+    let job = state.jobs.get(&id).filter(|job| job.can_move()).ok_or(Refusal::NoSuchJob(id))?;
+    if parameters.is_some() && !job.has_own_parameters() {
+        return Err(keeps_parameters(job));
+    }
+    let (now, at) = (state.now, at.map(|at| at.max(state.now)));
+    if let Some((expires_at, due_at)) = job.policy.expires_at.zip(at)
+        && expires_at <= due_at
+    {
+        return Err(Refusal::ExpiresTooEarly { job: id, expires_at, due_at });
+    }
+    let mut new = Job::clone(job);
+    if let Some(parameters) = parameters {
+        (new.spec, new.from_config) = corrected(state, job, parameters)?;
+    }
+    // A job that is due keeps its place in the queue.
+    if let Some(at) = at.filter(|at| *at != job.claimable_at().max(now)) {
+        set_time(state, &mut new, at);
+    }
+    let job = requeue(state, events, id, |job| *job = new);
+    job.map(Reply::Submitted).ok_or(Refusal::NoSuchJob(id))
+}
+
+/// Moves a job whose unique key was submitted again for `at`, if that is earlier. Returns the job if it has moved.
+pub(crate) fn bring_forward(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    at: Timestamp,
+) -> Option<Arc<Job>> {
+    let is_later = state.jobs.get(&id)?.claimable_at() > at.max(state.now);
+    if is_later && state.level.supports(Feature::LastingWork) {
+        update(state, events, id, None, Some(at)).ok()?;
+        return state.jobs.get(&id).cloned();
+    }
+    None
+}
+
+/// Makes a job due at `at`. It keeps the time that it runs for, which its parameters and steps may have already.
+fn set_time(state: &State, job: &mut Job, at: Timestamp) {
+    job.extra_mut().scheduled = Some(job.scheduled_time());
+    (job.last_updated, job.extra_mut().is_moved) = (state.now, true);
+    let is_tick = job.extra().cron.is_some() && job.retry_from == job.id;
+    if is_tick || job.extra().attempt_count > 0 {
+        job.extra_mut().snoozed_until = Some(at);
+    } else {
+        job.scheduled_at = at;
+        new_job::set_alarms(state, job);
+    }
+}
+
+fn requeue(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    change: impl FnOnce(&mut Job),
+) -> Option<Arc<Job>> {
+    let (job, is_due) = state.requeue(id, change)?;
+    events.push(Event::Requeued(Arc::clone(&job)));
+    events.extend(is_due.then(|| Event::Due(Arc::clone(&job))));
+    Some(job)
+}
+
+/// Validates new parameters. Returns the job's spec with them, and its [`Job::from_config`].
+fn corrected(
+    state: &State,
+    job: &Job,
+    parameters: Parameters,
+) -> Result<(JobSpec, Names), Refusal> {
     parameters_within_limits(Some(&parameters))?;
     let before = job.spec.parameters.clone().unwrap_or_default();
     let growth = parameters.memory_bytes().saturating_sub(before.memory_bytes());
@@ -32,17 +116,10 @@ pub(crate) fn correct(
     let spec = JobSpec { parameters: Some(parameters), ..job.spec.clone() };
     offer::check_declared_parameters(state, &spec)?;
     offer::check_process_parameters(state, &spec.action, spec.parameters.as_ref())?;
-    // The queue knows a job by its parameters and its time.
-    let old = Arc::clone(job);
-    state.dequeue(&old);
-    let job = state.resize(id, |job| {
-        (job.spec, job.from_config) = (spec, from_config);
-        job.extra_mut().snoozed_until = None;
-    });
-    let job = job.ok_or(Refusal::NoSuchJob(id))?;
-    events.push(Event::Requeued(Arc::clone(&job)));
-    if state.enqueue(&job) {
-        events.push(Event::Due(Arc::clone(&job)));
-    }
-    Ok(Reply::Submitted(job))
+    Ok((spec, from_config))
+}
+
+fn keeps_parameters(job: &Job) -> Refusal {
+    let problem = format!("job {} is not waiting for a worker, so it keeps its parameters", job.id);
+    Refusal::BadRun { action: truncated(&job.spec.action), problem }
 }

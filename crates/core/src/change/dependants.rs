@@ -6,8 +6,8 @@
 use crate::change::health;
 use crate::record::bounds::count;
 use crate::record::{
-    Conclusion, ConsequenceKind, EndKind, Item, Job, JobResult, Level, OldRule, Phrase, Quota,
-    Status, StepFailure, StepLink, limits,
+    Conclusion, ConsequenceKind, EndKind, Feature, Item, Job, JobId, JobResult, Level, OldRule,
+    Phrase, Predecessor, Quota, Status, StepFailure, StepLink, limits,
 };
 use crate::state::State;
 
@@ -54,7 +54,7 @@ fn pass_error_up(state: &mut State, job: &Job) {
 /// Passes the end of a job on to the jobs that wait for it. If it is retried, they wait for the retry.
 fn predecessor_ended(state: &mut State, ended: &Job) {
     for id in state.flows.take_dependants(ended.id) {
-        state.resize(id, |job| {
+        let job = state.resize(id, |job| {
             let all = job.flow_mut().after.iter_mut().flat_map(|after| &mut after.jobs);
             for predecessor in all.filter(|one| one.job == ended.id) {
                 match ended.extra().retried_by {
@@ -63,8 +63,31 @@ fn predecessor_ended(state: &mut State, ended: &Job) {
                 }
             }
         });
+        if let Some(job) = job {
+            state.flows.note_failures(&job);
+        }
         state.flows.dependencies.extend(ended.extra().retried_by.map(|retry| (retry, id)));
         state.consequences.defer(ConsequenceKind::Review.of(id));
+    }
+}
+
+/// Lets the jobs that are still blocked wait for the manual retry of a predecessor that has failed.
+pub(crate) fn predecessor_retried(state: &mut State, failed: JobId, retry: JobId) {
+    if !state.level.supports(Feature::LastingWork) {
+        return;
+    }
+    for id in state.flows.stopped_by(failed) {
+        if !state.jobs.get(&id).is_some_and(|job| job.is_blocked()) {
+            continue;
+        }
+        state.resize(id, |job| {
+            let all = job.flow_mut().after.iter_mut().flat_map(|after| &mut after.jobs);
+            for predecessor in all.filter(|one| one.job == failed) {
+                *predecessor = Predecessor { job: retry, conclusion: None };
+            }
+        });
+        state.flows.failures.remove(&(failed, id));
+        state.flows.dependencies.insert((retry, id));
     }
 }
 

@@ -4,6 +4,8 @@
 //! for its children, because repeating both would do their work twice. The exception is a parent whose own process has
 //! succeeded: only its failed children are left to do.
 //!
+//! A job that unresolved work has canceled is unresolved too. The leader retries it once its predecessor has a retry.
+//!
 //! Two simultaneous retries exclude each other by a marker among the recent ids. A later one finds the first in history,
 //! and a submission that is older than the recent ids is refused.
 
@@ -12,7 +14,7 @@ use std::sync::Arc;
 use crate::change::health;
 use crate::record::{
     AttemptEnd, CauseId, CronKind, EndKind, Event, Events, Exit, FailedJob, FailureGroup,
-    FailureKey, Job, JobId, JobResult, LastError, Level, NewJob, OldRule, Refusal, Span, Status,
+    FailureKey, Feature, Job, JobId, JobResult, LastError, NewJob, OldRule, Refusal, Span, Status,
     Subject, Timestamp, limits,
 };
 use crate::state::State;
@@ -39,7 +41,7 @@ pub(crate) fn conclude_error(state: &mut State, id: JobId, status: Status) {
     if state.level.replays(OldRule::NoUnresolvedWork) {
         return;
     }
-    let mut error = final_error(state.level, job, status);
+    let mut error = final_error(state, job, status);
     if let Some(error) = &mut error
         && !state.failures.has_space_for(&key_of(state, job, error.cause))
     {
@@ -50,7 +52,8 @@ pub(crate) fn conclude_error(state: &mut State, id: JobId, status: Status) {
     }
 }
 
-fn final_error(level: Level, job: &Job, status: Status) -> Option<Arc<LastError>> {
+fn final_error(state: &State, job: &Job, status: Status) -> Option<Arc<LastError>> {
+    let level = state.level;
     let known = job.extra().last_error.clone();
     let reason = job.end_reason().map(|reason| reason.kind);
     let end = job.extra().attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
@@ -58,11 +61,12 @@ fn final_error(level: Level, job: &Job, status: Status) -> Option<Arc<LastError>
     {
         return None;
     }
-    if status == Status::Cancel && !job.extra().is_expired {
+    let is_withdrawn = status == Status::Cancel && failed_predecessor(state, job).is_none();
+    if is_withdrawn && !job.extra().is_expired {
         // Canceling a retry leaves the work as failed as it was.
         return if job.retry_from == job.id { None } else { known };
     }
-    if status == Status::Cancel && end.is_none() && job.retry_from == job.id {
+    if is_withdrawn && end.is_none() && job.retry_from == job.id {
         return None;
     }
     let is_explained = match reason {
@@ -82,6 +86,18 @@ fn final_error(level: Level, job: &Job, status: Status) -> Option<Arc<LastError>
     let text = phrase.truncated(limits::ERROR_LINE_BYTES_MAX).store(level);
     let cause = CauseId::of(kind, text.as_stored());
     Some(Arc::new(LastError { cause, text, exit_code: job.exit_code() }))
+}
+
+/// Returns the predecessor whose failure has canceled a job. One that a user has canceled was never unresolved. One that
+/// was retried while the job was being submitted still has its marker.
+fn failed_predecessor(state: &State, job: &Job) -> Option<JobId> {
+    if !state.level.supports(Feature::LastingWork)
+        || job.end_reason()?.kind != EndKind::UpstreamFailed
+    {
+        return None;
+    }
+    let mut failed = job.after()?.failures();
+    failed.find(|id| state.unresolved_cause(*id).is_some() || state.recent.contains(marker(*id)))
 }
 
 /// Updates the unresolved work for a job that has left the state.
@@ -121,7 +137,8 @@ fn add(state: &mut State, job: &Job, error: Arc<LastError>) {
     let now = state.now;
     let key = key_of(state, job, error.cause);
     let at = if key.is_scheduled { job.scheduled_time().at.min(now) } else { now };
-    let failed = FailedJob { at, job: job.id, first: job.first(), parent: job.extra().parent };
+    let (parent, after) = (job.extra().parent, failed_predecessor(state, job));
+    let failed = FailedJob { at, job: job.id, first: job.first(), parent, after };
     state.failures.add(FailureGroup { key, error, since: now, latest: now, jobs: [failed].into() });
     if let Some(surplus) = state.failures.surplus() {
         state.failures.discard(surplus, now);

@@ -1,6 +1,6 @@
 //! Raises the cluster's feature level.
 
-use crate::change::{hold, members};
+use crate::change::{defaults, hold, members};
 use crate::record::{Answer, Events, Feature, Level, OldRule, Reply};
 use crate::state::State;
 
@@ -15,6 +15,9 @@ pub(crate) fn raise(state: &mut State, events: &mut Events, to: Level) -> Answer
         let from = std::mem::replace(&mut state.level, to);
         if !from.supports(Feature::HeldJobs) {
             hold::hold_restored_work(state, events);
+        }
+        if to.supports(Feature::LastingWork) && !from.supports(Feature::LastingWork) {
+            defaults::start(state);
         }
         if !to.replays(OldRule::FullTeamsHoldLimits) {
             state.continue_flows(state.flows_without_storage());

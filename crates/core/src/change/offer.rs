@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::{refused_within_limits, truncate_profile, truncated};
 use crate::record::{
-    ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, JobOptions,
-    JobSpec, Mismatch, Offer, OldRule, Parameters, Refusal, Reply, SENDER_PREFIX,
+    ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, Feature,
+    JobOptions, JobSpec, Mismatch, Offer, OldRule, Parameters, Refusal, Reply, SENDER_PREFIX,
     check_environment, offers_within_limits,
 };
 use crate::state::State;
@@ -50,25 +50,42 @@ pub(crate) struct AppliedDefaults {
 pub(crate) fn complete(
     state: &State,
     spec: &mut JobSpec,
-    mut retries: Option<u32>,
+    retries: Option<u32>,
 ) -> (u32, AppliedDefaults) {
-    let mut given = AppliedDefaults::default();
-    add_missing(spec, configured_parameters(state, &spec.action), &mut given.parameters);
-    // A retained notifier creates jobs of a removed action, and they need its retries and deadline.
-    let removed = || {
-        let action = state.declared.for_jobs(&spec.action).map(|action| &action.offer);
-        action.filter(|_| state.retained.sends_with(&spec.action))
-    };
-    if let Some(offer) = state.offer(&spec.action).or_else(removed) {
-        add_missing(spec, default_parameters(offer), &mut given.parameters);
-        let JobOptions { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
-        let defaulted = &mut given.defaulted;
-        fill(&mut spec.deadline, deadline.as_ref(), DefaultedField::Deadline, defaulted);
-        fill(&mut spec.stop_timeout, stop_timeout.as_ref(), DefaultedField::StopTimeout, defaulted);
-        fill(&mut spec.capacity_map, capacity_map.as_ref(), DefaultedField::CapacityMap, defaulted);
-        fill(&mut retries, default.as_ref(), DefaultedField::Retries, defaulted);
+    let mut parameters = BTreeSet::new();
+    add_missing(spec, configured_parameters(state, &spec.action), &mut parameters);
+    if let Some(offer) = offer_for_jobs(state, &spec.action) {
+        add_missing(spec, default_parameters(offer), &mut parameters);
     }
-    (retries.unwrap_or(0), given)
+    let (retries, defaulted) = complete_options(state, spec, retries);
+    (retries, AppliedDefaults { parameters, defaulted })
+}
+
+/// Like [`complete`], without the parameters.
+pub(crate) fn complete_options(
+    state: &State,
+    spec: &mut JobSpec,
+    mut retries: Option<u32>,
+) -> (u32, DefaultedFields) {
+    let mut all = DefaultedFields::default();
+    // Zero is also a number that a submitter can choose, so the job could not tell later.
+    if retries.is_none() && state.level.supports(Feature::LastingWork) {
+        all.insert(DefaultedField::Retries);
+    }
+    if let Some(offer) = offer_for_jobs(state, &spec.action) {
+        let JobOptions { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
+        fill(&mut spec.deadline, deadline.as_ref(), DefaultedField::Deadline, &mut all);
+        fill(&mut spec.stop_timeout, stop_timeout.as_ref(), DefaultedField::StopTimeout, &mut all);
+        fill(&mut spec.capacity_map, capacity_map.as_ref(), DefaultedField::CapacityMap, &mut all);
+        fill(&mut retries, default.as_ref(), DefaultedField::Retries, &mut all);
+    }
+    (retries.unwrap_or(0), all)
+}
+
+/// A retained notifier creates jobs of a removed action, and they need its retries and deadline.
+fn offer_for_jobs<'a>(state: &'a State, action: &str) -> Option<&'a ActionOffer> {
+    let removed = || state.declared.for_jobs(action).filter(|_| state.retained.sends_with(action));
+    state.offer(action).or_else(|| Some(&removed()?.offer))
 }
 
 /// Returns the parameters that a job of this action gets if it sets none.

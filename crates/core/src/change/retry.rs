@@ -1,9 +1,9 @@
-//! Decides whether a failed job is retried, and creates the retry.
+//! Decides whether a failed job is retried, and builds automatic and manual retries.
 
-use crate::change::{new_job, offer};
+use crate::change::{defaults, new_job, offer};
 use crate::record::{
-    AttemptEnd, Events, Flow, Job, JobExtra, JobId, OldRule, SENDER_EXIT_REFUSED, SENDER_PREFIX,
-    Span, Status,
+    AttemptEnd, Events, Flow, Job, JobExtra, JobId, NewJob, OldRule, Policy, SENDER_EXIT_REFUSED,
+    SENDER_PREFIX, Span, Start, Status, Timestamp,
 };
 use crate::state::State;
 
@@ -23,8 +23,8 @@ pub(crate) fn id_for(state: &State, failing: &Job) -> Option<JobId> {
         .then(|| new_job::free_id(state, failing.id, state.now, "retry".to_owned()))
 }
 
-/// Creates the retry of a failed job, due after its backoff. It copies the failed job's spec, ignoring later
-/// changes to the action and its config. The failed job has finished, so its unique key is free.
+/// Creates the retry of a failed job, due after its backoff. It keeps the failed job's parameters, and the
+/// options that its submitter has set. The failed job has finished, so its unique key is free.
 pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: JobId) {
     let retry_chain =
         (!state.level.replays(OldRule::UnchainedRetries)).then(|| failed.chain_for_retry());
@@ -57,6 +57,7 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
         let (step, inputs) = (flow.step.clone(), flow.inputs.clone());
         *job.flow_mut() = Flow { step, inputs, uses_reserve: flow.uses_reserve, ..Flow::default() };
     }
+    defaults::inherit(state, &mut job, failed);
     new_job::set_alarms(state, &mut job);
     state.insert(events, job);
 }
@@ -65,4 +66,22 @@ pub(crate) fn create(state: &mut State, events: &mut Events, failed: &Job, id: J
 pub(crate) fn backoff_of(failed: &Job) -> Span {
     let backoff = failed.extra().attempts.last().map_or_default(|run| run.traits.backoff);
     backoff.wait(failed.retries_total.saturating_sub(failed.retries_left), failed.id)
+}
+
+impl State {
+    /// Builds the submission that reruns a job at `now`, with its full number of retries.
+    pub fn retry_of(&self, job: &Job, id: JobId, id_sequence: u64, now: Timestamp) -> NewJob {
+        let expires_at =
+            job.policy.expires_at.filter(|at| *at > now && job.tick_expires_at().is_none());
+        NewJob {
+            retries: self.retry_options(job).retries,
+            policy: Policy { expires_at, ..job.policy.clone() },
+            retry_from: Some(job.id),
+            // Rerunning a successful job starts a new chain of attempts.
+            retry_chain: (job.status != Status::Done).then(|| job.chain_for_retry()),
+            origin: Some(Box::new(job.origin())),
+            start: job.only_step().map(|step| Box::new(Start::Only(step.to_owned()))),
+            ..NewJob::new(id, id_sequence, self.retry_spec(job))
+        }
+    }
 }

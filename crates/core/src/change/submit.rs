@@ -6,11 +6,11 @@ use crate::change::expansion::Expansion;
 use crate::change::new_job::{self, find_duplicate, waiting_job};
 use crate::change::offer::{self, action_is_known, action_is_open};
 use crate::change::period::{self, Way};
-use crate::change::{failures, family, workflow};
+use crate::change::{correct, dependants, failures, family, workflow};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits};
 use crate::record::{
-    Adopted, Answer, ConsequenceKind, Event, Events, Job, JobExtra, JobId, NewJob, OldRule, Origin,
-    Quota, Refusal, Reply, ScheduledTime, Start, limits,
+    Adopted, Answer, ConsequenceKind, Event, Events, Feature, Job, JobExtra, JobId, NewJob,
+    OldRule, Origin, Quota, Refusal, Reply, ScheduledTime, Start, limits,
 };
 use crate::state::{Shape, State};
 
@@ -23,8 +23,10 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, mut new: NewJob) ->
         return Ok(reply);
     }
     failures::check_only_retry(state, &new)?;
-    if let Some(twin) = job_with_same_key(state, &new) {
-        return Ok(Reply::Submitted(Arc::clone(twin)));
+    if let Some(twin) = job_with_same_key(state, &new).cloned() {
+        let moved =
+            new.due_at(state.now).and_then(|at| correct::bring_forward(state, events, twin.id, at));
+        return Ok(Reply::Submitted(moved.unwrap_or(twin)));
     }
     admit(state, events, new).map(Reply::Submitted)
 }
@@ -77,6 +79,7 @@ pub(crate) fn insert_job(
     if let Some(job) = retried {
         events.push(Event::Retried { job, by: new.id });
         failures::retried(state, events, &mut new);
+        dependants::predecessor_retried(state, job, new.id);
         // The retried job was the child of an earlier try, so this parent has not counted it.
         if let Some(parent) = new.extra().parent
             && !state.level.replays(OldRule::UncountedChildRetries)
@@ -104,9 +107,13 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
         Some(run) => family::may_have_child(state, run)?,
         None => {}
     }
-    // A manual retry already has its defaults from the original job.
+    // A manual retry already has its parameters from the original job.
     let (retries, given) = match new.retry_from {
         None => offer::complete(state, &mut new.spec, new.retries),
+        Some(_) if state.level.supports(Feature::LastingWork) => {
+            let (retries, defaulted) = offer::complete_options(state, &mut new.spec, new.retries);
+            (retries, offer::AppliedDefaults { defaulted, ..Default::default() })
+        }
         Some(_) => (new.retries.unwrap_or(0), offer::AppliedDefaults::default()),
     };
     let has_delay = new.extra.as_ref().is_some_and(|extra| extra.delay.is_some());

@@ -26,6 +26,14 @@ pub enum Command {
     SubmitAll(Vec<NewJob>),
     /// Replaces the parameters of a queued job, and ends its snooze.
     Correct { job: JobId, parameters: Parameters },
+    /// Changes a job that is waiting. It keeps its parameters or its time if those are not given.
+    Update {
+        job: JobId,
+        parameters: Option<Parameters>,
+        at: Option<Timestamp>,
+        /// The time from this entry until the job is due. It replaces `at`.
+        delay: Option<Span>,
+    },
     /// Cancels a queued or running job.
     Cancel { job: JobId },
     /// Cancels a job and all its descendants, including the steps of a workflow that always run.

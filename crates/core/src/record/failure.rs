@@ -7,8 +7,8 @@ use derive_more::Display;
 use uuid::Uuid;
 
 use crate::record::{
-    ActionName, Detail, Exit, ExitCause, Job, JobId, Level, ScheduleName, Timestamp, WorkerId,
-    limits,
+    ActionName, Detail, Exit, ExitCause, Job, JobId, Level, ScheduleName, Status, Timestamp,
+    WorkerId, limits,
 };
 
 /// A hash of an error line without its numbers and ids, written as 12 hexadecimal digits.
@@ -49,6 +49,8 @@ pub struct FailedJob {
     pub first: JobId,
     /// Its closest unfinished ancestor.
     pub parent: Option<JobId>,
+    /// The predecessor whose failure canceled it, and with whose retry it returns.
+    pub after: Option<JobId>,
 }
 
 /// The unresolved jobs of one action or schedule that have the same cause.
@@ -128,7 +130,7 @@ impl LastError {
 impl FailedJob {
     /// Returns the lowest value with this time and job, for ranges.
     pub(crate) const fn lowest(at: Timestamp, job: JobId) -> Self {
-        Self { at, job, first: JobId::from_bytes([0; 16]), parent: None }
+        Self { at, job, first: JobId::from_bytes([0; 16]), parent: None, after: None }
     }
 }
 
@@ -159,6 +161,14 @@ impl Job {
             && self.counts_as_failure(Level::NEWEST)
             && self.extra().retried_by.is_none()
             && !self.extra().is_dismissed
+    }
+
+    /// Checks whether `next` is the next try of the same work. The repetition of a success is new work, which only its
+    /// chain shows once the success has been deleted.
+    pub fn is_continued_by(&self, next: &Self) -> bool {
+        self.extra().retried_by == Some(next.id)
+            && self.status != Status::Done
+            && (self.status != Status::Deleted || self.first() == next.first())
     }
 
     /// Returns the exit code of its last attempt, of its failed step, or of the job that it retries.

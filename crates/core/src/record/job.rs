@@ -7,9 +7,9 @@ use std::sync::Arc;
 use crate::record::bounds::count;
 use crate::record::{
     ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
-    DefaultedFields, Detail, Ending, Epoch, Flow, JobId, JobResult, LastError, LeaseId, Names,
-    NewJob, OnWorkerLoss, Parameters, Policy, ReportedProgress, ScheduledTime, SeriesPlace, Span,
-    Status, Timeout, Timestamp, TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
+    DefaultedFields, Detail, Ending, Epoch, Flow, JobId, JobOptions, JobResult, LastError, LeaseId,
+    Names, NewJob, OnWorkerLoss, Parameters, Policy, ReportedProgress, ScheduledTime, SeriesPlace,
+    Span, Status, Timeout, Timestamp, TokenHash, TraceContext, Usage, WorkerId, WorkflowRun,
 };
 
 /// The submitter's description of the work to run.
@@ -62,7 +62,7 @@ pub struct Job {
     pub retries_total: u32,
     /// The names of the parameters that came from the action's defaults or config.
     pub from_config: Names,
-    /// The other fields that came from the action's defaults.
+    /// The other fields that follow the action's defaults. So does every unset field of `spec`.
     pub defaulted: DefaultedFields,
     /// The user who submitted it, if a client did. Automatic retries and steps inherit it.
     pub submitter: Option<Arc<String>>,
@@ -88,6 +88,8 @@ pub struct JobExtra {
     pub last_error: Option<Arc<LastError>>,
     /// Whether a user has given up on its failed work.
     pub is_dismissed: bool,
+    /// Whether it was given another time while it waited.
+    pub is_moved: bool,
     /// The earlier tries in its retry chain. `None` for the first job of a chain.
     pub retry_chain: Option<RetryChain>,
     /// The number of times that its worker died while running it.
@@ -118,7 +120,8 @@ pub struct JobExtra {
     pub submitted_by: Option<JobId>,
     /// The submitter's trace context. Retries and steps inherit it.
     pub trace: Option<Arc<TraceContext>>,
-    /// The end of its last snooze. `scheduled_at` cannot hold this, because lists and history find the job by it.
+    /// The end of its last snooze, or the new time of a job that has run or is for a tick. History finds such a job by
+    /// `scheduled_at`, so that cannot change.
     pub snoozed_until: Option<Timestamp>,
     /// The cron that created the job, or `None` if a client submitted it. A retry inherits this.
     pub cron: Option<CronLink>,
@@ -158,6 +161,7 @@ impl JobExtra {
         retried_by: None,
         last_error: None,
         is_dismissed: false,
+        is_moved: false,
         retry_chain: None,
         reclaims: 0,
         attempt_count: 0,
@@ -334,44 +338,33 @@ impl Job {
     pub(crate) fn is_submitted_as(&self, spec: &JobSpec, retries: Option<u32>) -> bool {
         let all = self.spec.parameters.iter().flatten();
         let own = all.filter(|(name, _)| !self.from_config.contains(name));
+        // Without a default, no retries and unspecified ones are the same.
+        let given = |retries: Option<u32>| retries.filter(|it| *it > 0 || self.retries_total > 0);
+        let options = self.own_options();
         own.eq(spec.parameters.iter().flatten())
             && (!self.from_config.is_empty()
                 || self.spec.parameters.is_some() == spec.parameters.is_some())
             && self.spec.action == spec.action
-            && self.wrote(DefaultedField::CapacityMap, self.spec.capacity_map.as_ref())
-                == spec.capacity_map.as_ref()
-            && self.wrote(DefaultedField::Deadline, self.spec.deadline.as_ref())
-                == spec.deadline.as_ref()
-            && self.wrote(DefaultedField::StopTimeout, self.spec.stop_timeout.as_ref())
-                == spec.stop_timeout.as_ref()
-            && if self.defaulted.contains(DefaultedField::Retries) {
-                retries.is_none()
-            } else {
-                self.retries_total == retries.unwrap_or(0)
-            }
+            && spec.options(given(retries))
+                == JobOptions { retries: given(options.retries), ..options }
     }
 
-    /// Checks whether the field is set, by the submitter or by a default.
+    /// Checks whether the field is set, by the submitter or by a default. Every job has a number of retries.
     pub(crate) fn has(&self, what: DefaultedField) -> bool {
         match what {
             DefaultedField::Deadline => self.spec.deadline.is_some(),
             DefaultedField::StopTimeout => self.spec.stop_timeout.is_some(),
             DefaultedField::CapacityMap => self.spec.capacity_map.is_some(),
-            DefaultedField::Retries => self.retries_total > 0,
+            DefaultedField::Retries => true,
         }
-    }
-
-    /// Returns `has` only if the submitter set that field.
-    fn wrote<'a, T>(&self, what: DefaultedField, has: Option<&'a T>) -> Option<&'a T> {
-        has.filter(|_| !self.defaulted.contains(what))
     }
 
     /// Checks whether `new` describes this job, including its scheduled time.
     ///
-    /// A submission without a time matches a job that was scheduled at its creation.
+    /// A submission without a time matches a job that was scheduled at its creation. Any time matches one that has moved.
     pub fn matches_submission(&self, new: &NewJob) -> bool {
-        self.matches_ignoring_time(new)
-            && self.scheduled_at == new.start_time(self.created_at).unwrap_or(self.created_at)
+        let at = new.start_time(self.created_at).unwrap_or(self.created_at);
+        self.matches_ignoring_time(new) && (self.scheduled_at == at || self.extra().is_moved)
     }
 
     /// Checks whether `new` describes this job, ignoring the scheduled time.
@@ -437,7 +430,7 @@ impl Job {
     }
 
     /// Returns the earliest time of its next claim.
-    pub(crate) fn claimable_at(&self) -> Timestamp {
+    pub fn claimable_at(&self) -> Timestamp {
         self.extra().snoozed_until.unwrap_or(self.scheduled_at)
     }
 

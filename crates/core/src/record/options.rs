@@ -1,6 +1,6 @@
 //! The options that a submission, a schedule or an action can set for a job.
 
-use crate::record::{ActionName, CapacityMap, JobSpec, Parameters, Timeout};
+use crate::record::{ActionName, CapacityMap, DefaultedField, Job, JobSpec, Parameters, Timeout};
 
 /// The options of a job. One that a submission or schedule leaves unset comes from the action's
 /// [`defaults`](crate::ActionOffer::defaults).
@@ -40,5 +40,21 @@ impl JobSpec {
             stop_timeout: self.stop_timeout.clone(),
             retries,
         }
+    }
+}
+
+impl Job {
+    /// Returns the options that its submission or schedule has set.
+    pub fn own_options(&self) -> JobOptions {
+        let mut own = self.spec.options(Some(self.retries_total));
+        for field in self.defaulted.iter() {
+            match field {
+                DefaultedField::Deadline => own.deadline = None,
+                DefaultedField::StopTimeout => own.stop_timeout = None,
+                DefaultedField::CapacityMap => own.capacity_map = None,
+                DefaultedField::Retries => own.retries = None,
+            }
+        }
+        own
     }
 }

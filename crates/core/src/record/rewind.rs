@@ -92,13 +92,18 @@ impl Rewind {
 
     /// Corrects all timestamps of a job except its alarm. The ticks that it runs for stay as they are.
     pub(crate) fn job(self, job: &mut Job) {
-        let (created_at, output_day) = (job.created_at, job.output_day());
+        let (created_at, updated_at) = (job.created_at, job.last_updated);
+        let output_day = job.output_day();
         self.events([&mut job.created_at, &mut job.last_updated]);
         if job.extra().line_count > 0 && job.output_day() != output_day {
             job.extra_mut().first_day = Some(output_day);
         }
+        if job.extra().is_moved && !job.is_snoozed() && job.claimable_at() > self.to {
+            let mut until = job.extra().snoozed_until;
+            self.deadline(until.as_mut().unwrap_or(&mut job.scheduled_at), updated_at);
+            job.extra_mut().snoozed_until = until;
         // A retry has used up one of the retries of its chain, and waits for its backoff.
-        if job.retries_left < job.retries_total || job.is_delayed {
+        } else if job.retries_left < job.retries_total || job.is_delayed {
             self.deadline(&mut job.scheduled_at, created_at);
         } else if self.was_due_at_once(job, created_at) {
             job.scheduled_at = job.created_at;

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::record::{Bulk, Command, Job, JobId, NewJob, SENDER_PREFIX, Span, Timestamp};
+use crate::record::{
+    After, Bulk, Command, Job, JobId, NewJob, SENDER_PREFIX, Span, Start, Timestamp,
+};
 
 /// The rarely used fields of a [`NewJob`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -35,6 +37,12 @@ impl NewJob {
         delay.map(|delay| created_at.plus(delay)).or(self.scheduled_at)
     }
 
+    /// Returns when the job would be due if it were created at `now`, unless that depends on other jobs.
+    pub(crate) fn due_at(&self, now: Timestamp) -> Option<Timestamp> {
+        let waits = matches!(self.start.as_deref(), Some(Start::After(_)));
+        (!waits).then(|| self.start_time(now).unwrap_or(now))
+    }
+
     pub(crate) fn is_only_retry(&self) -> bool {
         self.extra.as_ref().is_some_and(|extra| extra.is_only_retry)
     }
@@ -50,12 +58,25 @@ impl NewJob {
 }
 
 impl Job {
-    /// Checks whether [`Command::Correct`] applies. A step gets its parameters from its run, and a sender from the cluster.
+    /// Checks whether [`Command::Correct`] applies.
     pub fn can_be_corrected(&self) -> bool {
-        self.is_claimable()
-            && self.has_process()
-            && self.step().is_none()
-            && !self.spec.action.starts_with(SENDER_PREFIX)
+        self.is_claimable() && self.has_own_parameters()
+    }
+
+    /// Checks whether [`Command::Update`] applies. A blocked step starts when its run releases it.
+    pub fn can_move(&self) -> bool {
+        self.is_claimable() || self.is_blocked() && self.step().is_none()
+    }
+
+    /// Checks whether a client may change its parameters. A step gets them from its run, and a sender from the cluster.
+    pub fn has_own_parameters(&self) -> bool {
+        self.has_process() && self.step().is_none() && !self.spec.action.starts_with(SENDER_PREFIX)
+    }
+
+    /// Returns the predecessors of a job that was never released. A tick waits only for the order of its schedule.
+    pub fn awaited(&self) -> Option<&After> {
+        let flow = self.extra().flow.as_ref()?;
+        flow.after.as_ref().filter(|_| flow.is_blocked && self.extra().cron.is_none())
     }
 }
 

@@ -26,6 +26,8 @@ pub(crate) struct Failures {
     by_first: BTreeMap<JobId, JobId>,
     /// Pairs of an unfinished ancestor and a job.
     by_parent: BTreeSet<(JobId, JobId)>,
+    /// Pairs of [`FailedJob::after`] and a job.
+    by_predecessor: BTreeSet<(JobId, JobId)>,
     counts: BTreeMap<ActionName, usize>,
     by_count: BTreeSet<(usize, ActionName)>,
     pub(super) removed: BTreeMap<ActionName, RemovedWork>,
@@ -37,6 +39,7 @@ impl PartialEq for Failures {
         self.in_order(..).eq(other.in_order(..))
             && self.by_job.keys().eq(other.by_job.keys())
             && (&self.by_first, &self.by_parent) == (&other.by_first, &other.by_parent)
+            && self.by_predecessor == other.by_predecessor
             && (&self.counts, &self.by_count, &self.removed)
                 == (&other.counts, &other.by_count, &other.removed)
     }
@@ -95,6 +98,7 @@ impl Failures {
                 self.by_first.insert(failed.first, failed.job);
             }
             self.by_parent.extend(failed.parent.map(|parent| (parent, failed.job)));
+            self.by_predecessor.extend(failed.after.map(|after| (after, failed.job)));
             self.recount(&new.key.action, |count| count + 1);
         }
     }
@@ -114,6 +118,9 @@ impl Failures {
         }
         if let Some(parent) = failed.parent {
             self.by_parent.remove(&(parent, id));
+        }
+        if let Some(after) = failed.after {
+            self.by_predecessor.remove(&(after, id));
         }
         self.recount(&action, |count| count - 1);
         Some(failed)
@@ -284,6 +291,14 @@ impl State {
     /// Returns the cause of a finished job, if its work is unresolved.
     pub fn unresolved_cause(&self, id: JobId) -> Option<CauseId> {
         self.failures.group_of(id).map(|group| group.key.cause)
+    }
+
+    /// Returns the unresolved jobs that a failure has canceled, each after the job that failed, from the pair `from` on.
+    pub fn undone_dependants(
+        &self,
+        from: Option<(JobId, JobId)>,
+    ) -> impl Iterator<Item = (JobId, JobId)> {
+        self.failures.by_predecessor.range(from.unwrap_or((LOWEST_ID, LOWEST_ID))..).copied()
     }
 
     /// Returns the number of unresolved jobs of each action that has some.

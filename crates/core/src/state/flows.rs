@@ -24,6 +24,8 @@ pub(crate) struct Flows {
     pub(super) waits: BTreeSet<(AwaitedDay, JobId)>,
     /// The unfinished predecessors in [`After`], each with the job that waits for it.
     pub(crate) dependencies: BTreeSet<(JobId, JobId)>,
+    /// The [`After::failures`], each with its dependant.
+    pub(crate) failures: BTreeSet<(JobId, JobId)>,
     /// The runs that resume another one, each after the run that it resumes.
     resumed: BTreeSet<(JobId, JobId)>,
     /// The memory of the lists of all running fan-outs.
@@ -77,6 +79,13 @@ impl Flows {
         }
         let predecessors = job.after().into_iter().flat_map(After::unfinished);
         self.dependencies.extend(predecessors.map(|predecessor| (predecessor, job.id)));
+        self.note_failures(job);
+    }
+
+    /// Indexes the predecessors of a job that have failed.
+    pub(crate) fn note_failures(&mut self, job: &Job) {
+        let failed = job.after().into_iter().flat_map(After::failures);
+        self.failures.extend(failed.map(|predecessor| (predecessor, job.id)));
     }
 
     /// Removes a job that has its final status, and therefore no timeout.
@@ -86,6 +95,9 @@ impl Flows {
         self.resumed.remove(&(job.retry_from, job.id));
         for predecessor in job.after().into_iter().flat_map(After::unfinished) {
             self.dependencies.remove(&(predecessor, job.id));
+        }
+        for predecessor in job.after().into_iter().flat_map(After::failures) {
+            self.failures.remove(&(predecessor, job.id));
         }
     }
 
@@ -129,6 +141,11 @@ impl Flows {
     /// Returns the jobs that wait for this one.
     pub(crate) fn dependants(&self, id: JobId) -> impl Iterator<Item = JobId> {
         paired_with(&self.dependencies, id)
+    }
+
+    /// Returns the unfinished jobs that the failure of this one keeps from running.
+    pub(crate) fn stopped_by(&self, id: JobId) -> Vec<JobId> {
+        paired_with(&self.failures, id).collect()
     }
 
     /// Removes and returns the jobs that wait for this one.

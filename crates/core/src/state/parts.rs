@@ -36,6 +36,8 @@ pub struct Parts {
     pub jobs: Vec<Arc<Job>>,
     /// The work that entries have left to later ones.
     pub consequences: Vec<Consequence>,
+    /// The next job that has to take the current defaults of its action.
+    pub refresh_from: Option<JobId>,
     pub numbered_children: Vec<NumberedChild>,
     pub workers: Vec<Arc<Worker>>,
     /// The paused queues, by action.
@@ -147,6 +149,7 @@ impl State {
             due_cursor: self.due_cursor,
             jobs: Vec::new(),
             consequences: Vec::new(),
+            refresh_from: self.refresh_from,
             numbered_children: Vec::new(),
             workers: self.workers.values().map(Arc::clone).collect(),
             paused: self
@@ -207,6 +210,7 @@ impl State {
         let mut state = Self {
             now: parts.now,
             time_jump: parts.time_jump,
+            refresh_from: parts.refresh_from,
             sequence: parts.sequence,
             last_lease: parts.last_lease,
             last_job: parts.last_job,

@@ -43,3 +43,4 @@ mod throttled;
 mod time;
 mod tokens;
 mod wait_alarms;
+mod work;

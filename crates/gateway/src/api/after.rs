@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::limits::{PREDECESSORS_MAX, RETRIES_MAX};
+use stint_core::limits::PREDECESSORS_MAX;
 use stint_core::{Accepted, After, Job, JobId, NewJob, Predecessor, Start, Status, When};
 
 use super::{Api, ApiError, Batch, Caller, JobView, Resource, Submission};
@@ -109,7 +109,7 @@ impl Api {
         let mut found = BTreeMap::new();
         for id in ids {
             self.authorize(caller, Operation::GetJob, Resource::Job(id)).await?;
-            found.insert(id, self.predecessor(id).await?);
+            found.insert(id, self.predecessor(caller, id).await?);
         }
         for one in jobs.iter_mut().filter_map(|job| job.after.as_mut()).flat_map(|it| &mut it.jobs)
         {
@@ -119,12 +119,8 @@ impl Api {
     }
 
     /// Follows a job's retries to the latest one.
-    async fn predecessor(&self, id: JobId) -> Result<Predecessor, ApiError> {
-        let mut job = self.existing(id).await?;
-        for _ in 0..RETRIES_MAX {
-            let Some(retry) = job.extra().retried_by.filter(|_| job.is_finished()) else { break };
-            job = self.existing(retry).await?;
-        }
+    async fn predecessor(&self, caller: &Caller, id: JobId) -> Result<Predecessor, ApiError> {
+        let job = self.latest_try(caller, id).await?;
         if job.status == Status::Deleted {
             return Err(ApiError::NoSuchJob(job.id.to_string()));
         }

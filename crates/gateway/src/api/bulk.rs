@@ -232,7 +232,7 @@ impl Api {
             let _slot = self.acquire_page_slot(caller).await?;
             self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?
         };
-        let jobs = self.select_for_bulk(operation, cursor, filter, listed, view).await?;
+        let jobs = self.select_for_bulk(caller, operation, cursor, filter, listed, view).await?;
         record(view, &jobs);
         if view.dry_run {
             return Ok(rest);
@@ -245,14 +245,16 @@ impl Api {
             };
             build(self, job, cursor.retry_id(job), generated)
         };
-        // A resume has an entry to itself, because it carries the results of its steps.
-        let is_resumed =
-            |job: &Arc<Job>| operation == BulkOperation::Retry && retries::is_resumed_by_retry(job);
+        // A resume has an entry to itself, because it carries the results of its steps. So does a job with predecessors.
+        let is_resumed = |job: &Arc<Job>| {
+            operation == BulkOperation::Retry
+                && (retries::is_resumed_by_retry(job) || job.awaited().is_some())
+        };
         let mut left = jobs.as_slice();
         while let Some((first, others)) = left.split_first() {
             if is_resumed(first) {
                 left = others;
-                match self.resumed(caller, first, retry(first)).await? {
+                match self.continued(caller, first, retry(first)).await? {
                     Ok(new) => self.propose_bulk(caller, Bulk::Retry(vec![new]), view).await?,
                     Err(reason) => leave_undone(view, &reason),
                 }
@@ -282,6 +284,7 @@ impl Api {
     /// Returns the listed jobs that the operation applies to, in the order for it, and counts the others in `view`.
     async fn select_for_bulk(
         &self,
+        caller: &Caller,
         operation: BulkOperation,
         cursor: &Cursor,
         filter: &Filter,
@@ -322,19 +325,33 @@ impl Api {
             } else if self.stored(job.extra().retried_by).await?.is_some_and(|it| is_selected(&it))
             {
                 skip(view, "already retried");
-            } else if operation == BulkOperation::Retry && self.is_repeated_by_parent(&job).await?
+            } else if operation == BulkOperation::Retry
+                && self.is_repeated_by_parent(caller, &job).await?
                 || self.stored(job.extra().parent).await?.is_some_and(|it| is_selected(&it))
             {
                 skip(view, "a child, which the retry of its parent repeats");
+            } else if operation == BulkOperation::Retry
+                && let Some(failed) = self.failed_predecessor(&job).await?
+            {
+                skip(view, "it runs after a job that has failed");
+                let returns = self.replica.with_state(|it| it.unresolved_cause(job.id).is_some())
+                    && self.stored(Some(failed)).await?.is_some_and(|it| is_selected(&it));
+                view.undone += u64::from(!returns);
             } else {
                 // Backoffs shuffle the retries, so order the work by its first jobs.
                 let first = self.stored(Some(job.first()).filter(|id| *id != job.id)).await?;
                 let first = first.as_ref().unwrap_or(&job);
-                jobs.push((Some((first.scheduled_at, first.sequence)), job));
+                let place = (first.scheduled_at, first.sequence);
+                jobs.push((Some(place), self.with_first_defaults(job).await?));
             }
         }
         jobs.sort_by_key(|(place, _)| *place);
         Ok(jobs.into_iter().map(|(_, job)| job).collect())
+    }
+
+    async fn failed_predecessor(&self, job: &Job) -> Result<Option<JobId>, ApiError> {
+        let after = self.replica.predecessors(job).await.map_err(ApiError::from_read_error)?;
+        Ok(after.and_then(|after| after.failures().next()))
     }
 
     /// Proposes one entry, and counts its answers in `view`.

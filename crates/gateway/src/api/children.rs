@@ -90,7 +90,7 @@ impl Api {
         new: &mut NewJob,
     ) -> Result<Option<Arc<Job>>, ApiError> {
         let is_own = |job: &Job| job.extra().parent == Some(parent);
-        let latest = self.follow_retries(first, is_own).await?;
+        let latest = self.follow_retries(caller, first, is_own).await?;
         if is_own(&latest) || !latest.is_finished() {
             return Ok(Some(latest));
         }
@@ -109,6 +109,7 @@ impl Api {
             return Ok(Some(latest));
         }
         let may_resume = after.is_empty() && super::retries::is_resumed_by_retry(&latest);
+        let latest = self.with_first_defaults(latest).await?;
         let NewJob { spec, retries, retry_from, retry_chain, .. } =
             self.new_retry(&latest, new.id, new.id_sequence);
         *new = NewJob { spec, retries, retry_from, retry_chain, ..new.clone() };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_consensus::{JobPage, List, PageStart};
 use stint_core::{
-    Attempt, CapacityMap, Command, Job, JobId, JobSpec, NewJob, Parameters, Refusal, Reply, Status,
+    Attempt, CapacityMap, Command, Job, JobId, JobSpec, NewJob, Parameters, Refusal, Reply,
     WaitReason, Waits,
 };
 use stint_proto::v0;
@@ -197,7 +197,7 @@ impl Api {
             let read = async {
                 caller.set_job(id);
                 self.authorize(caller, Operation::GetJob, Resource::Job(id)).await?;
-                self.get_job(caller, id).await
+                self.get_job(caller, id, false).await
             };
             Box::pin(read).await.map_err(|error| ApiError::SubmissionUnknown {
                 job: id,
@@ -246,11 +246,19 @@ impl Api {
         }
     }
 
-    /// Returns a job from the state or from history. A deleted job is returned as its tombstone.
-    pub(crate) async fn get_job(&self, caller: &Caller, id: JobId) -> Result<JobView, ApiError> {
+    /// Returns a job from the state or from history, or the latest try of its work. A deleted job is returned as its
+    /// tombstone.
+    pub(crate) async fn get_job(
+        &self,
+        caller: &Caller,
+        id: JobId,
+        follows_retries: bool,
+    ) -> Result<JobView, ApiError> {
         caller.set_job(id);
         let _slot = self.acquire_call_slot(caller).await?;
-        self.view_with_result(caller, self.existing(id).await?).await
+        let job =
+            self.follow_retries(caller, self.existing(id).await?, |_| !follows_retries).await?;
+        self.view_with_result(caller, job).await
     }
 
     /// Like [`Self::view`], but a run of a workflow gets its result, which takes a read.
@@ -261,40 +269,6 @@ impl Api {
     ) -> Result<JobView, ApiError> {
         Ok(self
             .view(caller, self.replica.with_result(job).await.map_err(ApiError::from_read_error)?))
-    }
-
-    /// Cancels an unfinished job. Repeating the call has no further effect. A run still executes its `always` steps,
-    /// unless `is_forced`.
-    pub(crate) async fn cancel_job(
-        &self,
-        caller: &Caller,
-        id: JobId,
-        is_forced: bool,
-    ) -> Result<(), ApiError> {
-        caller.set_job(id);
-        let command =
-            if is_forced { Command::ForceCancel { job: id } } else { Command::Cancel { job: id } };
-        match self.propose(caller, command).await? {
-            Ok(reply) => expect_done(&reply),
-            Err(Refusal::NoSuchJob(_)) => {
-                let status = self.existing(id).await?.status;
-                Err(ApiError::Conflict(format!(
-                    "job {id} has already finished; its status is {status}"
-                )))
-            }
-            Err(refusal) => Err(refusal.into()),
-        }
-    }
-
-    /// Deletes a job and its output, canceling it first if necessary. Idempotent.
-    pub(crate) async fn delete_job(&self, caller: &Caller, id: JobId) -> Result<(), ApiError> {
-        caller.set_job(id);
-        let job = self.existing(id).await?;
-        if job.status == Status::Deleted {
-            return Ok(());
-        }
-        self.forget_periods(caller, &[job]).await?;
-        self.execute(caller, Command::Delete { job: id }).await
     }
 
     /// Returns the job's record, which may be a tombstone.

@@ -19,6 +19,8 @@ pub(crate) struct LogQuery {
     /// Whether to wait for new lines until the job ends.
     pub(crate) is_followed: bool,
     pub(crate) has_times: bool,
+    /// Whether to continue with the output of the job's retries.
+    pub(crate) follows_retries: bool,
 }
 
 impl LogQuery {
@@ -28,6 +30,7 @@ impl LogQuery {
             limit: request.limit,
             is_followed: request.stream,
             has_times: request.timestamps,
+            follows_retries: request.follow_retries,
         }
     }
 }
@@ -47,6 +50,9 @@ pub(crate) struct LogReader {
     /// The exclusive end of the range.
     end: u64,
     has_times: bool,
+    follows_retries: bool,
+    /// The lines of the earlier tries. `at` and `end` do not count them.
+    earlier_lines: u64,
     follower: Option<Follower>,
 }
 
@@ -85,6 +91,8 @@ impl Api {
             at: query.offset,
             end,
             has_times: query.has_times,
+            follows_retries: query.follows_retries,
+            earlier_lines: 0,
             follower,
         })
     }
@@ -114,20 +122,45 @@ impl LogReader {
 
     async fn next_page(&mut self) -> Result<Option<Page>, ApiError> {
         loop {
-            let page = self.read().await?;
+            let mut page = self.read().await?;
             if !page.is_empty() {
+                page.iter_mut().for_each(|(number, ..)| *number += self.earlier_lines);
                 return Ok(Some(page));
             }
-            if self.is_final || self.at >= self.end {
+            if self.at >= self.end || self.is_final && !Box::pin(self.open_retry()).await? {
                 return Ok(None);
             }
-            self.wait().await?;
+            if !self.is_final && self.at >= self.known_line_count() {
+                self.wait().await?;
+            }
         }
+    }
+
+    /// Moves on to the retry of a job whose lines have all been read. Returns whether there is one.
+    async fn open_retry(&mut self) -> Result<bool, ApiError> {
+        if !self.follows_retries {
+            return Ok(false);
+        }
+        let Some(retry) = self.api.next_try(&self.caller, &self.job).await? else {
+            return Ok(false);
+        };
+        let lines = self.known_line_count();
+        (self.at, self.end) = (self.at.saturating_sub(lines), self.end.saturating_sub(lines));
+        self.earlier_lines += lines;
+        (self.job, self.is_final) = match &mut self.follower {
+            Some(follower) => {
+                follower.following = self.api.hub.follow(retry.id).await?;
+                self.api.read_for_follower(retry.id).await?
+            }
+            None => (retry, true),
+        };
+        Ok(true)
     }
 
     /// Returns whether no more lines will follow.
     pub(crate) fn is_at_end(&self) -> bool {
-        self.at >= self.end || self.is_final && self.at >= self.known_line_count()
+        let has_retry = self.follows_retries && self.job.extra().retried_by.is_some();
+        self.at >= self.end || self.is_final && self.at >= self.known_line_count() && !has_retry
     }
 
     /// Reads the next available lines. The page is empty if all have been read.

@@ -56,7 +56,7 @@ impl Api {
         caller: &Caller,
         id: JobId,
     ) -> Result<Vec<JobView>, ApiError> {
-        let job = self.get_job(caller, id).await?.job;
+        let job = self.get_job(caller, id, false).await?.job;
         let actions: BTreeSet<_> =
             self.replica.with_state(|state| actions(state, caller.view()).cloned().collect());
         let mut found = BTreeMap::new();

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Bulk, Command, Job, JobId, JobSpec, NewJob, NewJobExtra, Policy, Refusal, Reply, Resume, Start,
-    State, Status,
+    After, Bulk, Command, DefaultedFields, Job, JobId, JobSpec, NewJob, NewJobExtra, Refusal,
+    Reply, Resume, Start, State, Status,
 };
 use uuid::Uuid;
 
 use super::jobs::unexpected_reply;
 use super::{Api, ApiError, Caller, Correction, IdempotencyKey, JobView};
-use crate::limits::CHAIN_FOLLOWED_MAX;
 
 impl Api {
     /// Runs a finished job from the beginning, whatever became of its work. Also returns the retry that it already had.
@@ -33,15 +32,16 @@ impl Api {
             )));
         }
         check_not_a_step(&job)?;
+        let job = self.with_first_defaults(job).await?;
         let mut new = self.repetition(&job, new_id(caller, key.as_ref()), generated);
-        self.correct(caller, &mut new.spec, correction)?;
+        self.correct_retry(caller, &mut new, correction)?;
         let view = self.submit_new(caller, new, key.is_some()).await?;
         let earlier = job.extra().retried_by.filter(|earlier| *earlier != view.job.id);
         Ok((view, earlier))
     }
 
     /// Retries the latest job of some work, if that work is undone or, with `needs_failure`, unresolved. Of simultaneous
-    /// calls, one succeeds.
+    /// calls, one succeeds. A job that is waiting moves instead.
     pub(crate) async fn retry_work(
         &self,
         caller: &Caller,
@@ -52,15 +52,19 @@ impl Api {
     ) -> Result<JobView, ApiError> {
         let generated = self.replica.with_state(State::sequence);
         let id = new_id(caller, key.as_ref());
-        let job = self.latest_of_work(asked, Some(id)).await?;
-        check_not_a_step(&job)?;
+        let job = self.latest_of_work(caller, asked, Some(id)).await?;
         if job.id == id && id != asked {
             return Ok(self.view(caller, job));
         }
-        if !correction.is_empty() && job.can_be_corrected() {
-            return self.correct_waiting(caller, &job, correction).await;
+        if let Some(view) = self.change_waiting(caller, &job, correction).await? {
+            return Ok(view);
         }
-        if !correction.is_empty() && is_resumed_by_retry(&job) {
+        if correction.is_update {
+            let how = if job.is_finished() { "has finished" } else { "is not waiting" };
+            return Err(resolved(asked, &job, how, ""));
+        }
+        check_not_a_step(&job)?;
+        if correction.has_parameters() && is_resumed_by_retry(&job) {
             return Err(ApiError::Conflict(format!(
                 "job {} is a run of a workflow: resume it with the parameters, or add --again",
                 job.id
@@ -73,7 +77,7 @@ impl Api {
         };
         let is_taken = self.replica.with_state(|state| state.is_period_taken(&job));
         let how = how.or(is_taken.then_some("has left its period to a later job of its schedule"));
-        let is_repeated = how.is_none() && self.is_repeated_by_parent(&job).await?;
+        let is_repeated = how.is_none() && self.is_repeated_by_parent(caller, &job).await?;
         if let Some(how) = how.or(is_repeated.then_some("is left to the retry of its parent")) {
             // The state is newer than the record, so the reason may be that a copy of this call has just taken effect.
             if let Some(retry) = self.stored(Some(id)).await?.filter(|it| it.id != asked)
@@ -88,14 +92,15 @@ impl Api {
             };
             return Err(resolved(asked, &job, how, advice));
         }
+        let job = self.with_first_defaults(job).await?;
         // A dismissal excludes the only retry of a job, but one that names the job overrides it.
         let mut new = if job.extra().is_dismissed {
             self.new_retry(&job, id, generated)
         } else {
             self.only_retry(&job, id, generated)
         };
-        self.correct(caller, &mut new.spec, correction)?;
-        let new = self.resumed(caller, &job, new).await?.map_err(|reason| {
+        self.correct_retry(caller, &mut new, correction)?;
+        let new = self.continued(caller, &job, new).await?.map_err(|reason| {
             ApiError::Conflict(format!(
                 "job {}: {reason}; --again starts it from the beginning",
                 job.id
@@ -105,14 +110,50 @@ impl Api {
     }
 
     /// Checks whether the work of a child is left to a retry of its parent. It is not if that has ended and left it unresolved.
-    pub(super) async fn is_repeated_by_parent(&self, job: &Job) -> Result<bool, ApiError> {
+    pub(super) async fn is_repeated_by_parent(
+        &self,
+        caller: &Caller,
+        job: &Job,
+    ) -> Result<bool, ApiError> {
         let Some(parent) = self.stored(job.extra().parent).await? else { return Ok(false) };
         if parent.extra().retried_by.is_none() {
             return Ok(false);
         }
         let is_unresolved =
             self.replica.with_state(|state| state.unresolved_cause(job.id).is_some());
-        Ok(!is_unresolved || !self.follow_retries(parent, |_| false).await?.is_finished())
+        Ok(!is_unresolved || !self.follow_retries(caller, parent, |_| false).await?.is_finished())
+    }
+
+    /// Makes a retry wait for the predecessors that its job never saw succeed, or resume its run. Returns the reason if
+    /// neither is possible.
+    pub(super) async fn continued(
+        &self,
+        caller: &Caller,
+        job: &Job,
+        retry: NewJob,
+    ) -> Result<Result<NewJob, String>, ApiError> {
+        let after = self.replica.predecessors(job).await.map_err(ApiError::from_read_error)?;
+        if let Some(failed) = after.iter().flat_map(After::failures).next() {
+            return Ok(Err(format!(
+                "it runs after job {failed}, which has not succeeded; retry that job"
+            )));
+        }
+        match after.filter(|after| after.unfinished().next().is_some()) {
+            Some(after) => Ok(Ok(NewJob { start: Some(Box::new(Start::After(after))), ..retry })),
+            None => self.resumed(caller, job, retry).await,
+        }
+    }
+
+    /// Returns a job with the marks of its first try. A retry by release 0.4.0 does not say which options were defaults.
+    pub(super) async fn with_first_defaults(
+        &self,
+        mut job: Arc<Job>,
+    ) -> Result<Arc<Job>, ApiError> {
+        let lacks_marks = job.first() != job.id && job.defaulted == DefaultedFields::default();
+        if let Some(first) = self.stored(lacks_marks.then(|| job.first())).await? {
+            Arc::make_mut(&mut job).defaulted = first.defaulted;
+        }
+        Ok(job)
     }
 
     /// Turns the retry of a workflow's run into a resume, or returns why that is impossible. Other retries stay as they are.
@@ -135,7 +176,7 @@ impl Api {
 
     /// Gives up on the latest job of some work. Idempotent.
     pub(crate) async fn dismiss_job(&self, caller: &Caller, asked: JobId) -> Result<(), ApiError> {
-        let job = self.latest_of_work(asked, None).await?;
+        let job = self.latest_of_work(caller, asked, None).await?;
         if let Some(link) = job.step() {
             return Err(ApiError::Conflict(format!(
                 "job {asked} is a step of a workflow; dismiss its run {}",
@@ -150,39 +191,37 @@ impl Api {
         if let Some(how) = self.replica.with_state(obstacle) {
             return Err(resolved(asked, &job, how, ""));
         }
-        let reply =
-            self.propose(caller, Command::Bulk(Box::new(Bulk::Dismiss(vec![job.id])))).await??;
-        let Reply::Bulk(answers) = reply else { return Err(unexpected_reply(&reply)) };
-        match answers.into_iter().find_map(Result::err) {
-            Some(Refusal::AlreadyHandled(id)) if self.existing(id).await?.extra().is_dismissed => {
+        match self.dismiss(caller, job.id).await? {
+            Err(Refusal::AlreadyHandled(id)) if self.existing(id).await?.extra().is_dismissed => {
                 Ok(())
             }
-            Some(refusal) => Err(refusal.into()),
-            None => Ok(()),
+            outcome => Ok(outcome?),
         }
     }
 
-    /// Follows the retries of a job up to a success, the job `until`, or the last one that still exists.
-    async fn latest_of_work(&self, id: JobId, until: Option<JobId>) -> Result<Arc<Job>, ApiError> {
-        let job = self.existing(id).await?;
-        if job.status == Status::Deleted {
-            return Err(ApiError::NoSuchJob(id.to_string()));
-        }
-        self.follow_retries(job, |job| Some(job.id) == until).await
-    }
-
-    /// Like [`Self::latest_of_work`], from the entries that this replica has applied.
-    pub(super) async fn follow_retries(
+    pub(super) async fn dismiss(
         &self,
-        mut job: Arc<Job>,
-        is_last: impl Fn(&Job) -> bool + Send,
+        caller: &Caller,
+        id: JobId,
+    ) -> Result<Result<(), Refusal>, ApiError> {
+        let reply =
+            self.propose(caller, Command::Bulk(Box::new(Bulk::Dismiss(vec![id])))).await??;
+        let Reply::Bulk(answers) = reply else { return Err(unexpected_reply(&reply)) };
+        Ok(answers.into_iter().try_for_each(|answer| answer.map(drop)))
+    }
+
+    /// Returns the latest try of work that was not deleted, or the try `until`.
+    async fn latest_of_work(
+        &self,
+        caller: &Caller,
+        id: JobId,
+        until: Option<JobId>,
     ) -> Result<Arc<Job>, ApiError> {
-        for _ in 0..CHAIN_FOLLOWED_MAX {
-            if job.status == Status::Done || is_last(&job) {
-                break;
-            }
-            let Some(next) = self.stored(job.extra().retried_by).await? else { break };
-            job = next;
+        let asked = self.existing(id).await?;
+        let is_deleted = asked.status == Status::Deleted;
+        let job = self.follow_retries(caller, asked, |job| Some(job.id) == until).await?;
+        if is_deleted && job.status == Status::Deleted {
+            return Err(ApiError::NoSuchJob(id.to_string()));
         }
         Ok(job)
     }
@@ -227,25 +266,7 @@ impl Api {
     /// Builds the submission that reruns a job with its full number of retries.
     pub(super) fn new_retry(&self, job: &Job, id: JobId, generated: u64) -> NewJob {
         let now = self.replica.now();
-        let spec = self.replica.with_state(|state| state.retry_spec(job));
-        // Rerunning a successful job starts a new chain of attempts.
-        let keep_attempts = job.status != Status::Done;
-        let expires_at =
-            job.policy.expires_at.filter(|at| *at > now && job.tick_expires_at().is_none());
-        NewJob {
-            id,
-            id_sequence: generated,
-            spec,
-            scheduled_at: None,
-            retries: Some(job.retries_total),
-            policy: Policy { expires_at, ..job.policy.clone() },
-            retry_from: Some(job.id),
-            retry_chain: keep_attempts.then(|| job.chain_for_retry()),
-            origin: Some(Box::new(job.origin())),
-            parent: None,
-            start: job.only_step().map(|step| Box::new(Start::Only(step.to_owned()))),
-            extra: None,
-        }
+        self.replica.with_state(|state| state.retry_of(job, id, generated, now))
     }
 }
 
@@ -281,6 +302,8 @@ fn completion(job: &Job) -> Option<&'static str> {
         Some("has not finished")
     } else if job.status == Status::Done {
         Some("has succeeded")
+    } else if job.status == Status::Deleted {
+        Some("was deleted")
     } else {
         job.extra().retried_by.map(|_| "has a retry that is no longer in history")
     }

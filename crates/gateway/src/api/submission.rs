@@ -33,15 +33,16 @@ pub(crate) struct Submission {
     pub(crate) key: Option<IdempotencyKey>,
     /// How long the response waits for the job to finish.
     pub(crate) wait: Duration,
+    /// Whether that wait lasts through the job's retries.
+    pub(crate) follows_retries: bool,
 }
 
 impl Submission {
     pub(crate) fn from_request(request: v0::SubmitJobRequest) -> Result<Self, ApiError> {
-        let delay = Self::delay_of(&request)?;
+        let (scheduled_at, delay) = start_time(request.scheduled_at, &request.delay)?;
         let v0::SubmitJobRequest { capacity_map, deadline, stop_timeout, retries, .. } = request;
         let (spec, retries) = parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
             .into_spec(request.action, encoded(request.parameters, request.encodings)?);
-        let scheduled_at = parse::instant("scheduledAt", request.scheduled_at)?;
         let moments = [("finished", UniqueUntil::Finished), ("started", UniqueUntil::Started)];
         let unique_until = parse::one_of("uniqueUntil", moments, &request.unique_until)?;
         if unique_until == UniqueUntil::Started && request.unique_key.is_empty() {
@@ -72,16 +73,20 @@ impl Submission {
                 "it cannot be combined with `after`".to_owned(),
             ));
         }
-        let wait = wait_time(&request.wait)?;
-        Ok(Self { spec, retries, scheduled_at, delay, trace, policy, after, only, key, wait })
-    }
-
-    fn delay_of(request: &v0::SubmitJobRequest) -> Result<Option<Span>, ApiError> {
-        let delay = parse::timeout("delay", &request.delay)?.map(|delay| delay.span());
-        if delay.is_some() && request.scheduled_at.is_some() {
-            return Err(ApiError::field("delay", "either a delay or scheduledAt", "both"));
-        }
-        Ok(delay)
+        let (wait, follows_retries) = (wait_time(&request.wait)?, request.follow_retries);
+        Ok(Self {
+            spec,
+            retries,
+            scheduled_at,
+            delay,
+            trace,
+            policy,
+            after,
+            only,
+            key,
+            wait,
+            follows_retries,
+        })
     }
 
     /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
@@ -97,6 +102,7 @@ impl Submission {
             only,
             key: _,
             wait: _,
+            follows_retries: _,
         } = self;
         let trace = trace.or_else(|| Some(trace_context(caller.context.trace?, "")));
         let extra = NewJobExtra {
@@ -124,8 +130,20 @@ impl Submission {
     }
 }
 
+/// Parses the fields `scheduledAt` and `delay`, which exclude each other.
+pub(super) fn start_time(
+    at: Option<prost_types::Timestamp>,
+    delay: &str,
+) -> Result<(Option<Timestamp>, Option<Span>), ApiError> {
+    let delay = parse::timeout("delay", delay)?.map(|delay| delay.span());
+    if delay.is_some() && at.is_some() {
+        return Err(ApiError::field("delay", "either a delay or scheduledAt", "both"));
+    }
+    Ok((parse::instant("scheduledAt", at)?, delay))
+}
+
 /// Converts parameters, and gives them their encodings.
-fn encoded(
+pub(super) fn encoded(
     parameters: Option<v0::StringMap>,
     encodings: Option<v0::StringMap>,
 ) -> Result<Option<Parameters>, ApiError> {

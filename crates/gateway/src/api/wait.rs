@@ -99,12 +99,13 @@ impl Api {
         caller: &Caller,
         id: JobId,
         time: Duration,
+        follows_retries: bool,
     ) -> Result<JobView, ApiError> {
         caller.set_job(id);
         let end = Instant::now() + time;
         let finished = async {
             let awaited = vec![Awaited::new(String::new(), id)];
-            self.wait_jobs(caller, awaited, false).await?.only_job().await
+            self.wait_jobs(caller, awaited, follows_retries).await?.only_job().await
         };
         match tokio::time::timeout_at(end, finished).await {
             Ok(Ok(Some(view))) => Ok(view),
@@ -113,7 +114,7 @@ impl Api {
             {
                 Err(error)
             }
-            Ok(Ok(None) | Err(_)) | Err(_) => self.get_job(caller, id).await,
+            Ok(Ok(None) | Err(_)) | Err(_) => self.get_job(caller, id, follows_retries).await,
         }
     }
 
@@ -124,19 +125,21 @@ impl Api {
         caller: &Caller,
         submitted: JobView,
         time: Duration,
+        follows_retries: bool,
     ) -> JobView {
         let id = submitted.job.id;
         let latest = async {
             self.authorize(caller, Operation::GetJob, Resource::Job(id)).await.ok()?;
             if self.replica.with_state(|state| state.job(id).is_none()) {
-                return self.get_job_when_finished(caller, id, time).await.ok();
+                return self.get_job_when_finished(caller, id, time, follows_retries).await.ok();
             }
             // This replica has applied the submission, so it sees the end without a read barrier.
-            let reader =
-                self.wait_reader(caller, vec![Awaited::new(String::new(), id)], false).ok()?;
+            let reader = self
+                .wait_reader(caller, vec![Awaited::new(String::new(), id)], follows_retries)
+                .ok()?;
             match tokio::time::timeout(time, reader.only_job()).await {
                 Ok(finished) => finished.ok()?,
-                Err(_) => self.get_job(caller, id).await.ok(),
+                Err(_) => self.get_job(caller, id, follows_retries).await.ok(),
             }
         };
         let is_existing = submitted.is_existing;
@@ -269,21 +272,14 @@ impl WaitReader {
             }
             api.waiters.unregister(id, ticket);
         }
-        if let Some(retry) = job.as_ref().and_then(|job| job.extra().retried_by)
-            && self.follows_retries
-            && awaited.retries_followed < limits::WAIT_RETRIES_MAX
+        if let Some(job) = job.as_ref().filter(|_| self.follows_retries)
+            && awaited.retries_followed < limits::CHAIN_FOLLOWED_MAX
+            && let Some(retry) = api.next_try(&self.caller, job).await?
         {
-            // A manual retry has no parent, so a run token may not see it.
-            match api.authorize(&self.caller, Operation::WaitJobs, Resource::Job(retry)).await {
-                Ok(()) => {
-                    awaited.job = Some(retry);
-                    awaited.retries_followed += 1;
-                    self.unread.push_back(position);
-                    return Ok(None);
-                }
-                Err(ApiError::NotAuthorized(_) | ApiError::NoSuchJob(_)) => {}
-                Err(error) => return Err(error),
-            }
+            awaited.job = Some(retry.id);
+            awaited.retries_followed += 1;
+            self.unread.push_back(position);
+            return Ok(None);
         }
         awaited.is_reported = true;
         self.unreported -= 1;

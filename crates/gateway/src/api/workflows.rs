@@ -33,7 +33,7 @@ impl Api {
         caller: &Caller,
         id: JobId,
     ) -> Result<WorkflowRunView, ApiError> {
-        let view = self.get_job(caller, id).await?;
+        let view = self.get_job(caller, id, false).await?;
         require_run(&view.job)?;
         Ok(self.run_view(view))
     }
@@ -141,7 +141,7 @@ impl Api {
         Ok(found.map_err(|error| format!("its run cannot be resumed: {error}")))
     }
 
-    /// Approves or rejects the approval step `id`, or a step of the run `id`. Returns the step's job.
+    /// Approves or rejects the approval step `id`, or a step of the latest try of the run `id`. Returns the step's job.
     pub(crate) async fn decide(
         &self,
         caller: &Caller,
@@ -149,6 +149,7 @@ impl Api {
         request: v0::DecideJobRequest,
         is_approved: bool,
     ) -> Result<JobView, ApiError> {
+        let id = self.latest_try(caller, id).await?.id;
         let job = find_approval(&self.jobs_of_run(caller, id).await?, id, &request.step)?;
         let by = caller.user().unwrap_or_default().to_owned();
         let decision = Box::new(Decision { is_approved, by, comment: request.comment });
@@ -157,7 +158,7 @@ impl Api {
             Err(Refusal::NoSuchJob(_)) => return Err(Refusal::NotAwaitingApproval(job).into()),
             reply => expect_done(&reply?)?,
         }
-        self.get_job(caller, job).await.map_err(ApiError::after_change)
+        self.get_job(caller, job, false).await.map_err(ApiError::after_change)
     }
 
     /// Returns a job and, if it is a run, the jobs of its steps.

@@ -25,14 +25,17 @@ impl Call {
     pub(crate) async fn submit_job(&self, mut request: Submission) -> Result<v0::Job> {
         self.resolve_aliases(std::slice::from_mut(&mut request));
         let (api, caller) = self.authorize(Resource::Action(&request.spec.action)).await?;
-        let wait = request.wait;
+        let (wait, follows) = (request.wait, request.follows_retries);
         let mut view = if request.after.is_some() {
             Box::pin(api.submit_job_after(caller, request)).await?
         } else {
             api.submit_job(caller, request).await?
         };
-        if !wait.is_zero() && !view.job.is_finished() {
-            view = Box::pin(api.wait_for_submitted(caller, view, self.in_time(wait))).await;
+        if !wait.is_zero()
+            && (!view.job.is_finished() || follows && view.job.extra().retried_by.is_some())
+        {
+            view =
+                Box::pin(api.wait_for_submitted(caller, view, self.in_time(wait), follows)).await;
         }
         Ok(shape::job(&view))
     }
@@ -54,14 +57,21 @@ impl Call {
         let id = self.resolve_job_id(&request.id).await?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
         let mut view = if wait.is_zero() {
-            api.get_job(caller, id).await?
+            api.get_job(caller, id, request.follow_retries).await?
         } else {
-            Box::pin(api.get_job_when_finished(caller, id, self.in_time(wait))).await?
+            Box::pin(api.get_job_when_finished(
+                caller,
+                id,
+                self.in_time(wait),
+                request.follow_retries,
+            ))
+            .await?
         };
         if request.short_ids {
             view.short_id = api.short_id(view.job.id).await?;
         }
-        Ok(shape::job(&view))
+        let latest_id = parse::or_empty(api.later_try(caller, &view.job).await?);
+        Ok(v0::Job { latest_id, ..shape::job(&view) })
     }
 
     pub(crate) async fn delete_job(
@@ -70,7 +80,7 @@ impl Call {
     ) -> Result<v0::DeleteJobResponse> {
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
-        api.delete_job(caller, id).await?;
+        Box::pin(api.delete_job(caller, id)).await?;
         Ok(v0::DeleteJobResponse {})
     }
 
@@ -80,7 +90,7 @@ impl Call {
     ) -> Result<v0::CancelJobResponse> {
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
-        api.cancel_job(caller, id, request.force).await?;
+        Box::pin(api.cancel_job(caller, id, request.force)).await?;
         Ok(v0::CancelJobResponse {})
     }
 
@@ -88,15 +98,16 @@ impl Call {
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
-        let parameters = request.parameters.unwrap_or_default().entries;
-        let correction = Correction { parameters, without: request.without };
-        if !request.again {
+        let v0::RetryJobRequest { again, failed, update, .. } = request;
+        let correction = Correction::from_request(request)?;
+        if !again {
             return Ok(shape::job(
-                &Box::pin(api.retry_work(caller, id, key, request.failed, &correction)).await?,
+                &Box::pin(api.retry_work(caller, id, key, failed, &correction)).await?,
             ));
         }
-        if request.failed {
-            return Err(crate::api::ApiError::field("again", "either again or failed", "both"));
+        if failed || update {
+            let expected = if failed { "either again or failed" } else { "either again or update" };
+            return Err(crate::api::ApiError::field("again", expected, "both"));
         }
         let (view, earlier) = Box::pin(api.run_again(caller, id, key, &correction)).await?;
         Ok(v0::Job { earlier_retry_id: parse::or_empty(earlier), ..shape::job(&view) })
@@ -140,7 +151,8 @@ impl Call {
     ) -> Result<v0::ListJobAttemptsResponse> {
         let id = self.resolve_job_id(&request.id).await?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
-        Ok(shape::attempts(&api.get_job(caller, id).await?))
+        let view = api.get_job(caller, id, false).await?;
+        Ok(shape::attempts(&view, &Box::pin(api.list_tries(caller, &view.job)).await?))
     }
 
     pub(crate) async fn list_job_notifications(

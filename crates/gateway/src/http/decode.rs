@@ -47,8 +47,8 @@ impl Location {
             Self::Header
         } else if matches!(method, Method::GET | Method::DELETE)
             || operation == Operation::CancelJob
-            || operation == Operation::RetryJob && !matches!(name, "parameters" | "without")
-            || operation == Operation::SubmitJob && name == "wait"
+            || operation == Operation::RetryJob && matches!(name, "failed" | "again" | "update")
+            || operation == Operation::SubmitJob && matches!(name, "wait" | "follow_retries")
             || name == "name" && path.starts_with("/crons/{id}")
         {
             // An action can have several crons, so `name` completes the path's id.

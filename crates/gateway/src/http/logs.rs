@@ -172,7 +172,8 @@ mod tests {
 
     #[test]
     fn resuming_returns_the_remaining_lines() {
-        let query = |offset, limit| LogQuery { offset, limit, is_followed: true, has_times: false };
+        let query =
+            |offset, limit| LogQuery { offset, limit, is_followed: true, ..LogQuery::default() };
         for (requested, last_id, remaining) in [
             (query(0, 0), "", Some(query(0, 0))),
             (query(0, 0), "6", Some(query(7, 0))),

@@ -33,3 +33,6 @@ pub(crate) const RETRIED_PARENTS_CACHED: usize = 16;
 
 /// The earlier children that are read from history in one step.
 pub(crate) const CHILDREN_READ_AT_ONCE: usize = 256;
+
+/// The tries of one piece of work that a list of attempts has.
+pub(crate) const TRIES_SHOWN: usize = 100;

@@ -20,7 +20,7 @@ async fn a_long_poll_answers_before_its_deadline_and_names_the_cluster() {
     let mut jobs = JobsClient::new(channel(&cluster).await);
     let id = jobs.submit_job(delayed("noop")).await.expect("a job").into_inner().id;
     let mut request =
-        Request::new(v0::GetJobRequest { id, wait: "5m".to_owned(), short_ids: false });
+        Request::new(v0::GetJobRequest { id, wait: "5m".to_owned(), ..Default::default() });
     request.set_timeout(Duration::from_secs(3));
     let response = jobs.get_job(request).await.expect("the unfinished job");
     let status = cluster.get("/api/v0/meta/cluster_status").await.json();

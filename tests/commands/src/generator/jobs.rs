@@ -161,6 +161,15 @@ impl Generator<'_> {
     }
 
     pub(super) fn retry(&mut self) {
+        if self.state().level().supports(stint_core::Feature::LastingWork) && self.one_in(4) {
+            let soon = || Span::from_ms(self.one_of(&[0, 1, 5_000, 3_600_000]));
+            return self.propose(Command::Update {
+                job: self.some_jobs(1)[0],
+                parameters: self.encoding().map(|_| self.encoded_parameters()),
+                at: self.maybe(2, || self.state().now().plus(soon())),
+                delay: self.maybe(2, soon),
+            });
+        }
         if self.encoding().is_some() {
             let (job, parameters) = (self.some_jobs(1)[0], self.encoded_parameters());
             return self.propose(Command::Correct { job, parameters });
@@ -181,8 +190,15 @@ impl Generator<'_> {
 
     /// Builds a manual retry from the job's record, as the gateway does.
     pub(super) fn retry_of(&self, job: &Job) -> NewJob {
+        let options = if self.state().level().supports(stint_core::Feature::LastingWork) {
+            job.own_options()
+        } else {
+            job.spec.options(Some(job.retries_total))
+        };
+        let (spec, retries) =
+            options.into_spec(job.spec.action.clone(), job.spec.parameters.clone());
         NewJob {
-            retries: Some(job.retries_total),
+            retries,
             policy: Policy { expires_at: None, ..job.policy.clone() },
             retry_from: Some(job.id),
             extra: self
@@ -190,7 +206,7 @@ impl Generator<'_> {
                 .then(|| Box::new(NewJobExtra { is_only_retry: true, ..NewJobExtra::default() })),
             retry_chain: Some(job.chain_for_retry()),
             origin: self.has(Feature::Backfills).then(|| Box::new(job.origin())),
-            ..NewJob::new(self.job_id(), self.state().sequence(), job.spec.clone())
+            ..NewJob::new(self.job_id(), self.state().sequence(), spec)
         }
     }
 

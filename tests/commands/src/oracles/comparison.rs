@@ -228,6 +228,7 @@ fn with_modeled_errors(mut outcome: Outcome) -> Outcome {
         | Event::WorkerReturned(job)
         | Event::Resurrected(job)
         | Event::Snoozed(job)
+        | Event::Requeued(job)
         | Event::AwaitsChildren(job)
         | Event::Ended(job)
         | Event::LinesAppended { job, .. } = event

@@ -10,7 +10,7 @@ use stint_checkers::transitions;
 use stint_core::{
     ActionName, CapacityMap, ClaimScope, Command, DefaultedField, DefaultedFields, Ending, Event,
     Job, JobId, JobSpec, LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause,
-    Refusal, Reply, RetryChain, Status, Timestamp, Worker, limits,
+    Refusal, Reply, Status, Timestamp, Worker, limits,
 };
 
 use self::configuration::Configuration;
@@ -22,6 +22,7 @@ mod actions;
 mod claims;
 pub(crate) mod configuration;
 mod declared;
+mod defaults;
 mod disconnect;
 mod failures;
 mod family;
@@ -63,6 +64,8 @@ pub(crate) struct Model {
     /// The entry that ended the last job forgotten before the model started.
     forgotten_before: u64,
     pub(crate) unresolved: Vec<Unresolved>,
+    /// The job at which the search for outdated defaults continues.
+    pub(crate) refresh_from: Option<JobId>,
     pub(crate) configuration: Configuration,
     pub(crate) declared: Declared,
     pub(crate) tokens: Tokens,
@@ -100,6 +103,7 @@ impl Model {
         self.now = self.now.max(at);
         self.expire_jobs();
         self.make_due();
+        let (level, defaults) = (self.level, self.defaults_named_by(command));
         let reply = match command {
             Command::Tick => Ok(Reply::Ok),
             Command::SubmitAll(_)
@@ -126,6 +130,13 @@ impl Model {
                 unreachable!("these need features that are not modeled")
             }
             Command::Submit(new) => self.submit(new),
+            Command::Update { job, parameters, at, delay } => {
+                assert!(parameters.is_none(), "corrections are not modeled");
+                self.move_job(
+                    *job,
+                    delay.map(|delay| Timestamp::from_ms(self.now).plus(delay)).or(*at),
+                )
+            }
             Command::Cancel { job } => self.cancel(*job),
             Command::Delete { job } => Ok(self.delete(*job)),
             Command::Bulk(bulk) => Ok(self.bulk(bulk)),
@@ -175,6 +186,7 @@ impl Model {
             Command::Members(change) => self.members(change),
             Command::RaiseLevel { to } => self.raise_level(to.get()),
         };
+        self.follow_defaults(level, &defaults);
         self.forget_left();
         self.count_revision(command);
         Outcome { reply, events: std::mem::take(&mut self.events) }
@@ -224,9 +236,9 @@ impl Model {
         if let Some(i) = self.live(new.id) {
             let (job, written) = (&self.jobs[i].job, self.jobs[i].submitted_retries);
             // Zero retries and unspecified retries are indistinguishable if the action has no default.
-            let retries = new.retries.or(written.filter(|retries| *retries == 0));
+            let is_none = job.retries_total == 0 && new.retries.unwrap_or(0) == 0;
             let is_same = self.jobs[i].submitted == new.spec
-                && written == retries
+                && (written == new.retries || is_none)
                 && job.extra().parent == new.parent.map(|parent| parent.job)
                 && job.policy == new.policy
                 && job.retry_from == new.retry_from.unwrap_or(new.id);
@@ -242,6 +254,7 @@ impl Model {
             self.check_unhandled(job)?;
         }
         if let Some(twin) = self.job_with_same_key(new) {
+            self.bring_forward(twin, new);
             return Ok(Reply::Submitted(Arc::new(self.jobs[twin].job.clone())));
         }
         let i = self.create_with_defaults(new)?;
@@ -266,12 +279,12 @@ impl Model {
                 let parameters = new.spec.parameters.clone().unwrap_or_default();
                 Self::as_declared(&new.spec.action, &offer, &parameters)?;
             }
-            (
-                new.spec.clone(),
-                new.retries.unwrap_or(0),
-                BTreeSet::new(),
-                DefaultedFields::default(),
-            )
+            let (spec, retries, defaulted) = if self.level >= 10 {
+                self.with_options(new.spec.clone(), new.retries)
+            } else {
+                (new.spec.clone(), new.retries.unwrap_or(0), DefaultedFields::default())
+            };
+            (spec, retries, BTreeSet::new(), defaulted)
         };
         let retry_from = new.retry_from.unwrap_or(new.id);
         let i = self.create(new.id, retry_from, spec, scheduled_at, retries, retries);
@@ -429,33 +442,6 @@ impl Model {
         self.ended.push((self.sequence, self.jobs[i].job.id));
         self.emit(Event::Ended, i);
         self.resolve(i);
-    }
-
-    /// Creates the retry of a failed job.
-    fn retry(&mut self, i: usize) {
-        let failed = self.jobs[i].job.clone();
-        let now = Timestamp::from_ms(self.now);
-        let backoff = failed.extra().attempts.last().map_or_default(|run| run.traits.backoff);
-        let wait = backoff.wait(failed.retries_total - failed.retries_left, failed.id);
-        let id = failed.id.derive(now, "retry");
-        let (left, total) = (failed.retries_left - 1, failed.retries_total);
-        let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), left, total);
-        self.jobs[retry].job.extra_mut().cron = failed.extra().cron;
-        self.jobs[retry].job.extra_mut().scheduled =
-            (self.level >= 6).then(|| failed.scheduled_time());
-        self.jobs[retry].job.extra_mut().parent = failed.extra().parent;
-        self.jobs[retry].job.extra_mut().last_error.clone_from(&failed.extra().last_error);
-        self.jobs[retry].job.policy = failed.policy.clone();
-        if self.level >= 2 {
-            let runs = u32::try_from(failed.extra().attempts.len()).expect("a small number");
-            let previous = failed
-                .extra()
-                .retry_chain
-                .map_or((failed.id, 0), |line| (line.first, line.attempts));
-            let (first, attempts) = (previous.0, previous.1 + runs);
-            self.jobs[retry].job.extra_mut().retry_chain = Some(RetryChain { first, attempts });
-        }
-        self.announce_new(retry);
     }
 
     fn emit(&mut self, event: fn(Arc<Job>) -> Event, i: usize) {

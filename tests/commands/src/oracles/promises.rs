@@ -305,9 +305,15 @@ fn watch_retries(outcome: &Outcome, after: &State) -> Checked {
             format!("{}: retry {retry:?}", job.id)
         })?;
         if let Some(retry) = retry {
-            let is_right = retry.retries_left + 1 == job.retries_left
-                && retry.retries_total == job.retries_total
-                && (retry.spec == job.spec || is_sender)
+            let used = |job: &Job| job.retries_total - job.retries_left;
+            let options = |job: &Job| {
+                let all = job.spec.options(Some(job.retries_total));
+                if after.level() >= Level::new(10) { job.own_options() } else { all }
+            };
+            let is_right = used(retry) == used(job) + 1
+                && options(retry) == options(job)
+                && retry.spec.action == job.spec.action
+                && (retry.spec.parameters == job.spec.parameters || is_sender)
                 && retry.policy == job.policy
                 && job.extra().retried_by == Some(retry.id)
                 && retry.status == Status::Waiting

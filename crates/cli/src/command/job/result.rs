@@ -17,14 +17,14 @@ use crate::print::{self, plain};
 
 pub(super) async fn run(caller: &Caller, id: &str, waits: bool) -> anyhow::Result<Exit> {
     let id = ids::job(caller, id).await?;
-    let job = if waits { wait(caller, &id).await? } else { caller.client.get_job(&id).await? };
+    let job = if waits { wait(caller, &id).await? } else { caller.client.latest_try(&id).await? };
     if !waits && !is_over(&job) {
         print::note(&format!("{}; use --wait to wait for the result", progress(&job)));
         return Ok(Exit::TimedOut);
     }
     let exit = Exit::of_job(&job);
     if caller.printer.0 == Output::Json {
-        let v0::Job { status, result, result_reference: file, .. } = job;
+        let v0::Job { id, status, result, result_reference: file, .. } = job;
         print::json(
             &json!({"id": id, "status": status, "result": result, "resultReference": file}),
         )?;
@@ -62,12 +62,6 @@ fn print_failure(job: &v0::Job) {
     }
     if let Some(file) = &job.result_reference {
         print::note(&describe_location(job, file));
-    }
-    if !job.retried_by_id.is_empty() {
-        print::note(&format!(
-            "the job was retried; get that result with: stint job result {}",
-            job.retried_by_id
-        ));
     }
 }
 

@@ -20,9 +20,13 @@ use super::output::{LineOptions, search_job};
 use crate::limits::{RUN_POLL_PAUSE, RUN_POLL_PAUSE_FACTOR};
 use crate::print::{self, plain};
 
-/// Prints a job. In table format, a run is followed by its steps.
+/// Prints a job. In table format, it is followed by the tries of its work, and a run by its steps.
 pub(super) async fn show(caller: &Caller, job: &v0::Job) -> anyhow::Result<()> {
     caller.printer.job(job)?;
+    let has_tries = job.retry_from_id != job.id || !job.retried_by_id.is_empty();
+    if has_tries && caller.printer.0 == Output::Table {
+        print::tries(&caller.client.list_job_attempts(&job.id).await?.tries)?;
+    }
     if job.role == "run" && job.status != "deleted" && caller.printer.0 == Output::Table {
         print::line("")?;
         steps(caller, &job.id).await?;
@@ -91,11 +95,15 @@ pub(super) async fn logs(
         reported: BTreeSet::new(),
         complete: BTreeMap::new(),
     };
-    let began = Instant::now();
+    let (began, mut id) = (Instant::now(), id.to_owned());
     loop {
         // Read the status first, so that the last pass sees all output.
-        let (pass_started, job) = (Instant::now(), caller.client.get_job(id).await?);
+        let (pass_started, job) = (Instant::now(), caller.client.get_job(&id).await?);
         reader.read_children(&job, "").await?;
+        if range.follow && !job.latest_id.is_empty() {
+            id = job.latest_id;
+            continue;
+        }
         if !range.follow || is_over(&job) {
             return Ok(());
         }

@@ -3,12 +3,18 @@
 use std::sync::Arc;
 
 use crate::change::{ending, new_job, tick_expiry};
-use crate::record::{Alarm, EndKind, Event, Events, JobId, Phrase};
+use crate::record::{Alarm, EndKind, Event, Events, Feature, JobId, Phrase};
 use crate::state::{ListKey, State};
 
 /// Unblocks a job. A job with a process, or a run, enters its queue.
 pub(super) fn release(state: &mut State, events: &mut Events, id: JobId) {
     let now = state.now;
+    // A step has the time of its run, which may have been brought forward since.
+    let is_early =
+        state.jobs.get(&id).is_some_and(|job| job.step().is_some() && job.scheduled_at > now);
+    if is_early && state.level.supports(Feature::LastingWork) {
+        state.requeue(id, |job| job.scheduled_at = now);
+    }
     let job = state.change(id, |job| {
         job.last_updated = now;
         let flow = job.flow_mut();
@@ -31,7 +37,7 @@ pub(super) fn release(state: &mut State, events: &mut Events, id: JobId) {
     };
     let Some(job) = job else { return };
     events.push(Event::Released(Arc::clone(&job)));
-    if !state.later.contains(&ListKey::of(&job)) {
+    if !state.later.contains(&ListKey::due(&job)) {
         events.push(Event::Due(job));
     }
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::change::offer;
 use crate::change::workflow::workspace;
 use crate::record::{
-    Job, JobId, JobSpec, Names, OldRule, Parameters, Refusal, Repairs, Rerun, Resume, Selection,
-    StepError, Timestamp,
+    Feature, Job, JobId, JobOptions, JobSpec, Names, OldRule, Parameters, Refusal, Repairs, Rerun,
+    Resume, Selection, StepError, Timestamp,
 };
 use crate::state::State;
 
@@ -59,7 +59,7 @@ impl State {
     pub fn retry_spec(&self, job: &Job) -> JobSpec {
         if job.workflow_run().is_none() {
             let parameters = job.worded_parameters().map(Cow::into_owned);
-            return JobSpec { parameters, ..job.spec.clone() };
+            return self.retry_options(job).into_spec(job.spec.action.clone(), parameters).0;
         }
         self.spec_with(job, job.spec.parameters.iter().flatten())
     }
@@ -77,7 +77,16 @@ impl State {
                 }
             }
         }
-        JobSpec { parameters: has_any.then_some(all), ..run.spec.clone() }
+        self.retry_options(run).into_spec(run.spec.action.clone(), has_any.then_some(all)).0
+    }
+
+    /// Returns the options that a manual retry keeps.
+    pub(crate) fn retry_options(&self, job: &Job) -> JobOptions {
+        if self.level.supports(Feature::LastingWork) {
+            job.own_options()
+        } else {
+            job.spec.options(Some(job.retries_total))
+        }
     }
 }
 

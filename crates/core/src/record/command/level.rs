@@ -6,6 +6,9 @@ impl Command {
     /// Returns the newest feature that the cluster must support before this command may enter the log. Versions
     /// without it would fail to decode the command, or would apply it differently.
     pub const fn newer_feature(&self) -> Option<Feature> {
-        None
+        match self {
+            Self::Update { .. } => Some(Feature::LastingWork),
+            _ => None,
+        }
     }
 }

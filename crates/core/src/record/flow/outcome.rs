@@ -1,6 +1,6 @@
 //! The ways in which a step or a dependent job ends, and their meaning for the jobs after it.
 
-use crate::record::{Detail, Job, JobId, Level, OldRule, Status, StepRecord, When};
+use crate::record::{After, Detail, Job, JobId, Level, OldRule, Status, StepRecord, When};
 
 /// The outcome of a finished job, as its dependants see it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, GetSize)]
@@ -171,5 +171,13 @@ impl EndKind {
     /// Checks whether the job was skipped, for whatever reason.
     pub const fn is_skip(self) -> bool {
         self.is_harmless() || matches!(self, Self::UpstreamFailed | Self::RunCanceled)
+    }
+}
+
+impl After {
+    /// Returns the predecessors whose failure keeps the job from running.
+    pub fn failures(&self) -> impl Iterator<Item = JobId> {
+        let failed = self.jobs.iter().filter(|one| one.conclusion == Some(Conclusion::Failed));
+        failed.filter(|_| !self.when.handles_failure()).map(|one| one.job)
     }
 }

@@ -23,3 +23,6 @@ pub const FIRED_BYTES_PER_ENTRY_MAX: u64 = 16 * 1024 * 1024;
 /// The most children that the running retries of all parents have submitted again. Each takes about 150 bytes of memory
 /// until its parent's process ends.
 pub const NUMBERED_CHILDREN_MAX: usize = 200_000;
+
+/// The jobs that one entry checks for outdated defaults. Changing them all takes a few milliseconds.
+pub const REFRESHED_PER_ENTRY_MAX: usize = 1_024;

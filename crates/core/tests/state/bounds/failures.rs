@@ -149,7 +149,8 @@ fn causes_beyond_the_limit_share_one_group() {
 fn a_full_set_takes_space_from_the_largest_action() {
     let (mut cluster, _) = with_failure();
     let mut parts = cluster.state.parts();
-    let failed = |id| FailedJob { at: Timestamp::ZERO, job: id, first: id, parent: None };
+    let failed =
+        |id| FailedJob { at: Timestamp::ZERO, job: id, first: id, parent: None, after: None };
     parts.failures[0].key.action = "flood".into();
     parts.failures[0].jobs = (10..).map(job).map(failed).take(limits::UNRESOLVED_MAX).collect();
     cluster.state = State::from_parts(parts).expect("a valid checkpoint");

@@ -84,7 +84,8 @@ fn request_of(text: &str, is_from_file: bool) -> Result<v0::SubmitJobRequest, Ap
         }
     }
     let Some(name) = fields.unknown.first() else { return fields.into_request() };
-    let mut names: Vec<_> = fields.names().filter(|name| *name != "wait").collect();
+    let mut names: Vec<_> =
+        fields.names().filter(|name| !matches!(*name, "wait" | "followRetries")).collect();
     names.sort_by_key(|name| *name != "idempotencyKey");
     Err(ApiError::invalid_value(
         name,

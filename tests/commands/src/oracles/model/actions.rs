@@ -44,10 +44,7 @@ impl Model {
         let mut spec = new.spec.clone();
         let (parameters, mut from_config) = self.merged_parameters(&new.spec);
         spec.parameters = parameters;
-        let mut defaulted = DefaultedFields::default();
-        let Some(offer) = self.offered(&spec.action) else {
-            return Ok((spec, new.retries.unwrap_or(0), from_config, defaulted));
-        };
+        let offer = self.offered(&spec.action).unwrap_or_default();
         let mut all = spec.parameters.clone().unwrap_or_default();
         for (name, declared) in &offer.declarations.parameters {
             if let (Some(default), false) = (&declared.default, all.contains_key(name)) {
@@ -57,6 +54,18 @@ impl Model {
             }
         }
         Self::as_declared(&spec.action, &offer, &all)?;
+        let (spec, retries, defaulted) = self.with_options(spec, new.retries);
+        Ok((spec, retries, from_config, defaulted))
+    }
+
+    /// Fills in the action's options, and returns which those are.
+    pub(super) fn with_options(
+        &self,
+        mut spec: JobSpec,
+        retries: Option<u32>,
+    ) -> (JobSpec, u32, DefaultedFields) {
+        let offer = self.offered(&spec.action).unwrap_or_default();
+        let mut defaulted = DefaultedFields::default();
         for (what, is_missing) in [
             (
                 DefaultedField::Deadline,
@@ -70,7 +79,10 @@ impl Model {
                 DefaultedField::CapacityMap,
                 spec.capacity_map.is_none() && offer.defaults.capacity_map.is_some(),
             ),
-            (DefaultedField::Retries, new.retries.is_none() && offer.defaults.retries.is_some()),
+            (
+                DefaultedField::Retries,
+                retries.is_none() && (offer.defaults.retries.is_some() || self.level >= 10),
+            ),
         ] {
             if is_missing {
                 defaulted.insert(what);
@@ -80,7 +92,7 @@ impl Model {
         spec.deadline = spec.deadline.or(defaults.deadline);
         spec.stop_timeout = spec.stop_timeout.or(defaults.stop_timeout);
         spec.capacity_map = spec.capacity_map.or(defaults.capacity_map);
-        Ok((spec, new.retries.or(defaults.retries).unwrap_or(0), from_config, defaulted))
+        (spec, retries.or(defaults.retries).unwrap_or(0), defaulted)
     }
 
     /// Checks the kinds of parameter declarations that the simulation uses.

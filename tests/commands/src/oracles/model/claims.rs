@@ -18,7 +18,12 @@ impl Model {
         }
         let max = usize::try_from(max.min(limits::CLAIM_MAX)).expect("a small number");
         let chosen = self.choose(&self.workers[w], max);
+        let mut count = 0;
         for i in &chosen {
+            if self.refresh(*i) {
+                continue;
+            }
+            count += 1;
             let lease = self.next_lease();
             let offer = self.offer_to(&self.workers[w], &self.jobs[*i].job.spec.action);
             let mut traits = offer.expect("the worker has the action").traits;
@@ -45,7 +50,7 @@ impl Model {
             });
             self.emit(Event::Claimed, *i);
         }
-        Ok(Reply::Claimed { count: u32::try_from(chosen.len()).expect("a small number") })
+        Ok(Reply::Claimed { count })
     }
 
     /// Returns the indexes of the jobs that the worker would claim.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stint_core::{
     AttemptEnd, CauseId, CronKey, Detail, Event, ExitCause, FailedJob, Finished, Job, JobId,
-    LastError, Refusal, Status, Timestamp, limits,
+    LastError, Refusal, RetryChain, Status, Timestamp, limits,
 };
 
 use super::Model;
@@ -101,7 +101,13 @@ impl Model {
                 other.error = Arc::clone(error);
             }
         }
-        let failed = FailedJob { at, job: job.id, first: job.first(), parent: job.extra().parent };
+        let failed = FailedJob {
+            at,
+            job: job.id,
+            first: job.first(),
+            parent: job.extra().parent,
+            after: None,
+        };
         self.unresolved.push(Unresolved { failed, error: Arc::clone(error), action, schedule });
     }
 
@@ -110,6 +116,34 @@ impl Model {
         let crons = self.configuration.crons.iter();
         let own = crons.filter(|cron| cron.id == link.id && cron.spec.action == job.spec.action);
         own.map(stint_core::Cron::key).min()
+    }
+
+    /// Creates the retry of a failed job.
+    pub(super) fn retry(&mut self, i: usize) {
+        let failed = self.jobs[i].job.clone();
+        let now = Timestamp::from_ms(self.now);
+        let backoff = failed.extra().attempts.last().map_or_default(|run| run.traits.backoff);
+        let wait = backoff.wait(failed.retries_total - failed.retries_left, failed.id);
+        let id = failed.id.derive(now, "retry");
+        let (left, total) = (failed.retries_left - 1, failed.retries_total);
+        let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), left, total);
+        self.jobs[retry].job.extra_mut().cron = failed.extra().cron;
+        self.jobs[retry].job.extra_mut().scheduled =
+            (self.level >= 6).then(|| failed.scheduled_time());
+        self.jobs[retry].job.extra_mut().parent = failed.extra().parent;
+        self.jobs[retry].job.extra_mut().last_error.clone_from(&failed.extra().last_error);
+        self.jobs[retry].job.policy = failed.policy.clone();
+        if self.level >= 2 {
+            let runs = u32::try_from(failed.extra().attempts.len()).expect("a small number");
+            let previous = failed
+                .extra()
+                .retry_chain
+                .map_or((failed.id, 0), |line| (line.first, line.attempts));
+            let (first, attempts) = (previous.0, previous.1 + runs);
+            self.jobs[retry].job.extra_mut().retry_chain = Some(RetryChain { first, attempts });
+        }
+        self.inherit(retry, i);
+        self.announce_new(retry);
     }
 
     /// Passes the work of a failed job on to its manual retry.

@@ -1,6 +1,10 @@
 //! Models priorities, unique keys, expiry and paused queues.
 
-use stint_core::{Bulk, Event, Job, NewJob, QueuePause, Refusal, Reply, Status, Timestamp, limits};
+use std::sync::Arc;
+
+use stint_core::{
+    Bulk, Event, Job, JobId, NewJob, QueuePause, Refusal, Reply, Status, Timestamp, limits,
+};
 
 use super::{Answer, Model, due_at, over_limit};
 
@@ -30,6 +34,43 @@ impl Model {
                 && entry.job.spec.action == new.spec.action
                 && entry.job.policy.unique_key.as_ref() == Some(key)
         })
+    }
+
+    /// Gives a waiting job another time, and keeps the time that it runs for.
+    pub(super) fn move_job(&mut self, id: JobId, at: Option<Timestamp>) -> Answer {
+        let now = Timestamp::from_ms(self.now);
+        let i = self.live(id).filter(|i| Self::is_claimable_status(&self.jobs[*i].job));
+        let i = i.ok_or(Refusal::NoSuchJob(id))?;
+        let job = &mut self.jobs[i].job;
+        if let Some(due) = at.map(|at| at.max(now)) {
+            if let Some(expires_at) = job.policy.expires_at.filter(|expiry| *expiry <= due) {
+                return Err(Refusal::ExpiresTooEarly { job: id, expires_at, due_at: due });
+            }
+            if due != due_at(job).max(now) {
+                job.extra_mut().scheduled = Some(job.scheduled_time());
+                (job.extra_mut().is_moved, job.last_updated) = (true, now);
+                let is_tick = job.extra().cron.is_some() && job.retry_from == id;
+                if is_tick || !job.extra().attempts.is_empty() {
+                    job.extra_mut().snoozed_until = Some(due);
+                } else {
+                    job.scheduled_at = due;
+                }
+            }
+        }
+        self.emit(Event::Requeued, i);
+        if self.is_due(&self.jobs[i].job) {
+            self.emit(Event::Due, i);
+        }
+        Ok(Reply::Submitted(Arc::new(self.jobs[i].job.clone())))
+    }
+
+    /// Moves the holder of a unique key to the time of a new submission, if that is earlier.
+    pub(super) fn bring_forward(&mut self, twin: usize, new: &NewJob) {
+        let (now, job) = (Timestamp::from_ms(self.now), &self.jobs[twin].job);
+        let at = new.scheduled_at.unwrap_or(now).max(now);
+        if self.level >= 10 && at < due_at(job) {
+            drop(self.move_job(job.id, Some(at)));
+        }
     }
 
     pub(super) fn admit_policy(&self, new: &NewJob) -> Result<(), Refusal> {

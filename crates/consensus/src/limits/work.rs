@@ -1,0 +1,13 @@
+//! The limits on following retries, and on retrying dependent jobs.
+
+use std::time::Duration;
+
+/// The most retries that are followed to find the latest try of some work: ten rounds of automatic ones.
+pub(crate) const TRIES_MAX: usize = 10_000;
+
+/// The canceled dependants that one round finds in the state, and those of them that it reads and retries at once.
+pub(crate) const DEPENDANTS_SCANNED_MAX: usize = 4_096;
+pub(crate) const DEPENDANTS_RETRIED_MAX: usize = 32;
+
+/// The time after which the leader checks a dependant again that could not return.
+pub(crate) const DEPENDANT_RECHECK_INTERVAL: Duration = Duration::from_secs(30);

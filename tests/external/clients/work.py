@@ -1,0 +1,298 @@
+#!/usr/bin/env python3
+"""Calls each operation with each id of a piece of work, in each state, and compares the outcome with a model.
+
+    tests/external/clients/work.py target/debug/stint [--all] [--seed N]
+
+The interfaces are HTTP and the command line, which uses the Rust client and gRPC. Without --all, each operation gets
+one random id and interface in each state.
+
+Needs python3.
+"""
+
+import argparse
+import itertools
+import json
+import random
+import subprocess
+import sys
+import urllib.error
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "support"))
+from harness import ENVIRONMENT, HTTP, Cluster, wait_until
+
+# The model. Every piece of work has three tries, and a state is that of the last. No outcome depends on the id.
+UNFINISHED = ["waiting", "running"]
+UNDONE = ["failed", "canceled", "dismissed"]
+STATES = [*UNFINISHED, *UNDONE, "done", "deleted"]
+STATUS = {"failed": "error", "dismissed": "error", "canceled": "cancel"}
+
+
+def model(operation: str, state: str) -> tuple[object, str, int]:
+    """Returns the answer, and the state and number of tries afterwards. The test lets unfinished work end for a wait."""
+    final = "done" if state in UNFINISHED else state
+    match operation, state:
+        case "get", _:
+            return ("latest", 3), state, 3
+        case "tries", _:
+            return [*["deleted" if state == "deleted" else "error"] * 2, STATUS.get(state, state)], state, 3
+        case "wait", _:
+            return STATUS.get(final, final), final, 3
+        case "result", _:
+            return "answer" if final == "done" else None, final, 3
+        case "follow", _:
+            return {"deleted": None, "canceled": "try 2"}.get(state, "try 3"), final, 3
+        case "delete", _:
+            return "ok", "deleted", 3
+        case "cancel", _:
+            return ("ok", "canceled", 3) if state in UNFINISHED else ("conflict", state, 3)
+        case _, "deleted":
+            return "missing", state, 3
+        case "after", _:
+            return "ran last", "done", 4 if state in UNDONE else 3
+        case "dismiss", _ if state in UNDONE:
+            return "ok", "dismissed", 3
+        case "retry", _ if state in [*UNDONE, "waiting"]:
+            return "ok", "done", 4 if state in UNDONE else 3
+        case "retry at", _ if state in [*UNDONE, "waiting"]:
+            return "ok", "moved", 4 if state in UNDONE else 3
+        case "update", "waiting":
+            return "ok", "moved", 3
+        case _:
+            return "conflict", state, 3
+
+
+OPERATIONS = ["get", "tries", "wait", "result", "follow", "delete", "cancel", "after", "dismiss", "retry", "retry at"]
+LATER = "2100-01-01T00:00:00Z"
+TIMEOUT_SECONDS = 30
+JOBS_FILE = """
+[actions.work]
+retries = 2
+backoff = "1h"
+shell = '''
+echo "try $STINT_ATTEMPT"
+[ -e "$STINT_PARAM_GATE" ] || case $STINT_ATTEMPT:$STINT_PARAM_STATE in
+  2:waiting | 2:canceled | 2:deleted | 3:failed | 3:dismissed) exit 1 ;;
+  [12]:*) echo '::stint-retry-after 0s' > "$STINT_RESULT"; exit 1 ;;
+  3:running) for _ in $(seq 600); do [ -e "$STINT_PARAM_GATE" ] || sleep 0.1; done ;;
+esac
+printf answer > "$STINT_RESULT"
+'''
+
+[actions.flow.steps]
+first.action = "noop"
+second.action = "noop"
+"""
+
+
+@dataclass
+class Work:
+    """A piece of work, which the test observes only through plain v0 reads."""
+
+    cluster: Cluster
+    first: str
+    gate: Path
+
+    @classmethod
+    def create(cls, cluster: Cluster, state: str, gate: Path) -> "Work":
+        job = cluster.call("/jobs", {"action": "work", "parameters": {"state": state, "gate": str(gate)}})
+        work = cls(cluster, job["id"], gate)
+        reached = {"canceled": "waiting", "deleted": "waiting", "dismissed": "failed"}.get(state, state)
+        work.reach(reached, 3)
+        last = work.tries()[-1]["id"]
+        if state == "running":
+            wait_until("its output", lambda: cluster.call(f"/jobs/{last}/logs"))
+        elif state == "deleted":
+            for job in reversed(work.tries()):
+                cluster.call(f"/jobs/{job['id']}", method="DELETE")
+        elif state != reached:
+            cluster.call(f"/jobs/{last}/{'cancel' if state == 'canceled' else 'dismiss'}", method="POST")
+        return work
+
+    def tries(self) -> list[Any]:
+        jobs = [self.cluster.call(f"/jobs/{self.first}")]
+        while retry := jobs[-1].get("retriedByID"):
+            jobs.append(self.cluster.call(f"/jobs/{retry}"))
+        return jobs
+
+    def observe(self) -> tuple[str, int]:
+        tries = self.tries()
+        last = tries[-1]
+        if last["status"] == "deleted":
+            return "deleted" if all(it["status"] == "deleted" for it in tries) else "partly deleted", len(tries)
+        state = {"error": "failed", "cancel": "canceled"}.get(last["status"], last["status"])
+        state = "dismissed" if last.get("dismissed") else "moved" if last["scheduledAt"] == LATER else state
+        return state, len(tries)
+
+    def reach(self, state: str, tries: int) -> None:
+        try:
+            wait_until(state, lambda: self.observe() == (state, tries), seconds=TIMEOUT_SECONDS, pause=0.1)
+        except RuntimeError:
+            raise AssertionError(f"the work is {self.observe()}, expected {(state, tries)}") from None
+
+    def release(self) -> None:
+        """Lets the work succeed, by the id of its last try."""
+        self.gate.touch()
+        if (last := self.tries()[-1])["status"] != "running" and last["status"] != "done":
+            self.cluster.call(f"/jobs/{last['id']}/retry", method="POST")
+
+
+def lines_of(url: str) -> list[str]:
+    with HTTP.open(url, timeout=TIMEOUT_SECONDS) as reply:
+        return [json.loads(line)["data"] for line in reply if line.strip()]
+
+
+def http(cluster: Cluster, operation: str, id: str) -> Any:
+    path, waited = f"/jobs/{id}", f"/jobs/{id}?followRetries=true&wait={TIMEOUT_SECONDS}s"
+    calls: dict[str, Callable[[], object]] = {
+        "get": lambda: cluster.call(path),
+        "tries": lambda: [it["status"] for it in cluster.call(f"{path}/attempts").get("tries", [])],
+        "wait": lambda: cluster.call(waited)["status"],
+        "result": lambda: cluster.call(waited).get("result"),
+        "follow": lambda: lines_of(f"{cluster.replicas[0].url}/api/v0{path}/logs?stream=true&followRetries=true"),
+        "after": lambda: cluster.call("/jobs", {"action": "noop", "after": [id]})["id"],
+    }
+    try:
+        if operation in calls:
+            return calls[operation]()
+        route = {"delete": "", "retry at": "/retry", "update": "/retry?update=true"}.get(operation, f"/{operation}")
+        body = {"scheduledAt": LATER} if operation in ("retry at", "update") else None
+        cluster.call(path + route, body, method="POST" if route else "DELETE")
+    except urllib.error.HTTPError as error:
+        return {404: "missing", 409: "conflict"}.get(error.code, error.code)
+    return "ok"
+
+
+def command_line(cluster: Cluster, operation: str, id: str) -> Any:
+    arguments = {
+        "tries": ["attempts", id],
+        "result": ["result", id, "--wait"],
+        "follow": ["logs", id, "--follow"],
+        "after": ["submit", "noop", "--after", id],
+        "retry at": ["retry", id, "--at", LATER],
+    }.get(operation, [operation, id])
+    command = cluster.command("--output=json", f"--timeout={TIMEOUT_SECONDS}s", "job", *arguments)
+    done = subprocess.run(command, capture_output=True, text=True, env=ENVIRONMENT, check=False)
+    if done.returncode != 0 and operation not in ("wait", "result"):
+        is_conflict = "nothing was changed" in done.stderr or "has already finished" in done.stderr
+        return "missing" if "no such job" in done.stderr else "conflict" if is_conflict else done.stderr
+    if operation == "follow":
+        return [json.loads(line)["data"] for line in done.stdout.splitlines()]
+    answer = json.loads(done.stdout or "{}")
+    if operation in ("wait", "result"):
+        assert (done.returncode == 0) == (answer["status"] == "done"), f"exit code {done.returncode} for {answer}"
+    tries = [it["status"] for it in answer.get("tries", [])]
+    answers = {"get": answer, "tries": tries, "after": answer.get("id")}
+    return (answers | {"wait": answer.get("status"), "result": answer.get("result")}).get(operation, "ok")
+
+
+Interface = Callable[[Cluster, str, str], Any]
+
+
+def perform(work: Work, state: str, operation: str, position: int, interface: Interface) -> object:
+    """Returns the answer to an operation, in the terms of the model."""
+    ids = [it["id"] for it in work.tries()]
+    if operation == "retry" and state != "running":
+        work.gate.touch()
+    with ThreadPoolExecutor(1) as pool:
+        call = pool.submit(interface, work.cluster, operation, ids[position])
+        if operation in ("wait", "result", "follow") and state in UNFINISHED:
+            work.release()
+        answer = call.result()
+    if operation == "get":
+        assert answer["id"] == ids[position], "a plain read returns the try that it names"
+        return "latest", ids.index(answer.get("latestID") or answer["id"]) + 1
+    if operation == "follow":
+        lines = [line for line in answer if line.startswith("try ")]
+        assert lines == [f"try {number}" for number in range(position + 1, position + 1 + len(lines))], lines
+        # The try that was canceled has no output.
+        return "try 2" if (state, position, lines) == ("canceled", 2, []) else lines[-1] if lines else None
+    if operation == "after" and answer != "missing":
+        dependant = Work(work.cluster, answer, work.gate)
+        work.release()
+        wait_until("the dependant", lambda: dependant.observe()[0] == "done", seconds=TIMEOUT_SECONDS, pause=0.1)
+        started, ended = dependant.tries()[-1]["attempts"][0], work.tries()[-1]["attempts"][0]
+        return "ran last" if started["lease"] > ended["lease"] and ended["exitCode"] == 0 else "ran early"
+    return answer
+
+
+def check(cluster: Cluster, number: int, state: str, operation: str, position: int, interface: Interface) -> str:
+    """Runs one case, and returns how it differs from the model."""
+    work = Work.create(cluster, state, cluster.directory / f"gate-{number}")
+    expected, *after = model(operation, state)
+    try:
+        answer = perform(work, state, operation, position, interface)
+        assert answer == expected, f"got {answer!r}, expected {expected!r}"
+        work.reach(str(after[0]), int(after[1]))
+    except (AssertionError, RuntimeError, OSError) as error:
+        return f"{operation} by try {position + 1} of {state} work, {interface.__name__}: {error}"
+    finally:
+        work.gate.touch()
+    return ""
+
+
+def dependants_return_in_order(cluster: Cluster) -> None:
+    """Retries the two predecessors of a chain one after the other. A canceled dependant stays canceled."""
+    works = [Work.create(cluster, "failed", cluster.directory / f"chain-{number}") for number in range(2)]
+
+    def after(action: str, *others: Work) -> Work:
+        job = cluster.call("/jobs", {"action": action, "after": [it.first for it in others]})
+        return Work(cluster, job["id"], works[0].gate)
+
+    middle, withdrawn = after("flow", *works), after("noop", works[0])
+    last = after("noop", middle)
+    assert [http(cluster, "retry", it.first) for it in (middle, last)] == ["conflict"] * 2
+    assert http(cluster, "cancel", withdrawn.first) == "ok"
+    for work in sorted(works, key=lambda it: it.tries()[-1]["id"]):
+        assert last.observe()[0] != "done"
+        work.release()
+        work.reach("done", 4)
+    wait_until("the chain", lambda: last.observe()[0] == "done", seconds=TIMEOUT_SECONDS, pause=0.1)
+    assert [it["status"] for it in middle.tries() + last.tries()].count("done") == 2
+    assert withdrawn.observe() == ("dismissed", 1)
+
+
+def a_unique_key_starts_a_delayed_workflow(cluster: Cluster) -> None:
+    first = cluster.call("/jobs", {"action": "flow", "uniqueKey": "a", "scheduledAt": LATER})["id"]
+    job = cluster.call(f"/jobs?wait={TIMEOUT_SECONDS}s", {"action": "flow", "uniqueKey": "a"})
+    assert (job["id"], job["status"]) == (first, "done"), job
+
+
+def retention_keeps_the_ids_of_unfinished_work(cluster: Cluster) -> None:
+    waiting, done = (Work.create(cluster, state, cluster.directory / state) for state in ("waiting", "done"))
+    cluster.call("/meta/settings", {"jobHistoryCompactionEnabled": True, "jobHistoryMaxAge": "1ms"})
+    cluster.cli("job", "submit", "onlinegc_joblogs", "--wait")
+    assert [http(cluster, "cancel", it.first) for it in (waiting, done)] == ["ok", "missing"]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program")
+    parser.add_argument("--all", action="store_true")
+    parser.add_argument("--seed", type=int, default=1)
+    options = parser.parse_args()
+    chance = random.Random(options.seed)
+    cases: list[tuple[str, str, int, Interface]] = []
+    for state, operation in itertools.product(STATES, [*OPERATIONS, "update"]):
+        interfaces: list[Interface] = [http, command_line] if operation in OPERATIONS else [http]
+        ways = list(itertools.product(range(3), interfaces))
+        cases += [(state, operation, *way) for way in (ways if options.all else [chance.choice(ways)])]
+    with Cluster(str(Path(options.program).resolve()), size=1, settings=["worker.require_isolation=false"]) as cluster:
+        cluster.apply(JOBS_FILE)
+        with ThreadPoolExecutor(8) as pool:
+            outcomes = pool.map(lambda numbered: check(cluster, numbered[0], *numbered[1]), enumerate(cases))
+            failures = [outcome for outcome in outcomes if outcome]
+        print(*failures, f"seed {options.seed}: {len(failures)} of {len(cases)} cases differ from the model", sep="\n")
+        if failures:
+            sys.exit(1)
+        dependants_return_in_order(cluster)
+        a_unique_key_starts_a_delayed_workflow(cluster)
+        retention_keeps_the_ids_of_unfinished_work(cluster)
+
+
+if __name__ == "__main__":
+    main()
