@@ -48,10 +48,10 @@ func (c *Client) SubmitJob(ctx context.Context, request *stintv0.SubmitJobReques
 // SubmitAndWait combines [Client.SubmitJob] and [Client.Wait]. A short job takes one request. If only the wait fails,
 // it returns the submitted job with the error.
 func (c *Client) SubmitAndWait(ctx context.Context, request *stintv0.SubmitJobRequest) (*stintv0.Job, error) {
-	waiting := &stintv0.SubmitJobRequest{Wait: submitWait.String()}
+	waiting := &stintv0.SubmitJobRequest{Wait: submitWait.String(), FollowRetries: true}
 	proto.Merge(waiting, request)
 	job, err := c.SubmitJob(ctx, waiting)
-	if err != nil || job.FinishedAt != nil && job.RetriedById == "" {
+	if err != nil || job.FinishedAt != nil {
 		return job, err
 	}
 	finished, err := c.Wait(ctx, job.Id)
@@ -76,6 +76,11 @@ func (c *Client) Job(ctx context.Context, id string) (*stintv0.Job, error) {
 	return stintv0.NewJobsClient(c).GetJob(ctx, &stintv0.GetJobRequest{Id: id})
 }
 
+// LatestTry returns the current state of a job's latest retry, or of the job if it has none.
+func (c *Client) LatestTry(ctx context.Context, id string) (*stintv0.Job, error) {
+	return stintv0.NewJobsClient(c).GetJob(ctx, &stintv0.GetJobRequest{Id: id, FollowRetries: true})
+}
+
 // Jobs yields all jobs that match the filter, which may be nil. Its Limit is the size of a page.
 func (c *Client) Jobs(ctx context.Context, filter *stintv0.ListJobsRequest) Seq[*stintv0.Job] {
 	return newSeq(ctx, func(ctx context.Context, emit func(*stintv0.Job)) error {
@@ -94,19 +99,19 @@ func (c *Client) Jobs(ctx context.Context, filter *stintv0.ListJobsRequest) Seq[
 	})
 }
 
-// Cancel cancels a job. The code CONFLICT means that it has already finished.
+// Cancel cancels a job or its retry. The code CONFLICT means that all tries have finished.
 func (c *Client) Cancel(ctx context.Context, id string) error {
 	_, err := stintv0.NewJobsClient(c).CancelJob(ctx, &stintv0.CancelJobRequest{Id: id})
 	// An earlier attempt whose response was lost may have canceled the job.
 	if Code(err) == "CONFLICT" && refusalOf(err).IsRepetition {
-		if job, _ := c.Job(ctx, id); job.GetStatus() == "cancel" {
+		if job, _ := c.LatestTry(ctx, id); job.GetStatus() == "cancel" {
 			return nil
 		}
 	}
 	return err
 }
 
-// Delete deletes a job and its output, canceling it first if it has not finished.
+// Delete deletes all tries of a job and their output, canceling it first if it has not finished.
 func (c *Client) Delete(ctx context.Context, id string) error {
 	_, err := stintv0.NewJobsClient(c).DeleteJob(ctx, &stintv0.DeleteJobRequest{Id: id})
 	if Code(err) == "NO_SUCH_JOB" && refusalOf(err).IsRepetition {
@@ -115,8 +120,8 @@ func (c *Client) Delete(ctx context.Context, id string) error {
 	return err
 }
 
-// Retry runs the undone work of a job or of its latest retry, and returns the new job. The code CONFLICT means that the
-// work has succeeded or is unfinished.
+// Retry runs the undone work of a job now, and returns its new or waiting try. The code CONFLICT means that the work has
+// succeeded or is running.
 func (c *Client) Retry(ctx context.Context, id string) (*stintv0.Job, error) {
 	return stintv0.NewJobsClient(c).RetryJob(ctx, &stintv0.RetryJobRequest{Id: id})
 }
@@ -150,14 +155,12 @@ func (c *Client) Wait(ctx context.Context, id string) (*stintv0.Job, error) {
 	for pause := backoffMin; ; pause = shorter(pause*3/2, backoffMax) {
 		// A replica that has too many waiters responds at once.
 		next := time.Now().Add(pause)
-		job, err := stintv0.NewJobsClient(c).GetJob(ctx, &stintv0.GetJobRequest{Id: id, Wait: hold.String()})
+		job, err := stintv0.NewJobsClient(c).GetJob(ctx, &stintv0.GetJobRequest{Id: id, Wait: hold.String(), FollowRetries: true})
 		switch {
 		case Code(err) == "TOO_MANY_REQUESTS": // The client's many other waits can exhaust its request rate.
 			next = time.Now().Add(backoffMax)
 		case err != nil:
 			return nil, err
-		case job.RetriedById != "":
-			id, next = job.RetriedById, time.Now()
 		case job.FinishedAt != nil:
 			return job, nil
 		}
@@ -224,7 +227,7 @@ func ResultOf(job *stintv0.Job) ([]byte, error) {
 
 // LogOptions selects lines of a job's output. The zero value selects all lines so far.
 type LogOptions struct {
-	// Follow keeps reading until the job finishes.
+	// Follow keeps reading until the job and its retries have finished.
 	Follow bool
 	// Offset is the number of the first line, counting from 0.
 	Offset uint64
@@ -235,7 +238,8 @@ func (c *Client) Logs(ctx context.Context, id string, options LogOptions) Seq[*s
 	return newSeq(ctx, func(ctx context.Context, emit func(*stintv0.LogLine)) error {
 		w := new(watched)
 		for f, offset, response := c.startFailover(0), options.Offset, new(stintv0.GetJobLogsResponse); ; {
-			request, started := &stintv0.GetJobLogsRequest{Id: id, Stream: options.Follow, Offset: offset}, time.Now()
+			request := &stintv0.GetJobLogsRequest{Id: id, Stream: options.Follow, FollowRetries: options.Follow, Offset: offset}
+			started := time.Now()
 			err := w.each(ctx, f, call{"/stint.v0.Jobs/GetJobLogs", request, true, nil}, response, func() {
 				for _, line := range response.Lines {
 					if line.LineNum >= offset {
@@ -251,12 +255,14 @@ func (c *Client) Logs(ctx context.Context, id string, options LogOptions) Seq[*s
 			hasProgressed := offset > request.Offset
 			isHealthy := hasProgressed || (options.Follow && time.Since(started) > backoffMax)
 			// A stream also ends when its replica stops. The replica that answers this is current, so continue there.
-			job, err := c.Job(ctx, id)
+			job, err := stintv0.NewJobsClient(c).GetJob(ctx, &stintv0.GetJobRequest{Id: id, FollowRetries: options.Follow})
+			// The count is that of one try.
+			hasAllLines := job.GetLineCount() <= offset && !(options.Follow && job.GetRetryFromId() != "")
 			switch {
 			case err != nil && (hasFailed || Code(err) != "NO_SUCH_JOB"):
 				return err
 			// If a request made no progress, no replica has the remaining lines.
-			case err != nil, !hasFailed && job.FinishedAt != nil && (job.LineCount <= offset || !hasProgressed):
+			case err != nil, !hasFailed && job.FinishedAt != nil && (hasAllLines || !hasProgressed):
 				return nil
 			case !hasFailed:
 				failure = &attemptError{reason: "the stream ended before the job did"}

@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	stint "github.com/stint/stint/sdk/go"
@@ -114,6 +116,15 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 			}
 		}
 		return err
+	case "test-values":
+		for index := 0; ; index++ {
+			if value, _ := standardValue(index); value == nil {
+				return nil
+			}
+			submitted := must(client.Submit(ctx, subject, map[string]string{"the-mode": "standard", "index": strconv.Itoa(index)}))
+			result, err := client.Result(ctx, submitted.Id)
+			checkResult(index, result, err)
+		}
 	case "cancel":
 		return client.Cancel(ctx, subject)
 	case "run-cron":
@@ -170,6 +181,14 @@ func announce(run job.Run, hook string) {
 	}
 }
 
+// raiseAgain does what a shutdown hook does once it has closed its connections.
+func raiseAgain() {
+	time.Sleep(200 * time.Millisecond)
+	signal.Reset(syscall.SIGTERM)
+	_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+	time.Sleep(50 * time.Millisecond)
+}
+
 func work(ctx context.Context, run job.Run) (any, error) {
 	for lines, _ := strconv.Atoi(run.Parameter("lines")); lines > 0; lines-- {
 		fmt.Println(run.ID)
@@ -185,6 +204,11 @@ func work(ctx context.Context, run job.Run) (any, error) {
 		return nil, nil
 	case "bytes":
 		return hex.DecodeString(run.Parameter("value"))
+	case "standard":
+		value, _ := standardValue(must(strconv.Atoi(run.Parameter("index"))))
+		return value, nil
+	case "struct":
+		return &invoice{Cents: 5, Secret: errors.New("unsent"), cached: "unsent"}, nil
 	case "text":
 		return run.Parameter("value"), nil
 	case "variable":
@@ -225,6 +249,9 @@ func work(ctx context.Context, run job.Run) (any, error) {
 	case "block":
 		run.Progress(40, "half\nway")
 		<-ctx.Done()
+		if ctx.Err() == context.Canceled {
+			raiseAgain()
+		}
 		fmt.Println("stopping")
 	}
 	return map[string]any{"id": run.ID, "mode": mode, "pid": os.Getpid()}, nil

@@ -21,15 +21,15 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
         case ["list", action]:
             return (job.id for job in client.jobs(action=action))
         case ["wait", id]:
-            job = client.wait(id, follow_retries=True)
+            job = client.wait(id)
             return [f"{job.status} {job.result}"]
         case ["call", action, text]:
-            job = client.submit_and_wait(action, {"text": text}, follow_retries=True)
+            job = client.submit_and_wait(action, {"text": text})
             return [f"{job.status} {job.result}"]
         case ["call-unique", action, key]:
             return [str(client.submit_and_wait(action, unique_key=key).existing).lower()]
         case ["wait-all", *ids]:
-            return (f"{id} {job.status}" for id, job in client.wait_all(ids, follow_retries=True))
+            return (f"{id} {job.status}" for id, job in client.wait_all(ids))
         case ["logs", id]:
             return (line.data for line in client.logs(id, follow=True))
         case ["watch", action]:

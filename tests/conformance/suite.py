@@ -75,7 +75,7 @@ class Subject:
         return self.client.call(rpc.Jobs.SubmitJob, request).id
 
     def work(self, mode: str, hooks: str = "", deadline: str = "") -> v0.Job:
-        return self.client.wait(self.start_work(mode, hooks, deadline), timeout=TIMEOUT)
+        return self.client.wait(self.start_work(mode, hooks, deadline), timeout=TIMEOUT, follow_retries=False)
 
     def ids(self, kind: str) -> list[str]:
         return sorted(job.id for job in self.client.jobs(action=f"{kind}-{self.name}"))
@@ -260,6 +260,12 @@ def stack_of_stopped_job(subject: Subject) -> None:
     gate.touch()
 
 
+def go_package(subject: Subject) -> None:
+    with subject.driver() as run:
+        run("test-values", "warm-go")
+        equal(run("result", *run("submit", "warm-go", "-", "the-mode=struct")), ['{"Cents":5}'])
+
+
 def hooks(subject: Subject) -> None:
     succeeded, failed = ["before", "after"], ["before", "failure", "after"]
     for mode, broken, expected in [
@@ -397,7 +403,7 @@ def main() -> None:
     of_jobs = {check: ["typescript", "go"] for check in (job_wrapper, inline_results, hooks)}
     of_jobs |= {check: ["typescript", "go", "rust"] for check in (retry_control, follow_ups)}
     of_jobs[isolation] = of_jobs[job_wrapper]
-    of_jobs[stack_of_stopped_job] = ["go"]
+    of_jobs[stack_of_stopped_job] = of_jobs[go_package] = ["go"]
     with running_cluster(sys.argv[1], f"replica.public_url=https://proxy.test{PREFIX}") as cluster:
         prepare(cluster, commands)
         run_guides(cluster, Path(sys.argv[2]))

@@ -27,7 +27,7 @@ def retry_parent(company: Company) -> None:
     invoices = [company.order(ACTION, ready=math.inf) for _ in range(3)]
     children = [*invoices, *(company.order("receipt") for _ in range(5))]
     parent = company.client.submit("billing", {"pieces": " ".join(it.name for it in children)})
-    company.client.wait(parent.id)
+    company.client.wait(parent.id, follow_retries=False)
     outage.unlink()
     for piece in invoices:
         piece.ready = -math.inf

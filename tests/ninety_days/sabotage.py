@@ -13,7 +13,7 @@ def repeat_work(company: Company) -> None:
     piece = company.order("receipt")
     company.submit(piece)
     company.client.wait(piece.job)
-    company.client.wait(company.client.retry(piece.job, again=True).id)
+    company.client.wait(company.client.retry(piece.job, again=True).id, follow_retries=False)
 
 
 def lose_work(company: Company) -> None:

@@ -158,6 +158,8 @@ func ServeWith[T any](hooks Hooks, handler func(context.Context, Run) (T, error)
 // printStacksWhenStopped shows where a handler hangs if it ignores the end of its context.
 func printStacksWhenStopped(process context.Context) {
 	<-process.Done()
+	// A shutdown hook that resets the signal and raises it again must not cut the job's stop_timeout short.
+	signal.Ignore(syscall.SIGTERM)
 	for _, stack := range goroutines() {
 		if hasOwnCode(stack) {
 			fmt.Fprintf(os.Stderr, "stint: the job was stopped with SIGTERM in %s\n", stack)

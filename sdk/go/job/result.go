@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"reflect"
 	"strconv"
 	"strings"
 	"syscall"
@@ -36,6 +37,9 @@ func encodeResult(run Run, value any) ([]byte, error) {
 		return data, nil
 	}
 	data, err := json.Marshal(value)
+	if err == nil {
+		err = findLoss(reflect.ValueOf(value))
+	}
 	if err != nil || run.variable("STINT_PROTOCOL") == "" {
 		return data, err
 	}

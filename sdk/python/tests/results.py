@@ -36,7 +36,10 @@ def collect_results(cluster: Cluster, waiter: Client, gate_name: str) -> None:
     equal(share.options(waiter).handle(ids[0]).result(), 0.5)
     with raises(errors.JobFailed, "ZeroDivisionError"):
         stint.gather(handles[:3])
-    equal({id: job.status for id, job in waiter.wait_all(ids)}, dict(zip(ids, ["error", "error", "done"], strict=True)))
+    equal(
+        {id: job.status for id, job in waiter.wait_all(ids, follow_retries=False)},
+        dict(zip(ids, ["error", "error", "done"], strict=True)),
+    )
     with raises(errors.NotFound, "does not exist"):
         list(waiter.wait_all([handles[3].id]))
 
@@ -55,6 +58,23 @@ def results_are_collected_in_order_or_as_completed(cluster: Cluster, client: Cli
             stint.gather(handles)  # type: ignore[arg-type]
 
     asyncio.run(run())
+
+
+def a_handle_reaches_the_retry_of_its_job(cluster: Cluster, client: Client) -> None:
+    client.apply(jobs_file("shop").replace('backoff = "1ms"', 'backoff = "1h"'))
+    updated, canceled = share.submit_all([{"by": [0, 0]}] * 2)
+    for handle in (updated, canceled):
+        equal((client.wait(handle.id, follow_retries=False).status, handle.status()), ("error", "waiting"))
+    raises(TypeError, "must be", updated.update, {"by": "2"})
+    updated.update({"by": [0, 2]})
+    with raises(errors.StillWaiting, "still waiting"):
+        updated.result(timeout=0.1)
+    updated.update(delay=0)
+    equal(updated.result(), 0.5)
+    raises(errors.Conflict, ".", updated.update, delay=0)
+    canceled.cancel()
+    equal(canceled.status(), "cancel")
+    client.apply(jobs_file("shop"))
 
 
 def waiting_needs_no_polling(cluster: Cluster, client: Client) -> None:
@@ -99,6 +119,7 @@ def waiting_continues_on_another_replica(cluster: Cluster, client: Client) -> No
 
 TESTS = [
     results_are_collected_in_order_or_as_completed,
+    a_handle_reaches_the_retry_of_its_job,
     waiting_needs_no_polling,
     more_ids_than_one_stream_takes_are_reported,
     many_waiters_leave_room_for_other_calls,

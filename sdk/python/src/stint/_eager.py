@@ -143,7 +143,7 @@ class EagerClient(AsyncClient):
         parameters: Mapping[str, str] | None = None,
         *,
         timeout: float | None = None,
-        follow_retries: bool = False,
+        follow_retries: bool = True,
         **options: Unpack[Submission],
     ) -> v0.Job:
         return await self.submit(action, parameters, **options)
@@ -159,7 +159,7 @@ class EagerClient(AsyncClient):
             ids.append((await self.submit(action, each, **options)).id)
         return ids
 
-    async def job(self, id: str) -> v0.Job:
+    async def job(self, id: str, *, follow_retries: bool = False) -> v0.Job:
         if id not in self._state._by_id:
             raise refusal(errors.NotFound, "NO_SUCH_JOB", f"job {id} was not submitted in this eager block")
         return self._state._by_id[id]._record
@@ -167,7 +167,10 @@ class EagerClient(AsyncClient):
     async def cancel(self, id: str, *, force: bool = False) -> None:
         raise refusal(errors.Conflict, "CONFLICT", f"job {(await self.job(id)).id} ran when it was submitted")
 
-    async def wait(self, id: str, *, timeout: float | None = None, follow_retries: bool = False) -> v0.Job:
+    async def _update(self, request: v0.RetryJobRequest) -> None:
+        await self.cancel(request.id)
+
+    async def wait(self, id: str, *, timeout: float | None = None, follow_retries: bool = True) -> v0.Job:
         return await self.job(id)
 
     async def _outcomes(

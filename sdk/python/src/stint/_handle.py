@@ -1,13 +1,18 @@
 """Handles for the submitted jobs of a function, and collecting the results of many."""
 
-from collections.abc import AsyncGenerator, Callable, Generator, Iterable
+from collections.abc import AsyncGenerator, Generator, Iterable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
-from typing import Any, Generic, Literal, TypeVar, overload
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
+from . import _values as values
 from . import errors, v0
 from ._client import AsyncClient, iterate, run
 from ._waits import Deadline
+
+if TYPE_CHECKING:
+    from ._submitter import Submitter
 
 R = TypeVar("R")
 
@@ -16,7 +21,7 @@ R = TypeVar("R")
 class AsyncHandle(Generic[R]):
     id: str
     _client: AsyncClient = field(repr=False)
-    _decode: Callable[[bytes, str], R] = field(repr=False)
+    _action: "Submitter[..., R]" = field(repr=False, compare=False)
     existing: bool = field(default=False, repr=False, compare=False)
     """Whether the submission created nothing, because this unfinished job has its unique key."""
     # Holds the job once it has succeeded. A failure is not cached, because a manual retry can still follow it.
@@ -26,14 +31,11 @@ class AsyncHandle(Generic[R]):
         """Waits for the job and its retries, and returns the function's result. Raises `JobFailed`, `StillWaiting`."""
         if self._succeeded:
             return await self._result_of(self._succeeded[0])
-        return await self._result_of(await self._client.wait(self.id, timeout=timeout, follow_retries=True))
+        return await self._result_of(await self._client.wait(self.id, timeout=timeout))
 
     async def job(self) -> v0.Job:
         """Returns the current state of the job, or of its latest retry."""
-        job = await self._client.job(self.id)
-        while job.retried_by_id:
-            job = await self._client.job(job.retried_by_id)
-        return job
+        return await self._client.job(self.id, follow_retries=True)
 
     async def status(self) -> str:
         """Returns the status of the job or its latest retry, such as "waiting", "running", "done" or "error"."""
@@ -46,16 +48,34 @@ class AsyncHandle(Generic[R]):
 
     async def cancel(self) -> None:
         """Cancels the job or its current retry. Raises `Conflict` if all of them have finished."""
-        id = self.id
-        while True:
-            try:
-                return await self._client.cancel(id)
-            except errors.Conflict:
-                if not (id := (await self._client.job(id)).retried_by_id):
-                    raise
+        await self._client.cancel(self.id)
+
+    async def update(
+        self,
+        arguments: Mapping[str, object] | None = None,
+        *,
+        delay: values.Delay | None = None,
+        scheduled_at: datetime | None = None,
+    ) -> None:
+        """Replaces all arguments of a waiting job, or its time. Raises `Conflict` if it is running or has finished."""
+        if arguments is None and delay is None and scheduled_at is None:
+            raise TypeError("update() needs arguments, delay or scheduled_at")
+        parameters = None if arguments is None else self._action._parameters(**arguments)
+        request = v0.RetryJobRequest(
+            id=self.id,
+            update=True,
+            parameters=values.parameters(parameters),
+            encodings=values.encodings(parameters),
+            delay=None if delay is None else values.delay(delay),
+            scheduled_at=values.timestamp(scheduled_at),
+        )
+        if parameters is not None:
+            request.without.extend((await self.job()).parameters.entries.keys() - parameters.keys())
+        await self._client._update(request)
 
     async def _result_of(self, job: v0.Job) -> R:
-        return self._decode(await self._client._result_of(job), job.result_encoding)
+        value: R = self._action._decode(await self._client._result_of(job), job.result_encoding)
+        return value
 
 
 class Handle(Generic[R]):
@@ -86,6 +106,16 @@ class Handle(Generic[R]):
     def cancel(self) -> None:
         """Cancels the job or its current retry. Raises `Conflict` if all of them have finished."""
         run(self._inner.cancel())
+
+    def update(
+        self,
+        arguments: Mapping[str, object] | None = None,
+        *,
+        delay: values.Delay | None = None,
+        scheduled_at: datetime | None = None,
+    ) -> None:
+        """Replaces all arguments of a waiting job, or its time. Raises `Conflict` if it is running or has finished."""
+        run(self._inner.update(arguments, delay=delay, scheduled_at=scheduled_at))
 
 
 @overload

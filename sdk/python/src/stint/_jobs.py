@@ -34,9 +34,9 @@ class Jobs(Calls):
         response = await self.call(rpc.Jobs.SubmitJobs, request)
         return [job.id for job in response.jobs]
 
-    async def job(self, id: str) -> v0.Job:
-        """Returns the current state of a job."""
-        return await self.call(rpc.Jobs.GetJob, v0.GetJobRequest(id=id))
+    async def job(self, id: str, *, follow_retries: bool = False) -> v0.Job:
+        """Returns the current state of a job, or with `follow_retries` of its latest try."""
+        return await self.call(rpc.Jobs.GetJob, v0.GetJobRequest(id=id, follow_retries=follow_retries))
 
     async def jobs(
         self,
@@ -72,16 +72,16 @@ class Jobs(Calls):
                     yield job
 
     async def cancel(self, id: str, *, force: bool = False) -> None:
-        """Cancels a job. Raises `Conflict` if it has finished. A run executes its `always` steps, unless `force`."""
+        """Cancels a job or its retry. Raises `Conflict` if finished. A run executes `always` steps, unless `force`."""
         try:
             await self.call(rpc.Jobs.CancelJob, v0.CancelJobRequest(id=id, force=force))
         except errors.Conflict as refusal:
             # An earlier attempt whose response was lost may have canceled the job.
-            if not refusal.is_repetition or (await self.job(id)).status != "cancel":
+            if not refusal.is_repetition or (await self.job(id, follow_retries=True)).status != "cancel":
                 raise
 
     async def delete(self, id: str) -> None:
-        """Deletes a job and its output, canceling it first if it has not finished."""
+        """Deletes all tries of a job and their output, canceling it first if it has not finished."""
         try:
             await self.call(rpc.Jobs.DeleteJob, v0.DeleteJobRequest(id=id))
         except errors.NotFound as refusal:
@@ -97,10 +97,12 @@ class Jobs(Calls):
         again: bool = False,
         parameters: Mapping[str, str] | None = None,
         without: Iterable[str] = (),
+        delay: values.Delay | None = None,
+        scheduled_at: datetime | None = None,
     ) -> v0.Job:
-        """Runs a job's undone work, and returns the new job. Work that is done raises `Conflict`, unless `again`.
+        """Runs a job's undone work, and returns its try. Work that is done raises `Conflict`, unless `again`.
 
-        `parameters` and `without` correct the retry, or a job that is waiting for a worker.
+        A waiting job moves to now or the given time. `parameters` and `without` correct it, or the new try.
         """
         request = v0.RetryJobRequest(
             id=id,
@@ -108,9 +110,15 @@ class Jobs(Calls):
             failed=failed,
             again=again,
             parameters=values.parameters(parameters),
+            encodings=values.encodings(parameters),
             without=values.string_list(without),
+            delay=None if delay is None else values.delay(delay),
+            scheduled_at=values.timestamp(scheduled_at),
         )
         return await self.call(rpc.Jobs.RetryJob, request)
+
+    async def _update(self, request: v0.RetryJobRequest) -> None:
+        await self.call(rpc.Jobs.RetryJob, request)
 
     async def dismiss(self, id: str) -> None:
         """Gives up on the work of a failed job. Raises `Conflict` if it has succeeded or is unfinished."""
@@ -120,13 +128,18 @@ class Jobs(Calls):
         """Counts the unresolved work by cause."""
         return await self.call(rpc.Failures.ListFailures, v0.ListFailuresRequest(action=action))
 
-    async def logs(self, id: str, *, follow: bool = False, offset: int = 0) -> AsyncGenerator[v0.LogLine, None]:
-        """Yields a job's output, with `follow` until the job ends. Each line comes once, even across a failover."""
+    async def logs(
+        self, id: str, *, follow: bool = False, follow_retries: bool = True, offset: int = 0
+    ) -> AsyncGenerator[v0.LogLine, None]:
+        """Yields a job's output, with `follow` until its last try ends. A failover repeats no line."""
+        follow_retries = follow and follow_retries
         failover, silence = self._start_failover(), Silence()
         while True:
             start_offset, started, failure = offset, time.monotonic(), None
-            request = v0.GetJobLogsRequest(id=id, stream=follow, offset=offset).SerializeToString()
-            responses = self._transport.stream(failover.replica, rpc.Jobs.GetJobLogs.path, request, None, silence)
+            request = v0.GetJobLogsRequest(id=id, stream=follow, follow_retries=follow_retries, offset=offset)
+            responses = self._transport.stream(
+                failover.replica, rpc.Jobs.GetJobLogs.path, request.SerializeToString(), None, silence
+            )
             try:
                 async with aclosing(responses):
                     async for response in responses:
@@ -142,12 +155,13 @@ class Jobs(Calls):
 
             # A stream also ends when its replica stops. The replica that answers this is current, so continue there.
             try:
-                job = await self.job(id)
+                job = await self.job(id, follow_retries=follow_retries)
             except errors.NotFound:
                 if failure is None:
                     return
                 raise
-            has_all_lines = job.line_count <= offset
+            # The count is that of one try.
+            has_all_lines = job.line_count <= offset and not (follow_retries and job.retry_from_id)
             # Stop if a request made no progress, because no replica has the remaining lines.
             if failure is None and is_over(job) and (has_all_lines or offset == start_offset):
                 return

@@ -38,11 +38,10 @@ def submission(action: str, parameters: Mapping[str, str] | None, options: Submi
         raise TypeError(f"unknown job option {min(unknown)!r}")
     delay, until = options.get("delay"), options.get("unique_until")
     trace = options["trace"] if "trace" in options else trace_context()
-    encodings = {name: it for name, text in (parameters or {}).items() if (it := getattr(text, "encoding", ""))}
     return v0.SubmitJobRequest(
         action=action,
         parameters=values.parameters(parameters),
-        encodings=v0.StringMap(entries=encodings) if encodings else None,
+        encodings=values.encodings(parameters),
         retries=options.get("retries"),
         capacity_map=values.capacity(options.get("capacity")),
         deadline=values.duration(options.get("deadline")),

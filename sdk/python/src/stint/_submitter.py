@@ -91,10 +91,10 @@ class Submitter(ABC, Generic[P, R]):
 
     def handle(self, id: str) -> Handle[R]:
         """Returns a handle for an existing job of this action."""
-        return Handle(AsyncHandle(id, self._blocking_client(), self._decode))
+        return Handle(AsyncHandle(id, self._blocking_client(), self))
 
     def handle_async(self, id: str) -> AsyncHandle[R]:
-        return AsyncHandle(id, self._async_client(), self._decode)
+        return AsyncHandle(id, self._async_client(), self)
 
     def _now(self) -> Submission:
         """Returns the options of a submission that does not wait for a commit."""
@@ -117,18 +117,18 @@ class Submitter(ABC, Generic[P, R]):
 
     async def _submit(self, client: AsyncClient, parameters: dict[str, str], options: Submission) -> AsyncHandle[R]:
         job = await self._once_deployed(client, lambda: client.submit(self.name, parameters, **options))
-        return AsyncHandle(job.id, client, self._decode, job.existing)
+        return AsyncHandle(job.id, client, self, job.existing)
 
     async def _submit_all(self, client: AsyncClient, calls: Iterable[Mapping[str, object]]) -> list[AsyncHandle[R]]:
         parameters = [self._parameters(**call) for call in calls]
         ids = await self._once_deployed(client, lambda: client.submit_all(self.name, parameters, **self._now()))
-        return [AsyncHandle(id, client, self._decode) for id in ids]
+        return [AsyncHandle(id, client, self) for id in ids]
 
     async def _submit_and_wait(self, client: AsyncClient, parameters: dict[str, str]) -> R:
         job: v0.Job = await self._once_deployed(
-            client, lambda: client.submit_and_wait(self.name, parameters, follow_retries=True, **self._now())
+            client, lambda: client.submit_and_wait(self.name, parameters, **self._now())
         )
-        handle: AsyncHandle[R] = AsyncHandle(job.id, client, self._decode)
+        handle: AsyncHandle[R] = AsyncHandle(job.id, client, self)
         return await handle._result_of(job)
 
     def _blocking_client(self) -> AsyncClient:

@@ -51,6 +51,12 @@ def parameters(entries: Mapping[str, str] | None) -> v0.StringMap | None:
     return None if entries is None else v0.StringMap(entries=entries)
 
 
+def encodings(entries: Mapping[str, str] | None) -> v0.StringMap | None:
+    """Returns the encodings of the parameters that a function has encoded."""
+    found = {name: each for name, text in (entries or {}).items() if (each := getattr(text, "encoding", ""))}
+    return v0.StringMap(entries=found) if found else None
+
+
 def capacity(entries: Mapping[str, int] | None) -> v0.CapacityMap | None:
     return None if entries is None else v0.CapacityMap(entries=entries)
 

@@ -51,11 +51,12 @@ class Waits(Calls):
         parameters: Mapping[str, str] | None = None,
         *,
         timeout: float | None = None,
-        follow_retries: bool = False,
+        follow_retries: bool = True,
         **options: Unpack[Submission],
     ) -> v0.Job:
         """Combines `submit` and `wait`. A short job takes one request."""
         deadline, request = Deadline(timeout), submission(action, parameters, options)
+        request.follow_retries = follow_retries
         if is_held := self._holds.acquire(blocking=False):
             request.wait = f"{int(min(limits.SUBMIT_HOLD, self._timeout / 4, deadline.remaining()) * 1000)}ms"
         try:
@@ -63,44 +64,42 @@ class Waits(Calls):
         finally:
             if is_held:
                 self._holds.release()
-        if job.HasField("finished_at") and not (follow_retries and job.retried_by_id):
+        if is_over(job):
             return job
         finished = await self._wait(job.id, deadline, follow_retries)
         finished.existing = job.existing
         return finished
 
-    async def wait(self, id: str, *, timeout: float | None = None, follow_retries: bool = False) -> v0.Job:
-        """Waits until the job finishes and returns it, or its last retry with `follow_retries`. Check its `status`.
+    async def wait(self, id: str, *, timeout: float | None = None, follow_retries: bool = True) -> v0.Job:
+        """Waits for the job and its retries, and returns the last try. Check its `status`.
 
+        Without `follow_retries`, it waits only for the try with this id.
         Raises `StillWaiting` after `timeout` seconds. With a timeout, it keeps waiting during a cluster outage.
         """
         return await self._wait(id, Deadline(timeout), follow_retries)
 
     async def _wait(self, id: str, deadline: Deadline, follow_retries: bool) -> v0.Job:
         pause = limits.BACKOFF_MIN
-        job, was_held = await self._get_when_finished(id, deadline, self._timeout)
-        while True:
-            if follow_retries and job.retried_by_id:
-                id, pause = job.retried_by_id, limits.BACKOFF_MIN
-            elif job.HasField("finished_at"):
-                return job
-            elif not was_held:
+        job, was_held = await self._get_when_finished(id, follow_retries, deadline, self._timeout)
+        while not is_over(job):
+            if not was_held:
                 await self._transport.sleep(min(pause, deadline.remaining()))
                 pause = min(pause * 1.5, limits.BACKOFF_MAX)
-            if not deadline.remaining() and not (follow_retries and job.retried_by_id == id):
+            if not deadline.remaining():
                 raise deadline.exceeded(job)
             try:
                 seconds = min(max(deadline.remaining(), limits.BACKOFF_MAX), self._timeout)
-                job, was_held = await self._get_when_finished(id, deadline, seconds)
+                job, was_held = await self._get_when_finished(id, follow_retries, deadline, seconds)
             except errors.Unreachable:
                 if deadline.timeout is None:
                     raise
                 if not deadline.remaining():
                     raise deadline.exceeded(job) from None
                 await self._transport.sleep(limits.BACKOFF_MIN)
+        return job
 
     async def wait_all(
-        self, ids: Iterable[str], *, timeout: float | None = None, follow_retries: bool = False
+        self, ids: Iterable[str], *, timeout: float | None = None, follow_retries: bool = True
     ) -> AsyncGenerator[tuple[str, v0.Job], None]:
         """Yields each of these full ids once with its job, in the order in which they finish. Otherwise like `wait`."""
         if isinstance(ids, str):
@@ -115,7 +114,7 @@ class Waits(Calls):
 
     async def result(self, id: str, *, timeout: float | None = None) -> bytes:
         """Waits for the job and its retries, and returns what it wrote to `STINT_RESULT`. Raises `JobFailed`."""
-        return await self._result_of(await self.wait(id, timeout=timeout, follow_retries=True))
+        return await self._result_of(await self.wait(id, timeout=timeout))
 
     async def _result_of(self, job: v0.Job) -> bytes:
         if job.status != "done":
@@ -124,18 +123,21 @@ class Waits(Calls):
             return job.result.encode()
         return read_referenced(job) if self._is_blocking else await asyncio.to_thread(read_referenced, job)
 
-    async def _get_when_finished(self, id: str, deadline: Deadline, timeout: float) -> tuple[v0.Job, bool]:
+    async def _get_when_finished(
+        self, id: str, follow_retries: bool, deadline: Deadline, timeout: float
+    ) -> tuple[v0.Job, bool]:
         """Returns the job, and whether the replica held the call for the whole time that it was asked to."""
+        request = v0.GetJobRequest(id=id, follow_retries=follow_retries)
         milliseconds = math.ceil(min(limits.HOLD, deadline.remaining()) * 1000)
         if milliseconds and self._holds.acquire(blocking=False):
             started, seconds = time.monotonic(), milliseconds / 1000
             try:
-                request = v0.GetJobRequest(id=id, wait=f"{milliseconds}ms")
+                request.wait = f"{milliseconds}ms"
                 job = await self.call(rpc.Jobs.GetJob, request, timeout=timeout + seconds)
                 return job, seconds >= limits.BACKOFF_MAX and time.monotonic() - started >= seconds
             finally:
                 self._holds.release()
-        return await self.call(rpc.Jobs.GetJob, v0.GetJobRequest(id=id), timeout=timeout), False
+        return await self.call(rpc.Jobs.GetJob, request, timeout=timeout), False
 
     async def _outcomes(
         self, ids: Iterable[str], deadline: Deadline, follow_retries: bool
@@ -161,7 +163,7 @@ class Waits(Calls):
                 await self._transport.sleep(min(error.retry_after or limits.BACKOFF_MAX, deadline.remaining()))
                 has_answered = True
             if pending and not deadline.remaining() and (has_answered or is_last_try):
-                raise deadline.exceeded(await self._last_known(next(iter(pending))), len(pending) - 1)
+                raise deadline.exceeded(await self._last_known(next(iter(pending)), follow_retries), len(pending) - 1)
             if has_answered:
                 self._record_response(failover)
                 failover = self._start_failover()
@@ -186,7 +188,8 @@ class Waits(Calls):
                 waited = v0.WaitJobsResponse.FromString(message).jobs
                 yield [(each.id, each.job if each.HasField("job") else None) for each in waited]
 
-    async def _last_known(self, id: str) -> v0.Job:
+    async def _last_known(self, id: str, follow_retries: bool) -> v0.Job:
         with suppress(errors.Error):
-            return await self.call(rpc.Jobs.GetJob, v0.GetJobRequest(id=id), timeout=limits.BACKOFF_MAX)
+            request = v0.GetJobRequest(id=id, follow_retries=follow_retries)
+            return await self.call(rpc.Jobs.GetJob, request, timeout=limits.BACKOFF_MAX)
         return v0.Job(id=id)

@@ -66,7 +66,7 @@ def call_with_pauses(cluster, client, addresses):
     processes = defaultdict(set)
     for _ in range(ROUNDS):
         for action in [*PYTHON_ACTIONS, *COMMANDS]:
-            job = client.wait(client.submit(action, addresses).id)
+            job = client.wait(client.submit(action, addresses).id, follow_retries=False)
             assert job.status == "done", f"{action} failed: {cluster.cli('job', 'logs', job.id)}"
             processes[action].add(int(job.result))
         time.sleep(IDLE_SECONDS + 1)

@@ -25,7 +25,9 @@ def statuses(cluster: Cluster, id: int) -> list[str]:
     with cluster.client() as client:
         jobs = (job for action in ("charge", "send_receipt") for job in client.jobs(action=action))
         return [
-            client.wait(job.id, timeout=TIMEOUT).status for job in jobs if job.parameters.entries["order_id"] == str(id)
+            client.wait(job.id, timeout=TIMEOUT, follow_retries=False).status
+            for job in jobs
+            if job.parameters.entries["order_id"] == str(id)
         ]
 
 
@@ -74,7 +76,7 @@ def test_telemetry_keeps_the_jobs_of_a_fork_apart(cluster: Cluster, receiver: Re
     python("stint", "deploy", "shop.probes", "--set=probes")
     users = {"kim@example.org": False, "lee@example.org": True, "": True}
     with cluster.client() as client:
-        ids = [client.wait(serve.submit(*each).id, timeout=TIMEOUT).id for each in users.items()]
+        ids = [client.wait(serve.submit(*each).id, timeout=TIMEOUT, follow_retries=False).id for each in users.items()]
         client.apply('set = "probes"', prune=True)
     events = [event for event in receiver.events if event["tags"]["job"] in ids]
     assert [set(re.findall(r"\w+@example.org", json.dumps(event))) for event in events] == [{"lee@example.org"}, set()]

@@ -85,7 +85,7 @@ class Site:
         return self.client.submit(action, parameters).id
 
     def finish(self, ids: list[str]) -> None:
-        for _, job in self.client.wait_all(ids, timeout=TIMEOUT):
+        for _, job in self.client.wait_all(ids, timeout=TIMEOUT, follow_retries=False):
             assert job.status == "done", job
 
 
