@@ -8,7 +8,7 @@ use stint_proto::log::v1::proposal::Command as Case;
 
 use crate::audited::Origin;
 use crate::convert::{Convert, Format, from_wire, required};
-use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX};
+use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX, VALUES_BYTES_MAX};
 use crate::{DecodeError, Decoded, decode, decode_strict, wire_level};
 
 /// Encodes a command without a timestamp, which only the leader assigns.
@@ -25,6 +25,15 @@ pub const fn bytes_max(command: &Command) -> usize {
     | Command::ResetTime(_) = command
     {
         DECLARATIONS_BYTES_MAX
+    } else if let Command::Submit(_)
+    | Command::Bulk(_)
+    | Command::Correct { .. }
+    | Command::Update { .. }
+    | Command::PutCron(_)
+    | Command::RunCron { .. }
+    | Command::Finish { .. } = command
+    {
+        VALUES_BYTES_MAX
     } else {
         PROPOSAL_BYTES_MAX
     }

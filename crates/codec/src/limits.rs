@@ -21,9 +21,11 @@ pub const HEADER_BYTES_MAX: usize = HEADER_WORKERS_BYTES_MAX
     + limits::REPLICAS_REMOVED_MAX * ITEM_BYTES
     + 8 * KIB;
 
-/// The size limit of an encoded command. It guarantees that an output line fits a storage batch (1 MiB), and
-/// all other commands that the core accepts are smaller.
+/// The size limit of an encoded command. It guarantees that an output line fits a storage batch (1 MiB).
 pub const PROPOSAL_BYTES_MAX: usize = 1000 * KIB;
+
+/// The size limit of a command with the parameters or results of a job. The largest resumes a run.
+pub(crate) const VALUES_BYTES_MAX: usize = limits::RUN_RESULTS_BYTES_MAX + PROPOSAL_BYTES_MAX;
 
 /// The size limit of the text in a chunk of output, which bounds decompression. It is several batches of a worker.
 pub(crate) const OUTPUT_CHUNK_TEXT_BYTES_MAX: usize = 512 * KIB;
@@ -60,19 +62,32 @@ pub const AUDIT_BYTES_MAX: usize =
 /// The size limit of an encoded job, which follows from the limits of the core. The last term is for its single
 /// names, reasons and numbers.
 pub const JOB_BYTES_MAX: usize = SPEC_BYTES_MAX
-    + ATTEMPTS_BYTES_MAX
     + limits::SUBMITS_MAX * (limits::NAME_BYTES_MAX + ITEM_BYTES)
-    + limits::ITEM_LIST_BYTES_MAX
     + limits::ENCODING_BYTES_MAX
-    + if RUN_BYTES_MAX > FAN_OUT_BYTES_MAX { RUN_BYTES_MAX } else { FAN_OUT_BYTES_MAX }
+    + ROLE_BYTES_MAX
     + INPUTS_BYTES_MAX
     + 2 * limits::FAILED_STEPS_BYTES_MAX
     + 3 * limits::DETAIL_BYTES_MAX
     + 32 * KIB;
 
+/// A run or a fan-out has no process, and so no attempts, large parameters or large result.
+const ROLE_BYTES_MAX: usize = {
+    let process =
+        ATTEMPTS_BYTES_MAX + limits::LARGE_RESULT_BYTES_MAX + limits::LARGE_PARAMETER_BYTES_MAX
+            - DEFAULTS_BYTES_MAX;
+    assert!(
+        process <= RUN_BYTES_MAX + limits::ITEM_LIST_BYTES_MAX
+            && FAN_OUT_BYTES_MAX <= RUN_BYTES_MAX
+    );
+    RUN_BYTES_MAX + limits::ITEM_LIST_BYTES_MAX
+};
+
 /// A blocked step has the parameters of its action config and the defaults of its action. Expanding their
-/// placeholders less than doubles them, and their names are stored twice.
-const SPEC_BYTES_MAX: usize = 2 * (limits::PARAMETER_BYTES_MAX + limits::OFFERS_BYTES_MAX)
+/// placeholders less than doubles them.
+const DEFAULTS_BYTES_MAX: usize = 2 * (limits::PARAMETER_BYTES_MAX + limits::OFFERS_BYTES_MAX);
+
+/// The names of defaults are stored twice.
+const SPEC_BYTES_MAX: usize = DEFAULTS_BYTES_MAX
     + (limits::PARAMETERS_MAX + limits::DECLARATIONS_MAX)
         * (limits::NAME_BYTES_MAX + 2 * ITEM_BYTES)
     + limits::CAPACITY_NAMES_MAX * (limits::NAME_BYTES_MAX + ITEM_BYTES);

@@ -104,6 +104,7 @@ fn full_offer() -> ActionOffer {
         traits: ActionTraits { backoff, ..traits() },
         description: "encodes".to_owned(),
         tags: [].into(),
+        values: stint_core::ValueRules::default(),
         defaults: JobOptions {
             deadline: Timeout::parse("1h").expect("a duration"),
             stop_timeout: Timeout::parse("5s").expect("a duration"),

@@ -71,6 +71,7 @@ mod throttle;
 mod time;
 mod token;
 mod usage;
+mod values;
 mod worker;
 mod workflow;
 
@@ -109,7 +110,7 @@ pub use disconnect::{
     Previous,
 };
 pub(crate) use environment::unpassable_parameter;
-pub use environment::{check_environment, variable_name};
+pub use environment::{check_environment, fits_environment, variable_name};
 pub use event::{Event, Topic};
 pub use exemption::Exemption;
 pub use failure::{CauseId, FailedJob, FailureGroup, FailureKey, LastError, RemovedWork};
@@ -169,6 +170,7 @@ pub use throttle::{ActionLimits, Bucket, KeyPart, Limit, PerKey, Rate};
 pub use time::{ParseTimeoutError, Span, Timeout, Timestamp};
 pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use usage::{Progress, ReportedProgress, Usage};
+pub use values::ValueRules;
 pub use worker::{Draining, Fencing, Profile, Worker, WorkerStatus};
 pub use workflow::{
     Adopted, ForEach, Repairs, Resume, Step, StepError, StepKind, Template, WaitBy, When, Workflow,

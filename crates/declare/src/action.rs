@@ -191,6 +191,7 @@ impl Action {
             tags: self.tags.clone(),
             defaults: self.defaults.clone(),
             declarations: self.all_declarations(),
+            values: self.application.values,
             placement: self.placement.clone(),
             workflow: self.workflow.clone(),
         }

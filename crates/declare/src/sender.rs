@@ -203,6 +203,7 @@ impl Sender {
             placement: Placement::of(self.selector.clone(), None),
             description: format!("Sends notifications {way}."),
             tags: [].into(),
+            values: stint_core::ValueRules::default(),
             defaults: JobOptions {
                 deadline: Some(self.deadline.clone()),
                 retries: Some(self.retries).filter(|count| *count > 0),

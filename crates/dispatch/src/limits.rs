@@ -94,7 +94,7 @@ pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(100);
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// The size limit of a worker's message. None of its log entries is larger.
-pub(crate) const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const MESSAGE_BYTES_MAX: usize = stint_core::limits::LARGE_RESULT_BYTES_MAX + 256 * 1024;
 
 /// The size limit of one worker's output in flight to the log. Its renewals queue behind that output.
 pub(crate) const OUTPUT_BYTES_PER_WORKER_MAX: usize = 256 * 1024;

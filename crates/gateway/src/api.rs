@@ -88,7 +88,7 @@ pub(crate) use run_stats::{Summary, Timeline};
 pub(crate) use selection::cursor_after;
 pub(crate) use settings::SettingsView;
 pub(crate) use sign_in::{SignIn, SignIns};
-pub(crate) use submission::Submission;
+pub(crate) use submission::{Submission, encoded};
 pub(crate) use teams::View;
 pub(crate) use wait::{Awaited, WaitReader, Waited, wait_time};
 pub(crate) use workflows::{RunPeriod, WorkflowRunView};

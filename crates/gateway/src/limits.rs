@@ -106,9 +106,9 @@ pub(crate) const PROBLEM_CHARS_MAX: usize = 500;
 /// other fields.
 pub(crate) const GRPC_LIST_BYTES_MAX: usize = GRPC_MESSAGE_BYTES_MAX - 1024;
 
-/// The maximum size of all names and values in a submission. The state machine allows about half of this, but
-/// would refuse a larger one only after it had been replicated.
-pub(crate) const SUBMISSION_BYTES_MAX: usize = 512 * 1024;
+/// The maximum size of all names and values in a submission. The state machine would refuse a larger one
+/// only after it had been replicated.
+pub(crate) const SUBMISSION_BYTES_MAX: usize = stint_core::limits::LARGE_PARAMETER_BYTES_MAX;
 
 /// The maximum `jobHistoryToKeep`. v0 clients store it as a signed 64-bit integer.
 pub(crate) const HISTORY_TO_KEEP_MAX: u64 = i64::MAX.unsigned_abs();

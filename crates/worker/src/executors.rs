@@ -106,7 +106,7 @@ async fn prepare(
         fetched = fetching => fetched,
         new = orders::next(&mut orders) => return new.exit_before_start(),
     };
-    let Fetched { job, files, volumes } = match fetched {
+    let mut fetched = match fetched {
         Ok(fetched) => fetched,
         Err(reason) => {
             let failure = NotStarted::Failed(reason);
@@ -114,13 +114,26 @@ async fn prepare(
         }
     };
     if let Some(code) = context.code.take() {
-        let admitting = Box::pin(code.admit(&context, &job, &action));
+        let admitting = Box::pin(code.admit(&context, &fetched.job, &action));
         match orders::unless_stopped(admitting, &mut orders).await {
             Ok(Ok(number)) => context.code_load = number,
             Ok(Err(why)) => return without_code(&context, &job, &attempt, &why, &mut orders).await,
             Err(new) => return new.exit_before_start(),
         }
+        if input::needs_file(&fetched.job, &action) {
+            match Box::pin(input::move_parameters(&context, attempt.lease, &action, &mut fetched))
+                .await
+            {
+                Ok(variable) => access.push(variable),
+                Err(reason) => {
+                    let failure = NotStarted::Failed(reason);
+                    return after_failed_start(&context, &job, &attempt, failure, &mut orders)
+                        .await;
+                }
+            }
+        }
     }
+    let Fetched { job, files, volumes } = fetched;
     let watch = disk_watch::files_of(&context, &job, attempt.lease, &files)
         .map(|files| disk_watch::start(&context, attempt.lease, files, &mut orders));
     let (mask, notes) = Default::default();

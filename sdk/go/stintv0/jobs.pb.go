@@ -224,7 +224,8 @@ type Job struct {
 	Prefer string `protobuf:"bytes,51,opt,name=prefer,proto3" json:"prefer,omitempty"`
 	// The only worker that may run the job, if a cron with `everywhere` created it.
 	PinnedWorkerId string `protobuf:"bytes,52,opt,name=pinned_worker_id,json=pinnedWorkerID,proto3" json:"pinned_worker_id,omitempty"`
-	// The text that the process wrote to the file STINT_RESULT, up to 64 KiB, or 512 KiB if a `for_each` step reads it.
+	// The text that the process wrote to the file STINT_RESULT, up to 64 KiB, 512 KiB if a `for_each` step reads it,
+	// or 1 MiB in an application.
 	// For a failed job, the reason. For a successful run of a workflow, except in lists, the result of its last step.
 	// Absent if there is none.
 	Result *string `protobuf:"bytes,53,opt,name=result,proto3,oneof" json:"result,omitempty"`

@@ -138,6 +138,15 @@ impl Oracles {
 /// Checks that a claimed job has the parameters that the code of its worker takes.
 fn check_code_fits(event: &Event, after: &State) {
     if let Event::Claimed(job) = event
+        && let Some(action) = after.declared_actions().find(|it| it.name == job.spec.action)
+        && let Some(newest) = action.offer.values.version
+        && let Some(version) =
+            job.spec.parameters.as_ref().and_then(stint_core::Parameters::version)
+    {
+        let oldest = action.offer.values.reads_from.unwrap_or(newest);
+        assert!((oldest..=newest).contains(&version), "job {} has version {version}", job.id);
+    }
+    if let Event::Claimed(job) = event
         && let Some(worker) = job.running_attempt().and_then(|run| after.worker(run.worker))
         && let Some(signature) = worker.signature(&job.spec.action)
     {

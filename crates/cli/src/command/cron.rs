@@ -98,6 +98,7 @@ fn preview(args: Next) -> v0::PreviewScheduleRequest {
 fn put_request(args: Put) -> Result<v0::PutCronRequest, Usage> {
     let job = args.options.into_request()?;
     Ok(v0::PutCronRequest {
+        encodings: None,
         is_missed_auto: false,
         is_overlap_auto: false,
         action: args.action,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_core::{
     ActionName, ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions,
-    OnWorkerLoss,
+    OnWorkerLoss, ValueRules,
 };
 use stint_proto::log::v1 as pb;
 
@@ -21,6 +21,7 @@ record! {
         workflow,
         defaults as JobOptions { deadline, stop_timeout, capacity_map, retries with RETRIES },
         declarations as Declarations { parameters, is_closed },
+        values as ValueRules { is_large: has_large_values, version: code_version, reads_from: code_reads_from },
     }
     ActionTraits => ActionTraits {
         on_worker_loss,

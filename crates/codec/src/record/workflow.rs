@@ -37,7 +37,7 @@ record! {
         index,
         item,
         lists_items,
-        context as StepContext { first_run, is_read, failed_steps, version, workspace },
+        context as StepContext { first_run, is_read, failed_steps, version, workspace, code_version },
     }
     StepVersion => StepVersion { action, templates, inherited }
     WorkflowRun => WorkflowRun {

@@ -60,6 +60,7 @@ pub(crate) fn parts() -> Parts {
                 failed_steps,
                 version,
                 workspace,
+                code_version: None,
             };
         } else if let JobRole::WorkflowRun(run) = &mut flow.role {
             (run.first, run.failed_steps) = (Some(JOB), failed_steps);

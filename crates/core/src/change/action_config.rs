@@ -14,7 +14,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, config: ActionConfig) 
         return Ok(Reply::Ok);
     }
     action_is_open(state, &config.action)?;
-    parameters_within_limits(config.parameters.as_ref())?;
+    parameters_within_limits(config.parameters.as_ref(), crate::record::ValueRules::default())?;
     offer::check_process_parameters(state, &config.action, config.parameters.as_ref())?;
     if previous.is_none() && state.action_configs.len() >= limits::ACTION_CONFIGS_MAX {
         return Err(Refusal::TooManyActionConfigs { limit: limits::ACTION_CONFIGS_MAX });

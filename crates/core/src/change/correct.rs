@@ -102,9 +102,11 @@ fn requeue(
 fn corrected(
     state: &State,
     job: &Job,
-    parameters: Parameters,
+    mut parameters: Parameters,
 ) -> Result<(JobSpec, Names), Refusal> {
-    parameters_within_limits(Some(&parameters))?;
+    let values = state.value_rules(&job.spec.action);
+    parameters.record_version(values.version);
+    parameters_within_limits(Some(&parameters), values)?;
     let before = job.spec.parameters.clone().unwrap_or_default();
     let growth = parameters.memory_bytes().saturating_sub(before.memory_bytes());
     state.check_quota(&job.spec.action, Quota::ParameterBytes, growth)?;

@@ -6,8 +6,8 @@ use crate::change::calendar;
 use crate::change::offer::{self, action_is_open};
 use crate::record::bounds::{at_most, completed_within_limits, run_within_limits, truncated};
 use crate::record::{
-    Answer, Cron, CronKey, CronPolicy, Event, Events, Firing, NewCron, OldRule, Refusal, Reply,
-    ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
+    Answer, Cron, CronKey, CronPolicy, Event, Events, Feature, Firing, JobSpec, NewCron, OldRule,
+    Refusal, Reply, ScheduledTime, SkipReason, Span, TimeRange, Timeout, limits,
 };
 use crate::state::State;
 
@@ -22,6 +22,9 @@ pub(crate) use fire::fire;
 /// history. Putting an identical cron does nothing, so a repeated deployment does not reset the schedule.
 pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> Answer {
     let previous = state.crons.get(&new.key()).cloned();
+    if new.set.is_none() && state.level.supports(Feature::LargeValues) {
+        record_encodings(state, &mut new.spec, previous.as_deref());
+    }
     let is_declared = new.set.is_some() && !state.level.replays(OldRule::NoPauseOrigins);
     let keeps = !state.level.replays(OldRule::PutResetsCron);
     let is_put = |previous: &Arc<Cron>| {
@@ -93,6 +96,16 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     Ok(Reply::Ok)
 }
 
+/// Gives the deployed version to new values. A value that is put again without an encoding keeps its own, because most
+/// clients change a cron by sending back what they have read.
+fn record_encodings(state: &State, spec: &mut JobSpec, previous: Option<&Cron>) {
+    let Some(all) = &mut spec.parameters else { return };
+    let mut repeated = previous.and_then(|it| it.spec.parameters.clone()).unwrap_or_default();
+    repeated.retain(|name, value| all.get(name) == Some(value) && all.encoding(name).is_none());
+    all.record_version(state.value_rules(&spec.action).version);
+    all.overlay(&repeated);
+}
+
 /// Removes a cron. The jobs that it created remain.
 pub(crate) fn delete(
     state: &mut State,
@@ -116,7 +129,8 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     let set_bytes = new.set.as_deref().map_or(0, str::len);
     at_most("length of the set name", set_bytes, limits::NAME_BYTES_MAX)?;
     action_is_open(state, &new.spec.action)?;
-    run_within_limits(&new.spec, new.retries.unwrap_or(0))?;
+    let values = state.value_rules(&new.spec.action);
+    run_within_limits(&new.spec, new.retries.unwrap_or(0), values)?;
     at_most("bytes of the schedule", new.schedule.len(), limits::SCHEDULE_BYTES_MAX)?;
     let zone_bytes = new.time_zone.as_ref().map_or(0, String::len);
     at_most("length of the time zone name", zone_bytes, limits::NAME_BYTES_MAX)?;
@@ -137,7 +151,7 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     let is_expanded = !state.level.replays(OldRule::NoScheduledTimes)
         && ScheduledTime::EXAMPLE.expand_parameters(state.level, &mut spec, |_| true);
     if is_expanded || !given.parameters.is_empty() {
-        completed_within_limits(spec.parameters.as_ref())?;
+        completed_within_limits(spec.parameters.as_ref(), values)?;
     }
     offer::check_declared_parameters(state, &spec)?;
     offer::check_process_parameters(state, &spec.action, spec.parameters.as_ref())

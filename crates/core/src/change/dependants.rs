@@ -131,7 +131,7 @@ fn step_ended(state: &mut State, job: &Job, link: &StepLink) {
             }
             run.list_failure(&failure);
         }
-        run.limit_results(link.index, has_space);
+        run.limit_results(level, link.index, has_space);
     });
     state.consequences.defer(ConsequenceKind::Review.of(link.run));
 }

@@ -4,8 +4,8 @@ use crate::change::attempt::{self, Loss};
 use crate::change::{consequence, ending, failures, lines, retry, workflow};
 use crate::record::bounds::{encoding_within_limits, result_within_limits};
 use crate::record::{
-    Answer, AttemptEnd, Backoff, Detail, Ending, Epoch, Events, Exit, ExitCause, Finished, JobId,
-    Phrase, Reply, Span, Status, WorkerId, limits,
+    Answer, AttemptEnd, Backoff, Detail, Ending, Epoch, Events, Exit, ExitCause, Feature, Finished,
+    JobId, Phrase, Reply, Span, Status, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -22,8 +22,9 @@ pub(crate) fn finish(
     let answers = runs
         .into_iter()
         .map(|run| {
-            let bytes_max =
-                state.job_under_lease(worker, epoch, run.job, run.lease)?.result_bytes_max();
+            let job = state.job_under_lease(worker, epoch, run.job, run.lease)?;
+            // The worker decides by the definition that the run has started with, which may have changed since.
+            let bytes_max = job.result_bytes_max(state.level.supports(Feature::LargeValues));
             // An interrupted run is repeated, and the result comes from the next run.
             let is_cut_short = matches!(
                 run.exit.cause,

@@ -11,7 +11,7 @@ use crate::record::bounds::{refused_within_limits, truncate_profile, truncated};
 use crate::record::{
     ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, Feature,
     JobOptions, JobSpec, Mismatch, Offer, OldRule, Parameters, Refusal, Reply, SENDER_PREFIX,
-    check_environment, offers_within_limits,
+    offers_within_limits, unpassable_parameter,
 };
 use crate::state::State;
 
@@ -176,7 +176,8 @@ pub(crate) fn check_process_parameters(
     if state.level.replays(OldRule::UncheckedParameters) || BUILT_IN_ACTIONS.contains(&action) {
         return Ok(());
     }
-    check_environment(parameters).map_err(|mismatch| to_refusal(action, mismatch))
+    let invalid = unpassable_parameter(parameters, state.value_rules(action).is_large);
+    invalid.map_or(Ok(()), |invalid| Err(to_refusal(action, invalid.into())))
 }
 
 fn to_refusal(action: &str, Mismatch { parameter, problem }: Mismatch) -> Refusal {

@@ -100,6 +100,8 @@ pub(crate) fn insert_job(
 /// Validates a submission and builds its job. The caller still has to check the shape and byte limits.
 pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> {
     new.scheduled_at = new.start_time(state.now);
+    let values = state.value_rules(&new.spec.action);
+    new.spec.parameters.iter_mut().for_each(|all| all.record_version(values.version));
     within_limits(state, &new)?;
     let (parent, submitted_by) = (new.parent_id(), new.submitted_by());
     match new.parent {
@@ -124,7 +126,7 @@ pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> 
     let scheduled = time.or_else(|| new_job::inherited_time(state, state.jobs.get(&parent?)?));
     let is_expanded = expand_placeholders(state, &mut new, scheduled, &given);
     if is_expanded || !given.parameters.is_empty() {
-        completed_within_limits(new.spec.parameters.as_ref())?;
+        completed_within_limits(new.spec.parameters.as_ref(), values)?;
     }
     offer::check_declared_parameters(state, &new.spec)?;
     offer::check_process_parameters(state, &new.spec.action, new.spec.parameters.as_ref())?;
@@ -191,7 +193,7 @@ fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
         Some(_) => action_is_known(state, action)?,
         None => action_is_open(state, action)?,
     }
-    run_within_limits(&new.spec, new.retries.unwrap_or(0))?;
+    run_within_limits(&new.spec, new.retries.unwrap_or(0), state.value_rules(action))?;
     policy_within_limits(state, new)?;
     if let Some(user) = new.extra.as_ref().and_then(|extra| extra.submitter.as_ref()) {
         at_most("length of the user name", user.len(), limits::NAME_BYTES_MAX)?;

@@ -27,6 +27,8 @@ pub struct ActionOffer {
     pub defaults: JobOptions,
     /// The rules for its parameters.
     pub declarations: Declarations,
+    /// The sizes and versions of the parameters that its code reads.
+    pub values: crate::record::ValueRules,
     /// The constraints on where its jobs run. A change also applies to jobs that are already queued.
     pub placement: Option<Arc<Placement>>,
     /// The steps, if the action is a workflow. Only a declared action can have them, and no worker runs it.

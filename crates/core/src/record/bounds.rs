@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::record::{
     ActionName, ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
     DeclaredOffer, JobResult, JobSpec, Parameters, Profile, Refusal, Rule, SeriesPlace,
-    TEAM_MEMBERS_MAX, check_labels, limits,
+    TEAM_MEMBERS_MAX, ValueRules, check_labels, limits,
 };
 
 pub(crate) fn at_most<N: Ord + TryInto<u64>>(
@@ -31,9 +31,13 @@ pub(crate) fn truncated(text: &str) -> String {
 }
 
 /// Checks the size of a job spec and its retry count. The action name is not checked.
-pub(crate) fn run_within_limits(spec: &JobSpec, retries: u32) -> Result<(), Refusal> {
+pub(crate) fn run_within_limits(
+    spec: &JobSpec,
+    retries: u32,
+    values: ValueRules,
+) -> Result<(), Refusal> {
     at_most("retries", retries, limits::RETRIES_MAX)?;
-    parameters_within_limits(spec.parameters.as_ref())?;
+    parameters_within_limits(spec.parameters.as_ref(), values)?;
     for (what, timeout) in [
         ("length of the deadline string", &spec.deadline),
         ("length of the stop timeout string", &spec.stop_timeout),
@@ -44,10 +48,13 @@ pub(crate) fn run_within_limits(spec: &JobSpec, retries: u32) -> Result<(), Refu
     spec.capacity_map.as_ref().map_or(Ok(()), capacity_within_limits)
 }
 
-pub(crate) fn parameters_within_limits(parameters: Option<&Parameters>) -> Result<(), Refusal> {
+pub(crate) fn parameters_within_limits(
+    parameters: Option<&Parameters>,
+    values: ValueRules,
+) -> Result<(), Refusal> {
     let Some(parameters) = parameters else { return Ok(()) };
     at_most("number of parameters", parameters.len(), limits::PARAMETERS_MAX)?;
-    at_most("bytes of parameters", parameters.bytes(), count(limits::PARAMETER_BYTES_MAX))?;
+    at_most("bytes of parameters", parameters.bytes(), count(values.parameter_bytes_max()))?;
     parameters.encodings().try_for_each(|(_, text)| encoding_within_limits(text))?;
     let longest = parameters.keys().map(str::len).max().unwrap_or(0);
     at_most("length of a parameter name", longest, limits::NAME_BYTES_MAX)
@@ -59,12 +66,15 @@ pub(crate) fn encoding_within_limits(text: &str) -> Result<(), Refusal> {
 
 /// Checks the size of a job's parameters after defaults are added. Each source was already checked
 /// separately.
-pub(crate) fn completed_within_limits(parameters: Option<&Parameters>) -> Result<(), Refusal> {
+pub(crate) fn completed_within_limits(
+    parameters: Option<&Parameters>,
+    values: ValueRules,
+) -> Result<(), Refusal> {
     let Some(parameters) = parameters else { return Ok(()) };
     let what = "parameters, including those from the action and its action config";
     at_most(what, parameters.len(), limits::PARAMETERS_MAX)?;
     let what = "bytes of parameters, including those from the action and its action config";
-    at_most(what, parameters.bytes(), count(limits::PARAMETER_BYTES_MAX))
+    at_most(what, parameters.bytes(), count(values.parameter_bytes_max()))
 }
 
 pub(crate) fn capacity_within_limits(map: &CapacityMap) -> Result<(), Refusal> {
@@ -147,7 +157,7 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
         Rule::Notifier(_, notifier) => {
             let (bytes, most) = (notifier.parameters.bytes(), limits::NOTIFIER_PARAMETER_BYTES_MAX);
             at_most("bytes of notifier parameters", bytes, most)?;
-            parameters_within_limits(Some(&notifier.parameters))
+            parameters_within_limits(Some(&notifier.parameters), ValueRules::default())
         }
         Rule::Pool(..)
         | Rule::Exclusive(_)
@@ -194,6 +204,7 @@ fn offer_within_limits(offer: &ActionOffer) -> Result<(), Refusal> {
     let longest = declared.keys().map(String::len).max().unwrap_or(0);
     at_most("length of a parameter name", longest, limits::NAME_BYTES_MAX)?;
     at_most("number of tags", offer.tags.len(), ActionOffer::TAGS_MAX)?;
+    at_most("code_version", offer.values.version.unwrap_or(0), limits::CODE_VERSION_MAX)?;
     let retries = offer.defaults.retries.unwrap_or(0);
     at_most("retries", retries, limits::RETRIES_MAX)?;
     let timeout = offer.traits.disconnect_timeout.unwrap_or_default().as_ms();

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::limits::VARIABLE_BYTES_MAX;
+use crate::record::bounds::count;
+use crate::record::limits::{PARAMETER_BYTES_MAX, VARIABLE_BYTES_MAX};
 use crate::record::{InvalidParameter, Mismatch, ParameterProblem, Parameters};
 
 /// Returns the name of the environment variable for a parameter.
@@ -19,10 +20,19 @@ pub fn variable_name(parameter: &str) -> String {
 /// # Errors
 /// Returns the first parameter that contains NUL, is too long, or collides with another.
 pub fn check_environment(parameters: &Parameters) -> Result<(), Mismatch> {
-    unpassable_parameter(parameters).map_or(Ok(()), |invalid| Err(invalid.into()))
+    unpassable_parameter(parameters, false).map_or(Ok(()), |invalid| Err(invalid.into()))
 }
 
-pub(crate) fn unpassable_parameter(parameters: &Parameters) -> Option<InvalidParameter<'_>> {
+/// Checks whether parameters are small enough for environment variables. Large values are otherwise passed in a file.
+pub fn fits_environment(parameters: &Parameters) -> bool {
+    parameters.bytes() <= count(PARAMETER_BYTES_MAX)
+        && unpassable_parameter(parameters, false).is_none()
+}
+
+pub(crate) fn unpassable_parameter(
+    parameters: &Parameters,
+    may_be_large: bool,
+) -> Option<InvalidParameter<'_>> {
     if parameters.iter().all(is_plain) {
         return None;
     }
@@ -33,7 +43,7 @@ pub(crate) fn unpassable_parameter(parameters: &Parameters) -> Option<InvalidPar
         let most = VARIABLE_BYTES_MAX.saturating_sub(variable.len() + 2);
         let problem = if value.contains('\0') {
             ParameterProblem::HasNul
-        } else if value.len() > most {
+        } else if value.len() > most && !may_be_large {
             ParameterProblem::TooLongForProcess { bytes: value.len(), most }
         } else if let Some(other) = variables.insert(variable.clone(), name) {
             ParameterProblem::SameVariable { other, variable }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    AttemptEnd, Hold, Job, JobId, JobResult, MaintenanceId, Names, Resume, Span, Status, Step,
-    Timeout, Timestamp, When, Workflow, limits,
+    AttemptEnd, Feature, Hold, Job, JobId, JobResult, Level, MaintenanceId, Names, Resume, Span,
+    Status, Step, Timeout, Timestamp, When, Workflow, limits,
 };
 
 mod context;
@@ -275,9 +275,12 @@ impl Job {
     }
 
     /// Returns the size of the largest result that is stored in the job's record.
-    pub fn result_bytes_max(&self) -> usize {
-        let lists_items = self.step().is_some_and(|step| step.lists_items);
-        if lists_items { limits::ITEM_LIST_BYTES_MAX } else { limits::RESULT_BYTES_MAX }
+    pub fn result_bytes_max(&self, may_be_large: bool) -> usize {
+        match self.step() {
+            _ if may_be_large => limits::LARGE_RESULT_BYTES_MAX,
+            Some(step) if step.lists_items => limits::ITEM_LIST_BYTES_MAX,
+            Some(_) | None => limits::RESULT_BYTES_MAX,
+        }
     }
 
     /// Returns the time from which it has been waiting for a worker or a limit.
@@ -382,13 +385,21 @@ impl WorkflowRun {
 
     /// Drops the result that a step has just been given, unless a later step reads it and both the run and the cluster
     /// have space for it.
-    pub(crate) fn limit_results(&mut self, step: usize, cluster_has_space: bool) {
+    pub(crate) fn limit_results(&mut self, level: Level, step: usize, cluster_has_space: bool) {
         let is_read = self.workflow.is_result_read(step);
         let fits =
-            is_read && cluster_has_space && self.result_bytes() <= limits::RUN_RESULTS_BYTES_MAX;
+            is_read && cluster_has_space && self.result_bytes() <= Self::results_bytes_max(level);
         if let Some(record) = self.steps.get_mut(step).filter(|_| !fits) {
             (record.result, record.result_encoding) = (None, None);
             record.result_bytes *= u64::from(is_read);
+        }
+    }
+
+    pub(crate) const fn results_bytes_max(level: Level) -> usize {
+        if level.supports(Feature::LargeValues) {
+            limits::RUN_RESULTS_BYTES_MAX
+        } else {
+            limits::SMALL_RUN_RESULTS_BYTES_MAX
         }
     }
 

@@ -29,7 +29,7 @@ impl Parameters {
         self.0.get(at).map(|entry| &*entry.value)
     }
 
-    pub(crate) fn encoding(&self, name: &str) -> Option<&str> {
+    pub fn encoding(&self, name: &str) -> Option<&str> {
         self.0.get(self.find(name).ok()?)?.encoding.as_deref()
     }
 
@@ -78,11 +78,24 @@ impl Parameters {
         self.0 = all.into_boxed_slice();
     }
 
+    /// Adds or replaces parameters, each with its own encoding.
+    pub fn overlay(&mut self, other: &Self) {
+        let kept = self.0.iter().filter(|entry| !other.contains_key(&entry.name));
+        let mut all: Vec<_> = kept.chain(&other.0).cloned().collect();
+        all.sort();
+        self.0 = all.into_boxed_slice();
+    }
+
     /// Removes a parameter, and returns whether it existed.
     pub fn remove(&mut self, name: &str) -> bool {
         let had = self.contains_key(name);
-        self.0 = self.0.iter().filter(|entry| *entry.name != *name).cloned().collect();
+        self.retain(|other, _| other != name);
         had
+    }
+
+    /// Keeps the parameters whose name and value pass `keeps`.
+    pub(crate) fn retain(&mut self, keeps: impl Fn(&str, &str) -> bool) {
+        self.0 = self.0.iter().filter(|entry| keeps(&entry.name, &entry.value)).cloned().collect();
     }
 
     /// Adds parameters whose names are all new. Unlike repeated inserts, this moves the existing ones only once.

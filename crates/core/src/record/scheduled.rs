@@ -119,7 +119,13 @@ impl ScheduledTime {
             .collect();
         let has_placeholder = !expanded.is_empty();
         for (name, value) in expanded {
-            parameters.insert(name, value);
+            let encoding = parameters.encoding(&name).map(str::to_owned);
+            parameters.insert(name.clone(), value);
+            if let Some(encoding) =
+                encoding.filter(|_| level.supports(crate::record::Feature::LargeValues))
+            {
+                parameters.set_encoding(&name, &encoding);
+            }
         }
         has_placeholder
     }

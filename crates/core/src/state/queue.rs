@@ -230,7 +230,7 @@ impl Queue {
         self.open_jobs(action, shape).into_iter().flat_map(OpenJobs::iter).map(|(_, id)| id)
     }
 
-    /// Returns the first job of a subqueue that passes `fits`, which must depend only on its parameters' names.
+    /// Returns the first job of a subqueue that passes `fits`, which must depend only on its parameters' names and version.
     pub(crate) fn first_fitting(
         &self,
         action: &str,

@@ -1,12 +1,23 @@
 //! Explains why a job waits for other code. A claim skips the jobs that do not fit the worker's signatures.
 
-use crate::record::{Job, JobId, Misfit, Worker, limits};
+use crate::record::{Job, JobId, Misfit, ValueRules, Worker, limits};
 use crate::state::{Shape, State, WaitReason};
 
 impl State {
-    /// Checks whether the worker has reported that its code cannot run this job of `action`.
+    /// Returns the values that the deployed code of an action reads. A workflow has no code.
+    pub(crate) fn value_rules(&self, action: &str) -> ValueRules {
+        let offer = self.declared.for_jobs(action).map(|it| &it.offer);
+        offer.filter(|it| it.workflow.is_none()).map_or_default(|it| it.values)
+    }
+
+    /// Checks whether the deployed code, or the code that the worker has reported, cannot run this job of `action`.
     pub(crate) fn lacks_code(&self, worker: &Worker, action: &str, job: JobId) -> bool {
-        worker.signature(action).and_then(|it| it.misfit(self.jobs.get(&job)?)).is_some()
+        let (values, signature) = (self.value_rules(action), worker.signature(action));
+        (values.version.is_some() || signature.is_some())
+            && self.jobs.get(&job).is_some_and(|job| {
+                values.unreadable(job.spec.parameters.as_ref()).is_some()
+                    || signature.is_some_and(|it| it.misfit(job).is_some())
+            })
     }
 
     /// Returns the reason to wait if every worker that could take the job lacks the code for it.
@@ -21,6 +32,22 @@ impl State {
                 && shape.selects(worker)
         });
         let worker = able.next()?;
+        let refused = |mut reason: String| {
+            reason.truncate(reason.floor_char_boundary(limits::WARNING_BYTES_MAX));
+            let host = worker.host().map(str::to_owned);
+            Some(WaitReason::Refused {
+                action: action.name.clone(),
+                worker: worker.id,
+                host,
+                reason,
+            })
+        };
+        if let Some(version) = action.offer.values.unreadable(job.spec.parameters.as_ref()) {
+            return refused(format!(
+                "the deployed code does not read version {version} of the job's parameters; deploy code that does, or \
+                 correct or cancel the job"
+            ));
+        }
         let signature = worker.signature(&action.name)?;
         let misfit = signature.misfit(job)?;
         if !able.all(|other| self.lacks_code(other, &action.name, job.id)) {
@@ -32,16 +59,13 @@ impl State {
             Misfit::Missing(name) => declared.get(name).is_none_or(|it| !it.is_required),
         };
         let deployed = &signature.deployed;
-        let mut reason = if fits_deployed {
+        refused(if fits_deployed {
             format!("its code {misfit}; the job waits for the deployed code, {deployed}")
         } else {
             format!(
                 "its code, like the deployed {deployed}, {misfit}; install code that fits, or cancel the job"
             )
-        };
-        reason.truncate(reason.floor_char_boundary(limits::WARNING_BYTES_MAX));
-        let host = worker.host().map(str::to_owned);
-        Some(WaitReason::Refused { action: action.name.clone(), worker: worker.id, host, reason })
+        })
     }
 
     /// Returns the reason and the number of the jobs in a subqueue that wait for other code.

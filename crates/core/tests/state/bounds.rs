@@ -7,7 +7,7 @@ mod backfills;
 mod batches;
 mod calendars;
 mod checkpoint;
-mod cluster;
+pub(crate) mod cluster;
 mod configuration;
 mod declared;
 mod deployed;

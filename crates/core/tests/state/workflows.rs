@@ -20,5 +20,6 @@ mod resume;
 mod statistics;
 mod steps;
 mod teams;
+mod values;
 mod waits;
 mod workspaces;

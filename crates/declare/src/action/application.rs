@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use stint_core::ValueRules;
+
 use super::Action;
 
 /// The start of the name of an application's limit.
@@ -19,6 +21,8 @@ pub struct Membership {
     pub code_revision: String,
     /// The words that a worker's code must list for the action, such as the fields of an argument.
     pub code_needs: BTreeSet<String>,
+    /// The sizes and versions of the values that the deployed code reads.
+    pub values: ValueRules,
     /// Whether a worker starts the command without a job, to ask which jobs its code can run.
     pub describes: bool,
     /// Whether its jobs may submit the application's actions.
@@ -30,6 +34,7 @@ impl Membership {
         name: None,
         code_revision: String::new(),
         code_needs: BTreeSet::new(),
+        values: ValueRules { is_large: false, version: None, reads_from: None },
         describes: false,
         submits_own: true,
     };

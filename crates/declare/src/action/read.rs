@@ -45,6 +45,7 @@ fn validate(
 ) -> Result<Action, Vec<KeyError>> {
     check_tags(&mut errors, &raw);
     check_application(&mut errors, command.as_ref(), &raw);
+    check_values(&mut errors, &raw);
     check_confinement(&mut errors, &raw);
     check_reuse(&mut errors, command.as_ref(), &raw);
     check_preload(&mut errors, command.as_ref(), &raw);
@@ -155,6 +156,31 @@ fn check_application(errors: &mut Errors, command: Option<&CommandLine>, raw: &R
         check_shared_start(errors, describe, "describe", command, raw);
         if raw.working_dir.as_ref().is_some_and(|dir| dir.get_ref().starts_with(WORKSPACE)) {
             errors.report(describe, "describe", "needs a `working_dir` outside the workspace");
+        }
+    }
+}
+
+/// Validates the keys that only the description of a worker's code can confirm.
+fn check_values(errors: &mut Errors, raw: &Raw) {
+    let version = raw.code_version.as_ref();
+    errors.check_range("code_version", version, 1..=limits::CODE_VERSION_MAX);
+    match (&raw.code_reads_from, version) {
+        (Some(from), None) => {
+            errors.report(from, "code_reads_from", "this key requires `code_version`")
+        }
+        (from, _) => errors.check_range(
+            "code_reads_from",
+            from.as_ref(),
+            1..=version.map_or(1, |it| *it.get_ref()),
+        ),
+    }
+    if raw.describe.as_ref().is_none_or(|it| !it.get_ref()) {
+        let what = "this key requires `describe`";
+        if let Some(version) = version {
+            errors.report(version, "code_version", what);
+        }
+        if let Some(large) = raw.large_values.as_ref().filter(|it| *it.get_ref()) {
+            errors.report(large, "large_values", what);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Alerts, Missed, Overlap, Shift, limits};
+use stint_core::{Alerts, Missed, Overlap, Shift, is_encoding, limits};
 use stint_schedule::ScheduleError;
 use toml::Spanned;
 
@@ -11,9 +11,9 @@ use super::rules::{AlertsTable, Period, SlowValue};
 use crate::error::{Errors, KeyError};
 use crate::names::{check_capacity, check_label};
 use crate::notify::NotifyTable;
-use crate::schema::{Amounts, ParameterValues, Table as _, table, value, variants};
+use crate::schema::{Amounts, ParameterValues, Strings, Table as _, table, value, variants};
 use crate::text::Time;
-use crate::toml_text::line;
+use crate::toml_text::{Keys, line};
 
 table! {
     /// A schedule's table. [`AlertsTable`] writes the last four keys.
@@ -30,6 +30,10 @@ table! {
     shift: Option<Spanned<ShiftName>> => policy.shift,
     everywhere: Option<bool> => policy.everywhere,
     parameters: Option<ParameterValues> => parameters,
+    encodings: Option<Strings> = Some(schedule.parameters.encodings())
+        .map(|all| all.map(|(name, text)| (name, line(text))).collect::<Keys>())
+        .filter(|_| schedule.parameters.encodings().next().is_some())
+        .map(Keys::into_inline),
     capacity: Option<Amounts> => options.capacity_map,
     retries: Option<Spanned<u32>> => options.retries,
     missed: Option<MissedName> => policy.missed,
@@ -104,7 +108,16 @@ pub(super) fn schedule(
     let schedule =
         Schedule { action: action.into(), name, schedule, time_zone, ..Schedule::default() };
     let (shift, expression) = (raw.shift.clone(), raw.schedule.clone());
-    let schedule = raw.read(schedule);
+    let encodings = raw.encodings.take().unwrap_or_default();
+    let mut schedule = raw.read(schedule);
+    for (name, text) in encodings {
+        if !is_encoding(text.get_ref())
+            || !schedule.parameters.set_encoding(name.get_ref(), text.get_ref())
+        {
+            errors.report(&name, "encodings", "expected a JSON object for one of the `parameters`");
+            return Err(errors.all);
+        }
+    }
     if schedule.policy.has_dates()
         && let Err(ScheduleError::Dates { key, problem }) =
             stint_schedule::Schedule::parse(&schedule.schedule, schedule.time_zone.as_deref())

@@ -69,12 +69,7 @@ impl Api {
             let problem = format!("the job has no parameter {:?}", shown(name));
             return Err(ApiError::invalid_value("without", problem));
         }
-        for (name, value) in &correction.parameters {
-            all.insert(name.to_owned(), value.to_owned());
-        }
-        for (name, encoding) in correction.parameters.encodings() {
-            all.set_encoding(name, encoding);
-        }
+        all.overlay(&correction.parameters);
         self.check_no_imitation(caller, spec)?;
         Patterns::default().check(&self.replica, spec)
     }

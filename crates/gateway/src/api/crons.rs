@@ -79,7 +79,7 @@ impl Api {
         let v0::PutCronRequest { capacity_map, deadline, stop_timeout, paused, .. } = request;
         let retries = Some(request.retries).filter(|retries| *retries > 0 || request.no_retries);
         let (spec, retries) = parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
-            .into_spec(request.action, parse::parameters(request.parameters));
+            .into_spec(request.action, super::encoded(request.parameters, request.encodings)?);
         check_spec_size("schedule", &spec)?;
         let schedule = Schedule::parse(&request.schedule, Some(&request.time_zone))?
             .checked_within(&policy)?;

@@ -264,6 +264,7 @@ fn checked_plan(
         .warnings
         .extend(current.wait_warnings(file).into_iter().take(limits::WARNINGS_PER_KIND_MAX));
     checked.warnings.extend(backup_warnings);
+    checked.warnings.extend(current.version_warnings(file).take(limits::WARNINGS_PER_KIND_MAX));
     if request.view.is_all() {
         checked.warnings.extend(
             current.lost_grants(&owned.wanted).into_iter().take(limits::WARNINGS_PER_KIND_MAX),

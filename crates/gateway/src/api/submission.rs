@@ -143,7 +143,7 @@ pub(super) fn start_time(
 }
 
 /// Converts parameters, and gives them their encodings.
-pub(super) fn encoded(
+pub(crate) fn encoded(
     parameters: Option<v0::StringMap>,
     encodings: Option<v0::StringMap>,
 ) -> Result<Option<Parameters>, ApiError> {

@@ -107,15 +107,19 @@ impl Api {
         let run = jobs.get(&id).ok_or_else(|| ApiError::NoSuchJob(id.to_string()))?;
         let keyed = key.as_ref().map(|key| key.job_of(&caller.key_owner()));
         check_resumable(run, from, keyed)?;
-        let given = request.parameters.iter().flat_map(|all| &all.entries);
+        let given = super::encoded(request.parameters.clone(), request.encodings.clone())?
+            .unwrap_or_default();
         let repairs = Repairs {
             from,
             done: request.mark_done.iter().map(String::as_str).collect(),
-            parameters: given.map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+            parameters: given.iter().collect(),
         };
-        let (spec, resume) =
+        let (mut spec, resume) =
             self.replica.with_state(|state| resumption(state, run, &jobs, &repairs))?;
-        if !repairs.parameters.is_empty() {
+        if let Some(all) = spec.parameters.as_mut().filter(|_| !given.is_empty()) {
+            for (name, encoding) in given.encodings() {
+                all.set_encoding(name, encoding);
+            }
             check_spec_size("request", &spec)?;
             Patterns::default().check(&self.replica, &spec)?;
         }

@@ -20,6 +20,7 @@ pub(crate) fn cron(runs: &CronRuns) -> v0::Cron {
         retries: cron.retries.unwrap_or(0),
         capacity_map: spec.capacity_map.as_ref().map(amounts),
         parameters: spec.parameters.as_ref().map(strings),
+        encodings: spec.parameters.as_ref().and_then(super::encodings),
         deadline: text(spec.deadline.as_ref()),
         stop_timeout: text(spec.stop_timeout.as_ref()),
         next_run: runs.next_run.map(timestamp),

@@ -88,6 +88,10 @@ impl Code {
     ) -> Result<u64, String> {
         let loaded = self.load(context).await;
         let signature = loaded.signature(&job.spec.action, action)?;
+        let takes_large = loaded.description.as_ref().is_ok_and(|it| it.large_values);
+        if !takes_large && super::input::needs_file(job, action) {
+            return Err("its code does not take large values; update its stint package".to_owned());
+        }
         match signature.as_ref().and_then(|it| it.misfit(job)) {
             Some(misfit) => Err(format!("its code {misfit}")),
             None => Ok(loaded.number),
@@ -197,7 +201,9 @@ impl Loaded {
                 .is_some_and(|((parameter, _), known)| !known.contains(parameter));
             is_of_unknown || description.has.get(name).is_some_and(|all| all.contains(need))
         };
-        if let Some(need) = action.application.code_needs.iter().find(|need| !is_met(need)) {
+        let versions = action.application.values.versions().map(|it| format!("version {it}"));
+        let mut needs = action.application.code_needs.iter().cloned().chain(versions);
+        if let Some(need) = needs.find(|need| !is_met(need)) {
             return Err(format!("its code lacks {need:?}; the job waits for the code {deployed}"));
         }
         Ok(parameters.clone().map(|it| Signature {

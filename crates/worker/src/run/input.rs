@@ -1,4 +1,5 @@
-//! The files that pass the gathered results of a `for_each` step to a later step, or the cluster's CA to a job.
+//! The files that pass the gathered results of a `for_each` step to a later step, or large parameters or the
+//! cluster's CA to a job.
 //!
 //! They are stored like [result files](super::result): in the directory of the action's jobs, in the worker's private
 //! directory for a container, or in the temporary directory if the job runs as another user.
@@ -10,14 +11,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use stint_core::limits::ENCODING_BYTES_MAX;
-use stint_core::{Job, JobId, LeaseId, encoding_of_list};
+use stint_core::{Job, JobId, LeaseId, encoding_of_list, fits_environment};
 use stint_declare::{Action, MountOptions, Volume};
 use stint_guardian::Account;
 use stint_pause::RetryPause;
 use stint_worker_api::{Error, InputPage};
 
-use super::Context;
 use super::result::{LINK_EXTENSION, LOCAL_EXTENSION, create};
+use super::{Context, invocation};
 use crate::host::account;
 use crate::host::files::create_dir;
 use crate::host::path::short_hash;
@@ -82,6 +83,36 @@ pub(crate) async fn fetch(
         }
     }
     Ok(fetched)
+}
+
+/// Checks whether the job's parameters reach its process in a file.
+pub(crate) fn needs_file(job: &Job, action: &Action) -> bool {
+    action.application.values.is_large
+        && job.spec.parameters.as_ref().is_some_and(|all| !fits_environment(all))
+}
+
+/// Moves the parameters of a fetched job to a file, and returns the variable with its path.
+pub(crate) async fn move_parameters(
+    context: &Context,
+    lease: LeaseId,
+    action: &Action,
+    fetched: &mut Fetched,
+) -> Result<(String, String), String> {
+    let parameters = Arc::make_mut(&mut fetched.job).spec.parameters.take().unwrap_or_default();
+    invocation::validate(action, &parameters)?;
+    let reader = Reader::of(action).await?;
+    let dir = reader.dir(context);
+    let (path, mut created) = blocking(move || {
+        let stem = dir()?.join(format!("{lease}-variables"));
+        let (mut file, path, created) = reader.create_file(&stem, "json")?;
+        let all: serde_json::Value = invocation::parameter_variables(&parameters).collect();
+        file.write_all(all.to_string().as_bytes())
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        Ok::<_, String>((path, created))
+    })
+    .await?;
+    fetched.files.0.append(&mut created.0);
+    Ok(("STINT_VARIABLES_FILE".to_owned(), path.to_string_lossy().into_owned()))
 }
 
 /// Points `STINT_CA` in `access` to a copy, if the job may be unable to read the worker's file.

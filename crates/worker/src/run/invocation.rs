@@ -128,13 +128,7 @@ impl Invocation {
         run_variables: Vec<(&str, String)>,
         secret: Secret<'_>,
     ) -> Result<Self, String> {
-        let mut declared = action.all_declarations();
-        if action.application.describes {
-            // This worker's code decides about the names, and it may be older than the declaration.
-            declared.is_closed = false;
-            declared.parameters.values_mut().for_each(|it| it.is_required = false);
-        }
-        stint_declare::validate_parameters(declared, parameters)?;
+        validate(action, parameters)?;
         Ok(Self {
             name: action.command.program().to_owned(),
             program: action.command.program().into(),
@@ -176,6 +170,27 @@ pub(super) fn test_cluster() -> Option<(&'static str, String)> {
     std::env::var("STINT_TEST_CLUSTER").ok().map(|own| ("STINT_ADDRESS", own))
 }
 
+/// Checks a job's parameters against the rules of its action.
+pub(super) fn validate(action: &Action, parameters: &Parameters) -> Result<(), String> {
+    let mut declared = action.all_declarations();
+    if action.application.describes {
+        // This worker's code decides about the names, and it may be older than the declaration.
+        declared.is_closed = false;
+        declared.parameters.values_mut().for_each(|it| it.is_required = false);
+    }
+    stint_declare::validate_parameters(declared, parameters)
+}
+
+/// Returns the variables of the parameters and their encodings.
+pub(super) fn parameter_variables(
+    parameters: &Parameters,
+) -> impl Iterator<Item = (String, String)> {
+    let values = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
+    values.chain(parameters.encodings().map(|(name, text)| {
+        (variable_name(name).replacen("PARAM", "ENCODING", 1), text.to_owned())
+    }))
+}
+
 /// Builds the environment. A client can set only the variables of parameters, and the trace context.
 fn environment(
     action: &Action,
@@ -194,11 +209,7 @@ fn environment(
     stint_core::check_environment(parameters).map_err(|Mismatch { parameter, problem }| {
         format!("the parameter {parameter:?} {problem}")
     })?;
-    let passed = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
-    variables.extend(passed);
-    variables.extend(parameters.encodings().map(|(name, text)| {
-        (variable_name(name).replacen("PARAM", "ENCODING", 1), text.to_owned())
-    }));
+    variables.extend(parameter_variables(parameters));
     Ok(variables)
 }
 

@@ -140,7 +140,7 @@ impl ResultFile {
         self.kept_in =
             Path::new(RESULTS).join(&run.context.parent_results).join(&run.context.owner.results);
         self.no_retry_exit_codes = run.action.no_retry_exit_codes.iter().copied().collect();
-        self.inline_bytes_max = job.result_bytes_max();
+        self.inline_bytes_max = job.result_bytes_max(run.action.application.values.is_large);
         self.is_read = job.step().is_some_and(|step| step.context.is_read);
         self
     }

@@ -65,7 +65,15 @@ impl Generator<'_> {
 
     pub(super) fn put_action(&self, name: ActionName) -> DeclaredChange {
         let definition = self.text(limits::DEFINITION_BYTES_MAX);
-        DeclaredChange::PutAction { name, definition, offer: Box::new(self.action_offer()) }
+        let mut offer = Box::new(self.action_offer());
+        if self.state().level().supports(stint_core::Feature::LargeValues)
+            && self.uses(Feature::Deployments, 2)
+        {
+            let (reads_from, version) =
+                self.one_of(&[(None, None), (None, Some(1)), (None, Some(2)), (Some(2), Some(3))]);
+            offer.values = stint_core::ValueRules { is_large: self.one_in(2), version, reads_from };
+        }
+        DeclaredChange::PutAction { name, definition, offer }
     }
 
     pub(super) fn calendar_name(&self) -> String {

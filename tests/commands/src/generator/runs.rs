@@ -155,8 +155,12 @@ impl Generator<'_> {
                 let location = self.text(limits::RESULT_LOCATION_BYTES_MAX);
                 return Some(JobResult::Reference { location, bytes: 1 << 40, sha256: [7; 32] });
             }
-            2 => self.text(job.result_bytes_max()),
-            _ => self.item_list(job.result_bytes_max()),
+            2 => {
+                self.text(job.result_bytes_max(
+                    self.state().level().supports(stint_core::Feature::LargeValues),
+                ))
+            }
+            _ => self.item_list(job.result_bytes_max(false)),
         };
         Some(JobResult::Inline(text.into()))
     }

@@ -214,6 +214,10 @@ impl Generator<'_> {
     /// Returns parameters of which some have an encoding.
     pub(super) fn encoded_parameters(&self) -> Parameters {
         let mut all = self.parameters(limits::PARAMETER_BYTES_MAX);
+        let mut declared = self.state().declared_actions();
+        if declared.any(|it| it.offer.values.is_large) && self.is_stretched() {
+            all = [("a".to_owned(), self.filler(limits::LARGE_PARAMETER_BYTES_MAX - 256))].into();
+        }
         if let Some(encoding) = self.encoding() {
             all.set_encoding("a", encoding);
         }

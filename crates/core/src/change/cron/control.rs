@@ -1,12 +1,13 @@
 //! Pauses, resumes and manually runs crons.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::change::period::{self, Way};
 use crate::change::{batch, everywhere, new_job, submit};
 use crate::record::{
-    Answer, Cron, CronKey, CronLink, Event, Events, Job, JobId, NewJob, NewJobExtra, Origin,
-    Refusal, Reply, RunOptions, ScheduledTime, Start, WorkerId,
+    Answer, Cron, CronKey, CronLink, Event, Events, Feature, Job, JobId, NewJob, NewJobExtra,
+    Origin, Refusal, Reply, RunOptions, ScheduledTime, Start, WorkerId,
 };
 use crate::state::State;
 
@@ -48,9 +49,11 @@ pub(crate) fn run(
     let cron = state.crons.get(key).cloned().ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     let mut spec = cron.spec.clone();
     if let Some(given) = options.map(|options| &options.parameters).filter(|it| !it.is_empty()) {
-        let all = spec.parameters.iter().flatten().chain(given);
-        spec.parameters =
-            Some(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect());
+        let all = spec.parameters.get_or_insert_default();
+        all.overlay(given);
+        if !state.level.supports(Feature::LargeValues) {
+            *all = BTreeMap::from(&*all).into();
+        }
     }
     let time = options.map(|options| options.time);
     let origin = Origin { cron: Some(CronLink { id: cron.id, tick: None }), time };

@@ -119,7 +119,7 @@ pub(crate) fn insert_run(
             |record| StepRecord { is_adopted: true, ..record.clone() },
         );
         run.steps.push(record);
-        run.limit_results(index, true);
+        run.limit_results(state.level, index, true);
         parts.push(part);
     }
     let run = state.insert(events, job);
@@ -196,6 +196,11 @@ fn add_context(state: &State, parent: &Job, inherited: u64, step: &mut Flow) {
         failed_steps: None,
         version: version::of(state, &run.workflow, link.index, inherited),
         workspace: None,
+        code_version: run
+            .workflow
+            .steps()
+            .get(link.index)
+            .and_then(|it| state.value_rules(&it.action).version),
     };
     if let JobRole::WorkflowRun(nested) = &mut step.role {
         nested.first =

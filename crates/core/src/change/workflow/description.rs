@@ -15,8 +15,9 @@ pub(super) fn of_invalid_parameters(state: &State, spec: &JobSpec) -> Option<Phr
     if parameters.len() > limits::PARAMETERS_MAX {
         return Some(Phrase::too_many_parameters(parameters.len(), limits::PARAMETERS_MAX));
     }
-    if parameters.bytes() > count(limits::PARAMETER_BYTES_MAX) {
-        return Some(Phrase::too_many_bytes(parameters.bytes(), limits::PARAMETER_BYTES_MAX));
+    let values = state.value_rules(&spec.action);
+    if parameters.bytes() > count(values.parameter_bytes_max()) {
+        return Some(Phrase::too_many_bytes(parameters.bytes(), values.parameter_bytes_max()));
     }
     if longest > limits::NAME_BYTES_MAX {
         return Some(Phrase::name_too_long(longest, limits::NAME_BYTES_MAX));
@@ -25,8 +26,9 @@ pub(super) fn of_invalid_parameters(state: &State, spec: &JobSpec) -> Option<Phr
     let declared =
         state.offer(action).and_then(|offer| offer.declarations.invalid_parameter(parameters));
     let has_process = !BUILT_IN_ACTIONS.contains(&action);
-    let InvalidParameter { name, problem } =
-        declared.or_else(|| has_process.then(|| unpassable_parameter(parameters)).flatten())?;
+    let InvalidParameter { name, problem } = declared.or_else(|| {
+        has_process.then(|| unpassable_parameter(parameters, values.is_large)).flatten()
+    })?;
     Some(Phrase::invalid_parameter(action, name, phrase(problem)))
 }
 

@@ -9,7 +9,7 @@ use crate::record::bounds::count;
 use crate::record::{
     ConsequenceKind, EndKind, Event, Events, FanOut, Flow, ForEach, Item, ItemCounts, Items, Job,
     JobId, JsonReader, OldRule, Parameters, PendingItems, Phrase, Quota, Scope, Status, Step,
-    StepLink, digest, items_of, limits,
+    StepLink, ValueRules, digest, items_of, limits,
 };
 use crate::state::State;
 
@@ -22,8 +22,9 @@ pub(super) fn prepare(
     step: &Step,
     ForEach { items: template, .. }: &ForEach,
 ) -> Result<FanOut, Phrase> {
-    let list = template.bind(scope, &mut JsonReader::default());
-    let list = list.and_then(|list| list.expand("", &mut JsonReader::default()));
+    let list = template.bind(scope, &mut JsonReader::default(), ValueRules::default());
+    let list =
+        list.and_then(|list| list.expand("", &mut JsonReader::default(), ValueRules::default()));
     let list = list.map_err(Phrase::in_for_each)?;
     let values = items_of(&list).map_err(|problem| Phrase::in_list(template.text(), problem))?;
     // A problem that all items share fails the step once.

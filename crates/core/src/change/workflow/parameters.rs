@@ -6,7 +6,7 @@ use crate::change::workflow::{description, version, workspace};
 use crate::record::bounds::count;
 use crate::record::{
     BoundTemplate, Declaration, Job, JobSpec, JsonReader, Names, Parameters, Phrase, Scope, Step,
-    StepKind, StepVersion, limits,
+    StepKind, StepVersion, ValueRules, limits,
 };
 use crate::state::State;
 
@@ -17,6 +17,7 @@ pub(super) struct StepParameters {
     /// The encoding of the list that the items come from.
     list_encoding: Option<String>,
     version: Option<StepVersion>,
+    values: ValueRules,
 }
 
 /// The validated spec of a step or an item.
@@ -54,7 +55,7 @@ impl StepParameters {
     ) -> Result<Self, Phrase> {
         workspace::check_worker(state, job)?;
         let (step, version) = version::fitting(state, job, step)?;
-        let mut reader = JsonReader::default();
+        let (mut reader, values) = (JsonReader::default(), state.value_rules(&job.spec.action));
         let inherited = scope.parameters.filter(|_| step.kind == StepKind::Command);
         let encodings = inherited.into_iter().flat_map(Parameters::encodings);
         let mut encodings: BTreeMap<_, _> = encodings
@@ -73,7 +74,7 @@ impl StepParameters {
                 BoundTemplate::literal(template.text())
             } else {
                 template
-                    .bind(scope, &mut reader)
+                    .bind(scope, &mut reader, values)
                     .map_err(|problem| Phrase::in_parameter(name, problem))?
             };
             bytes += bound.text_bytes();
@@ -81,19 +82,20 @@ impl StepParameters {
                 bytes += text.len();
                 encodings.insert(name.clone(), text);
             }
-            check_size(bytes)?;
+            check_size(bytes, values)?;
             all.insert(name.clone(), bound);
         }
         let list_encoding =
             step.for_each.as_ref().and_then(|it| it.items.encoding(scope, &mut reader));
-        Ok(Self { all, encodings, list_encoding, version })
+        Ok(Self { all, encodings, list_encoding, version, values })
     }
 
     /// Returns about the most text that [`Self::fill`] builds for an item. It may build that much and then fail.
     pub(super) fn expanded_bytes(&self, item: &str) -> u64 {
         let sizes = self.all.values().map(|one| one.text_bytes() + one.item_count() * item.len());
         let encodings = self.encodings.values().chain(&self.list_encoding).map(String::len);
-        count(sizes.chain(encodings).sum::<usize>().min(limits::ITEM_LIST_BYTES_MAX))
+        let most = self.values.parameter_bytes_max().max(limits::ITEM_LIST_BYTES_MAX);
+        count(sizes.chain(encodings).sum::<usize>().min(most))
     }
 
     /// Adds the parameters to the defaults of a step's job, and validates them like those of a submission. `item` is
@@ -107,7 +109,7 @@ impl StepParameters {
             let of_item = self.list_encoding.as_deref().zip(job.step().and_then(|link| link.item));
             for (name, template) in &self.all {
                 let value = template
-                    .expand(item, &mut reader)
+                    .expand(item, &mut reader, self.values)
                     .map_err(|problem| Phrase::in_parameter(name, problem))?;
                 let encoding = of_item
                     .and_then(|(list, index)| {
@@ -115,7 +117,7 @@ impl StepParameters {
                     })
                     .or_else(|| self.encodings.get(name).cloned());
                 bytes += value.len() + encoding.as_ref().map_or(0, String::len);
-                check_size(bytes)?;
+                check_size(bytes, self.values)?;
                 all.insert(name.clone(), value);
                 encodings.extend(encoding.map(|text| (name, text)));
             }
@@ -123,6 +125,7 @@ impl StepParameters {
             for (name, text) in encodings {
                 all.set_encoding(name, &text);
             }
+            all.record_version(job.step().and_then(|link| link.context.code_version));
         }
         if let Some(problem) = description::of_invalid_parameters(state, &spec) {
             return Err(problem);
@@ -149,7 +152,7 @@ impl Filled {
     }
 }
 
-fn check_size(bytes: usize) -> Result<(), Phrase> {
-    let most = limits::PARAMETER_BYTES_MAX;
+fn check_size(bytes: usize, values: ValueRules) -> Result<(), Phrase> {
+    let most = values.parameter_bytes_max();
     if bytes > most { Err(Phrase::parameters_too_large(most)) } else { Ok(()) }
 }

@@ -1,14 +1,27 @@
 //! The commands that need a feature level above the floor.
 
-use crate::record::{Command, Feature};
+use crate::record::{ActionOffer, Command, DeclaredChange, Feature, ValueRules};
 
 impl Command {
     /// Returns the newest feature that the cluster must support before this command may enter the log. Versions
     /// without it would fail to decode the command, or would apply it differently.
-    pub const fn newer_feature(&self) -> Option<Feature> {
+    pub fn newer_feature(&self) -> Option<Feature> {
         match self {
             Self::Update { .. } => Some(Feature::LastingWork),
-            _ => None,
+            _ => self.has_value_rules().then_some(Feature::LargeValues),
+        }
+    }
+
+    fn has_value_rules(&self) -> bool {
+        let has_rules = |offer: &ActionOffer| offer.values != ValueRules::default();
+        if let Self::Declare(new) = self {
+            new.changes
+                .iter()
+                .any(|it| matches!(it, DeclaredChange::PutAction { offer, .. } if has_rules(offer)))
+        } else if let Self::Register(new) = self {
+            new.actions.values().any(has_rules)
+        } else {
+            matches!(self, Self::Offer(new) if new.actions.values().any(has_rules))
         }
     }
 }

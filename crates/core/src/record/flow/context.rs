@@ -21,6 +21,8 @@ pub struct StepContext {
     /// `None` unless it runs a declared command.
     pub version: Option<StepVersion>,
     pub workspace: Option<WorkspaceLink>,
+    /// The version of its action's code when the run was created, which the run's templates are written for.
+    pub code_version: Option<u32>,
 }
 
 /// The declarations that the parameters of a step belong to.

@@ -5,7 +5,9 @@
 use super::encoding;
 use super::json::{self, JsonReader};
 use crate::record::bounds::{count, truncated};
-use crate::record::{Level, OldRule, Parameters, Phrase, ScheduledTime, WorkflowRun, limits};
+use crate::record::{
+    Level, OldRule, Parameters, Phrase, ScheduledTime, ValueRules, WorkflowRun, limits,
+};
 
 /// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
 /// `{scheduled:time}`, and `{NAME}` for a parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so
@@ -196,6 +198,7 @@ impl Template {
         &self,
         scope: Scope<'a>,
         reader: &mut JsonReader<'a>,
+        values: ValueRules,
     ) -> Result<BoundTemplate, Phrase> {
         let (mut parts, mut bytes) = (Vec::new(), 0);
         for part in &self.parts {
@@ -214,7 +217,7 @@ impl Template {
                 }
             };
             bytes += text.len();
-            check_length(bytes)?;
+            check_length(bytes, values)?;
             parts.push(BoundPart::Text(text));
         }
         Ok(BoundTemplate(parts))
@@ -229,8 +232,8 @@ fn name_before<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
 }
 
 /// Stops an expansion early, because a short template can repeat a large result thousands of times.
-fn check_length(bytes: usize) -> Result<(), Phrase> {
-    let most = limits::ITEM_LIST_BYTES_MAX;
+fn check_length(bytes: usize, values: ValueRules) -> Result<(), Phrase> {
+    let most = values.parameter_bytes_max().max(limits::ITEM_LIST_BYTES_MAX);
     if bytes > most { Err(Phrase::value_too_large(most)) } else { Ok(()) }
 }
 
@@ -314,7 +317,7 @@ impl<'a> Scope<'a> {
             {
                 Err(Phrase::result_dropped(
                     record.result_bytes,
-                    limits::RUN_RESULTS_BYTES_MAX,
+                    WorkflowRun::results_bytes_max(self.level),
                     limits::LIVE_PARAMETER_BYTES_MAX,
                 ))
             }
@@ -322,7 +325,7 @@ impl<'a> Scope<'a> {
                 record.result_bytes,
                 limits::RESULT_BYTES_MAX,
                 limits::ITEM_LIST_BYTES_MAX,
-                limits::RUN_RESULTS_BYTES_MAX,
+                WorkflowRun::results_bytes_max(self.level),
             )),
         };
         value.map_err(|problem| Phrase::in_result(step, problem))
@@ -383,6 +386,7 @@ impl BoundTemplate {
         &self,
         item: &'a str,
         reader: &mut JsonReader<'a>,
+        values: ValueRules,
     ) -> Result<String, Phrase> {
         let mut value = String::new();
         for part in &self.0 {
@@ -392,7 +396,7 @@ impl BoundTemplate {
                     value.push_str(&reader.value_at(item, path).map_err(Phrase::in_item)?);
                 }
             }
-            check_length(value.len())?;
+            check_length(value.len(), values)?;
         }
         Ok(value)
     }

@@ -1,17 +1,17 @@
 //! The claimable jobs of one subqueue.
 //!
-//! Whether a worker's code can run a job depends only on the names of the job's parameters. The jobs are therefore also
-//! grouped by those names, and a claim passes over a whole group in one step.
+//! Whether a worker's code can run a job depends only on the names and the version of the job's parameters. The jobs are
+//! therefore also grouped by those, and a claim passes over a whole group in one step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Order;
-use crate::record::{Job, JobId, limits};
+use crate::record::{Job, JobId, Parameters, limits};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct OpenJobs {
     all: BTreeMap<Order, QueuedJob>,
-    by_names: BTreeMap<u64, BTreeSet<Order>>,
+    by_names: BTreeMap<u64, BTreeMap<Option<u32>, BTreeSet<Order>>>,
 }
 
 /// A job with the hashes that save a claim from reading its parameters.
@@ -22,6 +22,8 @@ pub(super) struct QueuedJob {
     pub(super) key: u64,
     /// The hash of its parameters' names.
     names: u64,
+    /// Their version. Those that no code can have count as one.
+    version: Option<u32>,
 }
 
 impl QueuedJob {
@@ -29,21 +31,27 @@ impl QueuedJob {
         // This is FNV-1a, because all replicas must form the same groups. No UTF-8 text contains the separator.
         let bytes = job.parameter_names().flat_map(|name| name.bytes().chain([u8::MAX]));
         let add = |sum: u64, byte: u8| (sum ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        Self { id: job.id, key, names: bytes.fold(0xcbf2_9ce4_8422_2325, add) }
+        let version = job.spec.parameters.as_ref().and_then(Parameters::version);
+        let version = version.map(|it| it.min(limits::CODE_VERSION_MAX + 1));
+        Self { id: job.id, key, names: bytes.fold(0xcbf2_9ce4_8422_2325, add), version }
     }
 }
 
 impl OpenJobs {
     pub(super) fn insert(&mut self, place: Order, job: QueuedJob) {
         self.all.insert(place, job);
-        self.by_names.entry(job.names).or_default().insert(place);
+        self.by_names.entry(job.names).or_default().entry(job.version).or_default().insert(place);
     }
 
     pub(super) fn remove(&mut self, place: Order) -> Option<QueuedJob> {
         let job = self.all.remove(&place)?;
-        let group = self.by_names.get_mut(&job.names).expect("each job is in its group");
+        let versions = self.by_names.get_mut(&job.names).expect("each job is in its group");
+        let group = versions.get_mut(&job.version).expect("each job is in its group");
         group.remove(&place);
         if group.is_empty() {
+            versions.remove(&job.version);
+        }
+        if versions.is_empty() {
             self.by_names.remove(&job.names);
         }
         Some(job)
@@ -64,7 +72,8 @@ impl OpenJobs {
 
     /// Returns the first job and the size of each group, for a bounded number of groups.
     pub(super) fn groups(&self) -> impl Iterator<Item = (JobId, usize)> {
-        let groups = self.by_names.values().take(limits::PARAMETER_GROUPS_MAX);
+        let groups =
+            self.by_names.values().take(limits::PARAMETER_GROUPS_MAX).flat_map(BTreeMap::values);
         groups.filter_map(|group| Some((self.all.get(group.first()?)?.id, group.len())))
     }
 
@@ -78,7 +87,8 @@ impl OpenJobs {
         std::iter::from_fn(move || {
             let (mut place, mut job) = rest.next()?;
             if self.by_names.len() <= limits::PARAMETER_GROUPS_MAX && !fits(job.id) {
-                let heads = self.by_names.values().filter_map(|group| group.range(place..).next());
+                let groups = self.by_names.values().flat_map(BTreeMap::values);
+                let heads = groups.filter_map(|group| group.range(place..).next());
                 let heads = heads.filter(|head| self.all.get(*head).is_some_and(|it| fits(it.id)));
                 rest = self.all.range(heads.min()?..);
                 (place, job) = rest.next()?;

@@ -26,7 +26,7 @@ fn finish(job: &Job, exit: Exit, bytes: usize) -> Command {
 
 #[test]
 fn a_bounded_result_survives_waiting_for_children() {
-    let (mut cluster, most) = (Cluster::with_worker(&[]), limits::RESULT_BYTES_MAX);
+    let (mut cluster, most) = (Cluster::with_worker(&[]), limits::LARGE_RESULT_BYTES_MAX);
     cluster.submit(new_job(1));
     let run = cluster.claim(1).remove(0);
     let parent = Some(Parent { job: job(1), lease: run.lease().unwrap() });

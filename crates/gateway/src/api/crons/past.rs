@@ -40,7 +40,8 @@ impl Api {
     ) -> Result<JobView, ApiError> {
         let key = checked_key(key)?;
         let at = RunAt::parse(&request.at)?;
-        let parameters = parse::parameters(request.parameters).filter(|all| !all.is_empty());
+        let parameters = crate::api::encoded(request.parameters, request.encodings)?
+            .filter(|all| !all.is_empty());
         self.barrier().await?;
         let mut spec = JobSpec { parameters, ..JobSpec::of(&key.action) };
         let ((cron, timeline), now) = (self.timeline(&key)?, self.replica.now());

@@ -121,6 +121,29 @@ impl CurrentDeclarations {
         file.wait_warnings(&others.map(|cron| schedule(cron)).collect::<Vec<_>>())
     }
 
+    /// Returns a warning for each action whose new code cannot read schedules that the file does not declare.
+    pub(super) fn version_warnings(&self, file: &File) -> impl Iterator<Item = String> {
+        file.actions.iter().filter_map(move |(name, action)| {
+            let (new, old) = (action.application.values, self.action(name)?.offer.values);
+            let is_changed = new.version.is_some_and(|version| version != old.version.unwrap_or(1));
+            let mut affected = self.crons_of(name).filter(|cron| {
+                let all = cron.spec.parameters.as_ref().filter(|all| !all.is_empty());
+                let is_unknown = is_changed && all.is_some_and(|all| all.version().is_none());
+                (is_unknown || new.unreadable(all).is_some())
+                    && file.schedule(name, cron.name.as_deref()).is_none()
+            });
+            let shown = affected.by_ref().take(crate::limits::WARNINGS_PER_KIND_MAX);
+            let shown: Vec<_> = shown.map(|cron| cron.key().to_string()).collect();
+            let more = Some(affected.count()).filter(|more| *more > 0);
+            let more = more.map_or_default(|more| format!(" and {more} more"));
+            (!shown.is_empty()).then(|| format!(
+                "{name}: the new code may not read the parameters of its {}{more}; give them values of its version. Jobs of \
+                 a version that it does not read wait, and those without a version run",
+                shown.join(", ")
+            ))
+        })
+    }
+
     pub(super) fn calendar(&self, name: &str) -> Option<&Arc<Calendar>> {
         let at = self.calendars.binary_search_by(|calendar| calendar.name.as_str().cmp(name));
         at.ok().and_then(|at| self.calendars.get(at))

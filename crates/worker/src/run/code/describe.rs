@@ -53,6 +53,9 @@ pub(super) struct Description {
     /// The words that the code has for the `code_needs` of each action.
     #[serde(default)]
     pub(super) has: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the code reads its parameters from a file if they do not fit its environment.
+    #[serde(default)]
+    pub(super) large_values: bool,
     #[serde(default)]
     pub(super) files: Vec<PathBuf>,
 }

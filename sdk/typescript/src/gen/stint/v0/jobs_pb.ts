@@ -367,7 +367,8 @@ export type Job = Message<"stint.v0.Job"> & {
   pinnedWorkerId: string;
 
   /**
-   * The text that the process wrote to the file STINT_RESULT, up to 64 KiB, or 512 KiB if a `for_each` step reads it.
+   * The text that the process wrote to the file STINT_RESULT, up to 64 KiB, 512 KiB if a `for_each` step reads it,
+   * or 1 MiB in an application.
    * For a failed job, the reason. For a successful run of a workflow, except in lists, the result of its last step.
    * Absent if there is none.
    *
