@@ -103,10 +103,71 @@ async fn run(client: &Client, words: &[&str]) -> Result<(), Error> {
         }
         ["watch", action] => watch(client, action).await?,
         ["cancel", id] => client.cancel_job(id).await?,
+        ["raw", _, method] => Box::pin(raw(client, method)).await?,
         ["run-cron", action] => println!("- {}", client.run_cron(action).await?.id),
         _ => panic!("unknown command {words:?}"),
     }
     Ok(())
+}
+
+/// Calls a method with an empty request.
+async fn raw(client: &Client, method: &str) -> Result<(), Error> {
+    fn default<T: Default>() -> T {
+        T::default()
+    }
+    match method {
+        "GetJob" => client.get_job("").await.map(drop),
+        "SubmitJob" => client.submit_job(default()).await.map(drop),
+        "SubmitJobs" => client
+            .submit_jobs(v0::SubmitJobsRequest { jobs: vec![default()], ..default() })
+            .await
+            .map(drop),
+        "RetryJob" => client.retry(default()).await.map(drop),
+        "ResumeJob" => client.resume_job_with(default()).await.map(drop),
+        "BulkJobs" => client.bulk_jobs(default()).await.map(drop),
+        "CancelJob" => client.cancel_job("").await.map(drop),
+        "DeleteJob" => client.delete_job("").await.map(drop),
+        "DismissJob" => client.dismiss_job("").await.map(drop),
+        "ApproveJob" => client.approve_job("", "", "").await.map(drop),
+        "RejectJob" => client.reject_job("", "", "").await.map(drop),
+        "PutCron" => client.put_cron(default()).await.map(drop),
+        "DeleteCron" => client.delete_cron("").await.map(drop),
+        "PauseCron" => client.pause_cron("").await.map(drop),
+        "ResumeCron" => client.resume_cron("").await.map(drop),
+        "RunCron" => client.run_cron("").await.map(drop),
+        "StartBackfill" => client.cron("", "").start_backfill(default()).await.map(drop),
+        "CancelBackfill" => client.cron("", "").cancel_backfill().await.map(drop),
+        "PutActionConfig" => client.put_action_config("", default()).await.map(drop),
+        "DeleteActionConfig" => client.delete_action_config("").await.map(drop),
+        "PauseQueue" => client.pause_queue("", "").await.map(drop),
+        "ResumeQueue" => client.resume_queue("").await.map(drop),
+        "StartMaintenance" => client.start_maintenance(default()).await.map(drop),
+        "EndMaintenance" => client.end_maintenance("").await.map(drop),
+        "Declare" => client.declare(default()).await.map(drop),
+        "ChangeSettings" => client.change_settings(default()).await.map(drop),
+        "ReportCheck" => client.report_check(default()).await.map(drop),
+        "CreateCheckUrl" => client.create_check_url("").await.map(drop),
+        "TestNotifier" => client.test_notifier("").await.map(drop),
+        "SetSecret" => client.set_secret(default()).await.map(drop),
+        "DeleteSecret" => client.delete_secret("", "").await.map(drop),
+        "RotateSecretKey" => client.rotate_secret_key(default()).await.map(drop),
+        "CreateToken" => client.create_token(default()).await.map(drop),
+        "RevokeToken" => client.revoke_token("").await.map(drop),
+        "InviteReplica" => client.invite_replica("").await.map(drop),
+        "RevokeInvitation" => client.revoke_invitation("").await.map(drop),
+        "RemoveReplica" => client.remove_replica("").await.map(drop),
+        "TransferLeader" => client.transfer_leader("").await.map(drop),
+        "RotateAuthority" => client.rotate_authority().await.map(drop),
+        "ResetTime" => client.reset_time(false).await.map(drop),
+        "InviteWorker" => client.invite_worker(default()).await.map(drop),
+        "RevokeWorker" => client.revoke_worker("").await.map(drop),
+        "ConfirmWorkerOff" => client.confirm_worker_off("").await.map(drop),
+        "ReadmitWorkers" => client.readmit_workers().await.map(drop),
+        "SetWorkerCapacity" => client.set_worker_capacity("", default()).await.map(drop),
+        "DrainWorker" => client.drain_worker("", "").await.map(drop),
+        "ResumeWorker" => client.resume_worker("").await.map(drop),
+        _ => panic!("the driver lacks the method {method}"),
+    }
 }
 
 fn submission(action: &str) -> v0::SubmitJobRequest {

@@ -17,6 +17,7 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     watch ACTION                       `bookmark`, and the id of each new job, until one ends
     cancel ID                          nothing
     run-cron ACTION                    the id
+    raw SERVICE METHOD                 nothing; it sends an empty request
 
 The TypeScript and Go drivers also have `result ID`. With the argument `job`, they and the Rust driver are a job's
 process. The first two also take `job-without-hooks`.

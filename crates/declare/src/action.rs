@@ -33,8 +33,8 @@ mod step;
 pub(crate) use backoff::{BackoffValue, check_backoff};
 pub use raw::Raw;
 pub(crate) use raw::{Choice, Defaults};
-pub use read::action;
-pub(crate) use read::without_command;
+pub use read::configured_action;
+pub(crate) use read::{action, without_command};
 pub(crate) use step::StepTable;
 
 /// A validated action definition.

@@ -45,6 +45,8 @@ pub struct File {
     pub actions: BTreeMap<ActionName, Action>,
     /// The schedules, sorted by action and name.
     pub schedules: Vec<Schedule>,
+    /// The schedules with `manual = true`, which belong to no set. Sorted like `schedules`.
+    pub manual: Vec<Schedule>,
     /// The extra parameters for all jobs of an action, by action name.
     pub action_configs: BTreeMap<ActionName, Parameters>,
     pub calendars: BTreeMap<String, Calendar>,
@@ -63,6 +65,7 @@ impl Default for File {
             sets: Vec::new(),
             actions: BTreeMap::new(),
             schedules: Vec::new(),
+            manual: Vec::new(),
             action_configs: BTreeMap::new(),
             calendars: BTreeMap::new(),
             rules: BTreeMap::new(),
@@ -88,6 +91,8 @@ pub struct Schedule {
     pub policy: CronPolicy,
     /// Whether the schedule is paused. `None` keeps only a pause that was made by hand.
     pub paused: Option<bool>,
+    /// Whether it belongs to no set, like one that was created through the API.
+    pub is_manual: bool,
 }
 
 /// A set of days, such as holidays.

@@ -28,7 +28,7 @@ pub use action::confinement::Confinement;
 pub use action::container::{Container, Cpus, Gpus, MountOptions, Pull, SelinuxLabel, Volume};
 pub use action::literal::{escape_script, escape_variable};
 pub use action::parameters::validate_parameters;
-pub use action::{Action, OutputLimits, Raw as RawAction, action};
+pub use action::{Action, OutputLimits, Raw as RawAction, configured_action};
 pub use error::KeyError;
 pub use file::backup::{BACKUP_ACTION, REPLICA_LABEL, backup_directory, is_backup};
 pub use file::{

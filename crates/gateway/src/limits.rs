@@ -82,7 +82,7 @@ pub(crate) const WORKERS_PER_NAME: usize = 16;
 pub(crate) const DECLARE_TRIES_MAX: u32 = 8;
 
 /// The most passes over the sets of one file. Each resolves one more level of references between them.
-pub(crate) const SET_PASSES_MAX: usize = 8;
+pub(crate) const SET_PASSES_MAX: usize = 16;
 
 /// How far ahead the ticks of a changed cron are listed, so that the list is still complete when the
 /// declarations commit. That takes longer than changing a single cron.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use protox::prost_reflect::{
-    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _,
-    Value,
+    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
+    ReflectMessage as _, Value,
 };
 
 use crate::PACKAGE;
@@ -15,6 +15,11 @@ pub(super) fn generate(pool: &DescriptorPool) -> String {
     let is_own = |message: &MessageDescriptor| message.package_name() == PACKAGE;
     let all: Vec<_> = pool.all_messages().filter(|it| is_own(it) && !it.is_map_entry()).collect();
     let (mut code, mut table, mut requests) = (String::new(), String::new(), BTreeSet::new());
+    code += "/// The [`Safety`] of each method.\n#[allow(non_upper_case_globals, missing_docs)]\npub mod safety {\n";
+    for service in pool.services().filter(|it| it.package_name() == PACKAGE) {
+        code.extend(service.methods().map(|method| safety(&method)));
+    }
+    code += "}\n";
     for message in &all {
         let name = message.name();
         let fields: String = declared_fields(message).iter().map(field_literal).collect();
@@ -142,4 +147,17 @@ fn request_impl(message: &MessageDescriptor) -> String {
 
 fn unsupported(field: &FieldDescriptor) -> ! {
     panic!("{}: `FieldSource` in src/schema.rs has no method for this type", field.full_name())
+}
+
+/// Returns the constant for a method, named like the function of its client.
+fn safety(method: &MethodDescriptor) -> String {
+    let options = method.method_descriptor_proto().options.as_ref();
+    let safety = match options.and_then(|it| it.idempotency_level) {
+        Some(1) => "Read",
+        Some(2) => "Idempotent",
+        _ => "Unsafe",
+    };
+    let letters = method.name().chars().flat_map(|c| [c.is_uppercase().then_some('_'), Some(c)]);
+    let name = letters.flatten().skip(1).collect::<String>().to_lowercase();
+    format!("pub const {name}: super::Safety = super::Safety::{safety};\n")
 }

@@ -4,6 +4,16 @@ use prost_types::Timestamp;
 
 use crate::v0;
 
+/// The `idempotency_level` of a method.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Safety {
+    Read,
+    /// Repeating the call has no further effect.
+    Idempotent,
+    /// A repetition can take effect again, or get a misleading response, unless it has an idempotency key.
+    Unsafe,
+}
+
 /// One field of a message.
 #[derive(Debug)]
 pub struct Field {

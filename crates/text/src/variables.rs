@@ -23,9 +23,12 @@ pub fn variables(text: &str) -> Variables {
             let mut chars = rest.get(line.len() - start.len()..).unwrap_or_default().chars();
             let (value, is_closed) = value(&mut chars);
             after = chars.as_str();
+            let written = rest.get(line.len() - start.len()..rest.len() - after.len());
             let name = name.trim_end_matches(BLANKS);
             if is_name(name) {
                 found.all.push((name.to_owned(), value));
+                let doubt = written.filter(|_| is_closed).and_then(dotenv_difference);
+                found.doubts.extend(doubt.map(|why| (number, why)));
             } else {
                 found.doubts.push((
                     number,
@@ -44,6 +47,37 @@ pub fn variables(text: &str) -> Variables {
         rest = after;
     }
     found
+}
+
+/// Explains how the libraries for `.env` files would read a value differently. They differ from each other too, so only
+/// the forms on which all agree with systemd pass.
+fn dotenv_difference(written: &str) -> Option<&'static str> {
+    let written = written.trim_matches([' ', '\t', '\n']);
+    let quote = written.chars().next().filter(|c| ['\'', '"'].contains(c));
+    let unescaped = written.replace("\\\\", "").replace("\\\"", "").replace("\\$", "");
+    let mut parts =
+        if quote == Some('"') { &unescaped } else { written }.split(quote.unwrap_or('\0'));
+    let inside = parts.nth(usize::from(quote.is_some()))?;
+    let is_name_start = |c: char| c == '{' || c == '_' || c.is_ascii_alphabetic();
+    if quote.is_some() && !parts.eq([""]) {
+        Some("unlike in a .env file, the text after the closing quote is part of the value")
+    } else if quote == Some('\'') {
+        None
+    } else if quote.is_none() && inside.contains('#') {
+        Some(
+            "unlike in a .env file, the # and the rest are part of the value; if that is meant, put it in single quotes",
+        )
+    } else if inside.split('$').skip(1).any(|rest| rest.starts_with(is_name_start)) {
+        Some(
+            "unlike in a .env file, $NAME is not expanded; if that is meant, put the value in single quotes",
+        )
+    } else if inside.contains('\\') || quote.is_none() && inside.starts_with('`') {
+        Some(
+            "backslashes and backticks do not work as in a .env file; put the exact value in single quotes",
+        )
+    } else {
+        None
+    }
 }
 
 const BLANKS: [char; 2] = [' ', '\t'];
@@ -107,8 +141,30 @@ mod tests {
             ("A='a\nb' \"\\$\\n\" c'", "a\nb$\\nc'"),
             ("A=a\\\nb\\ ", "ab "),
         ] {
-            let all = vec![("A".to_owned(), expected.to_owned())];
-            assert_eq!(variables(text), Variables { all, doubts: Vec::new() }, "{text}");
+            assert_eq!(variables(text).all, [("A".to_owned(), expected.to_owned())], "{text}");
+        }
+    }
+
+    #[test]
+    fn values_that_dotenv_reads_differently_are_doubted() {
+        let doubts = |value: &str| variables(&format!("A={value}\nB=1")).doubts.len();
+        for value in [
+            "1  # note",
+            "a#b",
+            "\"a\" # b",
+            "'a' 'b'",
+            "\"${B} c\"",
+            "$B/c",
+            "\"a\\nb\"",
+            "a\\b",
+            "`a`",
+        ] {
+            assert_eq!(doubts(value), 1, "{value}");
+        }
+        for value in
+            ["", "a b", "'$B # \\n'", "\"a # b\"", "\"a\\\"b\"", "\"a\nb\" ", "5$", "[\"de\"]"]
+        {
+            assert_eq!(doubts(value), 0, "{value}");
         }
     }
 

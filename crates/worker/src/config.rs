@@ -144,7 +144,7 @@ impl Config {
         in_range("the number of actions", self.actions.len(), 0, count_max)?;
         let mut actions = self.actions.iter();
         actions.try_for_each(|(name, action)| action.check(name)).map_err(Error::Config)?;
-        offers_within_limits(&self.offers(), &self.capacity)
+        offers_within_limits(stint_core::Level::NEWEST, &self.offers(), &self.capacity)
             .map_err(|refusal| Error::Config(refusal.to_string()))
     }
 

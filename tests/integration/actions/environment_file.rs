@@ -14,16 +14,26 @@ fn each_job_reads_its_files() {
     let dir = tempfile::tempdir().expect("no temp dir");
     let file = dir.path().join("shop.env");
     cluster.apply(&format!(
-        "[actions.show]\nshell = 'printenv A STINT_ACTION'\nenvironment.A = 'default'\n\
-         environment_file = ['-/no/such/file', {file:?}]"
+        "[actions.show]\nshell = 'printenv A STINT_ACTION C'\nenvironment.A = 'default'\n\
+         environment_file = ['-/no/such/file', '-/no/such/*.env', '{}/*.env', {file:?}]",
+        dir.path().join("env.d").display()
     ));
     let run = || wait_for_finish(&cluster, &cluster.submit(0, r#"{"action":"show"}"#));
+    run().assert_failed("no file matches");
+    fs::create_dir(dir.path().join("env.d")).expect("I/O error");
+    for (name, text) in [("1.env", "C=1"), ("2.env", "C=2"), (".3.env", "SHELL=/x\nno name")] {
+        fs::write(dir.path().join("env.d").join(name), text).expect("I/O error");
+    }
     run().assert_failed("shop.env: cannot be read");
 
     fs::write(&file, "\u{feff}A=green$tea7&b\r\nSTINT_ACTION=other\r\nexport B=1\r\n")
         .expect("I/O error");
     let job = run();
-    assert_eq!(job.out, ["green$tea7&b", "show"]);
+    assert_eq!(job.out, ["green$tea7&b", "show", "2"]);
+    assert!(
+        job.rest.contains("shop.env: line 1: unlike") && !job.rest.contains(".3.env"),
+        "{job:?}"
+    );
     assert!(job.rest.contains("shop.env: line 3: ignored"), "{job:?}");
 
     fs::remove_file(&file).expect("I/O error");

@@ -131,9 +131,8 @@ fn export_of_several_sets_keeps_their_notifiers() {
             });
             if counts == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
         });
-        let diff =
-            apply_diff(&cluster, &cluster.stint_ok(&["export"]).out, &["--prune", "--take-over"]);
-        assert_eq!(diff.is_empty(), round == 2, "{diff}");
+        let diff = apply_diff(&cluster, &cluster.stint_ok(&["export"]).out, &["--prune"]);
+        assert_eq!(diff, "");
     }
 }
 

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use stint_proto::v0;
 
-use crate::calls::rpc::{all_pages, rpc};
+use crate::calls::rpc::{all_pages, change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists all action configs, sorted by action.
@@ -63,7 +62,7 @@ impl Client {
     ) -> Result<v0::ActionConfig, Error> {
         let parameters = Some(v0::StringMap { entries: parameters });
         let request = v0::PutActionConfigRequest { action: action.to_owned(), parameters };
-        self.change(Retry::Safe, rpc!(ActionConfigsClient.put_action_config(request))).await
+        change!(self, ActionConfigsClient.put_action_config(request)).await
     }
 
     /// Deletes an action's config. Jobs that were already submitted are not affected.
@@ -81,8 +80,6 @@ impl Client {
     /// that could delete a config that was created in the meantime.
     pub async fn delete_action_config(&self, action: &str) -> Result<(), Error> {
         let request = v0::DeleteActionConfigRequest { action: action.to_owned() };
-        self.change(Retry::Unsafe, rpc!(ActionConfigsClient.delete_action_config(request)))
-            .await
-            .map(drop)
+        change!(self, ActionConfigsClient.delete_action_config(request)).await.map(drop)
     }
 }

@@ -2,11 +2,10 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::{all_pages, rpc, service};
+use crate::calls::rpc::{all_pages, change, policy, rpc, service};
 use crate::client::Client;
 use crate::error::Error;
 use crate::transport::bearer::Authorized;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Returns the items that need attention, most severe first.
@@ -51,7 +50,7 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchCheck`] if the check is not declared.
     pub async fn report_check(&self, report: v0::ReportCheckRequest) -> Result<v0::Check, Error> {
-        self.change(Retry::Safe, rpc!(ChecksClient.report_check(report))).await
+        change!(self, ChecksClient.report_check(report)).await
     }
 
     /// Reports like [`Client::report_check`], for one of several runs that may overlap. Pass the same random
@@ -78,7 +77,7 @@ impl Client {
             request.metadata_mut().insert("stint-run-id", run.into());
             service!(ChecksClient, channel).report_check(request).await
         };
-        self.change(Retry::Safe, rpc).await
+        self.change(policy!(report_check), rpc).await
     }
 
     /// Creates a URL for reporting to a check without a token. Any previous URL stops working. The URL has
@@ -96,7 +95,7 @@ impl Client {
     pub async fn create_check_url(&self, name: &str) -> Result<String, Error> {
         let request = v0::CreateCheckUrlRequest { name: name.to_owned() };
         let rpc = rpc!(ChecksClient.create_check_url(request));
-        let path = self.change(Retry::Unsafe, rpc).await?.path;
+        let path = self.change(policy!(create_check_url), rpc).await?.path;
         let replica = &self.endpoints().get(self.endpoints().last_good()).url;
         Ok(format!("{}{path}", replica.trim_end_matches('/')))
     }
@@ -128,7 +127,7 @@ impl Client {
     /// [`crate::Code::NoSuchNotifier`] if the notifier is not declared.
     pub async fn test_notifier(&self, name: &str) -> Result<v0::Job, Error> {
         let request = v0::TestNotifierRequest { name: name.to_owned() };
-        self.change(Retry::Unsafe, rpc!(NotifiersClient.test_notifier(request))).await
+        change!(self, NotifiersClient.test_notifier(request)).await
     }
 
     /// Lists the notification jobs about a job, oldest first.

@@ -5,11 +5,10 @@ use stint_proto::v0;
 use tokio::time::timeout;
 use tonic::Streaming;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Returns the cluster status as seen by the responding replica.
@@ -75,7 +74,7 @@ impl Client {
         expires_in: &str,
     ) -> Result<v0::InviteReplicaResponse, Error> {
         let request = v0::InviteReplicaRequest { expires_in: expires_in.to_owned() };
-        self.change(Retry::Unsafe, rpc!(ClusterClient.invite_replica(request))).await
+        change!(self, ClusterClient.invite_replica(request)).await
     }
 
     /// Returns the invitations for replicas and workers that can still be used, sorted by expiry.
@@ -106,7 +105,7 @@ impl Client {
     /// `NO_SUCH_INVITATION` if it does not exist or can no longer be used.
     pub async fn revoke_invitation(&self, id: &str) -> Result<(), Error> {
         let request = v0::RevokeInvitationRequest { id: id.to_owned() };
-        self.change(Retry::Unsafe, rpc!(ClusterClient.revoke_invitation(request))).await?;
+        change!(self, ClusterClient.revoke_invitation(request)).await?;
         Ok(())
     }
 
@@ -134,11 +133,7 @@ impl Client {
     /// # Errors
     /// [`Conflict`](crate::Code::Conflict) if the cluster does not manage its own certificates.
     pub async fn rotate_authority(&self) -> Result<v0::Authority, Error> {
-        self.change(
-            Retry::Unsafe,
-            rpc!(ClusterClient.rotate_authority(v0::RotateAuthorityRequest {})),
-        )
-        .await
+        change!(self, ClusterClient.rotate_authority(v0::RotateAuthorityRequest {})).await
     }
 
     /// Moves log time back to the replicas' clocks if it is ahead of them. A dry run only reports the change.
@@ -153,8 +148,7 @@ impl Client {
     /// # Errors
     /// [`Conflict`](crate::Code::Conflict) if log time is still advancing, because most clocks are still ahead.
     pub async fn reset_time(&self, dry_run: bool) -> Result<v0::ResetTimeResponse, Error> {
-        self.change(Retry::Safe, rpc!(ClusterClient.reset_time(v0::ResetTimeRequest { dry_run })))
-            .await
+        change!(self, ClusterClient.reset_time(v0::ResetTimeRequest { dry_run })).await
     }
 
     /// Removes a live or dead replica from the cluster. Its ID is never reused.
@@ -172,7 +166,7 @@ impl Client {
     /// then takes no new ones, so repeat the call.
     pub async fn remove_replica(&self, id: &str) -> Result<(), Error> {
         let request = v0::RemoveReplicaRequest { id: id.to_owned(), force: false };
-        self.call(rpc!(ClusterClient.remove_replica(request))).await.map(drop)
+        change!(self, ClusterClient.remove_replica(request)).await.map(drop)
     }
 
     /// Like [`Client::remove_replica`], but does not wait for the replica's jobs, which run again elsewhere.
@@ -185,7 +179,7 @@ impl Client {
     /// ```
     pub async fn force_remove_replica(&self, id: &str) -> Result<(), Error> {
         let request = v0::RemoveReplicaRequest { id: id.to_owned(), force: true };
-        self.call(rpc!(ClusterClient.remove_replica(request))).await.map(drop)
+        change!(self, ClusterClient.remove_replica(request)).await.map(drop)
     }
 
     /// Transfers leadership to a replica.
@@ -202,7 +196,7 @@ impl Client {
     /// [`Conflict`](crate::Code::Conflict) if it is unreachable or not yet a voter.
     pub async fn transfer_leader(&self, id: &str) -> Result<(), Error> {
         let request = v0::TransferLeaderRequest { id: id.to_owned() };
-        self.call(rpc!(ClusterClient.transfer_leader(request))).await.map(drop)
+        change!(self, ClusterClient.transfer_leader(request)).await.map(drop)
     }
 
     /// Streams a backup of the whole cluster, for use with `stint restore`. Requires the `admin` role.

@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 mod one;
 
@@ -103,7 +102,7 @@ impl Client {
     /// [`InvalidParameters`](crate::Code::InvalidParameters) if the schedule is invalid or a calendar does
     /// not exist, and [`NoSuchAction`](crate::Code::NoSuchAction) if the action is unknown.
     pub async fn put_cron(&self, cron: v0::PutCronRequest) -> Result<v0::Cron, Error> {
-        self.change(Retry::Safe, rpc!(CronsClient.put_cron(cron))).await
+        change!(self, CronsClient.put_cron(cron)).await
     }
 
     /// Deletes an action's unnamed cron. The jobs it created are kept.

@@ -3,11 +3,10 @@
 use stint_proto::v0;
 
 use crate::calls::detail::DetailedError;
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{policy, rpc};
 use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Exports the declarations of one set as TOML, or all of them if `set` is empty. Requires the `admin`
@@ -22,7 +21,10 @@ impl Client {
     pub async fn declarations(&self, set: &str) -> Result<String, Error> {
         let request = v0::GetDeclarationsRequest { set: set.to_owned(), ..Default::default() };
         let rpc = rpc!(DeclarationsClient.get_declarations(request));
-        Ok(self.send(self.failover(), limits::DECLARE_TIMEOUT, Retry::Safe, rpc).await?.text)
+        Ok(self
+            .send(self.failover(), limits::DECLARE_TIMEOUT, policy!(get_declarations), rpc)
+            .await?
+            .text)
     }
 
     /// Lists the recorded changes of sets, newest first.
@@ -113,10 +115,9 @@ impl Client {
         &self,
         declarations: v0::DeclareRequest,
     ) -> Result<v0::DeclareResponse, DetailedError> {
-        // Applying the same declarations twice changes nothing, so a retry is safe.
         self.change_detailed(
             limits::DECLARE_TIMEOUT,
-            Retry::Safe,
+            policy!(declare),
             rpc!(DeclarationsClient.declare(declarations)),
         )
         .await

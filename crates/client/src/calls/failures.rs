@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Counts the unresolved work by cause. A group's `cause` is a filter for [`Client::list_jobs`] and [`Client::bulk_jobs`].
@@ -85,6 +84,6 @@ impl Client {
     /// [`Conflict`](crate::Code::Conflict) if the work has succeeded or is unfinished.
     pub async fn dismiss_job(&self, id: &str) -> Result<(), Error> {
         let request = v0::DismissJobRequest { id: id.to_owned() };
-        self.change(Retry::Safe, rpc!(FailuresClient.dismiss_job(request))).await.map(drop)
+        change!(self, FailuresClient.dismiss_job(request)).await.map(drop)
     }
 }

@@ -2,11 +2,10 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::{Code, Error};
 use crate::limits;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Submits a job, and returns it once it is durably committed.
@@ -228,12 +227,9 @@ impl Client {
     /// ```
     pub async fn bulk_jobs(
         &self,
-        mut bulk: v0::BulkJobsRequest,
+        bulk: v0::BulkJobsRequest,
     ) -> Result<v0::BulkJobsResponse, Error> {
-        let is_repeatable = bulk.dry_run || !bulk.next.is_empty() || bulk.operation != "retry";
-        let policy =
-            if is_repeatable { Retry::Safe } else { self.ensure_key(&mut bulk.idempotency_key) };
-        self.change(policy, rpc!(JobsClient.bulk_jobs(bulk))).await
+        change!(self, JobsClient.bulk_jobs(bulk)).await
     }
 
     /// Cancels a job or its latest retry. A waiting job is canceled immediately, and a running one is stopped by its worker.
@@ -253,7 +249,7 @@ impl Client {
 
     pub(super) async fn cancel(&self, id: &str, force: bool) -> Result<(), Error> {
         let request = v0::CancelJobRequest { id: id.to_owned(), force };
-        let canceled = self.change(Retry::Safe, rpc!(JobsClient.cancel_job(request))).await;
+        let canceled = change!(self, JobsClient.cancel_job(request)).await;
         let Err(error) = canceled else { return Ok(()) };
         // An earlier attempt whose response was lost may have canceled it.
         if is_repetition_of(&error, &Code::Conflict)
@@ -277,7 +273,7 @@ impl Client {
     /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn delete_job(&self, id: &str) -> Result<(), Error> {
         let request = v0::DeleteJobRequest { id: id.to_owned() };
-        let deleted = self.change(Retry::Safe, rpc!(JobsClient.delete_job(request))).await;
+        let deleted = change!(self, JobsClient.delete_job(request)).await;
         match deleted {
             // An earlier attempt whose response was lost may have deleted it.
             Err(error) if !is_repetition_of(&error, &Code::NoSuchJob) => Err(error),

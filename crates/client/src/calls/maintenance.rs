@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, policy, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Holds the jobs, workflow steps and ticks of some actions for a time, and silences their alarms.
@@ -29,7 +28,7 @@ impl Client {
         &self,
         request: v0::StartMaintenanceRequest,
     ) -> Result<v0::Maintenance, Error> {
-        self.change(Retry::Unsafe, rpc!(QueuesClient.start_maintenance(request))).await
+        change!(self, QueuesClient.start_maintenance(request)).await
     }
 
     /// Lists the maintenance in progress, oldest first.
@@ -62,7 +61,7 @@ impl Client {
     /// `NO_SUCH_MAINTENANCE` if it does not exist, or ended long ago.
     pub async fn end_maintenance(&self, id: &str) -> Result<(), Error> {
         let request = v0::EndMaintenanceRequest { id: id.to_owned(), dismiss: false };
-        self.change(Retry::Safe, rpc!(QueuesClient.end_maintenance(request))).await.map(drop)
+        change!(self, QueuesClient.end_maintenance(request)).await.map(drop)
     }
 
     /// Ends the maintenance `restore`, and cancels the jobs that it holds.
@@ -79,6 +78,8 @@ impl Client {
     pub async fn dismiss_maintenance(&self, id: &str) -> Result<(), Error> {
         let request = v0::EndMaintenanceRequest { id: id.to_owned(), dismiss: true };
         let rpc = rpc!(QueuesClient.end_maintenance(request));
-        self.change_within(crate::limits::BATCH_TIMEOUT, Retry::Safe, rpc).await.map(drop)
+        self.change_within(crate::limits::BATCH_TIMEOUT, policy!(end_maintenance), rpc)
+            .await
+            .map(drop)
     }
 }

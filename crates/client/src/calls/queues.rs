@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::{all_pages, rpc};
+use crate::calls::rpc::{all_pages, change};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists the queues of all known actions.
@@ -37,7 +36,7 @@ impl Client {
     pub async fn pause_queue(&self, action: &str, reason: &str) -> Result<v0::Queue, Error> {
         let (action, reason) = (action.to_owned(), reason.to_owned());
         let request = v0::PauseQueueRequest { action, reason };
-        self.change(Retry::Safe, rpc!(QueuesClient.pause_queue(request))).await
+        change!(self, QueuesClient.pause_queue(request)).await
     }
 
     /// Lets workers claim an action's jobs again.
@@ -54,6 +53,6 @@ impl Client {
     pub async fn resume_queue(&self, action: &str) -> Result<v0::Queue, Error> {
         let action = action.to_owned();
         let request = v0::ResumeQueueRequest { action };
-        self.change(Retry::Safe, rpc!(QueuesClient.resume_queue(request))).await
+        change!(self, QueuesClient.resume_queue(request)).await
     }
 }

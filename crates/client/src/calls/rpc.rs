@@ -38,6 +38,23 @@ macro_rules! rpc {
     };
 }
 
+/// Returns the retry policy that the API declares for a method without an idempotency key.
+macro_rules! policy {
+    ($method:ident) => {
+        $crate::transport::retry::Retry::from(stint_proto::schema::safety::$method)
+    };
+}
+
+/// Sends a write with that policy, such as `change!(client, CronsClient.put_cron(request))`.
+macro_rules! change {
+    ($client:expr, $service:ident.$method:ident($request:expr)) => {
+        $client.change(
+            $crate::calls::rpc::policy!($method),
+            $crate::calls::rpc::rpc!($service.$method($request)),
+        )
+    };
+}
+
 /// Follows `next` through all pages of a list, and collects the field `$items` of each.
 macro_rules! all_pages {
     ($client:ident, $service:ident.$method:ident($request:ident), $items:ident) => {{
@@ -55,4 +72,4 @@ macro_rules! all_pages {
     }};
 }
 
-pub(crate) use {all_pages, rpc, service};
+pub(crate) use {all_pages, change, policy, rpc, service};

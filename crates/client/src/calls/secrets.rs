@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists a team's secrets without their values, or all that the caller may see if `team` is empty.
@@ -37,7 +36,7 @@ impl Client {
         &self,
         new: v0::SetSecretRequest,
     ) -> Result<v0::SetSecretResponse, Error> {
-        self.change(Retry::Safe, rpc!(SecretsClient.set_secret(new))).await
+        change!(self, SecretsClient.set_secret(new)).await
     }
 
     /// Deletes a secret.
@@ -53,7 +52,7 @@ impl Client {
     /// `NO_SUCH_SECRET` if it does not exist.
     pub async fn delete_secret(&self, team: &str, name: &str) -> Result<(), Error> {
         let request = v0::DeleteSecretRequest { name: name.to_owned(), team: team.to_owned() };
-        self.change(Retry::Unsafe, rpc!(SecretsClient.delete_secret(request))).await.map(drop)
+        change!(self, SecretsClient.delete_secret(request)).await.map(drop)
     }
 
     /// Encrypts all secrets with a new key. The response contains the recovery key for later backups, which
@@ -69,6 +68,6 @@ impl Client {
         &self,
         request: v0::RotateSecretKeyRequest,
     ) -> Result<v0::RotateSecretKeyResponse, Error> {
-        self.change(Retry::Unsafe, rpc!(SecretsClient.rotate_secret_key(request))).await
+        change!(self, SecretsClient.rotate_secret_key(request)).await
     }
 }

@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Returns the cluster settings.
@@ -41,6 +40,6 @@ impl Client {
         &self,
         change: v0::ChangeSettingsRequest,
     ) -> Result<v0::ClusterSettings, Error> {
-        self.change(Retry::Safe, rpc!(SettingsClient.change_settings(change))).await
+        change!(self, SettingsClient.change_settings(change)).await
     }
 }

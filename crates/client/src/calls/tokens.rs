@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists all tokens, including expired ones, without their secrets.
@@ -59,7 +58,7 @@ impl Client {
         &self,
         new: v0::CreateTokenRequest,
     ) -> Result<v0::CreateTokenResponse, Error> {
-        self.change(Retry::Unsafe, rpc!(TokensClient.create_token(new))).await
+        change!(self, TokensClient.create_token(new)).await
     }
 
     /// Revokes a token.
@@ -76,6 +75,6 @@ impl Client {
     /// [`Conflict`](crate::Code::Conflict) if no token that can manage tokens would remain.
     pub async fn revoke_token(&self, id: &str) -> Result<(), Error> {
         let request = v0::RevokeTokenRequest { id: id.to_owned() };
-        self.change(Retry::Unsafe, rpc!(TokensClient.revoke_token(request))).await.map(drop)
+        change!(self, TokensClient.revoke_token(request)).await.map(drop)
     }
 }

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, policy, rpc};
 use crate::client::Client;
-use crate::error::{Code, Error};
-use crate::transport::retry::Retry;
+use crate::error::Error;
 
 impl Client {
     /// Lists all workers, including dead ones.
@@ -83,7 +82,7 @@ impl Client {
         &self,
         terms: v0::InviteWorkerRequest,
     ) -> Result<v0::InviteWorkerResponse, Error> {
-        self.change(Retry::Safe, rpc!(WorkersClient.invite_worker(terms))).await
+        change!(self, WorkersClient.invite_worker(terms)).await
     }
 
     /// Confirms that the host of a dead worker is off, so that its jobs need not wait for their
@@ -97,12 +96,12 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if its lease has not
+    /// [`crate::Code::NoSuchWorker`] if the worker does not exist, and [`crate::Code::Conflict`] if its lease has not
     /// expired.
     pub async fn confirm_worker_off(&self, id: &str) -> Result<(), Error> {
         let request = v0::ConfirmWorkerOffRequest { id: id.to_owned() };
         let rpc = rpc!(WorkersClient.confirm_worker_off(request));
-        self.change(Retry::Unsafe, rpc).await.map(drop)
+        self.change(policy!(confirm_worker_off), rpc).await.map(drop)
     }
 
     /// Lets the remote workers in a backup connect to the cluster that was restored from it. The previous
@@ -116,7 +115,7 @@ impl Client {
     /// ```
     pub async fn readmit_workers(&self) -> Result<(), Error> {
         let request = v0::ReadmitWorkersRequest::default();
-        self.change(Retry::Safe, rpc!(WorkersClient.readmit_workers(request))).await.map(drop)
+        change!(self, WorkersClient.readmit_workers(request)).await.map(drop)
     }
 
     /// Permanently revokes a remote worker.
@@ -129,17 +128,11 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if it belongs to a
+    /// [`crate::Code::NoSuchWorker`] if the worker does not exist, and [`crate::Code::Conflict`] if it belongs to a
     /// replica.
     pub async fn revoke_worker(&self, id: &str) -> Result<(), Error> {
         let request = v0::RevokeWorkerRequest { id: id.to_owned() };
-        match self.change(Retry::Safe, rpc!(WorkersClient.revoke_worker(request))).await {
-            // An earlier attempt whose response was lost may have removed it.
-            Ok(_) | Err(Error::Refused { code: Code::NoSuchWorker, is_repetition: true, .. }) => {
-                Ok(())
-            }
-            Err(error) => Err(error),
-        }
+        change!(self, WorkersClient.revoke_worker(request)).await.map(drop)
     }
 
     /// Sets a worker's capacity, overriding its configuration.
@@ -160,7 +153,7 @@ impl Client {
     ) -> Result<(), Error> {
         let capacity_map = Some(v0::CapacityMap { entries: capacity });
         let request = v0::SetWorkerCapacityRequest { id: id.to_owned(), capacity_map };
-        self.change(Retry::Safe, rpc!(WorkersClient.set_worker_capacity(request))).await.map(drop)
+        change!(self, WorkersClient.set_worker_capacity(request)).await.map(drop)
     }
 
     /// Stops giving jobs to a worker, even after it restarts. Running jobs continue until they finish or
@@ -177,7 +170,7 @@ impl Client {
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn drain_worker(&self, id: &str, limit: &str) -> Result<(), Error> {
         let request = v0::DrainWorkerRequest { id: id.to_owned(), limit: limit.to_owned() };
-        self.change(Retry::Safe, rpc!(WorkersClient.drain_worker(request))).await.map(drop)
+        change!(self, WorkersClient.drain_worker(request)).await.map(drop)
     }
 
     /// Lets a drained worker take jobs again.
@@ -193,6 +186,6 @@ impl Client {
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn resume_worker(&self, id: &str) -> Result<(), Error> {
         let request = v0::ResumeWorkerRequest { id: id.to_owned() };
-        self.change(Retry::Safe, rpc!(WorkersClient.resume_worker(request))).await.map(drop)
+        change!(self, WorkersClient.resume_worker(request)).await.map(drop)
     }
 }

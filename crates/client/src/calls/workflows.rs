@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 impl Client {
     /// Returns a run of a workflow with the state of each step.
@@ -108,7 +107,7 @@ impl Client {
     /// [`Code::Conflict`](crate::Code::Conflict) if no step is waiting for approval.
     pub async fn approve_job(&self, id: &str, step: &str, comment: &str) -> Result<v0::Job, Error> {
         let request = decision(id, step, comment);
-        self.change(Retry::Unsafe, rpc!(WorkflowsClient.approve_job(request))).await
+        change!(self, WorkflowsClient.approve_job(request)).await
     }
 
     /// Like [`Client::approve_job`], but lets the step fail.
@@ -121,7 +120,7 @@ impl Client {
     /// ```
     pub async fn reject_job(&self, id: &str, step: &str, comment: &str) -> Result<v0::Job, Error> {
         let request = decision(id, step, comment);
-        self.change(Retry::Unsafe, rpc!(WorkflowsClient.reject_job(request))).await
+        change!(self, WorkflowsClient.reject_job(request)).await
     }
 
     /// Like [`Client::cancel_job`], but a run does not execute its `always` steps either.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use std::{error, fmt};
 
 use stint_pause::RetryPause;
+use stint_proto::schema::Safety;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 use tonic::{Code as Grpc, ConnectError, Status};
@@ -30,6 +31,16 @@ pub(crate) enum Retry {
     /// It has this idempotency key, which the client generated. The client can repeat the call, but the caller
     /// cannot, because its next call gets another key.
     Generated(GeneratedKey),
+}
+
+impl From<Safety> for Retry {
+    fn from(safety: Safety) -> Self {
+        match safety {
+            Safety::Read => Self::Keyed,
+            Safety::Idempotent => Self::Safe,
+            Safety::Unsafe => Self::Unsafe,
+        }
+    }
 }
 
 /// A random idempotency key.

@@ -130,7 +130,7 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     at_most("length of the set name", set_bytes, limits::NAME_BYTES_MAX)?;
     action_is_open(state, &new.spec.action)?;
     let values = state.value_rules(&new.spec.action);
-    run_within_limits(&new.spec, new.retries.unwrap_or(0), values)?;
+    run_within_limits(state.level, &new.spec, new.retries.unwrap_or(0), values)?;
     at_most("bytes of the schedule", new.schedule.len(), limits::SCHEDULE_BYTES_MAX)?;
     let zone_bytes = new.time_zone.as_ref().map_or(0, String::len);
     at_most("length of the time zone name", zone_bytes, limits::NAME_BYTES_MAX)?;

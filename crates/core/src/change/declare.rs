@@ -195,7 +195,7 @@ fn put(state: &mut State, new: DeclaredAction) -> Result<bool, Refusal> {
     if BUILT_IN_ACTIONS.contains(&new.name.as_str()) {
         return Err(Refusal::BuiltInAction(truncated(&new.name)));
     }
-    declared_within_limits(&new)?;
+    declared_within_limits(state.level, &new)?;
     workflow::check::replacement(state, &new)?;
     let new = Arc::new(new);
     state.declared.put(new);

@@ -106,7 +106,7 @@ fn within_limits(state: &State, new: &Registration, is_new: bool) -> Result<(), 
     if is_new && state.workers.len() >= limit {
         return Err(Refusal::TooManyWorkers { limit });
     }
-    offers_within_limits(&new.actions, &new.capacity)?;
+    offers_within_limits(state.level, &new.actions, &new.capacity)?;
     at_most("lease in milliseconds", new.ttl.as_ms(), limits::TTL_MAX.as_ms())?;
     if new.ttl < limits::TTL_MIN {
         let (got, limit) = (new.ttl.as_ms(), limits::TTL_MIN.as_ms());
@@ -180,7 +180,7 @@ pub(crate) fn set_capacity(
     if !state.workers.contains_key(&id) {
         return Err(Refusal::NoSuchWorker(id));
     }
-    capacity_within_limits(&capacity)?;
+    capacity_within_limits(state.level, &capacity)?;
     state.change_worker(id, |worker| worker.capacity_set = Some(capacity));
     state.announce(events, id);
     Ok(Reply::Ok)

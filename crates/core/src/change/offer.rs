@@ -20,7 +20,7 @@ pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answe
     if new.number <= state.live_worker(new.worker, new.epoch)?.offer_number {
         return Ok(Reply::Ok);
     }
-    offers_within_limits(&new.actions, &new.capacity)?;
+    offers_within_limits(state.level, &new.actions, &new.capacity)?;
     new.declared.as_ref().map_or(Ok(()), refused_within_limits)?;
     let profile = new.profile.map(truncate_profile).transpose()?;
     let (id, mut offered) = (new.worker, Arc::default());

@@ -193,7 +193,7 @@ fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
         Some(_) => action_is_known(state, action)?,
         None => action_is_open(state, action)?,
     }
-    run_within_limits(&new.spec, new.retries.unwrap_or(0), state.value_rules(action))?;
+    run_within_limits(state.level, &new.spec, new.retries.unwrap_or(0), state.value_rules(action))?;
     policy_within_limits(state, new)?;
     if let Some(user) = new.extra.as_ref().and_then(|extra| extra.submitter.as_ref()) {
         at_most("length of the user name", user.len(), limits::NAME_BYTES_MAX)?;

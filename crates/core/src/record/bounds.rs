@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionName, ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
-    DeclaredOffer, JobResult, JobSpec, Parameters, Profile, Refusal, Rule, SeriesPlace,
-    TEAM_MEMBERS_MAX, ValueRules, check_labels, limits,
+    DeclaredOffer, Feature, JobResult, JobSpec, Level, Parameters, Profile, Refusal, Rule,
+    SeriesPlace, TEAM_MEMBERS_MAX, ValueRules, check_labels, limits,
 };
 
 pub(crate) fn at_most<N: Ord + TryInto<u64>>(
@@ -32,6 +32,7 @@ pub(crate) fn truncated(text: &str) -> String {
 
 /// Checks the size of a job spec and its retry count. The action name is not checked.
 pub(crate) fn run_within_limits(
+    level: Level,
     spec: &JobSpec,
     retries: u32,
     values: ValueRules,
@@ -45,7 +46,7 @@ pub(crate) fn run_within_limits(
         let bytes = timeout.as_ref().map_or(0, |timeout| timeout.text().len());
         at_most(what, bytes, limits::TIMEOUT_BYTES_MAX)?;
     }
-    spec.capacity_map.as_ref().map_or(Ok(()), capacity_within_limits)
+    spec.capacity_map.as_ref().map_or(Ok(()), |map| capacity_within_limits(level, map))
 }
 
 pub(crate) fn parameters_within_limits(
@@ -77,11 +78,16 @@ pub(crate) fn completed_within_limits(
     at_most(what, parameters.bytes(), count(values.parameter_bytes_max()))
 }
 
-pub(crate) fn capacity_within_limits(map: &CapacityMap) -> Result<(), Refusal> {
+pub(crate) fn capacity_within_limits(level: Level, map: &CapacityMap) -> Result<(), Refusal> {
     at_most("entries in the capacity map", map.len(), limits::CAPACITY_NAMES_MAX)?;
+    let most = if level.supports(Feature::LargeValues) {
+        limits::CAPACITY_AMOUNT_MAX
+    } else {
+        limits::SMALL_CAPACITY_AMOUNT_MAX
+    };
     for (name, amount) in map.iter() {
         at_most("length of a capacity name", name.len(), limits::NAME_BYTES_MAX)?;
-        at_most("amount of a capacity", amount, limits::CAPACITY_AMOUNT_MAX)?;
+        at_most("amount of a capacity", amount, most)?;
     }
     Ok(())
 }
@@ -91,6 +97,7 @@ pub(crate) fn capacity_within_limits(map: &CapacityMap) -> Result<(), Refusal> {
 /// # Errors
 /// Returns [`Refusal::OverLimit`] for the first limit that is exceeded.
 pub fn offers_within_limits(
+    level: Level,
     actions: &BTreeMap<ActionName, ActionOffer>,
     capacity: &CapacityMap,
 ) -> Result<(), Refusal> {
@@ -99,8 +106,8 @@ pub fn offers_within_limits(
     at_most("length of an action name", longest, limits::NAME_BYTES_MAX)?;
     let bytes = actions.iter().map(|(name, offer)| name.len() + bytes_of(offer)).sum();
     at_most("bytes of actions", bytes, limits::OFFERS_BYTES_MAX)?;
-    actions.values().try_for_each(offer_within_limits)?;
-    capacity_within_limits(capacity)
+    actions.values().try_for_each(|offer| offer_within_limits(level, offer))?;
+    capacity_within_limits(level, capacity)
 }
 
 /// Validates a profile's labels, and truncates its version, warnings and reserves.
@@ -135,13 +142,13 @@ pub(crate) fn result_within_limits(result: &JobResult, inline_max: usize) -> Res
     at_most(what, result.text_bytes(), most)
 }
 
-pub(crate) fn declared_within_limits(action: &DeclaredAction) -> Result<(), Refusal> {
+pub(crate) fn declared_within_limits(level: Level, action: &DeclaredAction) -> Result<(), Refusal> {
     at_most("length of an action name", action.name.len(), limits::NAME_BYTES_MAX)?;
     let bytes = action.definition.len();
     at_most("bytes of a definition", bytes, limits::DEFINITION_BYTES_MAX)?;
     let bytes = bytes_of(&action.offer);
     at_most("bytes of an action", bytes, limits::OFFERS_BYTES_MAX)?;
-    offer_within_limits(&action.offer)
+    offer_within_limits(level, &action.offer)
 }
 
 pub(crate) fn calendar_within_limits(calendar: &Calendar) -> Result<(), Refusal> {
@@ -198,7 +205,7 @@ pub(crate) fn refused_within_limits(declared: &DeclaredOffer) -> Result<(), Refu
     at_most("bytes of refused actions", bytes, most)
 }
 
-fn offer_within_limits(offer: &ActionOffer) -> Result<(), Refusal> {
+fn offer_within_limits(level: Level, offer: &ActionOffer) -> Result<(), Refusal> {
     let declared = &offer.declarations.parameters;
     at_most("number of parameters", declared.len(), limits::DECLARATIONS_MAX)?;
     let longest = declared.keys().map(String::len).max().unwrap_or(0);
@@ -214,7 +221,7 @@ fn offer_within_limits(offer: &ActionOffer) -> Result<(), Refusal> {
     for timeout in [&offer.defaults.deadline, &offer.defaults.stop_timeout].into_iter().flatten() {
         at_most("length of a duration string", timeout.text().len(), limits::TIMEOUT_BYTES_MAX)?;
     }
-    offer.defaults.capacity_map.as_ref().map_or(Ok(()), capacity_within_limits)
+    offer.defaults.capacity_map.as_ref().map_or(Ok(()), |map| capacity_within_limits(level, map))
 }
 
 /// Returns the total size of the strings in an offer.

@@ -9,6 +9,7 @@ mod secrets;
 mod submissions;
 mod teams;
 mod time;
+mod values;
 mod workflows;
 
 pub use bulk::*;
@@ -20,6 +21,7 @@ pub use secrets::*;
 pub use submissions::*;
 pub use teams::*;
 pub use time::*;
+pub use values::*;
 pub use workflows::*;
 
 use crate::record::{Span, Timestamp};
@@ -94,17 +96,11 @@ pub const NAME_BYTES_MAX: usize = 128;
 /// The most names in one capacity map.
 pub const CAPACITY_NAMES_MAX: usize = 64;
 
-/// The largest amount of one capacity.
-pub const CAPACITY_AMOUNT_MAX: u64 = 1 << 32;
+/// The largest amount of one capacity: 1 PiB if it counts bytes. It is exact in JSON, and the sum of all workers fits.
+pub const CAPACITY_AMOUNT_MAX: u64 = 1 << 50;
 
 /// The total size of one job's parameter names and values.
 pub const PARAMETER_BYTES_MAX: usize = 256 * 1024;
-
-/// [`PARAMETER_BYTES_MAX`] for an action with large values: a payload of 1 MiB, its encoding, and some small ones.
-pub const LARGE_PARAMETER_BYTES_MAX: usize = (1024 + 128) * 1024;
-
-/// The highest version of an action's values. A claim inspects one queued job of each version.
-pub const CODE_VERSION_MAX: u32 = 1_000;
 
 /// The longest environment variable that Linux accepts, including its name and terminating NUL
 /// (`MAX_ARG_STRLEN`, 32 pages).
@@ -397,9 +393,6 @@ pub const ENCODING_BYTES_MAX: usize = 64 * 1024;
 /// The largest result that is stored in the job's record.
 pub const RESULT_BYTES_MAX: usize = 64 * 1024;
 
-/// [`RESULT_BYTES_MAX`] for an action with large values.
-pub const LARGE_RESULT_BYTES_MAX: usize = 1024 * 1024;
-
 /// The longest location of a larger result, enough for a host name and the longest path.
 pub const RESULT_LOCATION_BYTES_MAX: usize = 8 * 1024;
 
@@ -420,9 +413,6 @@ pub const ITEM_LIST_BYTES_MAX: usize = 512 * 1024;
 
 /// The total size of the results that a run keeps for its later steps. They must fit into the entry that resumes it.
 pub const RUN_RESULTS_BYTES_MAX: usize = LARGE_PARAMETER_BYTES_MAX;
-
-/// [`RUN_RESULTS_BYTES_MAX`] without [`crate::Feature::LargeValues`].
-pub const SMALL_RUN_RESULTS_BYTES_MAX: usize = 640 * 1024;
 
 /// The default for the number of unfinished items of a `for_each` step, enough to fill four full claims.
 pub const ITEMS_AT_ONCE_DEFAULT: u32 = 1_024;

@@ -97,7 +97,7 @@ impl State {
                 new.definition.clear();
                 new.offer.workflow = graph;
             }
-            declared_within_limits(&new)?;
+            declared_within_limits(self.level, &new)?;
             let name = new.name.clone();
             let new = Some(Arc::new(new));
             let entries = if self.is_leaving(&old.name) { (None, new) } else { (new, None) };

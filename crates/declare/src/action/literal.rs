@@ -136,14 +136,25 @@ pub(crate) fn escaped(action: &Action, has_item: bool) -> Action {
     escaped
 }
 
-/// Turns the texts of a jobs file into plain ones, and reports those that are not marked as literal.
-pub(crate) fn unescape(path: &str, raw: &mut Raw, has_item: bool, errors: &mut Vec<KeyError>) {
+/// Turns the placeholders in the script and the variables into plain text, and reports those that are not marked as such.
+pub(super) fn unescape_placeholders(
+    path: &str,
+    raw: &mut Raw,
+    has_item: bool,
+    errors: &mut Vec<KeyError>,
+) {
     if let Some(script) = &mut raw.shell {
         match (Place { is_script: true, has_item }).unescape(script.get_ref()) {
             Ok(plain) => *script.get_mut() = plain,
             Err(why) => errors.push(KeyError::new(&script.span(), &format!("{path}.shell: {why}"))),
         }
     }
+    map_variables(path, raw, errors, |value| Place { is_script: false, has_item }.unescape(value));
+}
+
+/// Like [`unescape_placeholders`], and also for the dollar signs of a jobs file.
+pub(crate) fn unescape(path: &str, raw: &mut Raw, has_item: bool, errors: &mut Vec<KeyError>) {
+    unescape_placeholders(path, raw, has_item, errors);
     let names: std::collections::BTreeSet<_> =
         raw.environment.keys().map(|name| name.get_ref().clone()).collect();
     let halve = |length: usize, name: &str| {
@@ -151,9 +162,19 @@ pub(crate) fn unescape(path: &str, raw: &mut Raw, has_item: bool, errors: &mut V
             format!("${name} is not expanded here; write the whole value, or set it in `shell`. For the literal text, write $${name}")
         })
     };
+    map_variables(path, raw, errors, |value| {
+        map_dollars(value, &|name| names.contains(name), halve)
+    });
+}
+
+fn map_variables(
+    path: &str,
+    raw: &mut Raw,
+    errors: &mut Vec<KeyError>,
+    map: impl Fn(&str) -> Result<String, String>,
+) {
     for (name, value) in &mut raw.environment {
-        let plain = Place { is_script: false, has_item }.unescape(value.get_ref());
-        match plain.and_then(|plain| map_dollars(&plain, &|name| names.contains(name), halve)) {
+        match map(value.get_ref()) {
             Ok(plain) => *value.get_mut() = plain,
             Err(why) => {
                 errors.push(KeyError::new(

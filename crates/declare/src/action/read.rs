@@ -20,10 +20,25 @@ use crate::schema::{Strings, Table as _};
 ///
 /// # Errors
 /// Returns all errors, in the order in which they were found.
-pub fn action(name: &str, mut raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
+pub(crate) fn action(name: &str, mut raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
     super::shebang::follow(&format!("actions.{name}"), raw.get_mut())
         .map_err(|error| vec![error])?;
     stored(name, raw)
+}
+
+/// Validates the table of an action in a worker's own configuration.
+///
+/// # Errors
+/// Returns all problems, including a placeholder that would not be filled in.
+pub fn configured_action(name: &str, mut raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
+    let mut errors = Vec::new();
+    super::literal::unescape_placeholders(
+        &format!("actions.{name}"),
+        raw.get_mut(),
+        false,
+        &mut errors,
+    );
+    if errors.is_empty() { action(name, raw) } else { Err(errors) }
 }
 
 /// Validates a definition that the cluster has stored. Its `#!` line was followed before that, or never.

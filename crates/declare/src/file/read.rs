@@ -419,13 +419,16 @@ impl Reader {
         let set = self.set.unwrap_or_else(|| SET_DEFAULT.into());
         let default = self.notify.map(|notify| Rule::Default(set.clone(), notify));
         self.rules.extend(default.map(|rule| (rule.key(), rule)));
+        let (manual, schedules) =
+            self.schedules.into_values().map(|(it, _)| it).partition(|it| it.is_manual);
         Ok(File {
             set,
             exclusive: self.exclusive,
             team: self.team,
             sets,
             actions: strip_locations(self.actions),
-            schedules: self.schedules.into_values().map(|(schedule, _)| schedule).collect(),
+            schedules,
+            manual,
             action_configs: strip_locations(self.action_configs),
             calendars: strip_locations(self.calendars),
             rules: self.rules,

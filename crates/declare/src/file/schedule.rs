@@ -44,6 +44,7 @@ table! {
     deadline: Option<Time> => options.deadline,
     stop_timeout: Option<Time> => options.stop_timeout,
     paused: Option<bool> => paused,
+    manual: Option<Spanned<bool>> => is_manual,
     late: Option<Period>,
     slow: Option<SlowValue>,
     expect_every: Option<Period>,
@@ -98,6 +99,19 @@ pub(super) fn schedule(
     }
     if let Some(time) = raw.expires.as_ref().filter(|time| time.get_ref().0.span().as_ms() == 0) {
         errors.report(time, "expires", "must be longer than zero, or no job could start");
+    }
+    let has_alerts = raw.late.is_some()
+        || raw.slow.is_some()
+        || raw.expect_every.is_some()
+        || raw.notify.is_some();
+    if let Some(manual) =
+        raw.manual.as_ref().filter(|it| *it.get_ref() && (has_alerts || raw.renamed_from.is_some()))
+    {
+        errors.report(
+            manual,
+            "manual",
+            "only a schedule in a set can have alarms, `notify` or `renamed_from`",
+        );
     }
     check_capacity(&mut errors, raw.capacity.as_ref());
     let Some((schedule, time_zone)) = schedule.ok().filter(|_| errors.all.is_empty()) else {

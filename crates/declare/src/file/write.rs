@@ -79,7 +79,10 @@ fn write_tables(text: &mut String, file: &File, prefix: &str) {
         let keys = file.action_config(action).unwrap_or_default();
         table(&header("action_configs", action), &keys);
     }
-    write_actions(file, actions, backup.is_some(), table);
+    write_actions(file, actions, backup.is_some(), &mut table);
+    for schedule in &file.manual {
+        table(&format!("[[actions.{}.schedules]]", key(&schedule.action)), &schedule.text());
+    }
 }
 
 /// Writes a definition for a file. Unlike a stored definition, a file accepts only declared parameters by default.

@@ -20,7 +20,7 @@ mod collisions;
 mod current;
 mod guard;
 mod leftovers;
-mod notify_defaults;
+mod manual;
 mod ownership;
 mod plan;
 mod prune;
@@ -55,9 +55,9 @@ impl Api {
             self.replica.with_state(|state| CurrentDeclarations::in_view(state, caller.view()));
         let write = move || {
             let action = Some(action.as_str()).filter(|action| !action.is_empty());
-            let file = match (&set, action) {
-                (None, None) => current.whole_file()?,
-                _ => current.file(set.as_deref(), action)?,
+            let file = match &set {
+                None => current.whole_file(action)?,
+                Some(set) => current.file(set, action)?,
             };
             Ok(stint_declare::write(&file))
         };
@@ -92,7 +92,7 @@ impl Api {
             }))
         };
         let request = self.run_blocking(caller, parse).await?;
-        if request.file.sets.is_empty() {
+        if request.file.sets.is_empty() && request.file.manual.is_empty() {
             self.declare_set(caller, request, is_dry_run, &agreed).await
         } else {
             self.declare_sets(caller, request, is_dry_run, &agreed).await

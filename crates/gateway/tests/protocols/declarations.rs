@@ -320,7 +320,7 @@ async fn next_run_skips_excluded_calendar_days() {
 
     let exported = text(&cluster, "").await;
     assert!(exported.contains("[calendars.closed]") && exported.contains("only = [\"closed\"]"));
-    assert_eq!(summaries(&declare(&cluster, &exported, &json!({"dryRun": true})).await).len(), 1);
+    assert_eq!(summaries(&declare(&cluster, &exported, &json!({"dryRun": true})).await), [""; 0]);
     let body = json!({"text": "set = 'house'", "prune": true}).to_string();
     let refused = cluster.post("/api/v0/declarations", &body).await;
     assert_eq!(refused.refusal(), (400, "INVALID_PARAMETERS".to_owned()));

@@ -11,6 +11,7 @@ use crate::options::{Cron, InputFile, Options};
 use crate::plan::{Action, Item, Keys, Plan, Schedule, Value};
 use crate::readers::timing::{self, Dialect, Timing};
 
+mod anacron;
 mod command;
 mod comment;
 mod fields;
@@ -32,6 +33,11 @@ const MISSED_WINDOW: &str = "5m";
 /// # Errors
 /// Returns a message for every invalid line.
 pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec<String>> {
+    if let [source] = sources
+        && source.text.lines().any(line::is_anacron_entry)
+    {
+        return anacron::read(source, options);
+    }
     let (mut tables, mut problems) = (Vec::new(), Vec::new());
     for source in sources {
         match Table::new(source, options) {
@@ -56,6 +62,17 @@ pub(crate) fn read(sources: &[InputFile], options: &Options) -> Result<Plan, Vec
     }
     if let [table] = tables.as_slice() {
         reader.plan.scope.clone_from(&table.owner);
+        // Two piped files of a host must not share a set, or one would replace the jobs of the other.
+        if let (None, None, Some(first)) =
+            (&table.owner, &options.input_name, table.commands().next())
+        {
+            reader.plan.scope = Some(format!("{:08x}", names::hash(first)));
+            reader.plan.notes.push(
+                "The input has no file name, so the set is named after its first command. To replace an earlier \
+                 import, use the `set` of that one."
+                    .to_owned(),
+            );
+        }
     }
     reader.finish()
 }

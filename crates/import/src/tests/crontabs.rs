@@ -127,10 +127,31 @@ fn the_user_comes_from_the_path_or_the_column_names() {
 }
 
 #[test]
-fn an_anacrontab_gets_a_specific_error() {
-    for line in ["1\t10\tnotes.daily\t/opt/tidy --all --quiet", "@monthly 20 notes /opt/pack"] {
-        assert!(import_error(Tool::Crontab, line).contains("is an anacrontab entry"), "{line}");
-    }
+fn an_anacrontab_makes_up_for_missed_runs() {
+    let text = "START_HOURS_RANGE=3-22\n1\t65\tnotes.daily\techo 100% \\\n  tidy\n@monthly 20 pack true\n3 0 sync true";
+    let applied = imported(Tool::Crontab, text);
+    assert_eq!(applied.warnings, []);
+    let file =
+        stint_declare::read(&[stint_declare::SourceFile::of_text("", &applied.text)]).unwrap();
+    let schedules: Vec<_> = file.schedules.iter().map(|it| (&*it.action, &*it.schedule)).collect();
+    assert_eq!(
+        schedules,
+        [("notes.daily", "5 4 * * *"), ("pack", "20 3 1 * *"), ("sync", "@every 72h")]
+    );
+    assert!(file.schedules.iter().all(|it| it.policy.missed == stint_core::Missed::One));
+    assert!(applied.text.contains("echo 100%   tidy"), "{}", applied.text);
+    assert!(import_error(Tool::Crontab, &format!("{text}\n0 5 * * * a")).contains("line 6"));
+}
+
+#[test]
+fn piped_crontabs_get_their_own_sets() {
+    let set = |entries: &str| {
+        let text = imported(Tool::Crontab, entries).text;
+        text.lines().find(|line| line.starts_with("set = ")).unwrap().to_owned()
+    };
+    let shop = set("0 1 * * * root /opt/shop/backup\n");
+    assert_ne!(shop, set("0 1 * * * root /opt/billing/backup\n"));
+    assert_eq!(shop, set("0 2 * * * root /opt/shop/backup\n0 3 * * * root /opt/more\n"));
 }
 
 #[test]

@@ -121,6 +121,22 @@ fn an_environment_file_is_left_to_the_worker() {
 }
 
 #[test]
+fn a_variable_from_a_file_is_split_as_by_systemd() {
+    let applied = service("EnvironmentFile=/etc/a\nExecStart=/usr/bin/printf [%%s] 'a b' $V ${V}");
+    for (value, words) in [
+        ("", ""),
+        ("--skip '*.key'\t--label \"Night's copy\"", "[--skip][*.key][--label][Night's copy]"),
+        ("a\\ b'' '' é\\'\n$(id);`id` >x", "[a b][][é'][$(id);`id`][>x]"),
+        ("'open \\\" end", "[open \" end]"),
+    ] {
+        let words_of_job = applied.words();
+        let mut shell = std::process::Command::new(&words_of_job[0]);
+        let printed = shell.args(&words_of_job[1..]).env("V", value).output().unwrap().stdout;
+        assert_eq!(String::from_utf8(printed).unwrap(), format!("[a b]{words}[{value}]"));
+    }
+}
+
+#[test]
 fn only_a_setting_that_changes_the_job_pauses_it() {
     for (setting, matters) in [
         ("Wants=prune.service", true),

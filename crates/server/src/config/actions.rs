@@ -212,7 +212,7 @@ pub(super) fn action(
     name: &str,
     raw: Spanned<RawAction>,
 ) -> Result<Action, Error> {
-    let mut action = stint_declare::action(name, raw).map_err(|errors| {
+    let mut action = stint_declare::configured_action(name, raw).map_err(|errors| {
         // Configuration errors are reported one at a time.
         let first = errors.first().expect("the list of errors is never empty");
         source.at(first)

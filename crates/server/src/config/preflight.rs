@@ -115,14 +115,6 @@ impl PreflightReport {
                 );
                 self.warnings.push(source.error_at(&place, &message));
             }
-            if let Some(script) = shell.as_ref().filter(|text| text.get_ref().contains("{param:")) {
-                let message = format!(
-                    "actions.{}.shell: {{param:NAME}} is not expanded in a script; use \
-                     \"$STINT_PARAM_NAME\"",
-                    name.get_ref()
-                );
-                self.warnings.push(source.error_at(&script.span(), &message));
-            }
             let action = action(source, name.get_ref(), raw)?;
             for (key, why) in stint_worker::obstacles(&action) {
                 let key = if key == "command" { program } else { key };

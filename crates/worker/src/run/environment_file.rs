@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use glob::{MatchOptions, Pattern};
 use rustix::fs::{Mode, OFlags};
 use stint_declare::Action;
 
@@ -30,28 +31,49 @@ pub(super) fn add(
                 "a team's action, or one that `declared_actions` restricts, cannot read files as the worker; use a secret",
             ));
         }
-        let text = match open(path, &is_hidden) {
-            Err(error) if optional.is_some() && error.kind() == ErrorKind::NotFound => continue,
-            file => file.map_err(stint_text::Error::from).and_then(stint_text::read_from),
-        };
-        let found = stint_text::variables(&text.map_err(|error| failed(&error.to_string()))?);
-        for (name, value) in found.all {
-            if !(name.starts_with("STINT_") && environment.contains_key(&name)) {
-                environment.insert(name, value);
-            }
+        let paths = expand(path).map_err(|why| failed(&why))?;
+        if paths.is_empty() && optional.is_none() {
+            return Err(failed("no file matches this pattern"));
         }
-        notes.extend(
-            found
-                .doubts
-                .iter()
-                .take(ENVIRONMENT_NOTES_MAX)
-                .map(|(line, why)| failed(&format!("line {line}: {why}"))),
-        );
+        for path in paths {
+            let failed = |why: &str| format!("environment_file {}: {why}", path.display());
+            let text = match open(&path, &is_hidden) {
+                Err(error) if optional.is_some() && error.kind() == ErrorKind::NotFound => continue,
+                file => file.map_err(stint_text::Error::from).and_then(stint_text::read_from),
+            };
+            let found = stint_text::variables(&text.map_err(|error| failed(&error.to_string()))?);
+            for (name, value) in found.all {
+                if !(name.starts_with("STINT_") && environment.contains_key(&name)) {
+                    environment.insert(name, value);
+                }
+            }
+            let doubts = found.doubts.iter().take(ENVIRONMENT_NOTES_MAX);
+            notes.extend(doubts.map(|(line, why)| failed(&format!("line {line}: {why}"))));
+        }
     }
     Ok(notes)
 }
 
-fn open(path: &str, is_hidden: impl Fn(&Path) -> bool) -> io::Result<File> {
+/// Returns the files that match a pattern, in alphabetical order, or the path itself if it is none.
+fn expand(path: &str) -> Result<Vec<PathBuf>, String> {
+    if !path.contains(['*', '?', '[', '{']) || Path::new(path).exists() {
+        return Ok(vec![path.into()]);
+    }
+    if path.contains('{') || path.contains("**") {
+        return Err("braces and ** are not supported in a pattern; list each directory".to_owned());
+    }
+    let pattern =
+        Pattern::new(&Path::new(path).components().collect::<PathBuf>().to_string_lossy())
+            .map_err(|error| error.to_string())?;
+    // The search itself would skip hidden files even if the pattern starts with a dot.
+    let options = MatchOptions { require_literal_leading_dot: true, ..MatchOptions::new() };
+    let found = glob::glob(path).map_err(|error| error.to_string())?;
+    let mut found: Vec<_> = found.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
+    found.retain(|path| pattern.matches_path_with(path, options));
+    Ok(found)
+}
+
+fn open(path: &Path, is_hidden: impl Fn(&Path) -> bool) -> io::Result<File> {
     // Opening a pipe would block.
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);

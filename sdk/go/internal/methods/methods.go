@@ -49,6 +49,7 @@ var IsRead = map[string]bool{
 	"/stint.v0.Queues/ResumeQueue":              false,
 	"/stint.v0.Queues/ListMaintenance":          true,
 	"/stint.v0.Secrets/ListSecrets":             true,
+	"/stint.v0.Secrets/SetSecret":               false,
 	"/stint.v0.Settings/GetSettings":            true,
 	"/stint.v0.Settings/ChangeSettings":         false,
 	"/stint.v0.Stats/GetActionStats":            true,
@@ -67,4 +68,12 @@ var IsRead = map[string]bool{
 	"/stint.v0.Workers/ReadmitWorkers":          false,
 	"/stint.v0.Workflows/GetRun":                true,
 	"/stint.v0.Workflows/ListRuns":              true,
+}
+
+// IsKeyed lists the methods that an idempotency key makes safe to repeat.
+var IsKeyed = map[string]bool{
+	"/stint.v0.Jobs/SubmitJob":      true,
+	"/stint.v0.Jobs/SubmitJobs":     true,
+	"/stint.v0.Jobs/RetryJob":       true,
+	"/stint.v0.Workflows/ResumeJob": true,
 }

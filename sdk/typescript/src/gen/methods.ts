@@ -46,6 +46,7 @@ export const IS_READ: Record<string, boolean> = {
   "/stint.v0.Queues/ResumeQueue": false,
   "/stint.v0.Queues/ListMaintenance": true,
   "/stint.v0.Secrets/ListSecrets": true,
+  "/stint.v0.Secrets/SetSecret": false,
   "/stint.v0.Settings/GetSettings": true,
   "/stint.v0.Settings/ChangeSettings": false,
   "/stint.v0.Stats/GetActionStats": true,
@@ -65,3 +66,11 @@ export const IS_READ: Record<string, boolean> = {
   "/stint.v0.Workflows/GetRun": true,
   "/stint.v0.Workflows/ListRuns": true
 };
+
+/** The methods that an idempotency key makes safe to repeat. */
+export const KEYED: ReadonlySet<string> = new Set([
+  "/stint.v0.Jobs/SubmitJob",
+  "/stint.v0.Jobs/SubmitJobs",
+  "/stint.v0.Jobs/RetryJob",
+  "/stint.v0.Workflows/ResumeJob"
+]);

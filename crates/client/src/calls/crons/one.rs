@@ -2,10 +2,9 @@
 
 use stint_proto::v0;
 
-use crate::calls::rpc::rpc;
+use crate::calls::rpc::{change, rpc};
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::retry::Retry;
 
 /// A handle to one cron, created by [`Client::cron`]. Every method fails with
 /// [`NoSuchCron`](crate::Code::NoSuchCron) if the cron does not exist.
@@ -52,7 +51,7 @@ impl OneCron {
     pub async fn delete(&self) -> Result<(), Error> {
         let (action, name) = self.names();
         let request = v0::DeleteCronRequest { action, name };
-        self.client.change(Retry::Unsafe, rpc!(CronsClient.delete_cron(request))).await.map(drop)
+        change!(self.client, CronsClient.delete_cron(request)).await.map(drop)
     }
 
     /// Pauses the cron, like [`Client::pause_cron`].
@@ -66,7 +65,7 @@ impl OneCron {
     pub async fn pause(&self) -> Result<v0::Cron, Error> {
         let (action, name) = self.names();
         let request = v0::PauseCronRequest { action, name };
-        self.client.change(Retry::Safe, rpc!(CronsClient.pause_cron(request))).await
+        change!(self.client, CronsClient.pause_cron(request)).await
     }
 
     /// Resumes the cron, like [`Client::resume_cron`].
@@ -80,7 +79,7 @@ impl OneCron {
     pub async fn resume(&self) -> Result<v0::Cron, Error> {
         let (action, name) = self.names();
         let request = v0::ResumeCronRequest { action, name };
-        self.client.change(Retry::Safe, rpc!(CronsClient.resume_cron(request))).await
+        change!(self.client, CronsClient.resume_cron(request)).await
     }
 
     /// Creates a job from the cron now, like [`Client::run_cron`].
@@ -110,7 +109,7 @@ impl OneCron {
     pub async fn run_with(&self, request: v0::RunCronRequest) -> Result<v0::Job, Error> {
         let (action, name) = self.names();
         let request = v0::RunCronRequest { action, name, ..request };
-        self.client.change(Retry::Unsafe, rpc!(CronsClient.run_cron(request))).await
+        change!(self.client, CronsClient.run_cron(request)).await
     }
 
     /// Starts to run the cron's past ticks. [`Self::get`] shows the progress. The handle supplies the action and name.
@@ -128,9 +127,8 @@ impl OneCron {
         request: v0::StartBackfillRequest,
     ) -> Result<v0::StartBackfillResponse, Error> {
         let (action, name) = self.names();
-        let retry = if request.dry_run { Retry::Safe } else { Retry::Unsafe };
         let request = v0::StartBackfillRequest { action, name, ..request };
-        self.client.change(retry, rpc!(CronsClient.start_backfill(request))).await
+        change!(self.client, CronsClient.start_backfill(request)).await
     }
 
     /// Cancels the cron's backfill and its unfinished jobs.
@@ -144,7 +142,7 @@ impl OneCron {
     pub async fn cancel_backfill(&self) -> Result<v0::Backfill, Error> {
         let (action, name) = self.names();
         let request = v0::CancelBackfillRequest { action, name };
-        self.client.change(Retry::Safe, rpc!(CronsClient.cancel_backfill(request))).await
+        change!(self.client, CronsClient.cancel_backfill(request)).await
     }
 
     /// Returns the cron's recent ticks and their outcomes, newest first.

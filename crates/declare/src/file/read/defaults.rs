@@ -62,6 +62,7 @@ impl Reader {
         let schedules = self
             .schedules
             .values()
+            .filter(|(it, _)| !it.is_manual)
             .map(|(it, (source, _))| (&it.action, Subject::Schedule(it.key()), source));
         for (action, subject, source) in
             actions.chain(schedules).filter(|it| *it.0 != BACKUP_ACTION)

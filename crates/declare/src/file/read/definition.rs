@@ -67,7 +67,7 @@ pub(super) fn check(
     errors: &mut Vec<KeyError>,
 ) {
     let offer = BTreeMap::from([(name.get_ref().into(), action.offer())]);
-    let limits = offers_within_limits(&offer, &CapacityMap::default());
+    let limits = offers_within_limits(stint_core::Level::NEWEST, &offer, &CapacityMap::default());
     let checked = action.check(name.get_ref());
     if let Err(why) = checked.and_then(|()| limits.map_err(|refusal| refusal.to_string())) {
         errors.push(KeyError::new(&name.span(), &format!("{path}: {why}")));

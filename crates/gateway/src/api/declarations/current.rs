@@ -7,12 +7,12 @@ use stint_consensus::Error;
 use stint_core::{
     ActionConfig, ActionName, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron,
     CronId, CronKey, DeclaredAction, DeclaredRule, Parameters, Rule, RuleKey, SENDER_PREFIX,
-    SET_DEFAULT, SetName, State, Step, StepKind, Timestamp, Token, Worker,
+    SetName, State, Step, StepKind, Timestamp, Token, Worker,
 };
 use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
 use stint_schedule::date_of;
 
-use super::{Prune, notify_defaults};
+use super::Prune;
 use crate::api::ApiError;
 
 mod teams;
@@ -193,37 +193,35 @@ impl CurrentDeclarations {
         BUILT_IN_ACTIONS.contains(&action) || self.own_offer(action).is_some()
     }
 
-    /// Exports all declarations, or those of one set or action.
-    pub(super) fn file(&self, set: Option<&str>, action: Option<&str>) -> Result<File, ApiError> {
+    /// Exports the declarations of one set, or only those about one action.
+    pub(super) fn file(&self, set: &str, action: Option<&str>) -> Result<File, ApiError> {
         let is_in = |of: Option<&str>, name: &str| {
-            (set.is_none() || of == set)
-                && action.is_none_or(|action| action == self.table_of(name))
+            of == Some(set) && action.is_none_or(|action| action == self.table_of(name))
         };
-        let mut file = File { set: self.name(set), ..File::default() };
+        let mut file = File { set: set.into(), ..File::default() };
         for declared in self.actions.iter().filter(|one| is_in(Some(&one.set), &one.name)) {
             file.actions.insert(declared.name.clone(), read(declared)?);
         }
         for cron in &self.crons {
-            if is_in(cron.set.as_deref(), &cron.spec.action) && !is_from_settings(cron) {
+            if is_in(cron.set.as_deref(), &cron.spec.action) {
                 file.schedules.push(exported(cron));
             }
         }
         for config in &self.configs {
-            let is_standalone = set.is_none() && is_in(None, &config.action);
-            if is_standalone || file.actions.contains_key(&config.action) {
+            if file.actions.contains_key(&config.action) {
                 let parameters = config.parameters.clone().unwrap_or_default();
                 file.action_configs.insert(config.action.clone(), parameters);
             }
         }
         // Calendars belong to no action.
-        let is_in = |one: &&Arc<Calendar>| set.is_none_or(|set| one.set == set);
+        let is_in = |one: &&Arc<Calendar>| one.set == set;
         if action.is_none() {
             file.exclusive = self.says_exclusive(&file.set);
             file.team = self.team_of_set(&file.set).cloned();
             file.calendars =
                 self.calendars.iter().filter(is_in).map(|one| calendar_entry(one)).collect();
         }
-        for declared in self.rules.iter().filter(|one| set.is_none_or(|set| one.set == set)) {
+        for declared in self.rules.iter().filter(|one| one.set == set) {
             let is_foreign_default =
                 matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
             if !is_foreign_default
@@ -234,9 +232,6 @@ impl CurrentDeclarations {
             {
                 self.add_rule(&mut file, &declared.rule)?;
             }
-        }
-        if set.is_none() {
-            notify_defaults::preserve(self, &mut file);
         }
         Ok(file)
     }
@@ -252,12 +247,6 @@ impl CurrentDeclarations {
         }
         file.rules.insert(rule.key(), rule.clone());
         Ok(())
-    }
-
-    /// Returns the set name for an export: the requested set, else the cluster's only set, else the default.
-    fn name(&self, set: Option<&str>) -> SetName {
-        let only = || Some(self.sets()).filter(|sets| sets.len() == 1)?.pop_first();
-        set.or_else(only).unwrap_or(SET_DEFAULT).into()
     }
 
     fn sets(&self) -> BTreeSet<&str> {
@@ -365,7 +354,8 @@ fn is_from_settings(cron: &Cron) -> bool {
 
 fn exported(cron: &Cron) -> Schedule {
     let schedule = schedule(cron);
-    Schedule { paused: schedule.paused.filter(|is_paused| *is_paused), ..schedule }
+    let paused = schedule.paused.filter(|is_paused| *is_paused);
+    Schedule { paused, is_manual: cron.set.is_none(), ..schedule }
 }
 
 fn cron_sort_key(cron: &Arc<Cron>) -> (&str, Option<&str>) {
@@ -399,7 +389,7 @@ fn calendar_entry(calendar: &Calendar) -> (String, stint_declare::Calendar) {
     (calendar.name.clone(), stint_declare::Calendar { dates, ..Default::default() })
 }
 
-fn schedule(cron: &Cron) -> Schedule {
+pub(super) fn schedule(cron: &Cron) -> Schedule {
     let spec = &cron.spec;
     Schedule {
         action: spec.action.clone(),
@@ -410,5 +400,6 @@ fn schedule(cron: &Cron) -> Schedule {
         options: spec.options(cron.retries),
         policy: cron.policy.clone(),
         paused: Some(cron.is_paused()),
+        is_manual: false,
     }
 }

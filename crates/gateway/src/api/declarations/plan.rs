@@ -113,7 +113,10 @@ impl Plan {
 }
 
 /// Describes a difference for clients. `jobs` is the number of affected jobs, with a line about them.
-fn describe(difference: &stint_declare::Difference, jobs: Option<(u64, String)>) -> v0::Difference {
+pub(super) fn describe(
+    difference: &stint_declare::Difference,
+    jobs: Option<(u64, String)>,
+) -> v0::Difference {
     let (kind, action, name) = match difference.subject.clone() {
         Subject::Set(name) => ("set", None, Some(name.into())),
         Subject::Cluster => ("cluster", None, None),
@@ -302,10 +305,10 @@ fn change(
 }
 
 /// A cache of first runs by schedule, time zone and dates. Thousands of crons usually share a few schedules.
-type FirstRuns =
+pub(super) type FirstRuns =
     BTreeMap<(String, Option<String>, [Option<String>; 3]), Result<Timestamp, ScheduleError>>;
 
-fn new_cron(
+pub(super) fn new_cron(
     wanted: &Schedule,
     previous: Option<&Cron>,
     anchor: Timestamp,

@@ -159,12 +159,7 @@ pub(super) fn record(
             is_baseline: true,
             ..RevisionNote::default()
         };
-        plan.changes.push(change(
-            before,
-            note,
-            &before.file(Some(&plan.set), None)?,
-            String::new(),
-        ));
+        plan.changes.push(change(before, note, &before.file(&plan.set, None)?, String::new()));
     }
     let texts = plan.differences.iter().map(|it| it.text.as_str());
     let more = |count: u64| (count > 0).then(|| format!("and {count} more"));

@@ -1,19 +1,23 @@
 //! Applies a file with several sets.
 //!
 //! A log entry changes one set. So all sets are first applied to a copy of the state, which finds every error and an
-//! order in which each set follows those that it refers to. Then they are proposed in that order.
+//! order in which each set follows those that it refers to. Then they are proposed in that order, and the manual
+//! schedules after them. New sets that refer to each other are first created with the parts that need no other set.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
-use stint_core::{ActionName, Command, Declare, Refusal, State, Timestamp};
+use stint_core::{
+    ActionName, Command, Declare, NewCron, Refusal, Rule, State, StepKind, Timestamp,
+};
+use stint_declare::File;
 use stint_proto::v0;
 
 use super::current::CurrentDeclarations;
 use super::ownership::Request;
 use super::plan::Plan;
-use super::{PLAN_CHANGED, checked_plan, located};
+use super::{PLAN_CHANGED, Prune, checked_plan, located, manual};
 use crate::api::{Api, ApiError, Caller};
 use crate::limits;
 
@@ -22,6 +26,8 @@ use crate::limits;
 struct Trial {
     /// The sets that have changes, in order.
     changed: Vec<Arc<Request>>,
+    /// The manual schedules that have changes.
+    manual: Vec<NewCron>,
     response: v0::DeclareResponse,
     /// The size of the differences in `response`.
     bytes: usize,
@@ -41,11 +47,11 @@ impl Api {
         self.barrier().await?;
         let replica = self.replica.clone();
         let work = move || Trial::run(replica.with_state(State::clone), &request, replica.now());
-        let Trial { changed, mut response, new_names, undecided, .. } =
+        let Trial { changed, manual, mut response, new_names, undecided, .. } =
             self.run_blocking(caller, work).await?;
         response.needs_prune_or_keep = super::leftovers::check_decided(undecided, is_dry_run)?;
         self.check_no_history(new_names).await?;
-        if !agreed.is_empty() && agreed != response.plan && !changed.is_empty() {
+        if !agreed.is_empty() && agreed != response.plan && response.changed {
             return Err(ApiError::Conflict(PLAN_CHANGED.to_owned()));
         }
         response.dry_run = is_dry_run;
@@ -55,6 +61,9 @@ impl Api {
                 new.retain(|warning| !response.warnings.contains(warning));
                 response.warnings.extend(new);
             }
+            for cron in manual {
+                self.execute(caller, Command::PutCron(Box::new(cron))).await?;
+            }
         }
         Ok(response)
     }
@@ -63,6 +72,7 @@ impl Api {
 impl Trial {
     fn run(mut state: State, whole: &Request, now: Timestamp) -> Result<Self, ApiError> {
         let (mut trial, mut left) = (Self::default(), split(whole));
+        let current = CurrentDeclarations::from_state(&state);
         for pass in 1.. {
             let (count, mut first_error) = (left.len(), None);
             left.retain(|request| {
@@ -71,9 +81,26 @@ impl Trial {
                 true
             });
             let Some(error) = first_error else { break };
-            if left.len() == count || pass == limits::SET_PASSES_MAX {
+            let applied = trial.changed.len();
+            for request in
+                left.iter().filter(|it| left.len() == count && !current.has_set(&it.file.set))
+            {
+                let file = independent_part(&state, &request.file);
+                let part = Request { file, prune: Prune::Nothing, ..Request::clone(request) };
+                // The whole set reports any error in the next pass.
+                drop(trial.add(&mut state, &Arc::new(part), now));
+            }
+            if left.len() == count && trial.changed.len() == applied
+                || pass == limits::SET_PASSES_MAX
+            {
                 return Err(error);
             }
+        }
+        for (difference, cron) in manual::changes(&state, whole, now)? {
+            state.apply(now, Command::PutCron(Box::new(cron.clone()))).reply?;
+            trial.fingerprints.update(&difference.text);
+            trial.report(difference);
+            trial.manual.push(cron);
         }
         let digest = trial.fingerprints.clone().finalize();
         let number = digest.iter().take(16).fold(0, |sum, byte| sum << 8 | u128::from(*byte));
@@ -122,18 +149,48 @@ impl Trial {
         self.response.warnings.extend(warnings);
         self.response.remaining.extend(remaining);
         self.undecided = self.undecided.take().or(undecided);
-        self.response.changed |= !differences.is_empty();
         self.response.left_out += left_out;
         for difference in differences {
-            if self.bytes < limits::DIFFERENCES_BYTES_MAX {
-                self.bytes += difference.text.len();
-                self.response.differences.push(difference);
-            } else {
-                self.response.left_out += 1;
-            }
+            self.report(difference);
         }
         Ok(())
     }
+
+    fn report(&mut self, difference: v0::Difference) {
+        self.response.changed = true;
+        if self.bytes < limits::DIFFERENCES_BYTES_MAX {
+            self.bytes += difference.text.len();
+            self.response.differences.push(difference);
+        } else {
+            self.response.left_out += 1;
+        }
+    }
+}
+
+/// Returns the declarations of a file that others can refer to, as far as they need nothing that is missing.
+fn independent_part(state: &State, file: &File) -> File {
+    let exists = |name: &str| {
+        state.offers(name)
+            || stint_core::BUILT_IN_ACTIONS.contains(&name)
+            || file.actions.get(name).is_some_and(|it| it.workflow.is_none())
+    };
+    let is_complete = |name: &str| {
+        let steps =
+            file.actions.get(file.workflow_of_step(name).unwrap_or(name)).map(|it| it.steps());
+        steps.unwrap_or_default().iter().all(|step| match &step.kind {
+            StepKind::Action => exists(&step.action),
+            StepKind::Wait { action, .. } => exists(action),
+            StepKind::Command | StepKind::Approval { .. } => true,
+        })
+    };
+    let mut part = File { schedules: Vec::new(), ..file.clone() };
+    part.actions.retain(|name, _| is_complete(name));
+    part.action_configs.retain(|name, _| part.actions.contains_key(name));
+    part.rules.retain(|_, rule| {
+        matches!(rule, Rule::Team(..) | Rule::Pool(..))
+            || matches!(rule, Rule::Notifier(name, it) if file.senders.contains_key(name) || exists(&it.action))
+    });
+    part
 }
 
 /// Returns a request for each set, those without a team first.
@@ -143,6 +200,7 @@ fn split(whole: &Request) -> Vec<Arc<Request>> {
     files.insert(0, first);
     files.sort_by_key(|file| file.team.is_some());
     let request = |file| {
+        let file = File { manual: Vec::new(), ..file };
         let (source, prune, view) =
             (Arc::clone(&whole.source), whole.prune.clone(), whole.view.clone());
         Arc::new(Request {

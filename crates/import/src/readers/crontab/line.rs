@@ -36,8 +36,7 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
     }
     if is_anacron_entry(line) {
         return Parsed::Invalid(format!(
-            "`{}` is an anacrontab entry, which has no fixed time. Leave it to anacron, or write it as a \
-             crontab entry with a time and set `missed = \"one\"` in the imported schedule",
+            "`{}` is an anacrontab entry, so import its file by itself",
             display(line)
         ));
     }
@@ -66,7 +65,7 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
 }
 
 /// Detects `PERIOD DELAY IDENTIFIER COMMAND`.
-fn is_anacron_entry(line: &str) -> bool {
+pub(super) fn is_anacron_entry(line: &str) -> bool {
     let words: Vec<_> = line.split_whitespace().take(4).collect();
     let [period, delay, identifier, program] = words.as_slice() else { return false };
     let is_number = |word: &str| word.chars().all(|c| c.is_ascii_digit());
@@ -85,7 +84,7 @@ pub(super) fn without_option(command: &str) -> (&str, bool) {
 }
 
 /// Truncates a line for use in a message.
-fn display(line: &str) -> Cow<'_, str> {
+pub(super) fn display(line: &str) -> Cow<'_, str> {
     const CHARS_MAX: usize = 60;
     match line.char_indices().nth(CHARS_MAX) {
         Some((at, _)) => Cow::Owned(format!("{}...", line.get(..at).unwrap_or_default())),
@@ -94,7 +93,7 @@ fn display(line: &str) -> Cow<'_, str> {
 }
 
 /// Splits off the first `count` words, joined by single spaces, and returns them with the rest.
-fn split(line: &str, count: usize) -> Option<(String, &str)> {
+pub(super) fn split(line: &str, count: usize) -> Option<(String, &str)> {
     let mut words = Vec::new();
     let mut rest = line;
     for _ in 0..count {

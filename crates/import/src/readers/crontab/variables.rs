@@ -86,7 +86,7 @@ impl Variables {
         self.all.iter().filter_map(|(name, variable)| variable.unused(name))
     }
 
-    fn get(&self, name: &str) -> Option<&str> {
+    pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.all.get(name).map(|variable| variable.value.as_str()).filter(|value| !value.is_empty())
     }
 

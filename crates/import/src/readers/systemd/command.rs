@@ -78,6 +78,7 @@ pub(super) fn run(
         _ => {
             // systemd stops at the first failure, and never expands file name patterns.
             lines.insert(0, "set -ef".to_owned());
+            lines.extend(commands.iter().any(Command::needs_eval).then(|| words::SPLIT.to_owned()));
             lines.extend(commands.iter().map(Command::line));
             keys.set("shell", format!("{}\n", lines.join("\n")));
         }
@@ -166,9 +167,11 @@ impl Reader<'_> {
         }
         for entry in service.all("Service", "EnvironmentFile") {
             let file = self.expand(&entry.value, &entry, None);
-            if file.contains(['*', '?', '[']) {
-                self.unsupported
-                    .add_and_pause(entry.display(), "patterns are not supported; name each file");
+            if file.contains('{') || file.contains("**") {
+                self.unsupported.add_and_pause(
+                    entry.display(),
+                    "braces and ** are not supported; name each directory",
+                );
             }
             self.files.push(file);
         }
@@ -239,7 +242,7 @@ impl Reader<'_> {
     fn substitute(&mut self, word: &str, entry: &Entry) -> Vec<Argument> {
         if let Some(name) = words::split_variable(word) {
             let Some(value) = self.value(name, entry) else {
-                return vec![Argument { dynamic: format!("${name}"), text: String::new() }];
+                return vec![Argument::of_words(name)];
             };
             // systemd splits the value into words. Quotes group words, and a backslash escapes the next
             // character.
@@ -291,10 +294,21 @@ impl Command {
 
     /// Formats the command as a line of a shell script.
     fn line(&self) -> String {
-        let words: Vec<_> = self.arguments.iter().map(Argument::for_shell).collect();
+        let needs_eval = self.needs_eval();
+        let word = |argument: &Argument| {
+            let word = argument.for_shell();
+            if needs_eval && !argument.is_split { shell::quoted(&word) } else { word }
+        };
+        let words: Vec<_> = self.arguments.iter().map(word).collect();
         // The shell's own `echo` and `kill` differ from the programs.
         let is_built_in =
             words.first().is_some_and(|program| program == "echo" || program == "kill");
-        format!("{}{}{}", if is_built_in { "env " } else { "" }, words.join(" "), self.on_failure)
+        let [eval, env] = [(needs_eval, "eval "), (is_built_in, "env ")]
+            .map(|(is, word)| if is { word } else { "" });
+        format!("{eval}{env}{}{}", words.join(" "), self.on_failure)
+    }
+
+    fn needs_eval(&self) -> bool {
+        self.arguments.iter().any(|one| one.is_split)
     }
 }

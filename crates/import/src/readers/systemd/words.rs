@@ -137,11 +137,33 @@ pub(super) struct Argument {
     pub(super) dynamic: String,
     /// The literal text that follows `dynamic`.
     pub(super) text: String,
+    /// Whether `dynamic` is a call of [`SPLIT`], whose output needs `eval`.
+    pub(super) is_split: bool,
 }
+
+/// A shell function that splits a value as systemd does, and quotes every character for `eval`.
+pub(super) const SPLIT: &str = r##"words() {
+  rest=$1 quote=
+  while [ -n "$rest" ]; do
+    c=${rest%"${rest#?}"}; rest=${rest#?}
+    case $quote$c in
+      [[:space:]]) printf ' '; continue ;;
+      \' | \") quote=$c; printf "''"; continue ;;
+      \'\' | \"\") quote=; continue ;;
+      *\\) c=${rest%"${rest#?}"}; rest=${rest#?} ;;
+    esac
+    case $c in \') printf '"%s"' "$c" ;; *) printf "'%s'" "$c" ;; esac
+  done
+}"##;
 
 impl Argument {
     pub(super) fn of_text(text: String) -> Self {
-        Self { dynamic: String::new(), text }
+        Self { text, ..Self::default() }
+    }
+
+    /// Returns the words of a variable that only the running job knows.
+    pub(super) fn of_words(name: &str) -> Self {
+        Self { dynamic: format!("\"$(words \"${name}\")\""), is_split: true, ..Self::default() }
     }
 
     /// Appends a variable for the shell to fill in.

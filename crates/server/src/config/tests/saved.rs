@@ -106,11 +106,6 @@ fn unrunnable_actions_are_reported_with_their_line() {
         }
         assert!(warnings.contains("line 1 of argument 2"), "{warnings}");
     }
-    let (_, warnings) = found("[actions.a]\nshell = \"echo {param:b}\"\n");
-    assert!(
-        warnings.contains("stint.toml:2:") && warnings.contains("$STINT_PARAM_NAME"),
-        "{warnings}"
-    );
     let off = VALID.replace("[worker]\n", "[worker]\nenabled = false\n");
     assert_eq!(found(&format!("{off}{actions}")), Default::default(), "the worker is disabled");
 }

@@ -138,7 +138,11 @@ impl<'a> Session<'a> {
                 );
             }
             let secured = connection.starttls(tls, &client_id).await;
-            secured.map_err(|error| format!("TLS handshake failed: {}", describe(error)))?;
+            secured.map_err(|error| {
+                let why = permit.redact(&format!("TLS handshake failed: {error}"), &[]);
+                // The server's settings may change, so a refusal is retried.
+                Failure { is_permanent: false, ..Failure::of(why, &error, None) }
+            })?;
         }
         if mail.tls != MailTls::None {
             let chain = connection.certificate_chain().map_err(describe)?;
@@ -202,18 +206,15 @@ impl<'a> Session<'a> {
                 // Hide this form first, or masking the password within it would leave the user name.
                 let reply = reply.unwrap_or_default().replace(&sent[0], "***");
                 let reply = permit.redact(&reply, &sent.each_ref().map(String::as_str));
-                format!("the server replied {code} {reply}; check `user` and {password}")
+                let advice = error.is_permanent().then(|| format!("; check `user` and {password}"));
+                format!("the server replied {code} {reply}{}", advice.unwrap_or_default())
             }
             None if error.is_client() => {
                 "the server supports neither AUTH PLAIN nor AUTH LOGIN".to_owned()
             }
             None => "the connection was lost".to_owned(),
         };
-        Err(Failure {
-            why: format!("cannot log in as {user}: {why}"),
-            is_permanent: error.is_permanent(),
-            objection: None,
-        })
+        Err(Failure::of(format!("cannot log in as {user}: {why}"), &error, None))
     }
 
     /// Returns the redacted reply, or an error unless it has one of `codes`.

@@ -9,7 +9,7 @@ use stint_core::{
 };
 use stint_declare::{File, Subject};
 
-use super::{CurrentDeclarations, exported, is_from_settings, schedule_sort_key};
+use super::{CurrentDeclarations, exported, is_from_settings};
 use crate::api::{ApiError, View};
 
 /// The declarations that were removed and still have an owner or jobs. Empty if there are no teams.
@@ -125,33 +125,43 @@ impl CurrentDeclarations {
         warnings
     }
 
-    /// Exports everything. If teams own sets, all sets stay separate, because a set has only one owner.
-    pub(in super::super) fn whole_file(&self) -> Result<File, ApiError> {
-        let sets = self.sets();
-        if sets.len() < 2 || sets.iter().all(|set| self.team_of_set(set).is_none()) {
-            return self.file(None, None);
-        }
-        let mut files = BTreeMap::new();
+    /// Exports all sets, or only their declarations about one action.
+    pub(in super::super) fn whole_file(&self, action: Option<&str>) -> Result<File, ApiError> {
+        let (sets, mut files) = (self.sets(), BTreeMap::new());
         for set in &sets {
-            files.insert(*set, self.file(Some(set), None)?);
+            let file = self.file(set, action)?;
+            if file != (File { set: file.set.clone(), ..File::default() }) {
+                files.insert(*set, file);
+            }
         }
+        let is_wanted = |name: &str| action.is_none_or(|action| action == self.table_of(name));
         // Schedules and action configs without a set join one that has the owner of their action.
         let set_of = |action: &str| {
             let of_team = || {
                 let team = self.removed_from(action)?;
                 sets.iter().copied().find(|set| self.team_of_set(set) == Some(team))
             };
-            self.action(action).map(|it| it.set.as_str()).or_else(of_team).unwrap_or(SET_DEFAULT)
+            let only = || {
+                sets.first()
+                    .copied()
+                    .filter(|set| sets.len() == 1 && self.team_of_set(set).is_none())
+            };
+            let own = self.action(action).map(|it| it.set.as_str());
+            own.or_else(of_team).or_else(only).unwrap_or(SET_DEFAULT)
         };
-        for cron in self.crons.iter().filter(|cron| cron.set.is_none() && !is_from_settings(cron)) {
-            files.entry(set_of(&cron.spec.action)).or_default().schedules.push(exported(cron));
+        let empty = |set: &&str| File { set: (*set).into(), ..File::default() };
+        let manual = self.crons.iter().filter(|cron| cron.set.is_none() && !is_from_settings(cron));
+        for cron in manual.filter(|cron| is_wanted(&cron.spec.action)) {
+            files
+                .entry(set_of(&cron.spec.action))
+                .or_insert_with_key(empty)
+                .manual
+                .push(exported(cron));
         }
-        for config in &self.configs {
-            let configs = &mut files.entry(set_of(&config.action)).or_default().action_configs;
+        for config in self.configs.iter().filter(|config| is_wanted(&config.action)) {
+            let configs =
+                &mut files.entry(set_of(&config.action)).or_insert_with_key(empty).action_configs;
             configs.insert(config.action.clone(), config.parameters.clone().unwrap_or_default());
-        }
-        for file in files.values_mut() {
-            file.schedules.sort_by(|a, b| schedule_sort_key(a).cmp(&schedule_sort_key(b)));
         }
         let mut files = files.into_values();
         let first = files.next().unwrap_or_default();

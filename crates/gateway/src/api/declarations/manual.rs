@@ -1,0 +1,40 @@
+//! Plans the schedules with `manual = true`. They belong to no set, so no file removes them.
+
+use stint_core::{NewCron, State, Timestamp};
+use stint_declare::{File, Schedule, Subject, differences};
+use stint_proto::v0;
+
+use super::current::schedule;
+use super::ownership::Request;
+use super::plan::{FirstRuns, describe, new_cron};
+use crate::api::ApiError;
+
+/// Returns the crons to put, each with its difference from the state.
+pub(super) fn changes(
+    state: &State,
+    Request { file, view, .. }: &Request,
+    now: Timestamp,
+) -> Result<Vec<(v0::Difference, NewCron)>, ApiError> {
+    let all = std::iter::once(file).chain(&file.sets).flat_map(|file| &file.manual);
+    let (mut changes, mut first_runs) = (Vec::new(), FirstRuns::new());
+    for manual in all {
+        if !view.has_action(state, &manual.action) {
+            let action = &manual.action;
+            return Err(ApiError::NotAuthorized(format!(
+                "the token's teams have no action \"{action}\""
+            )));
+        }
+        let previous = state.cron(&manual.key()).map(|cron| &**cron);
+        let wanted = Schedule { is_manual: false, ..manual.clone() };
+        let [old, new] = [previous.map(schedule), Some(wanted)]
+            .map(|one| File { schedules: one.into_iter().collect(), ..File::default() });
+        let found = differences(&old, &new, false);
+        if let Some(difference) =
+            found.iter().find(|it| matches!(it.subject, Subject::Schedule { .. }))
+        {
+            let cron = new_cron(manual, previous, now.max(state.now()), &mut first_runs)?;
+            changes.push((describe(difference, None), cron));
+        }
+    }
+    Ok(changes)
+}
