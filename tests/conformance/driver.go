@@ -19,6 +19,9 @@ import (
 	stint "github.com/stint/stint/sdk/go"
 	"github.com/stint/stint/sdk/go/job"
 	"github.com/stint/stint/sdk/go/stintv0"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/dynamicpb"
 )
 
 func main() {
@@ -130,6 +133,14 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 	case "run-cron":
 		job, err := stintv0.NewCronsClient(client).RunCron(ctx, &stintv0.RunCronRequest{Action: subject})
 		return report(err, job.GetId())
+	case "raw":
+		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName("stint.v0." + subject + "." + rest[0]))
+		if err != nil {
+			return err
+		}
+		method := found.(protoreflect.MethodDescriptor)
+		path := "/stint.v0." + subject + "/" + rest[0]
+		return client.Invoke(ctx, path, dynamicpb.NewMessage(method.Input()), dynamicpb.NewMessage(method.Output()))
 	}
 	return fmt.Errorf("unknown command %s", command)
 }

@@ -4,7 +4,7 @@ import sys
 from collections.abc import Iterable
 from itertools import chain, takewhile
 
-from stint import Client, errors
+from stint import Client, errors, rpc
 
 
 def run(client: Client, words: list[str]) -> Iterable[str]:
@@ -41,6 +41,10 @@ def run(client: Client, words: list[str]) -> Iterable[str]:
             return []
         case ["run-cron", action]:
             return [client.run_cron(action).id]
+        case ["raw", service, name]:
+            method = getattr(getattr(rpc, service), name)
+            client.call(method, method.request())
+            return []
     raise ValueError(f"unknown command {words}")
 
 

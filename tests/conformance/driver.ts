@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
 import { Client, JobFailedError, OutcomeUnknownError, RefusedError, UnreachableError } from "@stint/client";
 import { NoRetry, RetryAfter, type Run, type ServedRun, Snooze, serve } from "@stint/client/job";
+import * as v0 from "@stint/client/v0";
 import { Crons, Events } from "@stint/client/v0";
 
 async function* execute(client: Client, [command, subject = "", ...rest]: string[]): AsyncGenerator<string> {
@@ -59,6 +60,12 @@ async function* execute(client: Client, [command, subject = "", ...rest]: string
       return await client.cancel(subject);
     case "run-cron":
       return yield (await client.call(Crons.method.runCron, { action: subject })).id;
+    case "raw": {
+      // Any unary method will do for the types.
+      const { methods } = v0[subject as "Crons"];
+      await client.call(methods.find(({ name }) => name === rest[0]) as typeof Crons.method.runCron, {});
+      return;
+    }
     default:
       throw new Error(`unknown command ${command}`);
   }

@@ -168,9 +168,19 @@ pub(super) fn assert_superset(old: &Value, new: &Value, json_path: &str) {
         {
             assert_eq!(Some(old.as_str()), new.split('~').next(), "{json_path}");
         }
-        // An export states what the stored actions do where today's default differs.
-        (Value::String(old), Value::String(new)) => {
-            assert_eq!(*old, new.replace("only_declared = false\n", ""), "{json_path}");
+        // An export states what the stored actions do where today's default differs. It marks the manual
+        // schedules, and has them last.
+        (Value::String(old), Value::String(new)) if old != new => {
+            let tables = |text: &str| {
+                let text =
+                    text.replace("only_declared = false\n", "").replace("manual = true\n", "");
+                let mut all: Vec<_> =
+                    text.split("\n\n").map(|it| it.trim_end().to_owned()).collect();
+                all.sort();
+                all
+            };
+            assert!(old.starts_with("set = "), "{json_path}: {old:?} has become {new:?}");
+            assert_eq!(tables(old), tables(new), "{json_path}");
         }
         _ => assert_eq!(old, new, "{json_path}"),
     }

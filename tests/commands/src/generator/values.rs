@@ -230,12 +230,15 @@ impl Generator<'_> {
         for (name, times) in [("cpu", 1), ("disk", 3), ("gpu", 12)] {
             amounts.extend(self.maybe(times, || (name.to_owned(), self.below(amount_max + 1))));
         }
+        let is_large = self.state().level().supports(stint_core::Feature::LargeValues);
+        let most =
+            if is_large { limits::CAPACITY_AMOUNT_MAX } else { limits::SMALL_CAPACITY_AMOUNT_MAX };
         if self.is_faulty(40) {
-            amounts.insert("cpu".to_owned(), limits::CAPACITY_AMOUNT_MAX + 1);
+            amounts.insert("cpu".to_owned(), most + 1);
         }
         if self.is_stretched() {
             let names = self.words(limits::CAPACITY_NAMES_MAX - 1, limits::NAME_BYTES_MAX, 1 << 20);
-            let amount = self.one_of(&[0, 0, limits::CAPACITY_AMOUNT_MAX]);
+            let amount = self.one_of(&[0, 0, most]);
             amounts.extend(names.into_iter().map(|name| (name, amount)));
         }
         amounts.into_iter().collect()

@@ -319,7 +319,7 @@ impl Model {
     fn admit(&self, new: &NewJob) -> Result<(), Refusal> {
         self.known(&new.spec.action)?;
         over_limit(u64::from(new.retries.unwrap_or(0)), u64::from(limits::RETRIES_MAX))?;
-        new.spec.capacity_map.as_ref().map_or(Ok(()), capacity_limits)?;
+        new.spec.capacity_map.as_ref().map_or(Ok(()), |map| capacity_limits(self.level, map))?;
         self.admit_policy(new)
     }
 
@@ -470,6 +470,7 @@ fn over_limit(got: u64, limit: u64) -> Result<(), Refusal> {
     if got <= limit { Ok(()) } else { Err(Refusal::OverLimit { what: "".into(), got, limit }) }
 }
 
-fn capacity_limits(map: &CapacityMap) -> Result<(), Refusal> {
-    map.iter().try_for_each(|(_, amount)| over_limit(amount, limits::CAPACITY_AMOUNT_MAX))
+fn capacity_limits(level: u32, map: &CapacityMap) -> Result<(), Refusal> {
+    let most = if level >= 10 { 1 << 50 } else { 1 << 32 };
+    map.iter().try_for_each(|(_, amount)| over_limit(amount, most))
 }

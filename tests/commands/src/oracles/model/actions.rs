@@ -15,7 +15,7 @@ impl Model {
         if self.workers[w].offer_number >= new.number {
             return Ok(Reply::Ok);
         }
-        capacity_limits(&new.capacity)?;
+        capacity_limits(self.level, &new.capacity)?;
         self.workers[w].offer_number = new.number;
         self.workers[w].profile.clone_from(&new.profile);
         self.workers[w].actions = new.actions.clone().into();

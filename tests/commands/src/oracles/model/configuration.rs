@@ -142,7 +142,7 @@ impl Model {
     fn cron_within_limits(&mut self, new: &NewCron) -> Result<(), Refusal> {
         self.known(&new.spec.action)?;
         over_limit(u64::from(new.retries.unwrap_or(0)), u64::from(limits::RETRIES_MAX))?;
-        new.spec.capacity_map.as_ref().map_or(Ok(()), capacity_limits)?;
+        new.spec.capacity_map.as_ref().map_or(Ok(()), |map| capacity_limits(self.level, map))?;
         let bytes = u64::try_from(new.schedule.len()).expect("a small number");
         over_limit(bytes, u64::try_from(limits::SCHEDULE_BYTES_MAX).expect("a small number"))?;
         for name in new.policy.except.iter().chain(&new.policy.only) {

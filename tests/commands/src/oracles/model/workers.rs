@@ -48,7 +48,7 @@ impl Model {
         {
             return Ok(Reply::Registered { epoch: previous.epoch });
         }
-        capacity_limits(&new.capacity)?;
+        capacity_limits(self.level, &new.capacity)?;
         over_limit(new.ttl.as_ms(), limits::TTL_MAX.as_ms())?;
         if new.ttl < limits::TTL_MIN {
             let (got, limit) = (new.ttl.as_ms(), limits::TTL_MIN.as_ms());
@@ -233,7 +233,7 @@ impl Model {
 
     pub(super) fn set_capacity(&mut self, id: WorkerId, capacity: &CapacityMap) -> Answer {
         let w = self.worker(id).ok_or(Refusal::NoSuchWorker(id))?;
-        capacity_limits(capacity)?;
+        capacity_limits(self.level, capacity)?;
         self.workers[w].capacity_set = Some(capacity.clone());
         self.emit_worker_changed(w);
         Ok(Reply::Ok)
