@@ -12,12 +12,13 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import tls from "node:tls";
+import { runInNewContext } from "node:vm";
 import { trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
 import * as Sentry from "@sentry/node";
 import { Client, type SubmitOptions } from "@stint/client";
 import { defineJob, NoRetry, RetryAfter, type Run, serve } from "@stint/client/job";
-import { Crons, Declarations, Queues } from "@stint/client/v0";
+import { Crons, Declarations, Jobs, Queues } from "@stint/client/v0";
 import { pino } from "pino";
 import { client, hooks } from "./telemetry.js";
 
@@ -50,6 +51,12 @@ async function send({ id, mode, url = "", user }: Mail, run: Run): Promise<unkno
   if (mode === "gone") throw new NoRetry("no such address");
   if (mode === "busy" && run.attempt === 1) throw new commonJs.Snooze(1);
   if (mode === "busy" && run.attempt === 2) throw new RetryAfter(1);
+  if (mode === "fail") {
+    console.log("failing");
+    throw new RetryAfter("1h");
+  }
+  if (mode === "error") return new RangeError("out of stamps");
+  if (mode === "progress") run.progress({ sent: 1 } as never);
   if (mode === "forward") return (await mail.submit(client, { id })).id;
   if (mode === "parent") return exporter.getFinishedSpans().at(-1)?.parentSpanContext?.spanId;
   if (mode === "fetch") return `${await (await fetch(url)).text()} ${process.pid}`;
@@ -76,7 +83,8 @@ function before(run: Run): void {
 }
 
 if (process.env.STINT_JOB_ID) {
-  await serve([mail.handle(send), reported.handle(send), echo.handle((value) => value)], {
+  const newer = defineJob<Mail, unknown>("newer", { version: 2 }).handle(send);
+  await serve([mail.handle(send), newer, reported.handle(send), echo.handle((value) => value)], {
     ...hooks(provider),
     before,
   });
@@ -136,7 +144,16 @@ test("random values arrive and return as they were passed", async () => {
     seed = (seed * 48271) % 2147483647;
     return seed % end;
   };
-  const leaves = [null, 0.1, true, "10115", "2027-01-04T00:00:00Z", new Date(seed), Buffer.from([0, 255])];
+  const leaves = [
+    null,
+    0.1,
+    true,
+    "10115",
+    "2027-01-04T00:00:00Z",
+    new Date(seed),
+    Buffer.from([0, 255]),
+    Uint8Array.of(7),
+  ];
   const generate = (depth: number): unknown => {
     if (depth === 0 || below(3) === 0) return leaves[below(leaves.length)];
     const parts = Array.from({ length: below(4) }, () => generate(depth - 1));
@@ -145,6 +162,134 @@ test("random values arrive and return as they were passed", async () => {
   const values = Array.from({ length: 60 }, () => generate(3));
   const jobs = await echo.submitAll(client, values);
   assert.deepEqual(await Promise.all(jobs.map(({ id }) => echo.job(client, id).result())), values, label);
+});
+
+/** Returns an instance of each class in a namespace, with content if a constructor takes one of these arguments. */
+function instancesOf(namespace: object): object[] {
+  const bytes = new Uint8Array([1, 2]);
+  const dates = [[2027, 1, 4], [1n], [1n, "UTC"]];
+  const given = [
+    [[1, 2]],
+    ["http://a/?b=1"],
+    [{ a: "1" }],
+    [[["a", 1]]],
+    [bytes.buffer],
+    [[], "a"],
+    ...dates,
+    [() => {}],
+    [],
+  ];
+  return Object.getOwnPropertyNames(namespace).flatMap((name) => {
+    const type = /^[A-Z]/.test(name) && Reflect.get(namespace, name);
+    if (typeof type !== "function" || !type.prototype || type === Object || type === Buffer) return [];
+    // These would connect or keep the process alive.
+    for (const each of /WebSocket|EventSource|Channel/.test(name) ? [] : given) {
+      try {
+        return [new type(...each)];
+      } catch {}
+    }
+    return [Object.create(type.prototype)];
+  });
+}
+
+test("every built-in class arrives unchanged or is refused", async () => {
+  class Customer {
+    id = 7;
+  }
+  const circular: unknown[] = [];
+  circular.push(circular);
+  const odd = [new Customer(), new Date("never"), new (class Day extends Date {})(), Math, JSON.rawJSON("1"), circular];
+  const lossy = [[undefined], Array(1), /a/.exec("a"), { [Symbol("key")]: 1 }, { toJSON: () => 1 }, Number.NaN, 1n];
+  const kept = [new Date(0), new Uint8Array([1]), Buffer.from([1]), -0, "\ud800", JSON.parse('{"__proto__":1}')];
+  const dictionary = Object.fromEntries(Array.from({ length: 3000 }, (_, id) => [id, new Date(id)]));
+  const builtIn = ["globalThis", "Temporal", "Intl", "WebAssembly"].flatMap((name) =>
+    instancesOf(Reflect.get(globalThis, name)),
+  );
+  assert.ok(builtIn.length > 100, `${builtIn.length} classes`);
+  const accepted: unknown[] = [];
+  for (const value of [...builtIn, ...odd, ...lossy, ...kept, dictionary]) {
+    const echoed = await echo.submitAndWait(client, { value }).catch((error) => {
+      assert.match(`${error}`, /^TypeError: the payload of echo has .* at "value/);
+    });
+    if (!echoed) continue;
+    assert.deepEqual(echoed, { value });
+    accepted.push(value);
+  }
+  const classes = [Array, Date, Uint8Array].map((type) => builtIn.find((value) => value.constructor === type));
+  assert.deepEqual(accepted, [...classes, ...kept, dictionary]);
+  const foreign = runInNewContext("({ list: [new Date(0)], row: Object.create(null), absent: undefined })");
+  assert.deepEqual(await echo.submitAndWait(client, foreign), { list: [new Date(0)], row: {} });
+});
+
+test("results, parameters and progress are checked too", async () => {
+  await assert.rejects(resultOf({ id: 1, mode: "error" }, { retries: 1 }), /result has an instance of RangeError/);
+  await assert.rejects(resultOf({ id: 1, mode: "progress" }), /progress takes a number/);
+  await assert.rejects(client.submit("noop", { headers: new Headers() }), /an instance of Headers/);
+  await assert.rejects(client.submit("noop", new Map([["a", "1"]]) as never), /not an instance of Map/);
+  const { parameters } = await client.submit("noop", { at: new Date(0) });
+  assert.equal(parameters?.entries.at, '"1970-01-01T00:00:00.000Z"');
+});
+
+test("parse must restore the classes of a payload", async () => {
+  const payload = { links: [new URL("http://a/")] };
+  const submit = (restore: (text: string) => unknown) =>
+    defineJob<unknown, unknown>("echo", {
+      parse: (json) => ({ links: (json as { links: string[] }).links.map(restore) }),
+    }).submitAndWait(client, payload);
+  assert.deepEqual(await submit((text) => new URL(text)), { links: ["http://a/"] });
+  await assert.rejects(submit(String), /URL at "links.0", which parse gets as JSON/);
+});
+
+test("no part of a request is dropped", async () => {
+  const cron = { action, name: "dropped", schedule: "@yearly" };
+  for (const [method, request, message] of [
+    [Crons.method.putCron, { ...cron, parameters: { payload: "{}" } }, /parameters option "payload": use entries/],
+    [Crons.method.putCron, { ...cron, parameters: { entries: new Map([["a", "1"]]) } }, /must be a plain object/],
+    [Jobs.method.submitJobs, { jobs: [{ action, scheduledAt: new Date() }] }, /jobs.0.scheduledAt must be a Timestamp/],
+    [Jobs.method.bulkJobs, { operation: "cancel", filter: { action, state: "waiting" } }, /filter option "state"/],
+  ] as const) {
+    await assert.rejects(client.call(method as never, request as never), message);
+  }
+});
+
+test("a handle reaches the work through its retries", async () => {
+  const job = await mail.submit(client, { id: 1, mode: "fail" }, { retries: 3, delay: "1h" });
+  const failOnce = async () => {
+    const { id } = await job.job();
+    await job.update({ delay: 0 });
+    assert.equal((await client.wait(id, { followRetries: false })).status, "error");
+    assert.deepEqual([await job.status(), await job.progress()], ["waiting", undefined]);
+  };
+  await failOnce();
+  await failOnce();
+  const { scheduledAt } = await job.job();
+  await job.update({ payload: { id: 5 } });
+  const updated = await job.job();
+  assert.deepEqual([updated.scheduledAt, updated.parameters?.entries.id], [scheduledAt, "5"]);
+  const lines = Array.fromAsync(client.logs(job.id, { follow: true }), ({ data }) => data);
+  await job.update({ scheduledAt: new Date() });
+  assert.deepEqual([await job.result(), await job.status(), (await job.progress())?.percent], [5, "done", 50]);
+  assert.deepEqual(
+    (await lines).filter((line) => /^(failing|sent)$/.test(line)),
+    ["failing", "failing", "sent"],
+  );
+  await assert.rejects(job.update({ delay: 0 }), { code: "CONFLICT" });
+  await assert.rejects(job.cancel(), { code: "CONFLICT" });
+  await assert.rejects(job.update({}), TypeError);
+
+  const canceled = await mail.submit(client, { id: 1, mode: "fail" }, { retries: 1 });
+  await client.wait(canceled.id, { followRetries: false });
+  await canceled.cancel();
+  assert.equal((await client.wait(canceled.id)).status, "cancel");
+});
+
+test("a job of an older version waits outside an application", async () => {
+  const job = await defineJob<Mail>("newer").submit(client, { id: 1 });
+  for await (const { data } of client.logs(job.id, { follow: true })) {
+    assert.match(data, /waiting for code that fits: the payload has version 1/);
+    break;
+  }
+  await job.cancel();
 });
 
 test("a handler that never returns fails its job", async () => {
@@ -157,7 +302,7 @@ test("a handler that never returns fails its job", async () => {
 test("an invalid payload is refused on both sides", async () => {
   // @ts-expect-error: the type checker refuses it too.
   await assert.rejects(mail.submit(client, { id: "7" }), /id must be a number/);
-  await assert.rejects(client.submit(action, { payload: { to: new Set() } }), /a Set at "to"/);
+  await assert.rejects(client.submit(action, { payload: { to: new Set() } }), /Set at "to"/);
   const job = await client.wait((await client.submit(action, { payload: {} }, { retries: 1 })).id);
   assert.deepEqual([job.status, job.retriedById], ["error", ""]);
   await client.delete(job.id);
@@ -222,7 +367,7 @@ test("a report to Sentry has the data of its own job only", async () => {
   const action = ["[actions.reported]", ...lines, `environment.SENTRY_DSN = "http://key@${host}/1"`];
   await client.call(Declarations.method.declare, { text: ['set = "reported"', ...action].join("\n") });
   const users = ["kim@example.org", "lee@example.org", undefined, "max@example.org"];
-  const traces = new Set();
+  const [traces, pids] = [new Set(), new Set()];
   for (const user of users.slice(1)) {
     const pid = await reported.submitAndWait(client, { id: 1, mode: "pid", user: users[0] });
     const job = await reported.submit(client, { id: 1, mode: "refuse", ...(user && { user }) });
@@ -234,8 +379,10 @@ test("a report to Sentry has the data of its own job only", async () => {
     assert.deepEqual(new Set(JSON.stringify(event).match(/\w+@example.org/g)), new Set(user && [user]));
     assert.equal(event.user?.email, user);
     traces.add(event.contexts.trace.trace_id);
+    pids.add(pid);
   }
   assert.equal(traces.size, users.length - 1);
+  assert.equal(pids.size, 1, "flushing has retired the process");
 });
 
 test("the pending loser of a race retires its process", async () => {

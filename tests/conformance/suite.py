@@ -382,7 +382,8 @@ def run_application(cluster: Cluster, path: Path) -> None:
     node, text = str(shutil.which("node")), Path(__file__).with_name("application.toml").read_text()
     with cluster.client() as client:
         client.apply(text.replace("/opt/app", str(path)).replace('"node"', f'"{node}"'))
-    subprocess.run([node, "--test-reporter=spec", path / "application.js"], check=True, timeout=TIMEOUT)
+    for name in ("application.js", "releases.js"):
+        subprocess.run([node, "--test-reporter=spec", name], cwd=path, check=True, timeout=TIMEOUT)
 
 
 def run_check(check: Callable[[Subject], None], subject: Subject) -> str:

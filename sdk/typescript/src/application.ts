@@ -18,14 +18,20 @@ export function describe(jobs: readonly ActionHandler[] | undefined): void {
   const actions: Record<string, null> = {};
   const has: Record<string, string[]> = {};
   for (const job of jobs ?? []) {
+    const { oldest, newest } = versionsOf(job);
     for (const name of namesOf(job)) {
       actions[name] = null;
-      has[name] = Array.from({ length: job.version ?? 1 }, (_, index) => `version ${index + 1}`);
+      has[name] = Array.from({ length: newest - oldest + 1 }, (_, index) => `version ${oldest + index}`);
     }
   }
   // The script's own path may lead through a symlink that a release switches.
   const files = [...process.argv.slice(1, 2), ...codeFiles()];
-  writeFileSync(0, `${JSON.stringify({ actions: jobs && actions, has, files })}\n`);
+  writeFileSync(0, `${JSON.stringify({ actions: jobs && actions, has, files, large_values: true })}\n`);
+}
+
+/** Returns the range of payload versions that a handler reads. */
+export function versionsOf({ version = 1, format }: ActionHandler): { oldest: number; newest: number } {
+  return { oldest: format?.oldestVersion ?? version, newest: version };
 }
 
 /** Returns the handler's action, and its former name. */

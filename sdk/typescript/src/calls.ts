@@ -8,7 +8,6 @@ import {
   type DescMethod,
   type DescMethodServerStreaming,
   type DescMethodUnary,
-  isMessage,
   type MessageInitShape,
   type MessageShape,
   toBinary,
@@ -17,12 +16,12 @@ import { InterruptedError, OutcomeUnknownError, RefusedError, UnreachableError }
 import { Failover } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
 import { Events, Tokens } from "./gen/index.js";
-import { IS_READ } from "./gen/methods.js";
+import { IS_READ, KEYED } from "./gen/methods.js";
 import * as limits from "./limits.js";
-import { refuseUnknown } from "./options.js";
 import { Hedging, Silence } from "./patience.js";
 import { Replica } from "./replica.js";
 import { type ClientOptions, resolveSettings } from "./settings.js";
+import { checkMessage } from "./shape.js";
 
 type WatchInit = MessageInitShape<typeof Events.method.watch.input>;
 
@@ -73,7 +72,7 @@ export class Calls {
     const request = withKey(method.input, init);
     // A value that cannot be encoded must not look like a failure of the network.
     const bytes = toBinary(method.input, request).length;
-    const key = request.idempotencyKey ?? "";
+    const key = (KEYED.has(pathOf(method)) && request.idempotencyKey) || "";
     const isRead = IS_READ[pathOf(method)];
     const isSafe = isRead !== undefined || key !== "";
     const waitMs = milliseconds(request.wait ?? "");
@@ -134,6 +133,7 @@ export class Calls {
     request: MessageInitShape<I>,
     { signal }: CallOptions = {},
   ): AsyncGenerator<MessageShape<O>> {
+    checkMessage(method.input, request, "request");
     if (pathOf(method) === pathOf(Events.method.watch)) {
       return yield* this.#watch(request as WatchInit, signal) as AsyncGenerator<MessageShape<O>>;
     }
@@ -200,9 +200,9 @@ export class Calls {
 
 /** Returns a copy of the request, with a generated idempotency key if it supports one and has none. */
 function withKey<I extends DescMessage>(schema: I, init: MessageInitShape<I>): MessageShape<I> & CommonFields {
-  const names = schema.members.map(({ localName }) => localName);
   // The methods pass their options on, with the signal.
-  if (!isMessage(init, schema)) refuseUnknown("request", init, [...names, "signal"]);
+  const { signal: _, ...fields }: CallOptions & object = init;
+  checkMessage(schema, fields, "request");
   const request = clone(schema, create(schema, init)) as MessageShape<I> & CommonFields;
   if (request.idempotencyKey === "") request.idempotencyKey = randomUUID();
   return request;

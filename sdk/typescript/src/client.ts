@@ -1,78 +1,62 @@
 /** The client's methods that submit, list and wait for jobs, and read their output. */
 
-import { create, type DescMessage, type Message } from "@bufbuild/protobuf";
-import { type Timestamp, timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { type CallOptions, Calls } from "./calls.js";
-import { isEncoded } from "./encoding.js";
 import { isRefused } from "./errors.js";
 import { sleep } from "./failover.js";
 import { AttemptFailed } from "./failure.js";
 import * as v0 from "./gen/index.js";
 import * as limits from "./limits.js";
-import { type Duration, delayText, refuseUnknown, toJson } from "./options.js";
+import { refuseUnknown } from "./options.js";
 import { Silence } from "./patience.js";
+import {
+  ARGUMENTS,
+  type Fields,
+  fieldsOf,
+  type JobParameters,
+  optionNames,
+  type RetryOptions,
+  type ScheduleOptions,
+  type SubmitOptions,
+  withTimestamps,
+} from "./requests.js";
 import { Result } from "./result.js";
-
-/** The fields of a request as options, with dates instead of timestamps. */
-type Fields<M, Without = never> = {
-  [K in Exclude<keyof M, keyof Message | Without>]?: NonNullable<M[K]> extends Timestamp ? Date : M[K];
-};
-
-/** The options of a job. Omitted ones use the action's defaults. Durations are strings, such as `1h30m`. */
-export interface SubmitOptions
-  extends CallOptions,
-    Fields<
-      v0.SubmitJobRequest,
-      "action" | "parameters" | "encodings" | "capacityMap" | "delay" | "uniqueUntil" | "wait"
-    > {
-  /** The time until the job is due, by the cluster's clock. */
-  delay?: Duration;
-  /** How long the job holds its `uniqueKey`. Defaults to `finished`. */
-  uniqueUntil?: "finished" | "started";
-  /** The worker capacity that the job requires. */
-  capacity?: Record<string, number>;
-}
 
 export interface JobFilter extends CallOptions, Fields<v0.ListJobsRequest, "start" | "limit" | "after"> {}
 
 export interface WaitOptions extends CallOptions {
-  /** Whether to wait for the last retry of a failed job, which is another job. */
+  /** Whether to continue with the retries of a failed job, which are other jobs. Defaults to true. */
   followRetries?: boolean;
 }
 
-export interface LogOptions extends CallOptions {
+export interface LogOptions extends WaitOptions {
   /** Whether to keep reading until the job finishes. */
   follow?: boolean;
   /** The number of the first line, counting from 0. */
   offset?: number | bigint;
 }
 
-/** The parameters of a job. A string is passed unchanged, `undefined` not at all, and anything else as JSON. */
-export type JobParameters = Readonly<Record<string, unknown>>;
-
 const rpc = v0.Jobs.method;
-const SUBMIT_OPTIONS = [
-  ...optionNames(v0.SubmitJobRequestSchema, "action", "parameters", "encodings", "capacityMap", "wait"),
-  "capacity",
-];
+const SUBMIT_OPTIONS = [...optionNames(v0.SubmitJobRequestSchema, ...ARGUMENTS, "wait", "followRetries"), "capacity"];
+const SCHEDULE_OPTIONS = [...optionNames(v0.PutCronRequestSchema, ...ARGUMENTS, "noRetries"), "capacity"];
+const RETRY_OPTIONS = [...optionNames(v0.RetryJobRequestSchema, ...ARGUMENTS), "parameters"];
 const FILTER_OPTIONS = optionNames(v0.ListJobsRequestSchema, "limit");
 
 /** A client for a stint cluster. One instance serves any number of concurrent calls. */
 export class Client extends Calls {
   /** Submits a job exactly once, even if the request is retried. */
   async submit(action: string, parameters?: JobParameters, options: SubmitOptions = {}): Promise<v0.Job> {
-    return this.call(rpc.submitJob, submission(action, parameters, this.#completed(options)), options);
+    return this.call(rpc.submitJob, { ...fieldsOf(parameters, this.#completed(options)), action }, options);
   }
 
   /** Combines `submit` and `wait`. A short job takes one request. */
   async submitAndWait(
     action: string,
     parameters?: JobParameters,
-    { followRetries, ...options }: SubmitOptions & WaitOptions = {},
+    { followRetries = true, ...options }: SubmitOptions & WaitOptions = {},
   ): Promise<v0.Job> {
-    const request = submission(action, parameters, this.#completed(options), `${limits.SUBMIT_WAIT_MS}ms`);
-    const job = await this.call(rpc.submitJob, request, options);
-    if (job.finishedAt && !(followRetries && job.retriedById)) return job;
+    const request = { ...fieldsOf(parameters, this.#completed(options)), action, followRetries };
+    const job = await this.call(rpc.submitJob, { ...request, wait: `${limits.SUBMIT_WAIT_MS}ms` }, options);
+    if (job.finishedAt) return job;
     return { ...(await this.wait(job.id, { followRetries, signal: options.signal })), existing: job.existing };
   }
 
@@ -83,14 +67,21 @@ export class Client extends Calls {
     { idempotencyKey, ...options }: Omit<SubmitOptions, "uniqueKey" | "uniqueUntil"> = {},
   ): Promise<string[]> {
     const completed = this.#completed(options);
-    const jobs = Array.from(parameters, (each) => submission(action, each, completed));
+    const jobs = Array.from(parameters, (each) => ({ ...fieldsOf(each, completed), action }));
     if (!jobs[0]) return [];
     return (await this.call(rpc.submitJobs, { jobs, idempotencyKey }, options)).jobs.map(({ id }) => id);
   }
 
-  /** Returns the current state of a job. */
-  async job(id: string, options?: CallOptions): Promise<v0.Job> {
-    return this.call(rpc.getJob, { id }, options);
+  /** Creates or replaces the action's schedule with this `name`. It keeps its pause and its history. */
+  async schedule(action: string, parameters: JobParameters | undefined, options: ScheduleOptions): Promise<v0.Cron> {
+    refuseUnknown("schedule", options, SCHEDULE_OPTIONS);
+    const request = { ...fieldsOf(parameters, options), action, noRetries: options.retries === 0 };
+    return this.call(v0.Crons.method.putCron, request, options);
+  }
+
+  /** Returns the current state of a job, or with `followRetries` of its latest retry. */
+  async job(id: string, options: CallOptions & { followRetries?: boolean } = {}): Promise<v0.Job> {
+    return this.call(rpc.getJob, { id, followRetries: options.followRetries }, options);
   }
 
   /** Yields all matching jobs, most recently scheduled first, and fetches pages as needed. */
@@ -100,32 +91,27 @@ export class Client extends Calls {
       yield* page.jobs;
   }
 
-  /** Cancels a job. The code `CONFLICT` means that it has finished. A run executes its `always` steps unless `force`. */
+  /** Cancels a job or its retry. `CONFLICT` means that it has finished. A run executes its `always` steps unless `force`. */
   async cancel(id: string, options: CallOptions & { force?: boolean } = {}): Promise<void> {
     refuseUnknown("cancel", options, ["force", "signal"]);
     await this.call(rpc.cancelJob, { id, force: options.force }, options).catch(async (error) => {
       // An earlier attempt whose response was lost may have canceled the job.
       const mayBeOurs = isRefused(error, "CONFLICT") && error.isRepetition;
-      if (!mayBeOurs || (await this.job(id, options)).status !== "cancel") throw error;
+      if (!mayBeOurs || (await this.job(id, { ...options, followRetries: true })).status !== "cancel") throw error;
     });
   }
 
-  /** Deletes a job and its output, canceling it first if it has not finished. */
+  /** Deletes a job, its retries and their output. A running one is canceled first. */
   async delete(id: string, options?: CallOptions): Promise<void> {
     await this.call(rpc.deleteJob, { id }, options).catch((error) => {
       if (!(isRefused(error, "NO_SUCH_JOB") && error.isRepetition)) throw error;
     });
   }
 
-  /** Runs a job's undone work, and returns the new job. Work that is done is a `CONFLICT`, unless `again` is set. */
-  async retry(
-    id: string,
-    options: CallOptions &
-      Fields<v0.RetryJobRequest, "id" | "parameters"> & { parameters?: Record<string, string> } = {},
-  ): Promise<v0.Job> {
-    refuseUnknown("retry", options, optionNames(v0.RetryJobRequestSchema, "id"));
-    const parameters = options.parameters && { entries: options.parameters };
-    return this.call(rpc.retryJob, { ...withTimestamps(options), id, parameters }, options);
+  /** Runs a job's undone work, as a new job or by moving its waiting one. Done work is a `CONFLICT`, unless `again`. */
+  async retry(id: string, options: RetryOptions = {}): Promise<v0.Job> {
+    refuseUnknown("retry", options, RETRY_OPTIONS);
+    return this.call(rpc.retryJob, { ...fieldsOf(options.parameters, options), id }, options);
   }
 
   /** Gives up on the work of a failed job. The code `CONFLICT` means that it has succeeded or is unfinished. */
@@ -139,27 +125,27 @@ export class Client extends Calls {
     return this.call(v0.Failures.method.listFailures, withTimestamps(filter), filter);
   }
 
-  /** Waits until the job has finished, and returns it. Check its `status`. */
-  async wait(id: string, { followRetries, signal, ...others }: WaitOptions = {}): Promise<v0.Job> {
+  /** Waits until the job and its retries have finished, and returns the last one. Check its `status`. */
+  async wait(id: string, { followRetries = true, signal, ...others }: WaitOptions = {}): Promise<v0.Job> {
     refuseUnknown("wait", others, ["followRetries", "signal"]);
+    const request = { id, followRetries, wait: `${limits.HOLD_MS}ms` };
     for (let pauseMs = limits.BACKOFF_MIN_MS; ; pauseMs = Math.min(pauseMs * 1.5, limits.BACKOFF_MAX_MS)) {
       const started = performance.now();
-      const job = await this.call(rpc.getJob, { id, wait: `${limits.HOLD_MS}ms` }, { signal }).catch((error) => {
+      const job = await this.call(rpc.getJob, request, { signal }).catch((error) => {
         if (!isRefused(error, "TOO_MANY_REQUESTS")) throw error;
         return sleep(error.retryAfterMs ?? limits.BACKOFF_MAX_MS, signal);
       });
       if (!job) continue;
-      if (followRetries && job.retriedById) id = job.retriedById;
-      else if (job.finishedAt) return job;
+      if (job.finishedAt) return job;
       // A replica that has too many waiters responds at once.
-      else await sleep(started + pauseMs - performance.now(), signal);
+      await sleep(started + pauseMs - performance.now(), signal);
     }
   }
 
   /** Yields each of these full ids once, as soon as its job has finished. `job` is absent if it does not exist. */
   async *waitAll(ids: Iterable<string>, options: WaitOptions = {}): AsyncGenerator<v0.WaitedJob> {
     refuseUnknown("wait", options, ["followRetries", "signal"]);
-    const { followRetries, signal } = options;
+    const { followRetries = true, signal } = options;
     const pending = new Set(ids);
     const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
     for (const failover = this.startFailover(signal); pending.size > 0;) {
@@ -187,10 +173,10 @@ export class Client extends Calls {
     return Result.of(job);
   }
 
-  /** Yields a job's output. Each line comes once and in order, even across a failover. */
+  /** Yields the output of a job and its retries. Each line comes once and in order, even across a failover. */
   async *logs(id: string, options: LogOptions = {}): AsyncGenerator<v0.LogLine> {
-    refuseUnknown("log", options, ["follow", "offset", "signal"]);
-    const { follow = false, offset: first = 0, signal } = options;
+    refuseUnknown("log", options, ["follow", "followRetries", "offset", "signal"]);
+    const { follow = false, followRetries = true, offset: first = 0, signal } = options;
     let offset = BigInt(first);
     const attempt = { signal, timeoutMs: undefined, silence: new Silence() };
     for (let failover = this.startFailover(signal); ;) {
@@ -199,7 +185,7 @@ export class Client extends Calls {
       try {
         for await (const { lines } of failover.replica.stream(
           rpc.getJobLogs,
-          { id, stream: follow, offset },
+          { id, stream: follow, offset, followRetries },
           attempt,
         )) {
           for (const line of lines.filter(({ lineNum }) => lineNum >= offset)) {
@@ -214,11 +200,13 @@ export class Client extends Calls {
       }
       const isHealthy = offset > startOffset || (follow && performance.now() - started > limits.BACKOFF_MAX_MS);
       // A stream also ends when its replica stops. The replica that answers this is current, so continue there.
-      const job = await this.job(id, { signal }).catch((error) => {
+      const job = await this.job(id, { signal, followRetries }).catch((error) => {
         if (failure || !isRefused(error, "NO_SUCH_JOB")) throw error;
       });
-      // If a request made no progress, no replica has the remaining lines.
-      if (!job || (!failure && job.finishedAt && (job.lineCount <= offset || offset === startOffset))) return;
+      if (!job) return;
+      // A retry counts only its own lines. If a request made no progress, no replica has the remaining ones.
+      const isComplete = (job.id.startsWith(id) && job.lineCount <= offset) || offset === startOffset;
+      if (!failure && job.finishedAt && isComplete) return;
       if (isHealthy) failover = this.startFailover(signal);
       else await failover.advance(failure ?? new AttemptFailed("the stream ended before the job did"));
     }
@@ -232,32 +220,4 @@ export class Client extends Calls {
     this.injectTrace(carrier);
     return { ...options, traceparent: carrier.traceparent, tracestate: carrier.tracestate };
   }
-}
-
-function optionNames(request: DescMessage, ...without: string[]): string[] {
-  return [...request.fields.map(({ localName }) => localName).filter((name) => !without.includes(name)), "signal"];
-}
-
-function submission(action: string, parameters: JobParameters | undefined, options: SubmitOptions, wait = "") {
-  const given = Object.entries(parameters ?? {}).filter(([, value]) => value !== undefined);
-  const encodings = given.flatMap(([name, value]) => (isEncoded(value) ? [[name, value.encoding]] : []));
-  const texts = given.map(([name, value]) => [
-    name,
-    isEncoded(value) ? value.text : typeof value === "string" ? value : toJson(`the parameter "${name}"`, value),
-  ]);
-  const amounts = Object.entries(options.capacity ?? {}).map(([name, amount]) => [name, BigInt(amount)]);
-  return create(v0.SubmitJobRequestSchema, {
-    ...withTimestamps(options),
-    action,
-    wait,
-    delay: options.delay === undefined ? undefined : delayText(options.delay),
-    parameters: parameters && { entries: Object.fromEntries(texts) },
-    encodings: encodings.length > 0 ? { entries: Object.fromEntries(encodings) } : undefined,
-    capacityMap: options.capacity && { entries: Object.fromEntries(amounts) },
-  });
-}
-
-function withTimestamps(options: object): object {
-  const convert = (value: unknown) => (value instanceof Date ? timestampFromDate(value) : value);
-  return Object.fromEntries(Object.entries(options).map(([name, value]) => [name, convert(value)]));
 }

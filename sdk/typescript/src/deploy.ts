@@ -7,10 +7,12 @@ import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { relative } from "node:path";
 import { parseArgs } from "node:util";
 import { stringify } from "smol-toml";
-import { type Application, codeFiles } from "./application.js";
+import { type Application, codeFiles, versionsOf } from "./application.js";
 import { Client } from "./client.js";
-import { Declarations } from "./gen/index.js";
-import { APPLICATION_REUSE } from "./limits.js";
+import type { ActionHandler, ActionKeys } from "./definition.js";
+import { versionOf } from "./encoding.js";
+import { Crons, Declarations } from "./gen/index.js";
+import { APPLICATION_REUSE, WARNINGS_MAX } from "./limits.js";
 
 const USAGE =
   "usage: deploy|declare [--watch] [--dry-run] [--prune|--keep] [--take-over] " +
@@ -33,11 +35,20 @@ export async function runCommand(application: Application): Promise<number> {
   }
   const { "dry-run": dryRun, prune, keep, "take-over": takeOver } = values;
   const request = { text, dryRun, prune, keep, takeOver, application: application.name };
-  const response = await new Client().call(Declarations.method.declare, request);
+  const client = new Client();
+  const response = await client.call(Declarations.method.declare, request);
   for (const difference of response.differences) console.log(difference.text.trimEnd());
   if (response.leftOut) console.log(`and ${response.leftOut} more changes`);
   for (const line of response.remaining) console.log(`! ${line}`);
   for (const warning of response.warnings) console.error(`warning: ${warning}`);
+  try {
+    const replacedSet = response.dryRun ? response.set : undefined;
+    const lines = await Array.fromAsync(unreadable(client, application.jobs, replacedSet));
+    for (const line of lines.slice(0, WARNINGS_MAX)) console.error(`warning: ${line}`);
+    if (lines.length > WARNINGS_MAX) console.error(`warning: and ${lines.length - WARNINGS_MAX} more schedules`);
+  } catch (error) {
+    console.error(`warning: cannot check the payloads of the schedules: ${error}`);
+  }
   const outcome = response.dryRun ? "dry run, nothing was changed" : "deployed";
   console.log(`set ${response.set}: ${response.changed ? outcome : "nothing to change"}`);
   return response.changed && response.dryRun ? 2 : 0;
@@ -61,15 +72,50 @@ function declarations({ name, jobs, defaults }: Application, given: { [key in ke
       given.directory ?? (existsSync(shown) && realpathSync(shown) === process.cwd() ? shown : process.cwd()),
     code_revision: given.revision ?? fingerprint(),
     describe: true,
+    large_values: true,
     reuse: APPLICATION_REUSE,
     ...defaults,
   };
   const actions: Record<string, object> = {};
-  for (const { action, version, keys } of jobs) {
-    if (Object.hasOwn(actions, action)) throw new Error(`two handlers have the action "${action}"`);
-    actions[action] = { application: name, code_needs: version ? [`version ${version}`] : [], ...keys };
+  for (const job of jobs) {
+    if (Object.hasOwn(actions, job.action)) throw new Error(`two handlers have the action "${job.action}"`);
+    const { oldest, newest } = versionsOf(job);
+    const versions = { code_version: newest, ...(oldest < newest && { code_reads_from: oldest }) };
+    const given = job.keys?.schedules;
+    const schedules = Array.isArray(given) && { schedules: given.map((each) => declaredSchedule(job, each)) };
+    actions[job.action] = { application: name, ...versions, ...job.keys, ...schedules };
   }
   return stringify({ set: given.set ?? name, applications: { [name]: application }, actions });
+}
+
+/** Replaces the `payload` of a schedule with the parameters that a submission would have. */
+function declaredSchedule({ format }: ActionHandler, schedule: ActionKeys): ActionKeys {
+  const { payload, ...keys } = schedule;
+  if (payload === undefined || !format) return schedule;
+  const written = Object.entries(format.write(payload));
+  const table = (key: "text" | "encoding") => Object.fromEntries(written.map(([name, each]) => [name, each[key]]));
+  return { ...keys, parameters: { ...Object(keys.parameters), ...table("text") }, encodings: table("encoding") };
+}
+
+/** Yields a warning for each stored schedule whose payload the code refuses. The cluster names those of other versions. */
+async function* unreadable(
+  client: Client,
+  jobs: readonly ActionHandler[],
+  replacedSet?: string,
+): AsyncGenerator<string> {
+  for (const { action, format, version = 1 } of jobs) {
+    for await (const { crons } of client.pages(Crons.method.listCrons, { action, all: true })) {
+      for (const { name, set, parameters, encodings } of crons) {
+        const encoding = encodings?.entries.payload ?? "";
+        if (set === replacedSet || !format?.reads(versionOf(encoding) ?? version)) continue;
+        try {
+          format.read(parameters?.entries.payload ?? "", encoding);
+        } catch (error) {
+          yield `this code cannot read the payload of the schedule ${name && `"${name}" `}of ${action}: ${error}`;
+        }
+      }
+    }
+  }
 }
 
 function fingerprint(): string {

@@ -1,14 +1,6 @@
-/** Records the types that JSON loses, in a tree of the value's shape. The format is in docs/reference/values.md. */
+/** Pairs a value's JSON with its encoding, and reads such a pair. The format is in docs/reference/values.md. */
 
-import { toJson } from "./options.js";
-
-interface Tree {
-  type?: string;
-  items?: Tree[];
-  at?: number[];
-  fields?: Record<string, Tree>;
-  rest?: Tree;
-}
+import { kindOf, type Tree, toJson, toTypedJson } from "./values.js";
 
 /** A program can load both builds of this package, so a class would not do. */
 const ENCODED = Symbol.for("stint.encoded");
@@ -24,12 +16,29 @@ export function isEncoded(value: unknown): value is Encoded {
   return ENCODED in Object(value);
 }
 
-/** Encodes a value. With `isTyped`, dates and bytes keep their types. */
-export function encode(what: string, value: unknown, version: number | undefined, isTyped = true): Encoded {
-  const tree = isTyped ? describe(value) : undefined;
-  const text = toJson(what, tree ? withBase64(value, tree) : value);
-  // Plain JSON makes no claim, so that a Python step may read a string as a date, or an object as a model.
-  return { [ENCODED]: true, text, encoding: JSON.stringify({ ...(tree ?? { type: "any" }), version }) };
+/** Encodes a value, in which dates and bytes keep their types. */
+export function encode(what: string, value: unknown, version: number | undefined): Encoded {
+  const { text, tree } = toTypedJson(what, value);
+  return encoded(text, version, tree);
+}
+
+/** Adds an encoding to a text. Plain JSON makes no claim, so a Python step may read a string as a date. */
+export function encoded(text: string, version: number | undefined, tree: Tree = { type: "any" }): Encoded {
+  return { [ENCODED]: true, text, encoding: JSON.stringify({ ...tree, version }) };
+}
+
+/** Returns the text of a parameter: a string unchanged, and anything else as JSON. */
+export function parameterText(name: string, value: unknown): string {
+  return typeof value === "string" ? value : isEncoded(value) ? value.text : toJson(`the parameter "${name}"`, value);
+}
+
+/** Returns the parameters that are not `undefined`. */
+export function parameterEntries(parameters: object | undefined): [string, unknown][] {
+  // The entries of a `Map` or of `URLSearchParams` are no properties.
+  if (Object.prototype.toString.call(parameters ?? {}) !== "[object Object]") {
+    throw new TypeError(`the parameters must be an object with a property for each, not ${kindOf(parameters)}`);
+  }
+  return Object.entries(parameters ?? {}).filter(([, value]) => value !== undefined);
 }
 
 /** Returns the version that an encoding names, if any. */
@@ -44,45 +53,21 @@ export function decode(text: string, encoding: string, isTyped = true): unknown 
   return isTyped ? restore(data, tree) : data;
 }
 
-/** Returns the tree of a value, or `undefined` if JSON holds it exactly. */
-function describe(value: unknown, parents: unknown[] = []): Tree | undefined {
-  if (value instanceof Date) return Number.isNaN(value.getTime()) ? undefined : { type: "datetime" };
-  if (value instanceof Uint8Array) return { type: "base64" };
-  // `toJson` reports a cycle.
-  if (typeof value !== "object" || value === null || "toJSON" in value || parents.includes(value)) return undefined;
-  const inner = [...parents, value];
-  if (Array.isArray(value)) {
-    const texts = Array.from(value, (each) => JSON.stringify(describe(each, inner) ?? {}));
-    const distinct = new Map([...new Set(texts)].map((text, index) => [text, index]));
-    if (texts.every((text) => text === "{}")) return undefined;
-    const at = distinct.size > 1 ? texts.map((text) => distinct.get(text) ?? 0) : undefined;
-    return { items: Array.from(distinct.keys(), (text) => JSON.parse(text)), at };
-  }
-  const fields = Object.entries(value).flatMap(([key, each]) => {
-    const tree = describe(each, inner);
-    return tree ? [[key, tree] as const] : [];
-  });
-  return fields.length > 0 ? { fields: Object.fromEntries(fields) } : undefined;
-}
-
-function withBase64(value: unknown, tree: Tree): unknown {
-  return value instanceof Uint8Array ? Buffer.from(value).toString("base64") : mapParts(value, tree, withBase64);
-}
-
 function restore(data: unknown, tree: Tree): unknown {
-  if (typeof data !== "string") return mapParts(data, tree, restore);
+  if (typeof data !== "string") return restoreParts(data, tree);
   // A time without an offset is no instant.
   if (tree.type === "datetime" && /(Z|[+-]\d\d:\d\d)$/.test(data)) return new Date(data);
+  if (tree.type === "base64" && tree.typedArray) return Uint8Array.fromBase64(data);
   if (tree.type === "base64" || tree.type === "bytes")
     return Buffer.from(data, tree.type === "bytes" ? "utf8" : "base64");
   return data;
 }
 
-function mapParts(value: unknown, tree: Tree, convert: (part: unknown, tree: Tree) => unknown): unknown {
+function restoreParts(value: unknown, tree: Tree): unknown {
   const { items, at, fields, rest } = tree;
   if (Array.isArray(value))
-    return items ? value.map((each, index) => convert(each, items[at?.[index] ?? 0] ?? {})) : value;
+    return items ? value.map((each, index) => restore(each, items[at?.[index] ?? 0] ?? {})) : value;
   if (typeof value !== "object" || value === null || !(fields || rest)) return value;
   const treeOf = (key: string): Tree => (fields && Object.hasOwn(fields, key) ? fields[key] : rest) ?? {};
-  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, convert(each, treeOf(key))]));
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, restore(each, treeOf(key))]));
 }

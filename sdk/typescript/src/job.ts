@@ -12,9 +12,10 @@ import { Leftovers } from "./leftovers.js";
 import { OTHER_CODE_SNOOZE_MS, REASON_LENGTH_MAX, WAKE_PAUSE_MIN_MS, WAKE_TURNS } from "./limits.js";
 import { refuseUnknown } from "./options.js";
 import { type Run, runOf, type ServedRun, type Variables } from "./run.js";
+import { Stop } from "./stop.js";
 import { flushTransports } from "./transports.js";
 import { ownActions } from "./undeclared.js";
-import { nextJob, ResultWriter } from "./worker.js";
+import { nextJob, ResultWriter, withLargeValues } from "./worker.js";
 
 export { NoRetry, RetryAfter, Snooze } from "./control.js";
 export * from "./definition.js";
@@ -39,7 +40,7 @@ export interface Hooks {
 /** The job that the process is running. */
 interface CurrentJob {
   variables: Variables;
-  signal: AbortSignal;
+  signal: () => AbortSignal;
   results: ResultWriter;
   /** Calls a function in the asynchronous context that the `around` hook has given the handler. */
   inHandlerContext?: (call: () => unknown) => unknown;
@@ -70,14 +71,13 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
   refuseUnknown("serve", hooks, ["before", "around", "onFailure", "onFinalFailure", "after"]);
   const leftovers = process.env.STINT_REUSE ? new Leftovers() : undefined;
   delete process.env.STINT_REUSE;
-  let stop = new AbortController();
-  process.once("SIGTERM", () => stop.abort(new Error("the job was stopped with SIGTERM")));
+  const stop = new Stop();
   const results = new ResultWriter(leftovers !== undefined);
   // Otherwise a store that one job has set with `enterWith` would stay for the next.
   const inFirstContext = AsyncLocalStorage.snapshot();
   for (let variables: Variables = { ...process.env }; ;) {
-    const job = { variables, signal: stop.signal, results };
-    const work = () => runJob(handlerOf(handler, job.variables.STINT_ACTION ?? ""), hooks, job);
+    const [own, job] = [handlerOf(handler, variables.STINT_ACTION ?? ""), { variables, results }];
+    const work = () => stop.protect((signal) => runJob(own, hooks, { ...job, signal }));
     let { code, isBroken } = await inFirstContext(() => (leftovers ? leftovers.track(work) : work()));
     // The outcome is decided. An error in what the job left behind must not make it run again.
     const onLateError = (error: unknown) => {
@@ -89,11 +89,10 @@ export async function serve(handler: Handler | readonly ActionHandler[], hooks: 
     if (left) console.error(`stint: the job left ${left} behind, so its process exits; await all work in the handler`);
     await flushTransports();
     await flushOutput();
-    if (!leftovers || isBroken || left || stop.signal.aborted) process.exit(code);
+    if (!leftovers || isBroken || left || stop.isRequested) process.exit(code);
     const pausedAt = performance.now();
     variables = nextJob(code, results.takeInline(hooks.after !== undefined)) ?? process.exit(0);
     process.off("uncaughtException", onLateError);
-    stop = new AbortController();
     // Connection pools must see the timers that expired and the sockets that closed while the process was stopped.
     const turns = performance.now() - pausedAt < WAKE_PAUSE_MIN_MS ? 0 : WAKE_TURNS;
     for (let turn = 0; turn < turns; turn++) await setImmediate();
@@ -157,7 +156,7 @@ async function expectingReturn<T>(file: string, work: () => Promise<T>): Promise
 }
 
 async function runJob(handler: Handler & { version?: number }, hooks: Hooks, job: CurrentJob): Promise<Outcome> {
-  const [run, file] = [runOf(job.variables, job.signal), job.variables.STINT_RESULT ?? ""];
+  const [run, file] = [runOf(withLargeValues(job.variables), job.signal), job.variables.STINT_RESULT ?? ""];
   process.exitCode = 0;
   try {
     const value = await expectingReturn(file, async () => {

@@ -3,6 +3,7 @@
  *
  * JavaScript cannot cancel such work, so the process has to exit. Open connections and the timers of libraries do not
  * count, because every connection pool has them. Code that waits for a library has a pending promise, which does count.
+ * A library's `Promise.race` against its own timer does not: when that timer loses, no code is left waiting for it.
  */
 
 import { AsyncLocalStorage, createHook } from "node:async_hooks";
@@ -13,8 +14,8 @@ import { LEFTOVER_COLLECT_MS, LEFTOVER_WAIT_MS } from "./limits.js";
 
 /** The types of asynchronous resources that call back once. */
 const REQUESTS = /^Immediate$|^FSREQCALLBACK$|REQWRAP$|CONNECTWRAP$|^QUERYWRAP$/;
-/** The files that lie between a call of `setTimeout` and the hook. */
-const TIMER_INTERNALS = /^node:(internal\/)?(timers|async_hooks)/;
+/** The files that lie between a call of `setTimeout` or `then` and its hook. */
+const HOOK_INTERNALS = /^node:(internal\/)?(timers|async_hooks|promise_hooks)/;
 
 export class Leftovers {
   readonly #isInJob = new AsyncLocalStorage<boolean>();
@@ -26,19 +27,30 @@ export class Leftovers {
   #settled: WeakSet<object> | undefined;
   /** The descriptions of pending callbacks, by asynchronous id. */
   readonly #callbacks = new Map<number, string>();
+  /** The promises that a library has created just before a timer, and those that it has derived from them. */
+  readonly #timeouts = new WeakSet<object>();
+  /** The job's newest promise, unless that was derived from another one. */
+  #newestRoot: object | undefined;
 
   constructor() {
+    const onPromise = (promise: Promise<unknown>, parent: Promise<unknown> | undefined) => {
+      if (!this.#isInJob.getStore()) return;
+      this.#newestRoot = parent ? undefined : promise;
+      if (!parent) this.#roots.add(promise);
+      else if (this.#timeouts.has(parent)) this.#subscribeToTimeout(promise, parent, framesAbove(onPromise));
+      else this.#promises.add(promise);
+    };
     promiseHooks.createHook({
-      init: (promise, parent) => {
-        if (this.#isInJob.getStore()) (parent === undefined ? this.#roots : this.#promises).add(promise);
-      },
+      init: onPromise,
       settled: (promise) =>
         this.#roots.delete(promise) || this.#promises.delete(promise) || this.#settled?.add(promise),
     });
     const init = (id: number, type: string) => {
       if (type === "PROMISE" || !this.#isInJob.getStore()) return;
       if (REQUESTS.test(type) || type === "HTTPCLIENTREQUEST") this.#callbacks.set(id, "a callback");
-      else if (type === "Timeout" && isCalledByApplication(init)) this.#callbacks.set(id, "a timer");
+      if (type !== "Timeout") return;
+      if (isCalledByApplication(framesAbove(init))) this.#callbacks.set(id, "a timer");
+      else if (this.#newestRoot) this.#timeouts.add(this.#newestRoot);
     };
     createHook({ init, destroy: (id) => this.#callbacks.delete(id) }).enable();
   }
@@ -58,6 +70,17 @@ export class Leftovers {
       if (!left || waitedMs === LEFTOVER_WAIT_MS) return left;
       await setTimeout(1);
     }
+  }
+
+  /** Records a promise that waits for a library's timeout, unless it is that library's entry in a race. */
+  #subscribeToTimeout(promise: object, timeout: object, frames: NodeJS.CallSite[]): void {
+    const isLibrary = !isCalledByApplication(frames);
+    if (isLibrary && frames[frames.findIndex(isCaller) - 1]?.getFunctionName() === "race") {
+      this.#promises.delete(timeout);
+      return;
+    }
+    this.#promises.add(promise);
+    if (isLibrary) this.#timeouts.add(promise);
   }
 
   /** Keeps a late rejection from crashing a later job. Its error may hold this job's data, so it is not printed. */
@@ -84,13 +107,23 @@ export class Leftovers {
   }
 }
 
-/** Returns whether the timer that `hook` is called for was set outside Node.js and its packages. */
-function isCalledByApplication(hook: (id: number, type: string) => void): boolean {
+/** Returns the calls that have led to the running `hook`, innermost first. */
+function framesAbove(hook: (...given: never[]) => void): NodeJS.CallSite[] {
   const { prepareStackTrace, stackTraceLimit } = Error;
   const trace: { stack?: NodeJS.CallSite[] } = {};
   Object.assign(Error, { prepareStackTrace: (_: Error, frames: NodeJS.CallSite[]) => frames, stackTraceLimit: 10 });
   Error.captureStackTrace(trace, hook);
-  const files = trace.stack?.map((frame) => frame.getFileName());
+  const frames = trace.stack ?? [];
   Object.assign(Error, { prepareStackTrace, stackTraceLimit });
-  return !/^node:|\/node_modules\//.test(files?.find((file) => file && !TIMER_INTERNALS.test(file)) ?? "node:");
+  return frames;
+}
+
+/** Returns whether the innermost caller is outside Node.js and its packages. */
+function isCalledByApplication(frames: NodeJS.CallSite[]): boolean {
+  return !/^node:|\/node_modules\//.test(frames.find(isCaller)?.getFileName() ?? "node:");
+}
+
+function isCaller(frame: NodeJS.CallSite): boolean {
+  const file = frame.getFileName();
+  return !!file && !HOOK_INTERNALS.test(file);
 }

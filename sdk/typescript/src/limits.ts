@@ -57,6 +57,8 @@ export const TRANSPORT_FLUSH_MS = 10_000;
 export const TRANSPORT_WRITE_MS = 250;
 /** The default number of an application's jobs that one process runs. It bounds leaks. */
 export const APPLICATION_REUSE = 1000;
+/** The schedules that `deploy` names. An application may have one for each of its users. */
+export const WARNINGS_MAX = 20;
 /** The number of files that a worker watches. */
 export const WATCHED_FILES_MAX = 5000;
 /** The highest `version` of a definition. A description lists all earlier ones. */
@@ -66,5 +68,5 @@ export const OTHER_CODE_SNOOZE_MS = 10_000;
 /** How long a job waits for the deployment of an action that it submits. It holds its slot. */
 export const DEPLOYMENT_WAIT_SECONDS = 900;
 
-/** The attempts for which a job waits if the code is too old for it. The delay grows with each, for about an hour. */
+/** The attempts for which a job waits if the code cannot read its version. The delay grows with each, for about an hour. */
 export const MISFIT_ATTEMPTS_MAX = 26;

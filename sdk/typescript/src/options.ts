@@ -25,16 +25,3 @@ export function delayText(delay: Duration): string {
   if (/^(0|((\d+(\.\d+)?|\.\d+)([nuµm]?s|[mhdw]))+)$/.test(text)) return text;
   throw new TypeError(`"${delay}" is not a valid delay: use a number of milliseconds, or a string such as "30s"`);
 }
-
-/** Encodes a value as JSON, and throws where `JSON.stringify` would silently lose data. */
-export function toJson(what: string, value: unknown): string {
-  return JSON.stringify(value ?? null, (key, each: unknown) => {
-    const isLost =
-      ["function", "symbol", "bigint"].includes(typeof each) ||
-      (typeof each === "number" && !Number.isFinite(each)) ||
-      [Map, Set, Promise].some((type) => each instanceof type);
-    if (!isLost) return each;
-    const found = typeof each === "number" ? each : `a ${Object(each).constructor.name}`;
-    throw new TypeError(`${what} has ${found}${key && ` at "${key}"`}, which JSON cannot hold: convert it first`);
-  });
-}

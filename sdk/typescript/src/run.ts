@@ -1,6 +1,7 @@
 /** The values of one job, which stay the same when its process moves on to another. */
 
 import { versionOf } from "./encoding.js";
+import { kindOf } from "./values.js";
 
 /** The job that a handler is called for. */
 export interface Run {
@@ -36,7 +37,7 @@ export interface ServedRun extends Run {
 export type Variables = Readonly<Record<string, string | undefined>>;
 
 /** Returns the run that has these variables. */
-export function runOf(own: Variables, signal: AbortSignal): ServedRun {
+export function runOf(own: Variables, signal: () => AbortSignal): ServedRun {
   const suffix = (name: string) => name.replace(/[^a-zA-Z0-9]/gu, "_").toUpperCase();
   return {
     version: versionOf(own.STINT_ENCODING_PAYLOAD ?? ""),
@@ -48,13 +49,18 @@ export function runOf(own: Variables, signal: AbortSignal): ServedRun {
     deadline: own.STINT_DEADLINE_MS ? new Date(Number(own.STINT_DEADLINE_MS)) : undefined,
     trace: { traceparent: own.STINT_TRACEPARENT, tracestate: own.STINT_TRACESTATE },
     lease: BigInt(own.STINT_LEASE ?? 0),
-    signal,
+    get signal() {
+      return signal();
+    },
     parameter(name, fallback) {
       const value = own[`STINT_PARAM_${suffix(name)}`] ?? fallback;
       if (value === undefined) throw new Error(`the job has no parameter "${name}"`);
       return value;
     },
     progress(percent = Number.NaN, message = "") {
+      if (typeof percent !== "number" || typeof message !== "string") {
+        throw new TypeError(`progress takes a number and a string, not ${kindOf(percent)} and ${kindOf(message)}`);
+      }
       if (process.env.STINT_LEASE !== own.STINT_LEASE) return;
       const amount = Number.isNaN(percent) ? "-" : Math.floor(Math.min(Math.max(percent, 0), 100));
       process.stderr.write(`::stint-progress ${amount} ${message.replace(/[\r\n]/g, " ").slice(0, 200)}\n`);

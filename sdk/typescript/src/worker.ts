@@ -1,7 +1,7 @@
 /** Passes results to the worker, and receives the jobs of a warm process on standard input. */
 
 import { isUtf8 } from "node:buffer";
-import { existsSync, readSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, readSync, writeFileSync } from "node:fs";
 import { READ_BYTES } from "./limits.js";
 import type { Variables } from "./run.js";
 
@@ -59,6 +59,12 @@ export function nextJob(code: number, result: string): Variables | undefined {
     }
   }
   return variables;
+}
+
+/** Adds the parameters that do not fit in the environment. In `process.env`, they would keep programs from starting. */
+export function withLargeValues(variables: Variables): Variables {
+  const file = variables.STINT_VARIABLES_FILE;
+  return file ? { ...variables, ...JSON.parse(readFileSync(file, "utf8")) } : variables;
 }
 
 function readLine(): string | undefined {
