@@ -188,7 +188,7 @@ fn retry_job(cluster: &Cluster) -> Vec<Example> {
     vec![
         separate(again(), again()).ignoring(generated),
         both(with_id(finished_job(cluster))).fails_with("CONFLICT"),
-        both(with_id(waiting_job(cluster))).fails_with("CONFLICT"),
+        separate(with_id(waiting_job(cluster)), with_id(waiting_job(cluster))).ignoring(generated),
         both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
         both(with_id("x")).fails_with("NO_SUCH_JOB"),
     ]

@@ -59,7 +59,9 @@ async fn pass(requests: &Requests, stuck: &mut BTreeSet<JobId>) -> bool {
         for (id, outcome) in ready.into_iter().zip(outcomes) {
             match outcome {
                 Ok(true) => has_returned = true,
-                Ok(false) => drop(stuck.insert(id)),
+                Ok(false) => {
+                    stuck.insert(id);
+                }
                 Err(error) => {
                     tracing::warn!(%error, job = %id, "cannot retry a dependent job");
                     stuck.insert(id);

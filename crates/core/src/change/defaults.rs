@@ -43,11 +43,9 @@ pub(crate) fn follow_changes(
         state.refresh_from = Some(LOWEST_ID);
     }
     let Some(from) = state.refresh_from else { return };
-    let mut rest = state.jobs.range(from..).map(|(id, _)| *id);
-    let ids: Vec<_> = rest.by_ref().take(limits::REFRESHED_PER_ENTRY_MAX).collect();
-    let next = rest.next();
-    drop(rest);
-    state.refresh_from = next;
+    let max = limits::REFRESHED_PER_ENTRY_MAX;
+    let mut ids: Vec<_> = state.jobs.range(from..).map(|(id, _)| *id).take(max + 1).collect();
+    state.refresh_from = if ids.len() > max { ids.pop() } else { None };
     for id in ids {
         refresh(state, events, id);
     }

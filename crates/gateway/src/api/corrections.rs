@@ -94,7 +94,8 @@ impl Api {
         let can_update = has_time || level.supports(Feature::LastingWork);
         // A correction of a first try leaves it the time that its submitter chose.
         let has_run = job.retry_from != job.id || job.extra().attempt_count > 0;
-        if !has_time && !is_update && (has_run || !has_parameters) && job.claimable_at() > now {
+        let runs_now = can_update && !has_time && !is_update && (has_run || !has_parameters);
+        if runs_now && job.claimable_at() > now {
             delay = Some(Span::ZERO);
         }
         let command = match parameters {

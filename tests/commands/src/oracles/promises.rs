@@ -332,7 +332,8 @@ fn watch_policies(outcome: &Outcome, after: &State) -> Checked {
         let has_started = job.status != Status::Waiting
             || !job.extra().attempts.is_empty()
             || job.retry_from != job.id;
-        let is_released = has_started && job.policy.unique_until == UniqueUntil::Started;
+        let is_released =
+            has_started && job.policy.unique_until == UniqueUntil::Started || job.hold().is_some();
         if let Some(key) = job.policy.unique_key.as_ref().filter(|_| !is_released) {
             let is_new = keys.insert((&job.spec.action, key));
             ensure(is_new, || format!("{} is not the only one with {key}", job.id))?;

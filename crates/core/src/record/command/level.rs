@@ -6,10 +6,10 @@ impl Command {
     /// Returns the newest feature that the cluster must support before this command may enter the log. Versions
     /// without it would fail to decode the command, or would apply it differently.
     pub fn newer_feature(&self) -> Option<Feature> {
-        match self {
-            Self::Update { .. } => Some(Feature::LastingWork),
-            _ => self.has_value_rules().then_some(Feature::LargeValues),
+        if let Self::Update { .. } = self {
+            return Some(Feature::LastingWork);
         }
+        self.has_value_rules().then_some(Feature::LargeValues)
     }
 
     fn has_value_rules(&self) -> bool {
