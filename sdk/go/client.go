@@ -46,8 +46,8 @@ func (c *Client) Close() {
 	}
 }
 
-// Invoke implements [grpc.ClientConnInterface]. It repeats reads, idempotent writes and writes that take an
-// idempotency key, which it generates if the request has none. Any other write is sent at most once.
+// Invoke implements [grpc.ClientConnInterface]. It repeats reads, idempotent writes and writes that an idempotency
+// key makes safe. It generates that key if the request has none. Any other write is sent at most once.
 func (c *Client) Invoke(ctx context.Context, method string, args, response any, options ...grpc.CallOption) (err error) {
 	request, key := withKey(args.(proto.Message))
 	// A value that cannot be encoded must not look like a failure of the network.
@@ -56,7 +56,8 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 		return fmt.Errorf("invalid request: %w", err)
 	}
 	isRead, isListed := methods.IsRead[method]
-	isSafe := isListed || key != ""
+	isKeyed := methods.IsKeyed[method] && key != ""
+	isSafe := isListed || isKeyed
 	var wait time.Duration
 	if waiting, ok := request.(interface{ GetWait() string }); ok {
 		wait, _ = time.ParseDuration(waiting.GetWait()) // The replica rejects an invalid one.
@@ -70,7 +71,7 @@ func (c *Client) Invoke(ctx context.Context, method string, args, response any, 
 	f, unary, mayHaveApplied := c.startFailover(wait), call{method, request, wait > 0, options}, false
 	for err = ctx.Err(); err == nil; {
 		// A late copy of any other write could undo a later call.
-		if isRead || key != "" {
+		if isRead || isKeyed {
 			extra := wait + time.Duration(len(encoded))*hedgeDelayPerByte
 			err = f.race(ctx, shorter(timeout, time.Until(f.deadline)), extra, unary, response.(proto.Message))
 			mayHaveApplied = mayHaveApplied || f.isCopied && !isRead

@@ -68,6 +68,7 @@ def messages(files: list[FileDescriptorProto]) -> str:
 
 def methods(files: list[FileDescriptorProto]) -> str:
     lines = ['"""All calls of the API. Generated."""', "import stint._method as _method", "import stint.v0 as v0"]
+    keyed = {m.name for file in files for m in file.message_type if any(f.name == "idempotency_key" for f in m.field)}
     for file in files:
         comments = {tuple(location.path): location.leading_comments for location in file.source_code_info.location}
         for s, service in enumerate(file.service):
@@ -76,9 +77,14 @@ def methods(files: list[FileDescriptorProto]) -> str:
                 comment = comments[file.SERVICE_FIELD_NUMBER, s, ServiceDescriptorProto.METHOD_FIELD_NUMBER, m]
                 level = method.options.idempotency_level
                 is_read, is_idempotent = level == method.options.NO_SIDE_EFFECTS, bool(level)
+                # An explicit IDEMPOTENCY_UNKNOWN says that not even a key makes the method safe to repeat.
+                is_keyed = method.input_type.split(".")[-1] in keyed and not method.options.HasField(
+                    "idempotency_level"
+                )
                 kind = "Streaming" if method.server_streaming else "Unary"
                 path = f"/{file.package}.{service.name}/{method.name}"
                 types = ", ".join(name.removeprefix(".stint.") for name in (method.input_type, method.output_type))
-                lines.append(f"    {method.name} = _method.{kind}({path!r}, {types}, {is_read=}, {is_idempotent=})")
+                marks = f"{is_read=}, {is_idempotent=}, {is_keyed=}"
+                lines.append(f"    {method.name} = _method.{kind}({path!r}, {types}, {marks})")
                 lines.append(f"    {comment.strip()!r}")
     return "\n".join(lines) + "\n"

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	stint "github.com/stint/stint/sdk/go"
+	"github.com/stint/stint/sdk/go/app"
 	"github.com/stint/stint/sdk/go/job"
 	"github.com/stint/stint/sdk/go/stintv0"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,7 +26,9 @@ import (
 )
 
 func main() {
-	if os.Args[1] == "job" {
+	if versions := os.Getenv("VERSIONS"); versions != "" {
+		app.Main(till(versions))
+	} else if os.Args[1] == "job" {
 		job.ServeWith(hooks, work)
 	} else if os.Args[1] == "job-without-hooks" {
 		job.Serve(work)
@@ -119,6 +122,9 @@ func execute(ctx context.Context, client *stint.Client, command, subject string,
 			}
 		}
 		return err
+	case "test-application":
+		testApplication(ctx, client)
+		return nil
 	case "test-values":
 		for index := 0; ; index++ {
 			if value, _ := standardValue(index); value == nil {

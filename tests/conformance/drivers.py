@@ -20,7 +20,8 @@ the API's, or else `unreachable`, `unknown` or `failed`.
     raw SERVICE METHOD                 nothing; it sends an empty request
 
 The TypeScript and Go drivers also have `result ID`. With the argument `job`, they and the Rust driver are a job's
-process. The first two also take `job-without-hooks`.
+process. The first two also take `job-without-hooks`. The Go driver's commands `test-values ACTION` and
+`test-application -` make their own assertions.
 """
 
 import os

@@ -264,6 +264,7 @@ def go_package(subject: Subject) -> None:
     with subject.driver() as run:
         run("test-values", "warm-go")
         equal(run("result", *run("submit", "warm-go", "-", "the-mode=struct")), ['{"Cents":5}'])
+        run("test-application", "-")
 
 
 def hooks(subject: Subject) -> None:
@@ -355,7 +356,7 @@ def deploy_guides(cluster: Cluster, programs: Path) -> None:
             follow_up = client.result(client.submit("order", {"payload": "7"} if len(command) > 1 else {"id": "7"}).id)
             equal(client.result(json.loads(follow_up)), b'"receipt 7"')
             check_versions(client, "payload" if len(command) > 1 else "id", client.job(json.loads(follow_up)))
-            client.apply(str(output([*command, "declare"])).replace("version 2", "version 3"))
+            client.apply(str(output([*command, "declare"])).replace("code_version = 2", "code_version = 3"))
             id = client.submit("receipt", {"id": "7"}).id
             while "version 3" not in str(job := client.job(id)):
                 equal(job.status, "waiting")
@@ -372,7 +373,7 @@ def check_versions(client: Client, name: str, submitted: v0.Job) -> None:
         encodings = v0.StringMap(entries={name: json.dumps(encoding | {"version": version})})
         request = v0.SubmitJobRequest(action="receipt", parameters=submitted.parameters, encodings=encodings)
         id = client.call(rpc.Jobs.SubmitJob, request).id
-        while not ((job := client.job(id)).attempts and job.attempts[0].end):
+        while not (job := client.job(id)).HasField("finished_at") and "does not read version" not in str(job):
             time.sleep(0.1)
         equal((job.status, job.result), ("done", '"receipt 7"') if version <= 2 else ("waiting", ""))
         client.delete(id)

@@ -70,14 +70,3 @@ func checkResult(index int, result []byte, err error) {
 	expect(json.Unmarshal(result, decoded.Interface()), nil)
 	expect(fmt.Sprint(subject, reflect.DeepEqual(decoded.Elem().Interface(), value)), subject+"true")
 }
-
-func must[T any](value T, err error) T {
-	expect(err, nil)
-	return value
-}
-
-func expect(actual, expected any) {
-	if actual != expected {
-		panic(fmt.Sprintf("got %v, expected %v", actual, expected))
-	}
-}

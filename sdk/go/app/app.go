@@ -4,27 +4,22 @@ package app
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"time"
 
-	stint "github.com/stint/stint/sdk/go"
 	"github.com/stint/stint/sdk/go/job"
-	"github.com/stint/stint/sdk/go/stintv0"
 )
 
 const (
 	// otherCodeSnooze is the delay of a job that has reached a worker without the code for it.
 	otherCodeSnooze = 10 * time.Second
-	// misfitAttemptsMax is the attempts for which a job waits if the code is too old for it. The delay grows with each.
+	// misfitAttemptsMax is the attempts for which a job waits if the code cannot read it. The delay grows with each.
 	misfitAttemptsMax = 26
-	// deploymentWaitSeconds limits a job's wait for the deployment of an action that it submits. It holds its slot.
-	deploymentWaitSeconds = 900
 )
 
-// served has the actions whose jobs this process runs, also by their former names.
-var served = map[string]Action{}
+// served is the application whose jobs this process runs. It also has its actions by their former names.
+var served = Application{Actions: map[string]Action{}}
 
 // Keys are the keys of a table in a jobs file.
 type Keys = map[string]any
@@ -44,22 +39,30 @@ type Action struct {
 	Handler func(context.Context, job.Run) (any, error)
 	// Required and Optional name all parameters that the handler reads. A job with others waits for other code.
 	Required, Optional []string
-	// Version is raised when older code would misread a value. Workers with a lower one then leave the action's jobs.
+	// Version is raised when a parameter changes its meaning. A job waits for code that reads its version. The default is 1.
 	Version uint8
+	// ReadsFrom is the oldest version that the handler also reads, by testing run.Version. The default is Version.
+	ReadsFrom uint8
 	// Keys are the other keys of [actions.NAME].
 	Keys Keys
 }
 
 // Main runs the command in the program's arguments, deploy or declare, or else the worker's jobs. It exits the process.
 func Main(application Application) {
+	for name, action := range application.Actions {
+		if action.oldestVersion() > action.version() {
+			exit(1, fmt.Errorf("action %s: ReadsFrom is %d, which is above its Version of %d", name, action.ReadsFrom, action.version()))
+		}
+	}
 	isDescribed := os.Getenv("STINT_DESCRIBE") != ""
 	if len(os.Args) > 1 || !isDescribed && os.Getenv("STINT_RESULT") == "" {
 		exit(application.runCommand(os.Args[1:]))
 	}
+	served.Name = application.Name
 	for name, action := range application.Actions {
-		served[name] = action
-		if former, isSet := action.Keys["renamed_from"].(string); isSet && served[former].Handler == nil {
-			served[former] = action
+		served.Actions[name] = action
+		if former, isSet := action.Keys["renamed_from"].(string); isSet && served.Actions[former].Handler == nil {
+			served.Actions[former] = action
 		}
 	}
 	if isDescribed {
@@ -67,9 +70,10 @@ func Main(application Application) {
 	}
 	job.ServeWith(application.Hooks, func(ctx context.Context, run job.Run) (any, error) {
 		// The worker has checked the job, but the program may have been replaced since.
-		if action, exists := served[run.Action]; exists && run.HasParameters(action.Required, action.Optional) {
-			if run.Version > action.version() {
-				return nil, waitForCode(run, fmt.Errorf("the job has version %d, but this code of %s has %d", run.Version, run.Action, action.version()))
+		if action, exists := served.Actions[run.Action]; exists && run.HasParameters(action.Required, action.Optional) {
+			if run.Version > action.version() || run.Version != 0 && run.Version < action.oldestVersion() {
+				return nil, waitForCode(run, fmt.Errorf("the job has version %d, but this code of %s reads %d to %d",
+					run.Version, run.Action, action.oldestVersion(), action.version()))
 			}
 			return action.Handler(ctx, run)
 		}
@@ -85,6 +89,13 @@ func (a Action) version() int {
 	return int(a.Version)
 }
 
+func (a Action) oldestVersion() int {
+	if a.ReadsFrom == 0 {
+		return a.version()
+	}
+	return int(a.ReadsFrom)
+}
+
 // waitForCode returns the error that lets a job wait for other code, and after about an hour fail.
 func waitForCode(run job.Run, reason error) error {
 	if run.Attempt > misfitAttemptsMax {
@@ -94,56 +105,6 @@ func waitForCode(run job.Run, reason error) error {
 	return job.Snooze(otherCodeSnooze * time.Duration(run.Attempt))
 }
 
-// Submit submits a job of one of the application's actions, with that action's Version.
-func (a Application) Submit(ctx context.Context, client *stint.Client, action string, parameters map[string]string) (*stintv0.Job, error) {
-	own, exists := a.Actions[action]
-	if !exists {
-		return nil, fmt.Errorf("the application %s has no action %q", a.Name, action)
-	}
-	return submit(ctx, client, request(action, parameters, own.version()))
-}
-
-// request returns a submission whose parameters have a version, unless that is 0.
-func request(action string, parameters map[string]string, version int) *stintv0.SubmitJobRequest {
-	request := &stintv0.SubmitJobRequest{Action: action}
-	if parameters != nil {
-		request.Parameters = &stintv0.StringMap{Entries: parameters}
-	}
-	if version > 0 {
-		request.Encodings = &stintv0.StringMap{Entries: map[string]string{}}
-		for name := range parameters {
-			request.Encodings.Entries[name] = fmt.Sprintf(`{"type":"any","version":%d}`, version)
-		}
-	}
-	return request
-}
-
-// Submit is like [Application.Submit] for the application that Main runs, and also takes other actions. It waits
-// if the application has the action, but the cluster not yet.
-func Submit(ctx context.Context, client *stint.Client, action string, parameters map[string]string) (*stintv0.Job, error) {
-	version := 0
-	if own, exists := served[action]; exists {
-		version = own.version()
-	}
-	return submit(ctx, client, request(action, parameters, version))
-}
-
-func submit(ctx context.Context, client *stint.Client, request *stintv0.SubmitJobRequest) (*stintv0.Job, error) {
-	action := request.Action
-	_, isOwn := served[action]
-	for seconds := 0; ; seconds++ {
-		submitted, err := client.SubmitJob(ctx, request)
-		var refusal *stint.RefusedError
-		isUndeclared := errors.As(err, &refusal) && (refusal.Code == "NOT_AUTHORIZED" || refusal.Code == "NO_SUCH_ACTION")
-		if !isOwn || !isUndeclared || refusal.IsRepetition || seconds == deploymentWaitSeconds {
-			return submitted, err
-		} else if seconds == 0 {
-			fmt.Fprintf(os.Stderr, "stint: waiting for `deploy` to declare %s: %v\n", action, err)
-		}
-		time.Sleep(time.Second)
-	}
-}
-
 // describe tells the worker which jobs this program can run.
 func describe() error {
 	type names struct {
@@ -151,13 +112,13 @@ func describe() error {
 		Optional []string `json:"optional,omitempty"`
 	}
 	actions, has := map[string]names{}, map[string][]string{}
-	for name, action := range served {
+	for name, action := range served.Actions {
 		actions[name] = names{action.Required, action.Optional}
-		for version := action.Version; version > 0; version-- {
+		for version := action.version(); version >= action.oldestVersion(); version-- {
 			has[name] = append(has[name], fmt.Sprint("version ", version))
 		}
 	}
-	return json.NewEncoder(os.Stdin).Encode(Keys{"actions": actions, "has": has})
+	return json.NewEncoder(os.Stdin).Encode(Keys{"actions": actions, "has": has, "large_values": true})
 }
 
 func exit(code int, err error) {

@@ -75,14 +75,15 @@ func (a Application) declarations(set, program, revision string) Keys {
 		for _, parameter := range action.Required {
 			parameters[parameter] = Keys{"required": true}
 		}
-		keys := Keys{"application": a.Name, "parameters": parameters}
-		if action.Version > 1 {
-			keys["code_needs"] = []string{fmt.Sprint("version ", action.Version)}
+		keys := Keys{"application": a.Name, "parameters": parameters, "code_version": action.version()}
+		if action.oldestVersion() < action.version() {
+			keys["code_reads_from"] = action.oldestVersion()
 		}
 		actions[name] = merge(keys, action.Keys)
 	}
 	command := []string{strings.NewReplacer("{", "{{", "}", "}}").Replace(program)}
 	keys := Keys{"command": command, "working_dir": filepath.Dir(program), "code_revision": revision, "describe": true, "reuse": defaultReuse}
+	keys["large_values"] = true
 	return Keys{"set": set, "applications": Keys{a.Name: merge(keys, a.Defaults)}, "actions": actions}
 }
 

@@ -33,10 +33,12 @@ type Run struct {
 	RetriesLeft int
 	// Traceparent and Tracestate are the submitter's W3C trace context, or empty.
 	Traceparent, Tracestate string
-	// Version is that of the application's action when it submitted the job, or 0.
+	// Version is that of the application's action when the job was submitted, or 0.
 	Version int
 	// variables is a pointer, so that a Run is comparable. It is nil in a Run that a test has built.
 	variables *map[string]string
+	// problem is the reason why the parameters could not be read.
+	problem error
 }
 
 // Hooks are functions that run with each job, under its lease. Each may be nil.
@@ -179,6 +181,14 @@ func currentRun() Run {
 
 // runOf returns the run that has these variables.
 func runOf(own map[string]string) Run {
+	var problem error
+	// Parameters that are in a file stay out of the environment, where they would keep a job from starting programs.
+	if path := own["STINT_VARIABLES_FILE"]; path != "" {
+		data, err := os.ReadFile(path)
+		if problem = err; err == nil {
+			problem = json.Unmarshal(data, &own)
+		}
+	}
 	version := 0
 	for name, value := range own {
 		if !strings.HasPrefix(name, "STINT_ENCODING_") {
@@ -189,7 +199,7 @@ func runOf(own map[string]string) Run {
 			version = encoding.Version
 		}
 	}
-	run := Run{Version: version, ID: own["STINT_JOB_ID"], Action: own["STINT_ACTION"], variables: &own}
+	run := Run{Version: version, ID: own["STINT_JOB_ID"], Action: own["STINT_ACTION"], variables: &own, problem: problem}
 	run.Traceparent, run.Tracestate = own["STINT_TRACEPARENT"], own["STINT_TRACESTATE"]
 	run.Attempt, _ = strconv.Atoi(own["STINT_ATTEMPT"])
 	run.RetriesLeft, _ = strconv.Atoi(own["STINT_RETRIES_LEFT"])
@@ -205,6 +215,9 @@ func runJob[T any](process context.Context, run Run, hooks Hooks, handler func(c
 	err = recovering(func() error {
 		if err := markUnfinished(run); err != nil {
 			return err
+		}
+		if run.problem != nil {
+			return fmt.Errorf("reading the job's parameters: %w", run.problem)
 		}
 		if hooks.Before != nil {
 			derived, err := hooks.Before(ctx, run)

@@ -149,6 +149,46 @@ def a_job_whose_value_does_not_fit_waits_for_its_correction(cluster: Cluster, cl
     client.apply('set = "till"', prune=True)
 
 
+SCHEDULES = """
+from datetime import date
+@stint.job(schedules=[{"name": "declared", "schedule": "0 0 29 2 *", "parameters": {"amount": 5, "day": date.max}}])
+def pay(amount: int, day: object = None) -> str: return repr([amount, day])
+"""
+CORRECTIONS = """
+from jobs import *
+client = stint.Client()
+pay.options(retries=2).schedule({"amount": 6, "day": date.min}, name="own", schedule="0 0 29 2 *")
+ids = [client.run_cron("pay", name).id for name in ("declared", "own")]
+ids.append(client.run_cron("pay", "own", parameters=pay.encode(7, (1,))).id)
+ids.append(client.retry(client.wait(client.submit("pay", {"amount": "x"}).id).id, parameters=pay.encode(8, {1})).id)
+print(*stint.gather(map(pay.handle, ids)), client.cron("pay", "own").retries)
+"""
+
+
+def schedules_and_corrections_keep_their_types(cluster: Cluster, client: Client) -> None:
+    project = Project(cluster, "payroll")
+    project.deploy(old := project.install(project.build("1", top=SCHEDULES)))
+    expected = "[5, datetime.date(9999, 12, 31)] [6, datetime.date(1, 1, 1)] [7, (1,)] [8, {1}] 2\n"
+    equal(subprocess.check_output([sys.executable, "-c", CORRECTIONS], cwd=old, text=True), expected)
+    equal(project.deploy(old), "")
+    (warning,) = project.deploy(project.build("2", top=SCHEDULES.replace("amount: int", "amount: str"))).splitlines()
+    assert "does not fit the schedule 'own'" in warning and "'amount' must be str" in warning, warning
+    client.delete_cron("pay", "own")
+    client.apply('set = "payroll"', prune=True)
+
+
+def values_of_one_mebibyte_arrive(cluster: Cluster, client: Client) -> None:
+    project = Project(cluster, "scans")
+    echo = "echo(text: str = 'none') -> str: os.system('true') and sys.exit(1); return text"
+    project.deploy(release := project.install(project.build("1", echo)))
+    # The first job starts a process, and the others reuse it.
+    code = "import jobs, stint.testing\ndef check(*texts): assert [jobs.echo.submit_and_wait(*it) for it in texts] == "
+    code += "[(*it, 'none')[0] for it in texts]\nlarge = ['x' * (2**20 - 2)]\ncheck(large, [], ['a'], large)\n"
+    subprocess.run([sys.executable, "-c", f"{code}with stint.testing.eager(): check(large)"], cwd=release, check=True)
+    assert not any(job.HasField("result_reference") for job in client.jobs(action="echo"))
+    client.apply('set = "scans"', prune=True)
+
+
 def a_job_waits_to_submit_a_function_until_it_is_deployed(cluster: Cluster, client: Client) -> None:
     # A worker gets a stored secret only with a job, which therefore loads the code.
     subprocess.run([cluster.program, "secret", "set", "stamp"], input=b"a-long-value", check=True, capture_output=True)
@@ -188,6 +228,8 @@ TESTS = [
     an_application_refuses_changed_arguments,
     jobs_wait_for_code_that_can_run_them,
     a_job_whose_value_does_not_fit_waits_for_its_correction,
+    schedules_and_corrections_keep_their_types,
+    values_of_one_mebibyte_arrive,
     a_job_waits_to_submit_a_function_until_it_is_deployed,
     watch_deploys_a_saved_file,
 ]

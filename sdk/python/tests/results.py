@@ -74,6 +74,7 @@ def a_handle_reaches_the_retry_of_its_job(cluster: Cluster, client: Client) -> N
     raises(errors.Conflict, ".", updated.update, delay=0)
     canceled.cancel()
     equal(canceled.status(), "cancel")
+    raises(TypeError, "no option 'priority'", share.options(priority=1).schedule, {"by": [1]}, schedule="@daily")
     client.apply(jobs_file("shop"))
 
 

@@ -3,7 +3,7 @@
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
 from datetime import date, datetime
-from typing import Literal
+from typing import Literal, TypedDict, Unpack
 
 from . import _limits as limits
 from . import _values as values
@@ -12,60 +12,70 @@ from ._calls import Calls
 from .v0 import rpc
 
 
+class CronOptions(TypedDict, total=False):
+    """The keys of a schedule in a jobs file. `except_` stands for `except`."""
+
+    name: str
+    time_zone: str
+    retries: int | None
+    capacity: Mapping[str, int] | None
+    deadline: values.Duration | None
+    stop_timeout: values.Duration | None
+    missed: Literal["one", "skip", "all"] | None
+    missed_window: values.Duration | None
+    overlap: Literal["allow", "skip", "replace", "wait"] | None
+    jitter: values.Duration | None
+    only: str | Iterable[str]
+    except_: str | Iterable[str]
+    shift: Literal["next", "previous"] | None
+    starts: date | str
+    ends: date | str
+    every: str
+    expires: values.Duration | None
+    paused: bool | None
+    everywhere: bool
+
+
+def cron_request(
+    action: str, schedule: str, parameters: Mapping[str, str] | None, options: CronOptions
+) -> v0.PutCronRequest:
+    if unknown := options.keys() - CronOptions.__optional_keys__:
+        raise TypeError(f"a schedule has no option {min(unknown)!r}")
+    request = v0.PutCronRequest(
+        action=action,
+        schedule=schedule,
+        parameters=values.parameters(parameters),
+        encodings=values.encodings(parameters),
+        name=options.get("name"),
+        time_zone=options.get("time_zone"),
+        retries=options.get("retries"),
+        no_retries=options.get("retries") == 0,
+        capacity_map=values.capacity(options.get("capacity")),
+        deadline=values.duration(options.get("deadline")),
+        stop_timeout=values.duration(options.get("stop_timeout")),
+        missed=options.get("missed"),
+        missed_window=values.duration(options.get("missed_window")),
+        overlap=options.get("overlap"),
+        jitter=values.duration(options.get("jitter")),
+        only=values.string_list(options.get("only", ())),
+        shift=options.get("shift"),
+        starts=str(options.get("starts", "")),
+        ends=str(options.get("ends", "")),
+        every=options.get("every"),
+        expires=values.duration(options.get("expires")),
+        paused=options.get("paused"),
+        everywhere=options.get("everywhere"),
+    )
+    getattr(request, "except").extend(values.string_list(options.get("except_", ())))
+    return request
+
+
 class Crons(Calls):
     async def put_cron(
-        self,
-        action: str,
-        schedule: str,
-        parameters: Mapping[str, str] | None = None,
-        *,
-        name: str = "",
-        time_zone: str = "",
-        retries: int | None = None,
-        capacity: Mapping[str, int] | None = None,
-        deadline: values.Duration | None = None,
-        stop_timeout: values.Duration | None = None,
-        missed: Literal["one", "skip", "all"] | None = None,
-        missed_window: values.Duration | None = None,
-        overlap: Literal["allow", "skip", "replace", "wait"] | None = None,
-        jitter: values.Duration | None = None,
-        only: str | Iterable[str] = (),
-        except_: str | Iterable[str] = (),
-        shift: Literal["next", "previous"] | None = None,
-        starts: date | str = "",
-        ends: date | str = "",
-        every: str = "",
-        expires: values.Duration | None = None,
-        paused: bool | None = None,
-        everywhere: bool = False,
+        self, action: str, schedule: str, parameters: Mapping[str, str] | None = None, **options: Unpack[CronOptions]
     ) -> v0.Cron:
         """Creates or replaces a cron. An existing cron keeps its id, pause state and history."""
-        request = v0.PutCronRequest(
-            action=action,
-            schedule=schedule,
-            parameters=values.parameters(parameters),
-            name=name,
-            time_zone=time_zone,
-            retries=retries,
-            no_retries=retries == 0,
-            capacity_map=values.capacity(capacity),
-            deadline=values.duration(deadline),
-            stop_timeout=values.duration(stop_timeout),
-            missed=missed,
-            missed_window=values.duration(missed_window),
-            overlap=overlap,
-            jitter=values.duration(jitter),
-            only=values.string_list(only),
-            shift=shift,
-            starts=str(starts),
-            ends=str(ends),
-            every=every,
-            expires=values.duration(expires),
-            paused=paused,
-            everywhere=everywhere,
-        )
-        getattr(request, "except").extend(values.string_list(except_))
-        return await self.call(rpc.Crons.PutCron, request)
+        return await self.call(rpc.Crons.PutCron, cron_request(action, schedule, parameters, options))
 
     async def cron(self, action: str, name: str = "") -> v0.Cron:
         """Returns the action's cron with this name, or its unnamed cron."""
@@ -103,9 +113,13 @@ class Crons(Calls):
         if isinstance(at, datetime):
             values.timestamp(at)
         request = v0.RunCronRequest(
-            action=action, name=name, parameters=values.parameters(parameters), at=at.isoformat() if at else ""
+            action=action,
+            name=name,
+            parameters=values.parameters(parameters),
+            encodings=values.encodings(parameters),
+            at=at.isoformat() if at else "",
+            trial=trial,
         )
-        request.trial = trial
         return await self.call(rpc.Crons.RunCron, request)
 
     async def backfill(

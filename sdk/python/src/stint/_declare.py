@@ -12,9 +12,10 @@ import tomli_w
 
 from . import _frameworks, _revision
 from . import _limits as limits
+from ._converter import Encoded
 from ._function import DERIVED, Function
 from ._project import DJANGO_QUEUES, Project
-from ._signature import DEPLOYED_ARGUMENTS
+from ._signature import DEPLOYED_ARGUMENTS, Signature
 from ._values import duration
 from ._workflow import Step, Workflow
 
@@ -99,6 +100,7 @@ def application_declarations(
         "working_dir": directory,
         "code_revision": revision or _revision.fingerprint(modules),
         "describe": True,
+        "large_values": True,
         "reuse": limits.TASK_REUSE,
         "preload": True,
         **project.defaults,
@@ -154,7 +156,20 @@ def action(function: Function[..., Any, Any], process: ProcessKeys) -> object:
         "parameters": function.signature.declared() or None,
         **process.keys,
     }
+    if isinstance(schedules := keys.get("schedules"), list | tuple) and not function.function.__module__.startswith(
+        "stint."
+    ):
+        keys["schedules"] = [encoded_schedule(each, function.signature) for each in schedules]
     return to_toml(keys, f"actions.{function.name}")
+
+
+def encoded_schedule(table: object, signature: Signature) -> object:
+    """Encodes the parameters of a declared schedule, so that later code cannot misread the jobs that it creates."""
+    if not (isinstance(table, Mapping) and isinstance(given := table.get("parameters"), Mapping)):
+        return table
+    parameters = {name: signature.scheduled(name, value) for name, value in given.items()}
+    encodings = {name: text.encoding for name, text in parameters.items() if isinstance(text, Encoded)}
+    return {**table, "parameters": parameters, "encodings": encodings or None}
 
 
 def step_table(step: Step, processes: Mapping[Callable[..., Any], ProcessKeys]) -> Mapping[str, object]:

@@ -1,4 +1,4 @@
-"""Applies the declarations of modules, and warns about queued jobs that the new code cannot run."""
+"""Applies the declarations of modules, and warns about queued jobs and schedules that the new code cannot run."""
 
 import sys
 import tomllib
@@ -47,6 +47,7 @@ def deploy(
         current = tomllib.loads(client.export(set=preview.set)).get("actions", {})
     actions = [each for page in client.pages(rpc.Actions.ListActions, v0.ListActionsRequest()) for each in page.actions]
     warnings = list(find_broken_jobs(client, actions, current, functions, is_application="applications" in wanted))
+    warnings += find_broken_schedules(client, current, functions)
     elsewhere = {action.name for action in actions} - current.keys()
     for each in sorted(defined, key=lambda each: each.name):
         if each.name not in functions.keys() | elsewhere and not each.function.__module__.startswith("stint."):
@@ -104,6 +105,29 @@ def find_broken_jobs(
             yield f"{action.name}: the new code does not fit the queued job {id}{more}: {reason}; {fate.value}"
         if len(jobs) == limits.CHECKED_JOBS_MAX:
             yield f"{action.name}: only the oldest {len(jobs)} queued jobs were checked against the new code"
+
+
+def find_broken_schedules(
+    client: Client, current: Mapping[str, Any], functions: Mapping[str, Function[..., Any, Any]]
+) -> Iterator[str]:
+    """Checks the schedules that the deployment leaves as they are, because they are not declared with the code."""
+    renamed = {function.keys.get("renamed_from"): function for function in functions.values()}
+    found = 0
+    for cron in client.crons():
+        function, table = functions.get(cron.action, renamed.get(cron.action)), current.get(cron.action, {})
+        declared = (each.get("name", "") for each in table.get("schedules", ()) if not each.get("manual"))
+        if function is None or cron.name in declared:
+            continue
+        # A placeholder has no value yet.
+        problems = find_problems(function, v0.Job(parameters=cron.parameters, encodings=cron.encodings), table)
+        problems = (each for each in problems if "{scheduled:" not in cron.parameters.entries.get(each[0], ""))
+        for _, _, reason in islice(problems, 1):
+            found += 1
+            if found <= limits.NAMED_SCHEDULES_MAX:
+                name = f"the schedule {cron.name!r}" if cron.name else "its unnamed schedule"
+                yield f"{cron.action}: the new code does not fit {name}: {reason}; replace it with `schedule()`"
+    if found > limits.NAMED_SCHEDULES_MAX:
+        yield f"the new code does not fit {found - limits.NAMED_SCHEDULES_MAX} more schedules"
 
 
 def find_problems(

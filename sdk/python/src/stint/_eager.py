@@ -19,6 +19,7 @@ from . import _limits as limits
 from ._client import AsyncClient
 from ._control import NoRetry, Snooze, control_of, describe, expecting_return, truncate
 from ._converter import Encoded
+from ._crons import CronOptions, cron_request
 from ._frameworks import uses_django
 from ._refusals import check_batch, check_submission, invalid, refusal
 from ._result import job_failed
@@ -39,6 +40,10 @@ class Definition:
     policy: _hooks.Policy
     # Whether the submitter passed a client, which can have its own credentials.
     has_client: bool
+
+    @property
+    def is_large(self) -> bool:
+        return bool(self.keys.get("large_values"))
 
 
 @dataclass
@@ -67,8 +72,10 @@ class Eager:
     def __init__(self) -> None:
         self.jobs: list[EagerJob] = []
         """All submissions so far, in order."""
+        self.schedules: list[v0.PutCronRequest] = []
+        """All calls of `schedule` so far. They create no jobs."""
         self.result_bytes_max = limits.RESULT_BYTES_MAX
-        """The size of the largest result. Raise it if the workers have a `results_dir`."""
+        """The size of the largest result, or at least 1 MiB in an application. Raise it for a `results_dir`."""
         self._by_id: dict[str, EagerJob] = {}
         self._by_key: dict[tuple[object, str], EagerJob] = {}
         self._definitions: dict[str, Definition] = {}
@@ -109,7 +116,7 @@ class EagerClient(AsyncClient):
         state, request = self._state, submission(action, parameters, options)
         definition, caller = state._definitions[action], current.get()
         parent = caller if caller and self._is_child(caller, action) else None
-        check_submission(request)
+        check_submission(request, is_large=definition.is_large)
         variables = variables_of(request.parameters.entries, request.encodings.entries)
         key = (caller and caller.id, request.idempotency_key)
         if earlier := state._by_key.get(key):
@@ -153,11 +160,17 @@ class EagerClient(AsyncClient):
     ) -> list[str]:
         ids, key = [], options.get("idempotency_key")
         parameters = list(parameters)
-        check_batch(batch(action, parameters, options))
+        check_batch(batch(action, parameters, options), is_large=self._state._definitions[action].is_large)
         for index, each in enumerate(parameters):
             options["idempotency_key"] = f"{key}/{index}" if key else ""
             ids.append((await self.submit(action, each, **options)).id)
         return ids
+
+    async def put_cron(
+        self, action: str, schedule: str, parameters: Mapping[str, str] | None = None, **options: Unpack[CronOptions]
+    ) -> v0.Cron:
+        self._state.schedules.append(request := cron_request(action, schedule, parameters, options))
+        return v0.Cron(action=action, name=request.name, schedule=schedule, parameters=request.parameters)
 
     async def job(self, id: str, *, follow_retries: bool = False) -> v0.Job:
         if id not in self._state._by_id:
@@ -233,9 +246,10 @@ class EagerClient(AsyncClient):
                     if inspect.iscoroutine(value):
                         value = await self._run_coroutine(value, context)
                 result = Encoded("") if definition.policy.ignores_result else definition.signature.encode_result(value)
-            if len(data := result.encode()) > self._state.result_bytes_max:
+            bytes_max = max(self._state.result_bytes_max, limits.LARGE_RESULT_BYTES_MAX if definition.is_large else 0)
+            if len(data := result.encode()) > bytes_max:
                 raise NoRetry(
-                    f"the job ran, but its result of {len(data)} bytes is over {self._state.result_bytes_max}: "
+                    f"the job ran, but its result of {len(data)} bytes is over {bytes_max}: "
                     "set worker.results_dir to keep such results as files, and result_bytes_max in eager mode"
                 )
             job._record.result, job._record.result_encoding = "" if value is None else result, result.encoding

@@ -98,8 +98,18 @@ class Function(Submitter[P, R], Generic[P, R, C]):
         self._policy.final_hooks.append(_hooks.plain(hook))
         return hook
 
-    def _parameters(self, /, *args: object, **kwargs: object) -> dict[str, str]:
+    def encode(self, /, *args: P.args, **kwargs: P.kwargs) -> dict[str, str]:
         return self.signature.parameters(*args, **kwargs)
+
+    def _effective_keys(self, project: Project | None) -> Mapping[str, object]:
+        """Returns the action's keys, with those of the project's application if that has this function."""
+        is_task = project and DJANGO_QUEUES in project.modules and self.function.__module__.startswith("stint.")
+        if project and (is_task or project.has(self.function)):
+            return {"large_values": True, **project.defaults, **self.keys, "application": project.name}
+        return self.keys
+
+    def _has_large_values(self) -> bool:
+        return bool(self._effective_keys(project_of(self.function) or current_project()).get("large_values"))
 
     def _decode(self, result: bytes, encoding: str) -> Any:
         return None if self._policy.ignores_result else self.signature.result.from_result(result, encoding)
@@ -108,10 +118,7 @@ class Function(Submitter[P, R], Generic[P, R, C]):
         return bool(Project.running and Project.running.has(self.function))
 
     def _eager_client(self, *, is_blocking: bool) -> AsyncClient:
-        keys, project = self.keys, current_project()
-        is_task = project and DJANGO_QUEUES in project.modules and self.function.__module__.startswith("stint.")
-        if project and (is_task or project.has(self.function)):
-            keys = {**project.defaults, **keys, "application": project.name}
+        keys = self._effective_keys(current_project())
         definition = _eager.Definition(
             self.function, self.signature, keys, self._policy, has_client=self._client is not None
         )

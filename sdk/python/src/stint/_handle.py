@@ -60,7 +60,7 @@ class AsyncHandle(Generic[R]):
         """Replaces all arguments of a waiting job, or its time. Raises `Conflict` if it is running or has finished."""
         if arguments is None and delay is None and scheduled_at is None:
             raise TypeError("update() needs arguments, delay or scheduled_at")
-        parameters = None if arguments is None else self._action._parameters(**arguments)
+        parameters = None if arguments is None else self._action._encode_mapping(arguments)
         request = v0.RetryJobRequest(
             id=self.id,
             update=True,

@@ -49,6 +49,8 @@ WAIT_IDS_MAX = 10_000
 VARIABLE_BYTES_MAX = 128 << 10
 # The number of queued jobs of one action that a deployment checks. Reading them takes about a second.
 CHECKED_JOBS_MAX = 10_000
+# The number of schedules that a deployment names if the new code does not fit them.
+NAMED_SCHEDULES_MAX = 100
 # The length of a code fingerprint in hexadecimal digits. It only has to differ from the previous one.
 REVISION_DIGITS = 16
 # The ports for a test cluster. They are below Linux's ephemeral range, so no outgoing connection takes one.
@@ -105,6 +107,8 @@ WATCH_INTERVAL = 0.3
 RESULT_BYTES_MAX = 64 << 10
 ENCODING_BYTES_MAX = 64 << 10
 PARAMETERS_BYTES_MAX = 256 << 10
+LARGE_RESULT_BYTES_MAX = 1 << 20
+LARGE_PARAMETERS_BYTES_MAX = (1 << 20) + (128 << 10)
 BATCH_JOBS_MAX = 10_000
 BATCH_BYTES_MAX = 4 << 20
 UNIQUE_KEY_BYTES_MAX = 128

@@ -16,6 +16,8 @@ class Method(Generic[Request, Response]):
     answer: type[Response]
     is_read: bool
     is_idempotent: bool = False
+    is_keyed: bool = False
+    """Whether an idempotency key makes the method safe to repeat."""
 
     def encode(self, request: Request) -> bytes:
         # One message's bytes are often valid as another type, so the replica would not notice the mistake.

@@ -34,7 +34,7 @@ class Target:
     def describe(self) -> dict[str, object]:
         """Describes a step of an application, which this code can either run or not."""
         self.load()[0].signature.check_names(dict.fromkeys([*self.plain, *self.gathered]))
-        return {"files": watched_files([sys.modules[self.name.partition(":")[0]]])}
+        return {"large_values": True, "files": watched_files([sys.modules[self.name.partition(":")[0]]])}
 
     def environment(self, variables: Mapping[str, str]) -> Mapping[str, str]:
         if not self.gathered:
@@ -95,7 +95,7 @@ class Application:
             required = [name for name in names if names[name]]
             actions[action] = {"required": required, "optional": [name for name in names if not names[name]]}
         has = {action: function._traits for action, function in self._functions.items()}
-        return {"actions": actions, "has": has, "files": watched_files(self._modules)}
+        return {"actions": actions, "has": has, "large_values": True, "files": watched_files(self._modules)}
 
     def environment(self, variables: Mapping[str, str]) -> Mapping[str, str]:
         return variables

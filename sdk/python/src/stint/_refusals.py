@@ -7,16 +7,22 @@ from . import errors, v0
 from ._signature import variable_name
 
 
-def check_submission(request: v0.SubmitJobRequest) -> None:
+def check_submission(request: v0.SubmitJobRequest, *, is_large: bool) -> None:
+    """`is_large` is the action's `large_values`."""
     entries = request.parameters.entries
     for name, value in entries.items():
-        if "\0" in value or len(f"{variable_name(name)}={value}".encode()) >= limits.VARIABLE_BYTES_MAX:
+        is_long = len(f"{variable_name(name)}={value}".encode()) >= limits.VARIABLE_BYTES_MAX
+        if "\0" in value or (is_long and not is_large):
             raise invalid(f"parameter {name!r} does not fit in an environment variable: at most 128 KiB, and no NUL")
     total = sum(
         len(f"{name}{value}".encode()) for name, value in [*entries.items(), *request.encodings.entries.items()]
     )
     sizes = [
-        ("the size of parameters", total, limits.PARAMETERS_BYTES_MAX),
+        (
+            "the size of parameters",
+            total,
+            limits.LARGE_PARAMETERS_BYTES_MAX if is_large else limits.PARAMETERS_BYTES_MAX,
+        ),
         ("the size of unique_key", len(request.unique_key.encode()), limits.UNIQUE_KEY_BYTES_MAX),
         ("the size of idempotency_key", len(request.idempotency_key), limits.IDEMPOTENCY_KEY_BYTES_MAX),
         ("priority", request.priority, limits.PRIORITY_MAX),
@@ -35,13 +41,13 @@ def check_submission(request: v0.SubmitJobRequest) -> None:
         raise invalid("unique_until needs a unique_key")
 
 
-def check_batch(request: v0.SubmitJobsRequest) -> None:
+def check_batch(request: v0.SubmitJobsRequest, *, is_large: bool) -> None:
     if (size := request.ByteSize()) > limits.BATCH_BYTES_MAX:
         raise refusal(errors.TooLarge, "TOO_LARGE", f"a batch has at most {limits.BATCH_BYTES_MAX} bytes, got {size}")
     if len(request.jobs) > limits.BATCH_JOBS_MAX:
         raise invalid(f"a batch has at most {limits.BATCH_JOBS_MAX} jobs, got {len(request.jobs)}")
     for job in request.jobs:
-        check_submission(job)
+        check_submission(job, is_large=is_large)
 
 
 def invalid(message: str) -> errors.Refused:

@@ -1,17 +1,12 @@
-"""Decides which calls are safe to retry. A write that is not idempotent and has no key is sent only once."""
+"""The fields of a request that affect its retries: its idempotency key, and how long a replica may hold it."""
 
 import copy
 import re
 import uuid
-from typing import Any
 
 from google.protobuf.message import Message
 
-from ._method import Request, Unary
-
-
-def is_safe(method: Unary[Any, Any], request: Message) -> bool:
-    return method.is_idempotent or bool(key_of(request))
+from ._method import Request
 
 
 def held_seconds(request: Message) -> float:

@@ -141,7 +141,8 @@ class Process:
 
     def run_job(self) -> bytes:
         """Runs the current job. Returns its result if that belongs in the reply, and otherwise writes the file."""
-        variables, self.policy = self._variables, None
+        self.policy = None
+        variables = with_large_values(self._variables)
         function = self._target.function(variables)
         signature, context = function.signature, self._context.copy()
         environment = self._target.environment(variables)
@@ -204,6 +205,12 @@ class Process:
         if "STINT_TOKEN" in self._variables:
             Defaults.version += 1
         return True
+
+
+def with_large_values(variables: dict[str, str]) -> dict[str, str]:
+    """Adds the parameters that are in a file. In the environment, they would keep a job from starting programs."""
+    path = variables.get("STINT_VARIABLES_FILE")
+    return variables | json.loads(Path(path).read_bytes()) if path else variables
 
 
 def report_failure(error: BaseException, policy: _hooks.Policy | None = None) -> int:

@@ -38,6 +38,7 @@ class Runs(Calls):
             id=id,
             from_step=from_step,
             parameters=values.parameters(parameters or None),
+            encodings=values.encodings(parameters),
             mark_done=values.string_list(mark_done),
             idempotency_key=idempotency_key,
         )

@@ -1,12 +1,13 @@
 """The arguments and the result of a function, each with the converter for its annotation."""
 
 import inspect
+import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any, get_type_hints
 
 from ._control import NoRetry
-from ._converter import Converter, Encoded
+from ._converter import Converter, Encoded, is_plain
 
 # The variable in which a declaration lists the arguments of the function that was deployed.
 DEPLOYED_ARGUMENTS = "PYTHON_CODE_ARGUMENTS"
@@ -62,6 +63,19 @@ class Signature:
     def constant(self, name: str, value: object) -> str:
         """Encodes an argument for a declaration, which has no encodings."""
         return str(self.converters[name].to_parameter(value, is_bare=name in self._key_names, is_constant=True))
+
+    def scheduled(self, name: str, value: object) -> object:
+        """Encodes an argument of a declared schedule. A string, integer or boolean is read as in a jobs file."""
+        if name not in self.converters or value is None or "{scheduled:" in str(value):
+            return value
+        converter = self.converters[name]
+        if type(value) in (str, int, bool):
+            read = converter.from_parameter(value if isinstance(value, str) else json.dumps(value))
+            # Encoding a model would fix its defaults, such as a new id, for all ticks.
+            if not is_plain(read):
+                return value
+            value = read
+        return converter.to_parameter(value, is_bare=name in self._key_names)
 
     def check_names(self, arguments: Mapping[str, object]) -> None:
         """Raises `TypeError` if an argument is missing or unknown."""

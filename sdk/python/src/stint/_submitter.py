@@ -11,6 +11,7 @@ from typing import Any, Generic, ParamSpec, Self, TypeVar, Unpack
 from . import _eager, _sqlalchemy, errors, v0
 from . import _limits as limits
 from ._client import AsyncClient, BlockingCore, Client, run
+from ._crons import CronOptions
 from ._frameworks import trace_context
 from ._handle import AsyncHandle, Handle
 from ._refusals import check_submission
@@ -29,7 +30,11 @@ class Submitter(ABC, Generic[P, R]):
         self._options: Submission = {}
 
     @abstractmethod
-    def _parameters(self, /, *args: object, **kwargs: object) -> dict[str, str]: ...
+    def encode(self, /, *args: P.args, **kwargs: P.kwargs) -> dict[str, str]:
+        """Returns the parameters for these arguments, with their encodings. A client's methods take them."""
+
+    @abstractmethod
+    def _has_large_values(self) -> bool: ...
 
     @abstractmethod
     def _decode(self, result: bytes, encoding: str) -> Any: ...
@@ -53,24 +58,24 @@ class Submitter(ABC, Generic[P, R]):
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
         """Submits a job with these arguments."""
-        return Handle(run(self._submit(self._blocking_client(), self._parameters(*args, **kwargs), self._now())))
+        return Handle(run(self._submit(self._blocking_client(), self.encode(*args, **kwargs), self._now())))
 
     async def submit_async(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncHandle[R]:
-        return await self._submit(self._async_client(), self._parameters(*args, **kwargs), self._now())
+        return await self._submit(self._async_client(), self.encode(*args, **kwargs), self._now())
 
     def submit_and_wait(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Like `submit(...).result()`, but a short job takes one request."""
-        return run(self._submit_and_wait(self._blocking_client(), self._parameters(*args, **kwargs)))
+        return run(self._submit_and_wait(self._blocking_client(), self.encode(*args, **kwargs)))
 
     async def submit_and_wait_async(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return await self._submit_and_wait(self._async_client(), self._parameters(*args, **kwargs))
+        return await self._submit_and_wait(self._async_client(), self.encode(*args, **kwargs))
 
     def submit_on_commit(self, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Submits a job when the SQLAlchemy `session` of `options` commits, or else Django's default database."""
         # Validate now, while an error can still roll the transaction back.
-        parameters = self._parameters(*args, **kwargs)
+        parameters = self.encode(*args, **kwargs)
         options = Submission(trace=trace) | self._options if (trace := trace_context()) else self._options
-        check_submission(submission(self.name, parameters, options))
+        check_submission(submission(self.name, parameters, options), is_large=self._has_large_values())
         if _sqlalchemy.is_async(self._session):
             _sqlalchemy.on_async_commit(self._session, lambda: self._submit(self._async_client(), parameters, options))
             return
@@ -88,6 +93,17 @@ class Submitter(ABC, Generic[P, R]):
 
     async def submit_all_async(self, calls: Iterable[Mapping[str, object]]) -> list[AsyncHandle[R]]:
         return await self._submit_all(self._async_client(), calls)
+
+    def schedule(
+        self, arguments: Mapping[str, object] | None = None, *, schedule: str, **options: Unpack[CronOptions]
+    ) -> v0.Cron:
+        """Creates or replaces the schedule with this `name`, whose jobs get these arguments."""
+        return run(self._schedule(self._blocking_client(), arguments, schedule, options))
+
+    async def schedule_async(
+        self, arguments: Mapping[str, object] | None = None, *, schedule: str, **options: Unpack[CronOptions]
+    ) -> v0.Cron:
+        return await self._schedule(self._async_client(), arguments, schedule, options)
 
     def handle(self, id: str) -> Handle[R]:
         """Returns a handle for an existing job of this action."""
@@ -119,8 +135,19 @@ class Submitter(ABC, Generic[P, R]):
         job = await self._once_deployed(client, lambda: client.submit(self.name, parameters, **options))
         return AsyncHandle(job.id, client, self, job.existing)
 
+    def _encode_mapping(self, arguments: Any) -> dict[str, str]:
+        encode: Callable[..., dict[str, str]] = self.encode
+        return encode(**arguments)
+
+    async def _schedule(
+        self, client: AsyncClient, arguments: Mapping[str, object] | None, schedule: str, options: CronOptions
+    ) -> v0.Cron:
+        # `put_cron` refuses the options that only a submission has.
+        all_options: Any = {**self._now(), **options}
+        return await client.put_cron(self.name, schedule, self._encode_mapping(arguments or {}), **all_options)
+
     async def _submit_all(self, client: AsyncClient, calls: Iterable[Mapping[str, object]]) -> list[AsyncHandle[R]]:
-        parameters = [self._parameters(**call) for call in calls]
+        parameters = [self._encode_mapping(call) for call in calls]
         ids = await self._once_deployed(client, lambda: client.submit_all(self.name, parameters, **self._now()))
         return [AsyncHandle(id, client, self) for id in ids]
 

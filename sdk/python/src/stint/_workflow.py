@@ -126,7 +126,7 @@ class Workflow(Submitter[..., Any]):
         table = {"approval": {"message": message or None, "timeout": timeout}, **self._order(after, when)}
         return self._add(Step(f"result:{name}", name, table))
 
-    def _parameters(self, /, *args: object, **kwargs: object) -> dict[str, str]:
+    def encode(self, /, *args: object, **kwargs: object) -> dict[str, str]:
         """Encodes the arguments of a run, and checks each against the functions that take it."""
         if args:
             raise TypeError(f"workflow {self.name!r} takes its arguments by name")
@@ -139,6 +139,9 @@ class Workflow(Submitter[..., Any]):
             for other in others:
                 other.from_parameter(parameters[name])
         return parameters
+
+    def _has_large_values(self) -> bool:
+        return bool(self.keys.get("large_values"))
 
     def _result_hint(self) -> Any:
         action, is_list = self._last

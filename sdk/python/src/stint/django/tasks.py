@@ -124,7 +124,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
 
         options |= Submission(unique_key=id, trace=trace_context())
         # Validate now, while an error can still roll the transaction back.
-        check_submission(submission(function.name, parameters, options))
+        check_submission(submission(function.name, parameters, options), is_large=function._has_large_values())
         _transactions.after_commits(transactions, submit)
         return result
 

@@ -1,0 +1,84 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	stint "github.com/stint/stint/sdk/go"
+	"github.com/stint/stint/sdk/go/stintv0"
+	"google.golang.org/protobuf/proto"
+)
+
+// deploymentWaitSeconds limits a job's wait for the deployment of an action that it submits. It holds its slot.
+const deploymentWaitSeconds = 900
+
+// Served returns the application that [Main] runs, for its handlers.
+func Served() Application { return served }
+
+// Encodings returns the field of a request that gives parameters their action's Version. The methods that submit,
+// schedule or update set it themselves.
+func (a Application) Encodings(action string, parameters map[string]string) (*stintv0.StringMap, error) {
+	own, exists := a.Actions[action]
+	if !exists {
+		return nil, fmt.Errorf("the application %s has no action %q", a.Name, action)
+	}
+	entries := map[string]string{}
+	for name := range parameters {
+		entries[name] = fmt.Sprintf(`{"type":"any","version":%d}`, own.version())
+	}
+	return &stintv0.StringMap{Entries: entries}, nil
+}
+
+// Submit submits a job of one of the application's actions, with that action's Version.
+func (a Application) Submit(ctx context.Context, client *stint.Client, action string, parameters map[string]string) (*stintv0.Job, error) {
+	request := &stintv0.SubmitJobRequest{Action: action}
+	if parameters != nil {
+		request.Parameters = &stintv0.StringMap{Entries: parameters}
+	}
+	return a.submit(ctx, client, request)
+}
+
+// Submit is like [Application.Submit] for the application that Main runs, and also takes other actions. It waits
+// if the application has the action, but the cluster not yet.
+func Submit(ctx context.Context, client *stint.Client, action string, parameters map[string]string) (*stintv0.Job, error) {
+	if _, isOwn := served.Actions[action]; !isOwn {
+		return client.Submit(ctx, action, parameters)
+	}
+	return served.Submit(ctx, client, action, parameters)
+}
+
+// SubmitJob is like [Application.Submit] with all options, and returns a handle.
+func (a Application) SubmitJob(ctx context.Context, client *stint.Client, request *stintv0.SubmitJobRequest) (Handle, error) {
+	job, err := a.submit(ctx, client, proto.Clone(request).(*stintv0.SubmitJobRequest))
+	return Handle{job.GetId(), job.GetExisting(), a, client}, err
+}
+
+// Schedule creates or replaces a schedule of one of the application's actions, with that action's Version.
+func (a Application) Schedule(ctx context.Context, client *stint.Client, request *stintv0.PutCronRequest) (_ *stintv0.Cron, err error) {
+	request = proto.Clone(request).(*stintv0.PutCronRequest)
+	if request.Encodings, err = a.Encodings(request.Action, request.Parameters.GetEntries()); err != nil {
+		return nil, err
+	}
+	return stintv0.NewCronsClient(client).PutCron(ctx, request)
+}
+
+func (a Application) submit(ctx context.Context, client *stint.Client, request *stintv0.SubmitJobRequest) (_ *stintv0.Job, err error) {
+	if request.Encodings, err = a.Encodings(request.Action, request.Parameters.GetEntries()); err != nil {
+		return nil, err
+	}
+	_, isOwn := served.Actions[request.Action]
+	for seconds := 0; ; seconds++ {
+		submitted, err := client.SubmitJob(ctx, request)
+		var refusal *stint.RefusedError
+		isUndeclared := errors.As(err, &refusal) && (refusal.Code == "NOT_AUTHORIZED" || refusal.Code == "NO_SUCH_ACTION")
+		if !isOwn || !isUndeclared || refusal.IsRepetition || seconds == deploymentWaitSeconds {
+			return submitted, err
+		} else if seconds == 0 {
+			fmt.Fprintf(os.Stderr, "stint: waiting for `deploy` to declare %s: %v\n", request.Action, err)
+		}
+		time.Sleep(time.Second)
+	}
+}
