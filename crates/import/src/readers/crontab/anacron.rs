@@ -26,7 +26,7 @@ pub(super) fn read(source: &InputFile, options: &Options) -> Result<Plan, Vec<St
     let mut variables = Variables::new(Cron::Cronie, &[&path, &*options.host_variables].concat());
     let (mut lines, mut bytes) = (source.text.lines().zip(1..), 0);
     while let Some((first, number)) = lines.next() {
-        let mut line = first.trim_start().to_owned();
+        let mut line = first.trim().to_owned();
         while line.ends_with('\\') {
             line.pop();
             line.extend(lines.next().map(|(next, _)| next));
